@@ -23,7 +23,7 @@ import { StorageError } from './storage-error.ts'
 
 /** A marker file in a data directory, which says that its node has left the cluster for good. */
 const LEFT_FILE = 'left'
-/** The prefix of a marker file that ends in a host name. It says that this host's node has left and must stay out (`join --stay-left`). */
+/** A marker file named `retired-<host name>` says that the node of that host has left and must stay out (`join --stay-left`). */
 export const RETIRED_PREFIX = 'retired-'
 const TOPIC_FILE = 'topic'
 const ENDPOINT_FILE = 'endpoint.json'
@@ -92,9 +92,9 @@ export function dataRoot(
 }
 
 /**
- * Takes `data` when it is given (StorageError `locked` when a live process has it), else the lowest slot of the topic
- * that is not retired (RETIRED_PREFIX) and that no live process holds, so that a restart finds its old slot. `discoveryKey`: hex, at least 16
- * digits. `check` may refuse a directory before anything in it is touched.
+ * Creates and locks a data directory. That is `data` if given (StorageError `locked` when a live process holds it). Otherwise it is the topic's
+ * lowest slot that is neither retired (RETIRED_PREFIX) nor locked, so that a restart finds its old slot. `discoveryKey`: hex, at least 16 digits.
+ * `check` may refuse a directory by throwing, before anything in it is touched.
  */
 export async function takeDirectory(
   disk: HostDisk,
@@ -220,7 +220,7 @@ export function markLeft(disk: HostDisk, directory: string): void {
   disk.replace(`${directory}/${LEFT_FILE}`, new TextEncoder().encode('left\n'))
 }
 
-/** Whether the node has left its cluster. Also true when the process was killed before it could write the marker file. */
+/** Whether the node has left its cluster, according to the marker file or, if the node was killed before writing that, its identity file. */
 export function hasLeft(disk: HostDisk, directory: string): boolean {
   if (disk.stat(`${directory}/${LEFT_FILE}`) !== null) return true
   return membershipIn(disk, directory) === 'left'
@@ -248,8 +248,8 @@ export function foreignNames(disk: HostDisk, directory: string, own: readonly st
 
 /**
  * Moves log, snapshots and identity to `<directory>/archive-<n>` and returns that path; the caller holds the lock. The topic stays. After a crash
- * in between, calling it again moves the rest, to the next n. Until then no node starts here, because the identity is bound and its log is gone.
- * The `left` marker moves last. `alongside` names further entries to archive. By default these are the program's folders, and those of an
+ * partway through, a second call moves the rest to a new archive folder. Until then no node starts here, because the identity is bound and its log is
+ * gone. The `left` marker moves last. `alongside` names further entries to archive. By default these are the program's folders, and those of an
  * interrupted `recover`, whose new cluster would otherwise be installed later.
  */
 export function archive(

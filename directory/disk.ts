@@ -23,7 +23,7 @@ export interface DiskFile {
     position: number,
     done: (error: StorageError | null) => void,
   ): void
-  /** Never fails: what had to be durable is durable already. */
+  /** Never reports an error, because each successful `write` is already durable. */
   close(done: () => void): void
 }
 
@@ -77,7 +77,7 @@ export interface Disk {
     done: (error: StorageError | null, file: DiskFile | null) => void,
     mayFill?: () => boolean,
   ): void
-  /** Opens a file that exists for writing in place. It stays the same file when it is moved. */
+  /** Opens an existing file for writing in place. The handle stays valid when the file is renamed. */
   open(path: string): DiskFile
   /** Opens a file that exists for reading. */
   reader(path: string): DiskReader
@@ -98,7 +98,7 @@ export interface HostDisk extends Disk {
    * `from` is gone.
    */
   moveOntoEmpty(from: string, to: string): 'moved' | 'occupied' | 'vanished'
-  /** Removes one file and nothing else; one that is gone is fine. Not durable. */
+  /** Removes one file, never a directory. A missing file is not an error. Not durable. */
   unlink(path: string): void
   /** Removes a directory in one step if it is empty, and else does nothing. Not durable. */
   removeIfEmpty(path: string): void

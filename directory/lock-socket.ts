@@ -1,4 +1,4 @@
-/** The listening unix socket that is a data directory's lock (lock.ts). It closes each connection, and keeps no process alive. */
+/** The listening unix socket that is a data directory's lock (lock.ts). It closes each connection at once, and does not keep the event loop alive. */
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { inheritOwner } from '../base/files/owner.ts'
@@ -22,7 +22,7 @@ export async function listenAt(path: string): Promise<LockSocket> {
   const { Deno } = globalThis as { Deno?: DenoGlobal }
   const socket = Deno === undefined ? await listenOnNode(path) : listenOnDeno(Deno, path)
   try {
-    // The socket gets the directory's owner. Otherwise that user could not probe one that a killed root process left, and would take it for live.
+    // Chown the socket to the directory's owner, who otherwise could not probe a socket left by a killed root process and would take it for live.
     inheritOwner(path)
     return socket
   } catch (error) {

@@ -30,7 +30,7 @@ const ROUNDS_MAX = 1_000
 
 export interface DirectoryLock {
   readonly directory: string
-  /** Idempotent. A process that just ends releases it too. */
+  /** Idempotent. The lock is also released when the process ends without calling this. */
   release(): Promise<void>
 }
 

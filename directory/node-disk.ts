@@ -293,7 +293,7 @@ function allocate(
   })
 }
 
-/** Waits for a descriptor when the process or the machine has none left: nothing was written yet, so that trying again is safe. */
+/** Opens a file asynchronously, and retries for up to DESCRIPTOR_MS_MAX while file descriptors are exhausted. A failed open is safe to retry. */
 function openLater(
   target: string,
   flags: number,
@@ -345,7 +345,7 @@ function writeDurably(
   })
 }
 
-/** A write may be short; the rest is tried again, and it is the second try that names the reason (ENOSPC, say). */
+/** Retries the remainder after a short write. A short write reports no error, so its cause, such as ENOSPC, shows only on the retry. */
 function writeAll(
   fd: number,
   buffers: readonly Uint8Array[],

@@ -51,7 +51,7 @@ function namesTopicFile(path: string): boolean {
   }
 }
 
-/** Chooses the former reading if this host has data of it, and otherwise the meant one. Throws TopicError. */
+/** Chooses the former reading if this host has a data directory made under that reading, and otherwise the meant one. Throws TopicError. */
 export async function settleTopic(
   written: WrittenTopic,
   location: DataLocation,

@@ -1,7 +1,7 @@
 /**
  * Caches the keys that scrypt derives from topic phrases, so that a host spends the 0.4 s and 128 MiB of scrypt once. The file has mode 0600: it
- * holds phrases and keys in clear, like the topic file beside it. Its name is fixed, because a name made from a fast hash of the phrase would let
- * another user test guesses without scrypt. A lost or damaged file costs only time, so every failure is ignored.
+ * holds phrases and keys in clear, like the topic file of a data directory. Its name is fixed, because a name made from a fast hash of the phrase
+ * would let another user test guesses without scrypt. A lost or damaged file costs only time, so every failure is ignored.
  */
 import { join } from 'node:path'
 import type { StretchCache } from '../options/topic.ts'

@@ -46,7 +46,7 @@ function knownInterfaces(): ReturnType<typeof networkInterfaces> {
   return interfaces
 }
 
-/** Own addresses that others could reach: neither loopback nor link-local, real interfaces before virtual ones. Never throws. */
+/** Returns this machine's addresses except loopback and IPv6 link-local ones, real interfaces before virtual ones. Never throws. */
 export function ownAddresses(): OwnAddress[] {
   const found: OwnAddress[] = []
   for (const [interfaceName, list] of Object.entries(knownInterfaces())) {
@@ -109,7 +109,7 @@ export function urlOf({ host, port }: Endpoint, scheme = 'ws'): string {
   return `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${port}`
 }
 
-/** The hosts a listener on `host` answers at, best first. Loopback only when there is nothing else. */
+/** The addresses at which a listener bound to `host` can be reached, best first. A wildcard yields loopback only if there is no other address. */
 export function reachableHosts(host: string): string[] {
   if (!isWildcard(host)) return [host === 'localhost' ? LOOPBACK : host]
   const families = host === '0.0.0.0' ? [4] : [4, 6]
@@ -144,7 +144,7 @@ export function isHintUrl(url: unknown): url is string {
   return URL.canParse(url)
 }
 
-/** The own address the kernel would use towards `target`; null without a route. Sends nothing to the target. */
+/** The local address that the kernel would send from to reach `target`; null without a route. Sends nothing to the target. */
 export function sourceAddressTowards(target: Endpoint): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4')

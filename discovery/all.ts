@@ -32,7 +32,7 @@ export interface NetworkDiscovery extends CombinedDiscovery {
   view(): NetworkView
   /** Opens a hole-punched stream to the node with this key. Returns a function that aborts the attempt. */
   punch(nodeKey: string, punched: Punched): () => void
-  /** A punch through a router with random ports is under way, which may take half a minute. */
+  /** Whether a hole punch through a NAT with random ports began so recently that it may still succeed. Such a punch may take half a minute. */
   isGuessingPorts(): boolean
 }
 

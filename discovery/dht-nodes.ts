@@ -24,7 +24,7 @@ export const hasNativeUdx = !('Bun' in globalThis) && !('Deno' in globalThis)
 export interface DhtNodesOptions {
   readonly mode: 'private' | 'public'
   readonly bootstrap: readonly Endpoint[]
-  /** The one own IPv4 address to bind; a storage node's id is made of its address and port. */
+  /** The local IPv4 address to bind in private mode. It must be a specific one, because a storage node's id is derived from its address and port. */
   readonly host: string
   /** UDP port of the storage node; null picks a free one. */
   readonly port: number | null

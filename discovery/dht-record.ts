@@ -23,7 +23,7 @@ export interface DhtRecord {
   readonly punches: boolean
 }
 
-/** IPv4 endpoints of the listener, best first: what is advertised, then the own addresses. */
+/** Up to three IPv4 endpoints of the listener, best first: those of its advertised URLs, then this machine's interface addresses. */
 export function announcedEndpoints(self: Announcement): Endpoint[] {
   const advertised = self.urls.flatMap((url) => {
     if (!URL.canParse(url)) return []

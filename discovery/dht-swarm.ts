@@ -39,9 +39,12 @@ export interface Introduction {
 }
 
 export interface OpenSwarm {
-  /** Announces and looks up once more; a query in flight is joined. */
+  /** Announces and looks up again, unless such a query is already in flight. */
   refresh(): void
-  /** Refreshes the DHT nodes that relay handshakes to this node: always after its address has changed, otherwise only if more are available. */
+  /**
+   * Picks the DHT nodes that relay handshakes to this node again: after an address change (`moved`), or if there are fewer than both RELAYS and
+   * `nodes`, the number of known DHT nodes.
+   */
   renew(dht: { readonly nodes: number } | 'moved'): void
   /** Destroys the swarm, and with it the DHT node `client`. */
   destroy(options: { force: boolean }): Promise<void>

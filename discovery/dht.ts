@@ -43,18 +43,18 @@ const WITHDRAW_MS_MAX = 1500
 
 /** The callbacks of the consumer of hole-punched streams. They are used on Node only. */
 export interface PunchEvents extends SeenEvents {
-  /** A stream that a node or a client has opened, with a request for a WebSocket in it. */
+  /** Called with each incoming stream from a node or client. The stream begins with an HTTP request for a WebSocket upgrade. */
   accept(socket: Duplex): void
 }
 
 export interface DhtOptions {
   readonly mode: 'private' | 'public'
-  /** `host:port` of DHT nodes. In private mode the members found otherwise are enough. */
+  /** `host:port` of DHT nodes. In private mode it may be empty, because LAN and local discovery supply DHT nodes too. */
   readonly bootstrap: readonly string[]
   /** The UDP port of the storage node. Null picks a free one. */
   readonly dhtPort: number | null
   readonly punch?: PunchEvents | undefined
-  /** Called with the address of the storage node, and with null when it closes. */
+  /** Called with the storage node's address once it is open (null in public mode), and with null when it closes to bind another address. */
   readonly onAddress?: (address: Endpoint | null) => void
 }
 
@@ -90,7 +90,7 @@ export class DhtDiscovery implements Discovery {
   #self: Announcement | null = null
   #events: DiscoveryEvents | null = null
   #session: Session | null = null
-  /** The own record that the DHT has, as far as is known. */
+  /** This node's last announced record, from `formatRecord`. Null before the first announcement, or when a DHT node returned a different record. */
   #stored: string | null = null
   #addressesChanged = false
   #stopMonitor: () => void = () => {}
@@ -284,7 +284,7 @@ export class DhtDiscovery implements Discovery {
     })
   }
 
-  /** Chooses the one address that the storage node binds. It must be the address that the others will see. */
+  /** Chooses the address that the storage node binds. It must be the source address that other DHT nodes will see. */
   async #chooseHost(self: Announcement, bootstrap: readonly Endpoint[]): Promise<string> {
     const [listening] = reachableHosts(self.host)
     if (!isWildcard(self.host) && listening !== undefined) {
@@ -316,7 +316,7 @@ export class DhtDiscovery implements Discovery {
     this.#pace.close()
     const session = this.#session
     this.#session = null
-    // The loop notices that it is closed when its query ends; destroying the nodes ends it.
+    // Close the DHT nodes before awaiting the loop: that aborts the query that the loop may be waiting for.
     if (session !== null) await closeSession(session, this.#self, linksClosed)
     await within(WITHDRAW_MS_MAX, this.#loop)
   }
@@ -338,7 +338,7 @@ async function closeSession(
     await linksClosed
     await SwarmSocket.lingered()
   }
-  // Hyperswarm withdraws its record and then destroys the client too, so it must come second. It is called even when no time is left.
+  // Destroy the swarm only after `unannounce`, because Hyperswarm withdraws its own record and then destroys its DHT node, which may be `client`.
   if (swarm !== null) await within(WITHDRAW_MS_MAX / 2, settled(swarm.destroy({ force: false })))
   await nodes.destroy()
 }

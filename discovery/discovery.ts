@@ -1,6 +1,6 @@
 /**
- * Discovery turns a topic's discovery key into hints: addresses where nodes of the topic might be. A hint is never believed, only
- * dialled. Each implementation is one file and passes test/contract/discovery.
+ * Discovery turns a topic's discovery key into hints: addresses where nodes of the topic might be. A hint is untrusted: it is only an address to
+ * dial. Each implementation is one file and passes test/contract/discovery.
  */
 
 export interface Hint {
@@ -22,7 +22,7 @@ export interface Announcement {
   readonly discoveryKey: Uint8Array
   /** Ed25519 key pair of the node: 32 byte public key, 64 byte secret key (libsodium layout). */
   readonly keyPair: { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
-  /** The TCP port of the node's one listener; with 0 it only searches, and announces nothing. */
+  /** The TCP port of the node's listener. 0 means that the caller only searches, and announces nothing. */
   readonly port: number
   /** The host the listener is bound to: `0.0.0.0`, `::`, or one address. */
   readonly host: string

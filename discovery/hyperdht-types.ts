@@ -34,7 +34,7 @@ export interface HyperDhtNode extends EventEmitter {
   readonly host: string | null
   bind(): Promise<void>
   address(): Endpoint | null
-  /** Returns the address at which the node tells its peers that it is reachable without hole punching, or null. */
+  /** Returns the address that this DHT node advertises to peers as reachable without hole punching, or null. */
   remoteAddress(): Endpoint | null
   ping(node: Endpoint): Promise<NatSample>
   /** `holepunch` is called with both ends' NAT types just before they punch, and returns whether to go on. */

@@ -32,7 +32,7 @@ const SWEEP_PAUSE_MS = 400
 const ANSWER_GAP_MS = 250
 /** The limit of packets handled per second and socket, against floods. */
 const PACKETS_PER_SECOND_MAX = 200
-/** Own questions come back by multicast loopback. After this many missing in a row the socket joins the multicast group again. */
+/** A socket normally hears its own questions by multicast loopback. After this many unheard in a row it is reopened, to rejoin the multicast group. */
 const UNANSWERED_MAX = 4
 
 export interface LanOptions {

@@ -80,7 +80,7 @@ export class LocalDiscovery implements Discovery {
     const warn = (error: unknown): void =>
       this.#events?.warning('local-failed', `${this.#folder}: ${String(error)}`)
     while (!this.#pace.closed) {
-      // A node whose disk is full still finds the others.
+      // A failed write only causes a warning, so that a node whose disk is full still finds the other nodes.
       if (self.port !== 0) await this.#write(self).catch(warn)
       await this.#read().catch(warn)
       this.#events?.swept()

@@ -1,6 +1,6 @@
 /**
- * What the DHT shows of NAT. Each reply of a DHT node says from which address the request came: that is this machine as the outside sees
- * it. The result serves diagnosis, hole punching and the choice of addresses to dial, and is never trusted beyond that.
+ * Detects this machine's NAT type from DHT replies. Each reply of a DHT node says from which address the request came: that is this machine as the
+ * outside sees it. The result serves diagnosis, hole punching and the choice of addresses to dial, and is never trusted beyond that.
  */
 import { type Endpoint, isHostIPv4, isLoopback } from './addresses.ts'
 
@@ -32,7 +32,7 @@ export interface NetworkView {
   readonly seen: readonly SeenNode[]
 }
 
-/** The DHT node `from` saw a request come from `to`. */
+/** One DHT reply: `from` is the DHT node that sent it, and `to` is this machine's endpoint as that node saw it. */
 export interface NatSample {
   readonly from: Endpoint
   readonly to: Endpoint

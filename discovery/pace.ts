@@ -15,7 +15,7 @@ export class Pace {
   #eager = true
   #quietMs: number
   #closed = false
-  /** A wake came while no loop waited: the next wait returns at once. */
+  /** Set when `wake` was called outside a `wait`. The next `wait` then returns at once. */
   #woken = false
   #isPausing = false
   #timer: ReturnType<typeof setTimeout> | undefined

@@ -16,7 +16,7 @@ const PUNCH_MS = 40_000
 const SPARE_MS = 8000
 /** The back-off after a failed punch. It doubles up to a cap, which is lower for a client because a user waits. A dial during it fails at once. */
 const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
-/** HyperDHT punches only when this many DHT nodes have shown it the kind of its NAT. */
+/** HyperDHT punches only after replies from this many DHT nodes have revealed the local NAT type. */
 const WITNESSES_MIN = 3
 /** The limit of concurrent punches: anybody who knows the discovery key can announce keys. */
 const PUNCHES_MAX = 16

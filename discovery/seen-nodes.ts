@@ -1,4 +1,7 @@
-/** The nodes that have a record in the DHT, and which of them accept hole punching. Bounded: anybody who knows the discovery key can add some. */
+/**
+ * The nodes that have a record in the DHT, and which of them accept hole punching. The list is capped, because anybody who knows the discovery key
+ * can add records.
+ */
 import type { DhtRecord } from './dht-record.ts'
 import type { SeenNode } from './nat.ts'
 

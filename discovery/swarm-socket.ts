@@ -9,7 +9,7 @@ import type { SwarmStream } from './hyperdht-types.ts'
  * does not read. Links and clients stay far below the limit.
  */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024
-/** How long the last bytes, such as the reason of a refusal, may take to be acknowledged. For TCP the kernel does this. */
+/** How long a destroyed socket waits for its last bytes, such as the reason of a refusal, to be acknowledged. For TCP the kernel would do that. */
 const LINGER_MS = 1000
 
 export class SwarmSocket extends Duplex {

@@ -48,7 +48,7 @@ export function callerOf(
   return { address, scheme: isSecure ? 'https' : 'http' }
 }
 
-/** Writes the caller into the headers, over whatever the caller has put there. */
+/** Sets `cf-connecting-ip`, `x-real-ip` and `x-forwarded-proto` to the caller's address and scheme, replacing any values that the caller sent. */
 export function markCaller(incoming: IncomingMessage, { peerKey, isProxy }: Trust): void {
   const { headers } = incoming
   const said = headers[PEER_HEADER] as string | undefined

@@ -13,7 +13,7 @@ import { type Exports, linked } from './worker/load.ts'
 import { connect } from './worker/sockets.ts'
 import { mapStacks, reasonOf } from './worker/stacks.ts'
 
-// A mistake in one request must not end the others.
+// An uncaught error in one request must not end the process, and with it all other requests.
 process.on('uncaughtException', (error) => console.error('Uncaught', error))
 process.on('unhandledRejection', (error) => console.error('Uncaught (in promise)', error))
 

@@ -11,8 +11,8 @@ import { HttpServer } from './http-server.ts'
 import type { FromFunction, FunctionEvent, StartMessage, ToFunction } from './messages.ts'
 
 /**
- * In a request, `cf-connecting-ip` is the caller's address and `x-forwarded-proto` is `http` or `https`; the caller cannot forge either. The
- * process stays until the response or the upgraded socket has closed.
+ * In a request, `cf-connecting-ip` is the caller's address and `x-forwarded-proto` is `http` or `https`; the caller cannot forge either. The process
+ * counts as busy, and is not stopped as idle, until the response or the upgraded socket has closed.
  */
 export interface Handlers {
   readonly exports: readonly string[]

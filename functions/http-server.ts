@@ -22,7 +22,7 @@ export interface HttpServerParts {
   readonly upgrade: (incoming: IncomingMessage, socket: Duplex, head: Buffer) => unknown
   /** Returns the function to hand this adopted connection to once it is idle, or null to keep it here. */
   readonly takerOf: (socket: Socket) => ((socket: Socket) => void) | null
-  /** Disables the idle timeout for connections to the server's own port. Those come from the host, which might be sending on one as it closes. */
+  /** Disables the idle timeout for connections that are not adopted. They come from the host, which might send a request just as one times out. */
   readonly keepsCallers?: boolean
 }
 

@@ -135,7 +135,7 @@ export class KvNamespace {
   }
 }
 
-/** `cacheTtl` has no effect, because nothing is cached. */
+/** Returns the requested value type. The `cacheTtl` option is ignored, because nothing is cached. */
 function typeOf(options: GetOptions | undefined): string {
   return (typeof options === 'string' ? options : options?.type) ?? 'text'
 }

@@ -17,7 +17,7 @@ export async function accessOf(client: Client): Promise<Access> {
   return { client, adminToken, writeToken: await tokenOf(client, 'write') }
 }
 
-/** Rejects after `token rotate`, because signatures made with the earlier token must not be accepted. */
+/** Rejects if the admin token was rotated since the connection was opened, because signatures made with the old token must not be accepted. */
 export async function confirmAccess({ client, adminToken }: Access): Promise<void> {
   if ((await tokenOf(client, 'admin')) !== adminToken)
     throw new Error(

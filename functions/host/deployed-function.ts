@@ -45,7 +45,7 @@ export interface Deployment {
 interface Version {
   readonly record: FunctionRecord
   readonly revision: number
-  /** The source, kept compressed so that an idle function uses little memory. Null until it is read. */
+  /** The source, kept compressed so that an idle function uses little memory. Null until the first start loads it. */
   packed: Uint8Array | null
 }
 
@@ -70,7 +70,7 @@ export class DeployedFunction {
   #served: Version | null = null
   /** The pending start of a process for `#served`, or for `#newest` while none is served. It never rejects. */
   #starting: Promise<void> | null = null
-  /** All running processes, including retired ones that are still finishing their work. */
+  /** The live processes that have finished loading, including retired ones that are still finishing their work. */
   readonly #processes = new Set<FunctionProcess>()
   #triggers = new AbortController()
   /** Resolves when this host has released the lock of the function's watch, so that another host can take over. */
@@ -95,7 +95,7 @@ export class DeployedFunction {
     return this.#served?.record.version ?? null
   }
 
-  /** Starts a process if needed and calls `use` with it, synchronously so that it cannot retire in between. Rejects when no process starts. */
+  /** Starts a process if needed and passes it to `use` with no await in between, so that the process cannot retire first. Rejects if none starts. */
   async wake<T>(use: (process: FunctionProcess) => T): Promise<Awaited<T>> {
     // Try twice, because a new version may supersede the start that this call waits for.
     for (let starts = 0; this.running === null; starts++) {
@@ -112,7 +112,7 @@ export class DeployedFunction {
     return await use(this.running)
   }
 
-  /** Switches to a new deployment. The previous version answers until the new one is ready, and stays if that cannot start. */
+  /** Switches to a new deployment. The previous version keeps serving until the new one is ready, even if the new one never starts. */
   renew(deployment: Deployment): void {
     const before = this.deployment
     this.deployment = deployment
@@ -138,7 +138,7 @@ export class DeployedFunction {
     await Promise.all([this.#following, ...[...this.#processes].map(({ ended }) => ended)])
   }
 
-  /** Kills all processes. One whose event loop is blocked would not notice that its host has exited. */
+  /** Kills the processes that have finished loading. One whose event loop is blocked would otherwise outlive the host. */
   kill(): void {
     for (const process of this.#processes) process.kill()
   }

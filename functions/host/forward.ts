@@ -102,7 +102,7 @@ function passBack(answer: IncomingMessage, outgoing: ServerResponse): void {
   }
   if (answer.headers['content-length'] === undefined) sendHead(outgoing)
   else setImmediate(() => outgoing.writableEnded || sendHead(outgoing))
-  // A body that breaks off must not look complete.
+  // If the function's response is cut short, drop the caller's connection, so that the truncated body does not look complete.
   answer.on('error', () => outgoing.destroy())
   answer.pipe(outgoing)
 }

@@ -103,7 +103,7 @@ export class FunctionProcess {
     this.#tell({ ...start, type: 'start', peerKey: this.#peerKey, authorities })
   }
 
-  /** Passes a request on, and the answer back. */
+  /** Proxies an HTTP request to the process. */
   request(incoming: IncomingMessage, outgoing: ServerResponse): void {
     this.#forwarder?.request(incoming, outgoing, this.#done)
     this.#begin()

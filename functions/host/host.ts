@@ -85,7 +85,7 @@ export class FunctionHost {
     this.#client?.close()
   }
 
-  /** Opens and closes ports, and lets the cluster know what is served here. */
+  /** Updates the routes and dedicated ports, and has the functions' statuses published if they changed. */
   #changed(): void {
     if (this.#stop.signal.aborted) return
     this.#router.update()

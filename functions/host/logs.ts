@@ -34,7 +34,7 @@ const LINES_MAX = 100
 const LINE_CHARS_MAX = 1000
 const BATCH_MS = 200
 
-/** The lines of one host. */
+/** Buffers the functions' log lines on this host, and sends them to readers. */
 export class FunctionLogs {
   /** The last lines of each function, by its name. `count` is the number of all its lines so far, including those no longer kept. */
   readonly #logs = new Map<string, { lines: LogLine[]; count: number }>()
@@ -52,7 +52,7 @@ export class FunctionLogs {
     this.#logs.delete(name)
   }
 
-  /** Takes the changes below READERS_PREFIX: starts or stops sending to a reader. */
+  /** Handles a watch event under READERS_PREFIX: starts or stops sending to that reader. */
   changed(event: WatchEvent, access: Access, node: string): void {
     const key = decodeRecordText(event.key)
     if (key.includes('/', READERS_PREFIX.length)) return
@@ -101,7 +101,7 @@ export class FunctionLogs {
   }
 }
 
-/** Yields the last lines of each host, then the new ones. Ends when the signal aborts. */
+/** Yields the buffered lines of function `name` from each host, then new lines as they come. Ends when the signal aborts. */
 export async function* followLogs(
   { client, adminToken }: Access,
   name: string,

@@ -17,14 +17,14 @@ import type { FunctionStatus } from './presence.ts'
 
 export interface RouterParts {
   readonly functions: ReadonlyMap<string, DeployedFunction>
-  /** Resolves when the host knows the functions, with false if that takes too long. */
+  /** Resolves with true once the host has loaded the functions from the store, or with false if that takes too long. */
   readonly loaded: () => Promise<boolean>
   /** Called when a function's own port has opened, or failed to open. */
   readonly changed: () => void
 }
 
 const PORT_DEFAULT = 7790
-/** On Node, connections to an own port are handed to the function's process. Bun and Deno might lose bytes, so there each request is proxied. */
+/** On Node, connections to a dedicated port are handed to the function's process. On Bun and Deno that might lose bytes, so requests are proxied. */
 const MOVES_SOCKETS = !('Deno' in globalThis || 'Bun' in globalThis)
 
 export class Router {
@@ -33,7 +33,7 @@ export class Router {
   #host = ''
   #port = 0
   readonly #ports = new Map<number, OwnPort>()
-  /** Maps each own port and host name to the name of its function. */
+  /** Maps each dedicated port and host name to the name of its function. */
   readonly #owners = new Map<number | string, string>()
 
   constructor(parts: RouterParts) {

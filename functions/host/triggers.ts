@@ -36,7 +36,10 @@ export async function followTriggers(parts: TriggerParts): Promise<void> {
   if (record.watch !== null) await followChanges(record.watch, parts)
 }
 
-/** Delivers key changes to the function. A lock keeps this on one host at a time, which resumes from the position that the last one stored. */
+/**
+ * Delivers key changes to the function. A lock keeps this on one host at a time, which resumes from the stored position: a revision, and the number
+ * of its events that were handled.
+ */
 async function followChanges(prefix: string, parts: TriggerParts): Promise<void> {
   const { client, record, run, failed, signal } = parts
   const { name } = record
@@ -56,7 +59,7 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
           for await (const event of client.watch(prefix, { from: revision, signal: until })) {
             const key = decodeRecordText(event.key)
             if (event.revision === revision && skip-- > 0) continue
-            // A new prefix may have fewer events in the stored revision than the old one had.
+            // Stop skipping: if a deploy changed the watched prefix, the stored revision may have had fewer events than `skip` counted.
             skip = 0
             done = event.revision === revision ? done + 1 : 1
             revision = event.revision

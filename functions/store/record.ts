@@ -79,7 +79,10 @@ export const FUNCTIONS_PREFIX = 'functions/'
 export const CODE_BYTES_MAX = 900_000
 export const NOT_ON_BUN = 'Bun cannot limit what a function may do: use Node or Deno'
 export const NO_BINDINGS: Bindings = { vars: {}, kv: {}, assets: null }
-/** A host of 0.1.0 knows no bundles, bindings or multiple crons. For a version that has them, it is given this stub, which answers 503. */
+/**
+ * A host of 0.1.0 knows no bundles, bindings or multiple crons. For a function version that uses any of these, it is given this stub, which answers
+ * 503.
+ */
 const REFUSAL = {
   code: `const text = 'this version of the function needs raft-p2p 0.2.0: upgrade this node'
 console.error(text)

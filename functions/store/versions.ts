@@ -62,8 +62,8 @@ export async function presentOf(access: Access, name: string): Promise<FunctionR
 }
 
 /**
- * Adds a version. Nothing changes for the hosts until the record is written, after all its `blobs`. A draft whose `codeOf` is 0 has no code
- * yet, and waits for the first deploy.
+ * Adds a version. Nothing changes for the hosts until the record is written, after all its `blobs`. A draft whose `codeOf` is 0 has no code yet, so
+ * it is only stored as pending (version 0) until the first deploy.
  */
 export function addVersion(
   access: Access,

@@ -10,8 +10,8 @@ export type Content = string | Uint8Array | Blob | ReadableStream<Uint8Array> | 
 export const streamLengths = new WeakMap<ReadableStream, number>()
 
 /**
- * The content behind each stream that `body` created. Middleware often wraps `response.body` in a new response. If nobody has read that stream,
- * the original content is sent instead, in one write.
+ * The content behind each stream that the `body` getter created. Middleware often wraps `response.body` in a new response. If nobody has read that
+ * stream, the original content is sent instead, in one write.
  */
 const sources = new WeakMap<ReadableStream, Content>()
 
@@ -33,7 +33,7 @@ export abstract class Body {
     return sources.get(content) as Content
   }
 
-  /** The content for a clone. */
+  /** Returns the content for a clone, without marking the body as used. A stream is teed. */
   static copy(body: Body): Content {
     const content = Body.#unused(body)
     if (!(content instanceof ReadableStream)) return content

@@ -13,7 +13,7 @@ const BROTLI_QUALITY = 4
 const SAMPLE_BYTES = 256
 
 interface Coding {
-  /** Flushes after each chunk, so that events arrive at once. */
+  /** Creates a compressor that flushes after each chunk, so that streamed data such as server-sent events is not delayed. */
   readonly compressor: () => Duplex
   /** Throws unless the bytes can begin a compressed body. */
   readonly tryOn: (start: Uint8Array) => unknown

@@ -1,4 +1,4 @@
-/** What a function gets beside the request or event: the cluster, its bindings, settings and secrets. */
+/** The `env` argument of a function's handlers: a client of the cluster, and the function's bindings, settings and secrets. */
 import type { Client } from '../../client/client.ts'
 import { openClient } from '../../client/connect-to.ts'
 import { type Bound, bind } from '../bindings/bindings.ts'

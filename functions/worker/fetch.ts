@@ -44,8 +44,8 @@ function isPassedOn(name: string): boolean {
 }
 
 /**
- * Returns the Accept-Encoding to send. By default the runtime would ask for gzip, which the caller may not support. zstd is removed, because
- * only some runtimes decompress it.
+ * Returns the Accept-Encoding to send. By default the runtime would ask for gzip, which the function's caller may not support if the response is
+ * proxied to it. zstd is removed, because only some runtimes decompress it.
  */
 function acceptedEncodings(headers: Headers): string {
   const asked = headers.get('accept-encoding')?.split(',') ?? []

@@ -19,7 +19,7 @@ import { abandon, couple, MESSAGE_BYTES_MAX, type PairedSocket } from './web-soc
 
 export type FetchHandler = (request: Request) => unknown
 
-/** The time limit for the response to begin, counted from the last byte of the request. */
+/** The time limit for the handler to return a response. It restarts whenever more bytes of the request arrive. */
 const ANSWER_SECONDS_MAX = 30
 
 /** The WebSocket upgrade requests, each with the bytes that were already read after its headers. */

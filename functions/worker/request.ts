@@ -9,7 +9,7 @@ export interface WorkerRequestInit extends Omit<RequestInit, 'body'> {
   readonly cf?: unknown
 }
 
-/** A request from a caller. Its parts are converted when the function reads them. */
+/** An incoming HTTP request, as input for `WorkerRequest`, which converts its headers and signal only when the function reads them. */
 export class Arrival {
   readonly adapted: Request
   readonly incoming: IncomingMessage
@@ -99,7 +99,7 @@ function arrived(arrival: Arrival): Parts {
   const isSecure = incoming.headers['x-forwarded-proto'] === 'https'
   const url = isSecure ? new URL(adapted.url.replace(/^http:/, 'https:')).href : adapted.url
   const content = method === 'GET' || method === 'HEAD' ? null : uploadOf(incoming, outgoing)
-  // With `manual`, a request that is passed on leaves redirects to the caller.
+  // With `manual`, `fetch(request)` returns a redirect instead of following it, so a proxying function passes it on to its caller.
   return { url, method, redirect: 'manual', content, arrival }
 }
 

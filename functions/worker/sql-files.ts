@@ -7,7 +7,7 @@ const TOKEN =
   /--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?|[\w$][\w$\x80-\uffff]*|\S/g
 const COMMENT = /^(--|\/\*)/
 
-/** The empty name is a temporary database, which has no name in the file system. */
+/** Whether a database name refers to a file. The empty name does not count: it means an anonymous temporary database. */
 export function isFileName(name: string): boolean {
   return name !== '' && !IN_MEMORY.test(name)
 }

@@ -26,7 +26,7 @@ export function mapStacks(sourceMap: string | null): void {
   }
 }
 
-/** Why a module did not load: the message and the frames of the project. */
+/** Formats the error from loading a module: its message and stack, without the runtime's internal frames. */
 export function reasonOf(error: unknown): string {
   const text = error instanceof Error ? (error.stack ?? `${error}`) : `it threw ${inspect(error)}`
   return text.replace(/\n {4}at (.* \()?(async )?(node:|ext:|native).*/g, '')

@@ -42,7 +42,7 @@ export class PairedSocket extends EventTarget {
     return [one, other]
   }
 
-  /** Closes `socket` without the checks of `close`, so the code may also be one that applications must not send, such as 1006. */
+  /** Closes `socket` without the checks of `close`, so the close code may be one that applications must not send, such as 1006. */
   static end(socket: PairedSocket, closing: Closing): void {
     if (socket.#state !== OPEN) return
     socket.#state = CLOSING
@@ -147,7 +147,7 @@ export function couple(end: PairedSocket, connection: WebSocket): void {
   end.accept()
 }
 
-/** Tells the function that the connection never came about. */
+/** Closes the pair with code 1006, to tell the function that the WebSocket handshake did not complete. */
 export function abandon(end: PairedSocket): void {
   PairedSocket.end(end, { code: BROKEN, reason: '' })
 }

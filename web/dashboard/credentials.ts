@@ -1,6 +1,6 @@
 /**
- * The token of this tab, and the addresses that may get it. A sign-in URL carries both, and replaces both together: a URL from a stranger must
- * never add an address to a token that the tab has already.
+ * The token of this browser tab, and the node addresses that it may be sent to. A sign-in URL carries both, and replaces both together: otherwise a
+ * URL from a stranger could make the tab send its existing token to the stranger's address.
  */
 
 export interface Credentials {
@@ -51,6 +51,6 @@ export function storeCredentials({ token, addresses }: Credentials): void {
   try {
     sessionStorage.setItem(STORAGE_KEY, String(fields))
   } catch {
-    // The browser forbids storage. The page works until it is loaded again.
+    // The browser forbids storage. The credentials then last only until the page is reloaded.
   }
 }

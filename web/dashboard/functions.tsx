@@ -1,6 +1,6 @@
 /**
  * Shows the deployed functions. Each is a signed JSON record in a key of the store (functions/store/record.ts). Any client with a write token can
- * change their keys, and the page checks no signature. So a record may hold anything.
+ * overwrite those records, and the page checks no signature. So a record may hold anything.
  */
 import { useMemo, useState } from 'preact/hooks'
 import { decodeJsonObject } from '../../base/json.ts'

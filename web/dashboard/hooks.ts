@@ -17,7 +17,7 @@ export interface Store {
 }
 
 export interface Reading<T> {
-  /** Undefined until the first answer. It stays when a later read fails. */
+  /** The result of the last successful read, or undefined before the first. */
   readonly value?: T
   readonly problem: string | null
 }

@@ -12,7 +12,10 @@ export interface Branch {
   readonly isFolder: boolean
 }
 
-/** Reads the first keys and folders directly below `prefix`. It skips over each folder, so even one with a million keys normally costs one request. */
+/**
+ * Reads up to `limit` keys and folders directly below `prefix`. It skips over each folder, so even one with a million keys normally costs one
+ * request.
+ */
 export async function readLevel(
   client: Client,
   prefix: Uint8Array,
@@ -55,7 +58,7 @@ export async function* historyOf(
 }
 
 /**
- * Finds the oldest uncompacted revision by binary search up to `newest`, which the cluster has reached. Each probe watches all keys from one
+ * Finds the oldest uncompacted revision by binary search up to `newest`, which must be an existing revision. Each probe watches all keys from one
  * revision, and returns at once, because every revision has a change.
  */
 async function oldestRemembered(client: Client, newest: number, signal: AbortSignal) {

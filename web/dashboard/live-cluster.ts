@@ -53,7 +53,7 @@ export class LiveCluster {
   /** The nodes that have ever answered. */
   readonly #nodeIds = new Set<string>()
 
-  /** The addresses of members that the page does not ask. */
+  /** The addresses of members that the page does not poll. */
   readonly unasked = computed(() => {
     const answers = this.#answers.value
     return (this.status.value?.members ?? [])

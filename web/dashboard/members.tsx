@@ -1,4 +1,4 @@
-/** The members and their actions. Each action is a dry run first. */
+/** The Members view, with admin actions such as promote and remove. Each action shows a dry run before the user confirms it. */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'

@@ -108,7 +108,7 @@ function ringNode(member: MemberStatus, cluster: LiveCluster): RingNode {
   return { id: String(memberId), name, role, term: own?.term ?? null, note }
 }
 
-/** A link is down when one of its ends reports that. It has no line when neither end reports. */
+/** A link is drawn as down if either end reports it down. It is not drawn at all if there is no report from either end. */
 function ringLinks(status: NodeStatus): RingLink[] {
   return status.members.flatMap((from, at) =>
     status.members.slice(at + 1).flatMap((to): RingLink[] => {

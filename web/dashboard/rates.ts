@@ -29,7 +29,10 @@ const FRESH_MS = 1800
 const KEPT_MS = 120_000
 
 export class Rates {
-  /** The last scrape of each process. The address is not the key: counters reset at a restart, and a proxy hides which node answers. */
+  /**
+   * The last scrape of each node process, keyed by its identity and start time. An address would not do as the key: counters reset at a restart, and
+   * a proxy hides which node answers.
+   */
   readonly #scrapes = new Map<string, Scrape>()
 
   add(text: string, atMs: number): void {

@@ -2,8 +2,8 @@
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 
 /**
- * Chooses the status to show. Example: n1 is cut off and still leads term 2, while n2 follows n3 in term 3. The page believes n2. Without any
- * leader it believes the node that reaches the most voters.
+ * Chooses the status to show: one that knows the leader of the highest term, preferably that leader's own. Example: n1 is cut off and still leads
+ * term 2, while n2 follows n3 in term 3. The page believes n2. Without any leader it believes the node that reaches the most voters.
  */
 export function bestInformed(statuses: readonly NodeStatus[]): NodeStatus | null {
   const leaderTerm = ({ leaderId, term }: NodeStatus) => (leaderId === null ? -1 : term)

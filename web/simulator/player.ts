@@ -75,7 +75,7 @@ export class Player {
     this.seek(stopMs ?? 0)
   }
 
-  /** The actions happen in the next millisecond. They replace all actions that were planned for later. */
+  /** Performs the actions in the next simulated millisecond, and discards all actions that were planned from then on. */
   act(...wanted: readonly Omit<Action, 'atMs'>[]): void {
     const atMs = this.stage.nowMs + 1
     const added = wanted.map((action) => ({ ...action, atMs }))

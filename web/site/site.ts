@@ -23,7 +23,7 @@ const read = (source: string): Buffer => readFileSync(join(ROOT, source))
 export function makeSite(): Map<string, string | Buffer> {
   const files = new Map<string, string | Buffer>()
   const sources = new Set(['README.md'])
-  // A Set grows while it is walked, so this visits what the links add.
+  // Iteration over a Set includes items added meanwhile, so this loop also visits the files that `linkTo` adds.
   for (const source of sources) {
     const path = pathOf(source)
     const linkTo: LinkTo = (target) => {
@@ -78,7 +78,7 @@ function render(markdown: string, resolve: (href: string) => string): string {
       },
     },
   })
-  // Wide blocks scroll, and the keyboard must reach them for that.
+  // Make code blocks and tables focusable, so that wide ones can be scrolled with the keyboard.
   return marked.parse(markdown, { async: false }).replace(/<(pre|table)>/g, '<$1 tabindex="0">')
 }
 

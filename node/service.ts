@@ -9,8 +9,8 @@ import type {
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import type { Index, Term } from './raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
-import type { WatchRead } from './replica/watch-history.ts'
-import type { ChangeHistory } from './state/machine.ts'
+import type { WatchRead, WatchScope } from './replica/watch-history.ts'
+import type { ChangeHistory, LongRead } from './state/machine.ts'
 
 export type {
   Alarm,
@@ -22,7 +22,8 @@ export type {
   SnapshotStatus,
 } from '../protocol/status.ts'
 export type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
-export type { WatchRead } from './replica/watch-history.ts'
+export type { WatchRead, WatchScope } from './replica/watch-history.ts'
+export type { LongAnswer, LongRead } from './state/machine.ts'
 
 /** Encoded Commands (protocol/protocol.ts) that came from one client in one turn. */
 export interface CommandBatch {
@@ -47,13 +48,24 @@ export interface Service {
     batch: CommandBatch,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void
+  /**
+   * Returns false in the middle of a large write, when neither a deferred query nor the changes may be read. `resume` is then called once, as soon
+   * as they may.
+   */
+  isReadable?(resume: () => void): boolean
+  /** Begins a query that was answered with `long`, on the present state. Returns null if that cannot be read. */
+  beginLongRead?(query: Uint8Array): LongRead | null
   /** Returns the changes of the cursor's keys from its revision on, as many as fit into one answer. */
-  readChanges(cursor: WatchCursor): WatchRead | ErrorBody
+  readChanges(cursor: WatchCursor, scope?: WatchScope): WatchRead | ErrorBody
   /**
    * Call it after `readChanges` found nothing. It calls `wake` once, when it is time to read again, with the revision at which that read may start.
    * Returns a function that cancels, or null when there are too many watches.
    */
-  awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null
+  awaitChange(
+    cursor: WatchCursor,
+    wake: (from: number) => void,
+    isPatient?: boolean,
+  ): (() => void) | null
   /** Returns the change history for etcd's watches, or null while this node has none, is stopping or is in quarantine. */
   watched?(): Watched | null
   /** Whether a claim is held, gone or still waiting, as far as this node has applied. */
@@ -83,7 +95,7 @@ export interface Service {
 }
 
 export interface Watched {
-  readonly history: Pick<ChangeHistory, 'firstRevision' | 'etcdLeaseId'>
+  readonly history: Pick<ChangeHistory, 'firstRevision' | 'oldestRevision' | 'etcdLeaseId'>
   /** Watches have been woken for all changes up to this revision. So a watch that still waits has no events up to it. */
   readonly revision: number
 }

@@ -3,6 +3,7 @@
 import { LIMITS } from '../../options/config.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/protocol.ts'
 import { MESSAGE_BYTES_MAX, STEPS_MAX } from '../../protocol/request-limits.ts'
+import { LONG_READ_LIMITS } from './requests/long-reads.ts'
 import { READ_LIMITS } from './requests/read-scheduler.ts'
 import { OPENING_LIMITS } from './requests/session-openings.ts'
 
@@ -11,10 +12,11 @@ export const BACKUP_PART_BYTES = 256 * 1024
 
 export const GATEWAY_LIMITS = {
   ...READ_LIMITS,
+  ...LONG_READ_LIMITS,
   ...OPENING_LIMITS,
   keyBytesMax: KEY_BYTES_MAX,
   valueBytesMax: VALUE_BYTES_MAX,
-  /** The most comparisons of a transaction, and the most steps (operations) in each of its two branches. Members apply them in one turn. */
+  /** The most comparisons of a transaction, and the most steps (operations) in each of its two branches. */
   stepsMax: STEPS_MAX.default,
   /** Clients at a time: WebSockets, and HTTP or gRPC connections with a request under way. Links to peers do not count. */
   clientsMax: 10_000,

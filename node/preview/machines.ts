@@ -9,7 +9,7 @@ import {
   type KvOperation,
   writeItem,
 } from '../../protocol/protocol.ts'
-import { HISTORY_BYTES_MAX } from '../state/kv/history.ts'
+import { HISTORY_BYTES_MAX } from '../state/kv/history/history.ts'
 import { KvMachine } from '../state/kv/kv.ts'
 import { Leases } from '../state/kv/leases.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'

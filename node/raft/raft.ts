@@ -349,13 +349,13 @@ export class Raft {
     return { messages: this.#messages.splice(0), save: this.#disk.take() }
   }
 
-  /** Returns the effects to perform, and forgets them. */
-  ready(): Ready {
+  /** Returns the effects to perform, and forgets them. Without `takesCommitted`, the driver gets committed entries by `takeCommitted` alone. */
+  ready(takesCommitted = true): Ready {
     this.#leadership?.sendDue()
     if (this.#leadership?.mustStepDown) this.#stepDownAfterRemoval(this.#leadership)
     this.#log.unload(this.#options.appliedBytesMax ?? Number.POSITIVE_INFINITY)
     this.#invariants.check(this)
-    const committed = this.takeCommitted()
+    const committed = takesCommitted ? this.takeCommitted() : []
     if (this.#leadership !== null) this.#outcomes.push(...this.#leadership.takeOutcomes())
     const ready: Ready = {
       changes: this.#outcomes,

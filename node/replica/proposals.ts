@@ -89,6 +89,12 @@ export class Proposals<Requester> {
     return requesters
   }
 
+  /** Returns the decoded commands of the entry, if this leader proposed it. */
+  commandsOf({ index, term }: EntryId): Command[] | undefined {
+    const proposed = this.#byIndex.get(index)
+    return proposed?.term === term ? proposed.proposals.map(({ command }) => command) : undefined
+  }
+
   /** Removes and returns what this leader proposed at this index, or null. `same` is false when another leader's entry replaced it. */
   applied({ index, term }: EntryId): {
     readonly proposals: readonly Proposal<Requester>[]

@@ -9,6 +9,7 @@ import type { Command } from '../../protocol/protocol.ts'
 import type { StateHash } from '../../protocol/status.ts'
 import type { ForwardReply, PeerFrame } from '../frames.ts'
 import { decodeChangeAnswer } from '../members/change-request.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
 import { nextDueMs } from '../members/member-secret.ts'
 import { type Applicant, MemberChanges } from '../members/membership.ts'
 import type { ConfigurationAt, RaftLog } from '../raft/log.ts'
@@ -29,9 +30,11 @@ import {
   encodeCommandBatch,
   readCommandBatch,
 } from '../state/command-batch.ts'
-import { LogClock } from '../state/log-clock.ts'
+import { LogClock, OUTAGE_LEVEL } from '../state/log-clock.ts'
+import type { LongRead } from '../state/machine.ts'
 import type { StateQuota } from '../state/state-quota.ts'
 import { Answers, answerOf, failed, type Requester } from './answers.ts'
+import { Applier } from './applier.ts'
 import { Autopilot, type AutopilotDefaults } from './autopilot-driver.ts'
 import { StateComparison } from './divergence.ts'
 import { carriesChange, type Forward, Forwards, HeardForwards, requestsOf } from './forwards.ts'
@@ -87,6 +90,7 @@ export class Replica {
   readonly #heardForwards = new HeardForwards()
   readonly #reads: LinearizableReads
   readonly #clock: LogClock
+  readonly #applier: Applier
   #tick = 0
   readonly #roles: RoleMonitor
   readonly #views: LeaderViews
@@ -118,6 +122,15 @@ export class Replica {
         const { logTimeMs, leaseDueMs } = this.#applied
         return nextDueMs(this.committed, { logTimeMs, dueMs: leaseDueMs }) !== null
       },
+      reportsOutages: () =>
+        featureLevelOf(this.committed) >= OUTAGE_LEVEL && (this.counts?.leases ?? 0) > 0,
+      electionMs: options.raft.electionTicks * options.tickMs,
+    })
+    this.#applier = new Applier({
+      raft: this.#raft,
+      slicesMax: options.raft.applyCountMax,
+      begin: (entry) => this.#applied.applyInSlices(entry, this.#writes.commandsOf(entry)),
+      applied: (entry, outcomes) => this.#answerWrites(entry, outcomes),
     })
     this.#writes = new WriteIntake({
       raft: this.#raft,
@@ -222,9 +235,21 @@ export class Replica {
     return this.#applied.usedShares
   }
 
+  /** Whether a large entry is applied in part. Until it is complete, no deferred query, `keyHistory` or `stateHash` may be read. */
+  get isMidEntry(): boolean {
+    return this.#applier.isMidEntry
+  }
+
   /** The hash of the whole applied state: the machine's and the sessions'. */
   get stateHash(): StateHash {
+    invariant(!this.isMidEntry, 'a state is hashed only between two entries')
     return { index: this.#raft.log.appliedIndex, hash: this.#applied.hash() }
+  }
+
+  /** Returns null if the state cannot be read now. */
+  beginLongRead(query: Uint8Array): LongRead | null {
+    if (this.isMidEntry || this.#comparison.quarantined) return null
+    return this.#applied.beginLongRead(query, this.#clock.estimateMs)
   }
 
   get logTime(): Pick<AppliedState, 'logTimeMs' | 'moves'> {
@@ -326,7 +351,7 @@ export class Replica {
       repeats: 0,
     }
     this.#requests.add(pending)
-    if (request.type === 'query' && request.consistency === 'stale') this.#answerQuery(pending)
+    if (isStaleRead(request) && !this.isMidEntry) this.#answerQuery(pending)
     else if (count >= pendingRequestsMax || bytes >= pendingRequestBytesMax)
       this.#answers.fail(pending, 'overloaded', 'too many requests wait at this node: retry later')
     else if (read !== null && 'code' in read) {
@@ -355,8 +380,9 @@ export class Replica {
     this.#raft.saveProgressed()
   }
 
-  /** Captures the state for a snapshot. Returns null in quarantine: a wrong state must not reach other nodes or replace the log. */
+  /** Captures the state for a snapshot. Returns null in the middle of an entry, and in quarantine: a wrong state must not reach other nodes or replace the log. */
   capture(): Captured | null {
+    if (this.isMidEntry) return null
     return this.#comparison.quarantined ? null : capture(this.#raft.log, this.#applied)
   }
 
@@ -365,6 +391,7 @@ export class Replica {
     invariant(applied.index === snapshot.id.index, 'state and snapshot differ in index')
     if (!this.#raft.installed(snapshot)) return false
     this.#applied = applied
+    this.#applier.abandon()
     this.#clock.restart()
     return true
   }
@@ -393,16 +420,16 @@ export class Replica {
   }
 
   /**
-   * Ends a turn: dispatches requests, applies committed entries, and returns the effects. `hasTime` says whether another entry may be applied; the
-   * first one always is. The state never depends on how many a turn applies.
+   * Ends a turn: dispatches requests, applies committed entries, and returns the effects. `hasTime` says whether another slice of an entry may be
+   * applied; the first one always is. The state never depends on how many a turn applies.
    */
   drain(hasTime: () => boolean = () => true): ReplicaEffects {
     this.#roles.note()
     this.#dispatch()
     this.#writes.endTurn()
-    const ready = this.#raft.ready()
+    const ready = this.#raft.ready(false)
     for (const { to, message } of ready.messages) this.#out.send(to, { type: 'raft', message })
-    this.#applyCommitted(ready.committed[0], hasTime)
+    this.#applier.run(hasTime)
     for (const { requestId, index } of ready.reads) this.#reads.confirmed(requestId, index)
     for (const id of ready.readsLost) this.#reads.lost(id)
     // Answer the changes even if this node no longer leads: a leader that removed itself has stepped down, but its change is done.
@@ -411,7 +438,7 @@ export class Replica {
     this.#roles.note()
     this.#views.noteApplied()
     this.#staleness.note(this.#tick, this.#views.heard)
-    this.#reads.serveDue()
+    if (!this.isMidEntry) this.#reads.serveDue()
     this.#views.share(this.#tick)
     const alarm = this.#comparison.turn()
     if (alarm !== null) this.#out.event('state.diverged', 'error', { detail: alarm })
@@ -423,7 +450,15 @@ export class Replica {
   // --- sending requests where they can be answered --------------------------------------------------------------
 
   #dispatch(): void {
-    const due = this.#requests.takeDue(this.#tick)
+    let due = this.#requests.takeDue(this.#tick)
+    if (due.some(({ request }) => isStaleRead(request))) {
+      // These reads arrived in the middle of an entry. They need no leader, only a complete state.
+      this.#reads.wait(
+        0,
+        due.filter(({ request }) => isStaleRead(request)),
+      )
+      due = due.filter(({ request }) => !isStaleRead(request))
+    }
     if (due.length === 0) return
     const [{ role }, { leader }] = [this.#raft, this.#comparison]
     if (leader === null) {
@@ -577,18 +612,8 @@ export class Replica {
 
   // --- applying -------------------------------------------------------------------------------------------------
 
-  #applyCommitted(first: Entry | undefined, hasTime: () => boolean): void {
-    let left = this.#options.raft.applyCountMax
-    for (let entry = first; entry !== undefined; ) {
-      this.#apply(entry)
-      entry = --left > 0 && hasTime() ? this.#raft.takeCommitted()[0] : undefined
-    }
-  }
-
-  #apply(entry: Entry): void {
+  #answerWrites(entry: Entry, outcomes: readonly Uint8Array[]): void {
     const { proposals, same } = this.#writes.applied(entry) ?? NOT_PROPOSED
-    const commands = same ? proposals.map(({ command }) => command) : undefined
-    const outcomes = this.#applied.apply(entry, commands)
     this.#clock.applied(entry)
     proposals.forEach(({ requesters }, position) => {
       const outcome = outcomes[position]
@@ -624,6 +649,8 @@ export class Replica {
   #read(query: Uint8Array): ServiceAnswer {
     const { quarantined, alarm } = this.#comparison
     if (quarantined) return failed('no-leader', alarm ?? 'in quarantine')
+    if (this.isMidEntry)
+      return failed('overloaded', 'this node is applying a large write: retry later')
     return answerOf(this.#applied, query, this.#clock.estimateMs)
   }
 
@@ -634,6 +661,10 @@ export class Replica {
     for (const requester of this.#writes.abandon()) this.#redirect(requester)
     this.#memberChanges.leadershipEnded()
   }
+}
+
+function isStaleRead(request: ServiceRequest): boolean {
+  return request.type === 'query' && request.consistency === 'stale'
 }
 
 function requestBody({ request }: Pending): Uint8Array {

@@ -14,19 +14,29 @@
  *   read(A)                  6         B        (7, 0)    (5, 0)    returns a/2; A is up to date
  *   tick(WAIT_MS)            6         none     (7, 0)    (7, 0)    B wakes without events, and its cursor advances
  *
- * Once the history has dropped revision 5, a read from (5, 0) returns null. The last step keeps that from happening to the idle B.
+ * Once the history has dropped revision 6, a read from (5, 0) returns null for A. It still succeeds for B, which has lost no change of its own.
  */
-import { ByteWriter, startsWith } from '../../protocol/bytes.ts'
-import { encodeChanges, type WatchCursor, type WatchPosition } from '../../protocol/protocol.ts'
-import type { Change } from '../state/kv/history.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import {
+  encodeChanges,
+  isInRange,
+  type KeyRange,
+  keyAfter,
+  rangeOf,
+  type WatchCursor,
+  type WatchPosition,
+} from '../../protocol/protocol.ts'
+import type { Change } from '../state/kv/history/history.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { packBytes } from '../state/sessions/kept-reply.ts'
 
 /** An answer ends with the event that brings it to this size. */
 const ANSWER_BYTES = 256 * 1024
-/** One read scans at most this much of the history, except to finish a revision. */
+/** Beyond this many changes in one turn, every waiter is woken to look for its own, instead of each change being matched against the waiters. */
+export const MATCHED_CHANGES_MAX = 20_000
+/** One read is given at most this much by the history, except to finish a revision. */
 const SCAN_BYTES = 1024 * 1024
-/** An idle watch is woken after this time, so that its cursor does not fall out of the history and the client sees that the node is alive. */
+/** An idle watch is woken after this time, so that its cursor stays recent and the client sees that the node is alive. */
 const WAIT_MS = 5000
 const SWEEP_MS = 1000
 /** The limit on waiting watches, across all clients. Each takes the size of its key plus a few hundred bytes. */
@@ -48,10 +58,19 @@ export interface WatchRead {
   readonly scannedBytes: number
 }
 
+/** What an etcd watch needs beyond its cursor. */
+export interface WatchScope {
+  /** The keys that are wanted, all of which the cursor's target covers. The cursor's `skip` counts only their events. */
+  readonly range: KeyRange
+  /** Whether the watch goes on waiting while this node has no leader. */
+  readonly isPatient: boolean
+}
+
 interface Waiting {
   /** The first revision that the watch is interested in. */
   readonly from: number
   readonly sinceMs: number
+  readonly isPatient: boolean
   /** Called once. The cursor may advance to `from`, because the watch has no events before that revision. */
   readonly wake: (from: number) => void
 }
@@ -86,11 +105,12 @@ export class Watches {
     return this.#latest.revision
   }
 
-  /** Returns the events from the cursor on, up to ANSWER_BYTES and SCAN_BYTES, or null when the history does not reach back that far. */
-  read(history: ChangeHistory, cursor: WatchCursor): WatchRead | null {
+  /** Returns the events from the cursor on, up to ANSWER_BYTES and SCAN_BYTES, or null when the history has dropped one of them. */
+  read(history: ChangeHistory, cursor: WatchCursor, scope?: WatchScope): WatchRead | null {
     const { revision } = history
     const target = nameOf(cursor)
-    const name = `${cursor.from} ${cursor.skip} ${cursor.hasPrevious} ${target}`
+    const keys = scope === undefined ? target : nameOfRange(scope.range)
+    const name = `${cursor.from} ${cursor.skip} ${cursor.hasPrevious} ${keys}`
     if (this.#last?.name === name && this.#last.revision === revision) {
       const { from, body, isIdle, isCurrent } = this.#last.read
       return { from, body, isIdle, isCurrent, scannedBytes: 0 }
@@ -98,7 +118,7 @@ export class Watches {
     const { first, revision: latestRevision, byName } = this.#latest
     const isInLatest = revision === latestRevision && cursor.from >= first
     const changes = isInLatest ? byName.get(target) : undefined
-    const read = readChanges(history, cursor, changes)
+    const read = readChanges(history, cursor, scope?.range ?? rangeOfCursor(cursor), changes)
     if (read !== null) this.#last = { name, revision, read }
     return read
   }
@@ -107,10 +127,10 @@ export class Watches {
    * Calls `wake` once, when there may be events from the cursor on. Returns a function that cancels the wait, or null when there are too many
    * watches.
    */
-  wait(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
+  wait(cursor: WatchCursor, wake: (from: number) => void, isPatient = false): (() => void) | null {
     if (this.#count >= WATCHES_MAX) return null
     const name = nameOf(cursor)
-    const waiting = { from: cursor.from, sinceMs: this.#nowMs, wake }
+    const waiting = { from: cursor.from, sinceMs: this.#nowMs, isPatient, wake }
     const others = this.#waiting.get(name)
     if (others === undefined) {
       this.#waiting.set(name, new Set([waiting]))
@@ -131,7 +151,12 @@ export class Watches {
     const changes = history.changesFrom(first)
     // The history does not reach back to the previous call, as after a snapshot has replaced the state, so wake every watch.
     if (changes === null) return this.#wakeWhere(() => true, first)
+    let left = MATCHED_CHANGES_MAX
     for (const change of changes) {
+      if (left-- === 0) {
+        byName.clear()
+        return this.#wakeWhere(() => true, first)
+      }
       for (const name of this.#namesOf(change.key)) {
         const others = byName.get(name)
         if (others === undefined) byName.set(name, [change])
@@ -161,6 +186,11 @@ export class Watches {
   /** Wakes every waiting watch, whether or not it has events. */
   wakeAll(): void {
     this.#wakeWhere(() => true, this.#latest.revision + 1)
+  }
+
+  /** Wakes the watches that must be told when this node has no leader. */
+  wakeImpatient(): void {
+    this.#wakeWhere(({ isPatient }) => !isPatient, this.#latest.revision + 1)
   }
 
   #wakeWhere(isDue: (waiting: Waiting) => boolean, revision: number): void {
@@ -202,19 +232,21 @@ export class Watches {
 function readChanges(
   history: ChangeHistory,
   cursor: WatchCursor,
+  range: KeyRange,
   known?: readonly Change[],
 ): WatchRead | null {
-  const { target, isKey, hasPrevious } = cursor
+  const { hasPrevious, skip } = cursor
   const { revision: lastRevision } = history
   const from = cursor.from === 0 ? lastRevision + 1 : cursor.from
   const events = new ByteWriter(256)
   if (from > lastRevision) return found({ from, skip: cursor.skip }, events, 0, true)
-  const changes = known ?? history.changesFrom(from)
+  const unseen = known === undefined ? history.changesIn?.(range, cursor) : undefined
+  const changes = unseen === undefined ? (known ?? history.changesFrom(from)) : unseen
   if (changes === null) return null
   let scannedBytes = 0
   /** The revision being scanned, and how many of its events matched this watch so far. */
   let revision = from
-  let count = 0
+  let count = unseen === undefined ? 0 : skip
   for (const change of changes) {
     if (change.revision < from) continue
     const isNext = change.revision !== revision
@@ -224,8 +256,7 @@ function readChanges(
       return found({ from: revision, skip: count }, events, scannedBytes, false)
     }
     scannedBytes += change.event.length
-    const { key } = change
-    if ((isKey && key.length > target.length) || !startsWith(key, target)) continue
+    if (!isInRange(change.key, range)) continue
     count++
     if (revision === from && count <= cursor.skip) continue
     events.bytes(hasPrevious ? change.event : change.alone)
@@ -246,4 +277,12 @@ function found(
 
 function nameOf({ target, isKey }: WatchCursor): string {
   return isKey ? packBytes(target) + WHOLE_KEY : packBytes(target)
+}
+
+function nameOfRange({ from, to }: KeyRange): string {
+  return WHOLE_KEY + packBytes(from) + (to === null ? '' : WHOLE_KEY + packBytes(to))
+}
+
+function rangeOfCursor({ target, isKey }: WatchCursor): KeyRange {
+  return isKey ? { from: target, to: keyAfter(target) } : rangeOf(target)
 }

@@ -33,7 +33,9 @@ interface UnfitCommand {
  * are not applied yet touch this many keys in total. A member takes about 0.1 s to apply that backlog, including the last command admitted.
  */
 const EXTRA_WORK_MAX = 20_000
-/** An entry is applied without yielding, so a batch ends once it touches this many such keys, which takes about 10 ms. */
+/** A command that touches no more than this many such keys, like the release of a lock, is not refused for the backlog of others. */
+const SMALL_WORK_MAX = 16
+/** Reads wait while an entry is applied, so a batch ends once it touches this many such keys, which takes about 10 ms. */
 const BATCH_WORK_MAX = 2000
 
 interface WriteIntakeParts {
@@ -95,7 +97,7 @@ export class WriteIntake {
     const reason = this.#parts.raft.proposalRefusal(proposals.gatheredBytes)
     if (reason !== null) return reason === 'transferring' ? 'not-leader' : reason
     const extraWork = this.#parts.applied().extraWorkOf(command)
-    if (extraWork > 0 && proposals.extraWork >= EXTRA_WORK_MAX) return 'overloaded'
+    if (extraWork > SMALL_WORK_MAX && proposals.extraWork >= EXTRA_WORK_MAX) return 'overloaded'
     if (this.#parts.applied().needsLogTime(command) && !this.#stamp()) return 'not-leader'
     proposals.gather(bytes, command, requester, extraWork)
     return null
@@ -138,6 +140,10 @@ export class WriteIntake {
     if (result.ok) return this.#proposals.entered(result.id)
     mark('writes: what was gathered does not enter the log')
     for (const requester of this.#proposals.giveUp()) this.#parts.retryLater(requester)
+  }
+
+  commandsOf(id: EntryId): Command[] | undefined {
+    return this.#proposals.commandsOf(id)
   }
 
   /** Removes and returns what this leader proposed at this index, or null. `same` is false when another leader's entry replaced it. */

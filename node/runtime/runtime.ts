@@ -37,12 +37,14 @@ import type {
   Backup,
   CommandBatch,
   LeaderInfo,
+  LongRead,
   NodeStatus,
   Service,
   ServiceAnswer,
   ServiceRequest,
   Watched,
   WatchRead,
+  WatchScope,
 } from '../service.ts'
 import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
 import { SnapshotDriver } from '../snapshots/snapshot-driver.ts'
@@ -105,6 +107,8 @@ export class Runtime implements Service, TransportEvents {
   readonly #sender: PeerSender
   readonly #watches = new Watches()
   readonly #claimWaiters = new ClaimWaiters()
+  /** The callbacks of `isReadable` that wait for the end of a large entry. */
+  readonly #pausedReaders = new Set<() => void>()
   /** The read round of the last heartbeat received. The leader begins a new round to confirm its leadership for linearizable reads. */
   #readRound = 0
   #isLogFull = false
@@ -260,11 +264,15 @@ export class Runtime implements Service, TransportEvents {
     this.#quorum.tick(this.#replica, cause === null ? this.#reach : { cause })
     this.#quorumNews.tick(this.#replica, this.#quorum.lost)
     if (this.#replica !== null) this.#reports?.tick(this.#replica)
+    this.#replica?.keyHistory?.tick?.(elapsedMs)
     this.#watches.tick(elapsedMs)
     this.#claimWaiters.tick(elapsedMs)
     this.#contact?.tick(this.#watches.count + this.#claimWaiters.count > 0)
     // If this node is cut off from the leader, end the long polls and let the clients move to another node.
-    if (this.#contact?.refusal) this.#wakePolls()
+    if (this.#contact?.refusal) {
+      this.#watches.wakeImpatient()
+      this.#claimWaiters.wakeAll()
+    }
     this.#wake()
   }
 
@@ -416,16 +424,38 @@ export class Runtime implements Service, TransportEvents {
     return cancel
   }
 
-  readChanges(cursor: WatchCursor): WatchRead | ErrorBody {
-    const history = this.#history()
-    if ('code' in history) return history
-    const read = this.#watches.read(history, cursor)
-    if (read === null) return compacted(cursor.from, history.firstRevision)
-    return read.isIdle ? (this.#contact?.refusal ?? read) : read
+  isReadable(resume: () => void): boolean {
+    if (this.#closed || this.#replica?.isMidEntry !== true) return true
+    this.#pausedReaders.add(resume)
+    return false
   }
 
-  awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
-    return this.#watches.wait(cursor, wake)
+  #resumeReaders(): void {
+    for (const resume of this.#pausedReaders) {
+      this.#pausedReaders.delete(resume)
+      resume()
+    }
+  }
+
+  beginLongRead(query: Uint8Array): LongRead | null {
+    return this.#replica?.beginLongRead(query) ?? null
+  }
+
+  readChanges(cursor: WatchCursor, scope?: WatchScope): WatchRead | ErrorBody {
+    const history = this.#history()
+    if ('code' in history) return history
+    const read = this.#watches.read(history, cursor, scope)
+    if (read === null)
+      return compacted(cursor.from, history.oldestRevision ?? history.firstRevision)
+    return read.isIdle && !scope?.isPatient ? (this.#contact?.refusal ?? read) : read
+  }
+
+  awaitChange(
+    cursor: WatchCursor,
+    wake: (from: number) => void,
+    isPatient = false,
+  ): (() => void) | null {
+    return this.#watches.wait(cursor, wake, isPatient)
   }
 
   watched(): Watched | null {
@@ -436,6 +466,8 @@ export class Runtime implements Service, TransportEvents {
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody {
     const history = this.#history()
     if ('code' in history) return history
+    // The entry that is being applied may have yet to put the claim.
+    if (this.#replica?.isMidEntry && request.token > this.revision()) return 'waiting'
     const status =
       history.claimStatusOf?.(request) ??
       errorBody(
@@ -465,11 +497,6 @@ export class Runtime implements Service, TransportEvents {
       return errorBody('no-leader', comparison.alarm ?? 'this node is in quarantine')
     }
     return keyHistory
-  }
-
-  #wakePolls(): void {
-    this.#watches.wakeAll()
-    this.#claimWaiters.wakeAll()
   }
 
   status(): NodeStatus {
@@ -519,6 +546,7 @@ export class Runtime implements Service, TransportEvents {
   }
 
   revision(): number {
+    if (this.#replica?.isMidEntry) return this.#watches.revision
     return this.#replica?.keyHistory?.revision ?? 0
   }
 
@@ -562,7 +590,9 @@ export class Runtime implements Service, TransportEvents {
       this.#replica?.close()
       this.#drain()
       this.#closed = true
-      this.#wakePolls()
+      this.#resumeReaders()
+      this.#watches.wakeAll()
+      this.#claimWaiters.wakeAll()
       this.#cancelWake()
     }
     this.#snapshots?.close()
@@ -609,9 +639,10 @@ export class Runtime implements Service, TransportEvents {
       if (event === 'member.regressed') this.#alarms.regressed(fields)
     }
     this.#requests.answer(answers)
-    if (replica.keyHistory !== null) {
+    if (replica.keyHistory !== null && !replica.isMidEntry) {
       this.#claimWaiters.applied(replica.keyHistory)
       this.#watches.applied(replica.keyHistory)
+      this.#resumeReaders()
     }
     this.#alarms.show('divergence', replica.comparison.alarm)
     this.#alarms.show('quota', replica.quota.takeAlarm())

@@ -82,7 +82,7 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
     state: replica.quota.size,
     keys: replica.counts?.keys,
     logTimeMs: replica.estimatedLogTimeMs,
-    stateHash: replica.stateHash,
+    stateHash: replica.isMidEntry ? (replica.stateHashes.at(-1) ?? null) : replica.stateHash,
     stateHashes: replica.stateHashes,
     quorum: {
       needed: raft.tracker.needed,

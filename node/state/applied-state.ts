@@ -6,6 +6,7 @@
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { type Checked, hex, integer, listOf, objectOf, optional } from '../../base/pure/shapes.ts'
+import { runWhole, type Sliced } from '../../base/pure/slices.ts'
 import { ByteWriter, MalformedError, orNull } from '../../protocol/bytes.ts'
 import {
   type Command,
@@ -19,8 +20,8 @@ import type { Entry, Index } from '../raft/types.ts'
 import { CommandBatchReader } from './command-batch.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
 import { LEASES_MAX } from './kv/leases.ts'
-import { decodeLogTime } from './log-clock.ts'
-import type { ChangeHistory, Restorer, StateMachine } from './machine.ts'
+import { decodeTimeEntry } from './log-clock.ts'
+import type { ChangeHistory, LongRead, Restorer, StateMachine } from './machine.ts'
 import { cutIntoPieces, PieceJoiner } from './pieces.ts'
 import { IdempotencyKeys, KEY_TTL_MS } from './sessions/idempotency-keys.ts'
 import { SESSION_BYTES, SESSION_TTL_MS, SESSIONS_MAX, Sessions } from './sessions/sessions.ts'
@@ -252,8 +253,13 @@ export class AppliedState {
    * passes them as `decoded`.
    */
   apply(entry: Entry, decoded?: readonly Command[]): readonly Uint8Array[] {
-    const outcomes = entry.kind === 'command' ? this.#applyBatch(entry.payload, decoded) : []
-    if (entry.kind === 'time') this.#advance(entry)
+    return runWhole(this.applyInSlices(entry, decoded))
+  }
+
+  /** Works like `apply`. Between its slices the state is incomplete, and must not be queried, hashed or captured. */
+  *applyInSlices(entry: Entry, decoded?: readonly Command[]): Sliced<readonly Uint8Array[]> {
+    const outcomes = entry.kind === 'command' ? yield* this.#applyBatch(entry.payload, decoded) : []
+    if (entry.kind === 'time') yield* this.#advance(entry)
     if (entry.kind === 'configuration') {
       const { settings, featureLevel = 1 } = decodeConfigurationRecord(entry.payload) ?? {}
       if (featureLevel > this.#featureLevel) this.#useLevel(featureLevel)
@@ -296,6 +302,11 @@ export class AppliedState {
   /** `logTimeMs` is the node's estimate of log time, from which remaining TTLs are computed. Throws MalformedError. */
   query(query: Uint8Array, logTimeMs = this.#logTimeMs): Uint8Array {
     return this.#machine.query(query, logTimeMs)
+  }
+
+  /** Returns null if the machine has no long reads. */
+  beginLongRead(query: Uint8Array, logTimeMs: number): LongRead | null {
+    return this.#machine.beginLongRead?.(query, logTimeMs) ?? null
   }
 
   /** Loads the data for queries that are about to run into the CPU cache. */
@@ -409,7 +420,7 @@ export class AppliedState {
   }
 
   /** Applies the commands in groups, so that what is decoded and prefetched is still in the CPU's cache when it is applied. */
-  #applyBatch(payload: Uint8Array, decoded: readonly Command[] | undefined): Uint8Array[] {
+  *#applyBatch(payload: Uint8Array, decoded: readonly Command[] | undefined): Sliced<Uint8Array[]> {
     const batch = new CommandBatchReader(payload)
     const outcomes: Uint8Array[] = []
     this.#outcomeBytes = 0
@@ -419,32 +430,52 @@ export class AppliedState {
       if (commands.length >= PREFETCHED_MIN) {
         this.#machine.prefetch?.(commands.map((command) => command?.operation ?? NOTHING))
       }
-      for (const command of commands) outcomes.push(this.#applyCommand(command))
+      for (const command of commands) {
+        // The session table cannot wait for slices, so such an operation runs first, and the table is then given its result.
+        const slices = command && this.#slicesOf(command)
+        const result = slices && (yield* slices)
+        outcomes.push(this.#applyCommand(command, result === null ? this.#run : () => result))
+      }
       if (commands.length < GROUP_SIZE) return outcomes
     }
   }
 
-  #applyCommand(command: Command | null): Uint8Array {
-    const outcome = this.#outcomeOf(command)
+  /** Returns the work of the command's operation, if the machine wants to slice it and it is no repeat or otherwise refused. */
+  #slicesOf(command: Command): Sliced<Uint8Array> | null {
+    const operation = operationOf(command)
+    if (operation === null || this.#machine.mayPause?.(operation) !== true) return null
+    const wouldRun =
+      command.kind === 'keyed'
+        ? this.#keys.wouldRun(command.operation, this.#isLate(command))
+        : this.#sessions.wouldRun(command)
+    return wouldRun ? (this.#machine.applyInSlices?.(operation) ?? null) : null
+  }
+
+  #applyCommand(command: Command | null, run: StateMachine['apply']): Uint8Array {
+    const outcome = this.#outcomeOf(command, run)
     this.#outcomeBytes += outcome.length
     const isTooMuch = this.#outcomeBytes > OUTCOMES_BYTES_MAX
     return isTooMuch && outcome.length > SMALL_OUTCOME_BYTES ? NOTHING : outcome
   }
 
   /** A malformed command is a no-op on every member. It must not crash the cluster, or affect the other commands of its entry. */
-  #outcomeOf(command: Command | null): Uint8Array {
+  #outcomeOf(command: Command | null, run: StateMachine['apply']): Uint8Array {
     if (command === null) {
       mark('machine: a command is malformed')
       return NOTHING
     }
-    if (command.kind === 'keyed') {
-      // The `sequence` of a keyed command is the number of moves that its node had seen when it accepted the request. Two moves later the command
-      // is late, because its idempotency key may be gone: the first move timestamps the key, and a later one expires it. A `sequence` above the
-      // current count, which no correct node sends, is refused too: it would let a duplicate run again once the key has expired.
-      const isLate = this.#moves >= command.sequence + 2 || command.sequence > this.#moves
-      return this.#keys.apply(command.operation, isLate, this.#run)
-    }
-    return this.#sessions.apply(command, this.#run)
+    if (command.kind === 'keyed')
+      return this.#keys.apply(command.operation, this.#isLate(command), run)
+    return this.#sessions.apply(command, run)
+  }
+
+  /**
+   * The `sequence` of a keyed command is the number of moves that its node had seen when it accepted the request. Two moves later the command
+   * is late, because its idempotency key may be gone: the first move timestamps the key, and a later one expires it. A `sequence` above the
+   * current count, which no correct node sends, is refused too: it would let a duplicate run again once the key has expired.
+   */
+  #isLate(command: Command): boolean {
+    return this.#moves >= command.sequence + 2 || command.sequence > this.#moves
   }
 
   readonly #run = (operation: Uint8Array): Uint8Array => {
@@ -465,12 +496,17 @@ export class AppliedState {
     this.#keys.limit(keysBytesMax)
   }
 
-  /** Ignores a malformed time and one that is not later. No leader of this version proposes either. */
-  #advance(entry: Entry): void {
-    const timeMs = decodeLogTime(entry.payload)
-    if (timeMs === null || timeMs <= this.#logTimeMs) return
+  /** Applies a time entry. A malformed one is ignored, and log time never goes back. */
+  *#advance(entry: Entry): Sliced {
+    const { timeMs = 0, outageMs = 0 } = decodeTimeEntry(entry.payload, this.#featureLevel) ?? {}
+    const machine = this.#machine
+    if (outageMs > 0 && machine.extendLeases) {
+      yield* machine.extendLeases(Math.max(timeMs, this.#logTimeMs), outageMs)
+    }
+    if (timeMs <= this.#logTimeMs) return
     this.#logTimeMs = timeMs
-    this.#machine.advance?.(timeMs)
+    if (machine.advanceInSlices) yield* machine.advanceInSlices(timeMs)
+    else machine.advance?.(timeMs)
     if (timeMs < this.#nextMoveMs) return
     this.#moves++
     this.#movedMs = timeMs

@@ -21,6 +21,7 @@ import { mark } from '../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, EntryId } from '../raft/types.ts'
+import { OutageMeter } from './outage-meter.ts'
 
 /** A stall between two ticks counts for at most this long, because no client could keep its lease alive during it. */
 const GAP_MS_MAX = 1000
@@ -31,22 +32,36 @@ const CHECKPOINT_MS_MAX = 60_000
 /** A command may use a time entry up to this old. Leases get this much extra time, so that none ends early. Changing it needs a feature level. */
 export const STAMP_AGE_MS_MAX = 100
 
-export function encodeLogTime(ms: number): Uint8Array {
-  return new ByteWriter(8).u64(ms).finish()
+/** The feature level from which a time entry may report an outage. */
+export const OUTAGE_LEVEL = 3
+
+/** Encodes a time entry: u64 log time, and after an outage (outage-meter.ts) its length as a u32. */
+export function encodeLogTime(ms: number, outageMs = 0): Uint8Array {
+  const writer = new ByteWriter(8).u64(ms)
+  return (outageMs > 0 ? writer.u32(outageMs) : writer).finish()
 }
 
-/** Returns null if the payload is malformed. */
-export function decodeLogTime(payload: Uint8Array): number | null {
+/** Returns null if the payload is malformed at this feature level. */
+export function decodeTimeEntry(
+  payload: Uint8Array,
+  level: number,
+): { readonly timeMs: number; readonly outageMs: number } | null {
   return orNull(() => {
     const reader = new ByteReader(payload)
-    const ms = reader.u64()
+    const timeMs = reader.u64()
+    const outageMs = level >= OUTAGE_LEVEL && reader.remaining > 0 ? reader.u32() : 0
     reader.end()
-    return ms
+    return outageMs === 0 && payload.length > 8 ? null : { timeMs, outageMs }
   })
 }
 
+/** Returns the log time in a time entry, or null if the payload is malformed. */
+export function decodeLogTime(payload: Uint8Array): number | null {
+  return decodeTimeEntry(payload, OUTAGE_LEVEL)?.timeMs ?? null
+}
+
 interface LogClockOptions {
-  readonly raft: Pick<Raft, 'role' | 'term' | 'termCommitted' | 'log' | 'propose'>
+  readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'termCommitted' | 'log' | 'propose'>
   /** The monotonic clock. */
   readonly nowMs: () => number
   readonly logTimeMs: () => number
@@ -54,10 +69,14 @@ interface LogClockOptions {
   readonly dueMs: () => number | null
   /** Whether a deadline is pending, such as that of a lease, which a restart must not delay for long. */
   readonly wantsCheckpoints: () => boolean
+  /** Whether there are granted leases, and the feature level allows extending them. */
+  readonly reportsOutages: () => boolean
+  readonly electionMs: number
 }
 
 export class LogClock {
   readonly #options: LogClockOptions
+  readonly #outage: OutageMeter
   /** The estimate as of `#readMs`: the log time at the last `restart`, plus what this node has counted since. */
   #countedMs: number
   /** The monotonic clock's reading when `#countedMs` was last updated. */
@@ -69,6 +88,7 @@ export class LogClock {
 
   constructor(options: LogClockOptions) {
     this.#options = options
+    this.#outage = new OutageMeter(options.electionMs)
     this.#countedMs = options.logTimeMs()
     this.#readMs = options.nowMs()
   }
@@ -90,6 +110,8 @@ export class LogClock {
     const { raft } = this.#options
     const isOwn = raft.role === 'leader' && entry.term === raft.term
     if (entry.kind === 'time' && !isOwn) this.restart()
+    if (entry.kind === 'time' && raft.leader !== null && entry.term === raft.term)
+      this.#outage.joined()
     if (this.#proposed !== null && entry.index >= this.#proposed.index) this.#proposed = null
   }
 
@@ -102,6 +124,10 @@ export class LogClock {
   tick(): void {
     const { raft, dueMs } = this.#options
     const nowMs = this.#options.nowMs()
+    this.#outage.tick(
+      nowMs - this.#readMs,
+      raft.role === 'leader' ? this.#knowsTime : raft.leader !== null,
+    )
     this.#countedMs = this.#countAt(nowMs)
     this.#readMs = nowMs
     if (raft.role !== 'leader') return
@@ -110,10 +136,21 @@ export class LogClock {
     if (!raft.termCommitted || raft.log.appliedIndex < raft.log.commitIndex) return
     const { estimateMs } = this
     if (this.#elected.term !== raft.term) this.#elected = { term: raft.term, atMs: estimateMs }
-    if (estimateMs < Math.min(dueMs() ?? Number.POSITIVE_INFINITY, this.#checkpointMs)) return
+    const isDue = estimateMs >= Math.min(dueMs() ?? Number.POSITIVE_INFINITY, this.#checkpointMs)
+    if (!isDue && this.#outageMs === 0) return
     mark('log clock: a time entry is due')
     // The proposal is refused during a leadership transfer or while the disks are slow. The next tick tries again.
     this.stamp()
+  }
+
+  get #outageMs(): number {
+    const { outageMs } = this.#outage
+    return outageMs > 0 && this.#options.reportsOutages() ? outageMs : 0
+  }
+
+  get #knowsTime(): boolean {
+    const { raft } = this.#options
+    return raft.log.termAt(raft.log.appliedIndex) === raft.term
   }
 
   /** The log time of the next checkpoint, which bounds the counted time that a restart loses. Any time entry serves as a checkpoint. */
@@ -130,12 +167,14 @@ export class LogClock {
    */
   stamp(): boolean {
     const { raft } = this.#options
-    if (raft.log.termAt(raft.log.appliedIndex) !== raft.term) {
+    if (!this.#knowsTime) {
       mark('log clock: a new leader does not know the time yet')
       return false
     }
-    const result = raft.propose('time', encodeLogTime(this.estimateMs))
-    if (result.ok) this.#proposed = result.id
-    return result.ok
+    const result = raft.propose('time', encodeLogTime(this.estimateMs, this.#outageMs))
+    if (!result.ok) return false
+    this.#proposed = result.id
+    this.#outage.clear()
+    return true
   }
 }

@@ -2,8 +2,11 @@
  * The contract of a replicated application. Pure and deterministic: the same commands in the same order give the same
  * state, results and hash on every member. No clock, no randomness, no I/O.
  */
-import type { ClaimRequest, ClaimStatus } from '../../protocol/protocol.ts'
-import type { Change } from './kv/history.ts'
+
+import type { LongList } from '../../base/pure/long-list.ts'
+import type { Sliced } from '../../base/pure/slices.ts'
+import type { ClaimRequest, ClaimStatus, KeyRange, WatchPosition } from '../../protocol/protocol.ts'
+import type { Change } from './kv/history/history.ts'
 
 /** The machine's recent changes, as watches and callers that wait for a lock read them. No log entry may be applied during such a read. */
 export interface ChangeHistory {
@@ -13,6 +16,12 @@ export interface ChangeHistory {
   readonly firstRevision: number
   /** Returns the changes from this revision on, oldest first, or null if the history has dropped some of them. */
   changesFrom(revision: number): Iterable<Change> | null
+  /** @internal Returns the changes of the range from the position on, or null if one of those was dropped. Other dropped changes do not matter. */
+  changesIn?(range: KeyRange, position: WatchPosition): Iterable<Change> | null
+  /** @internal From this revision on, `changesIn` succeeds for every range. It differs between members. */
+  readonly oldestRevision?: number
+  /** @internal Reports the passing of local time, by which the changes that only this node keeps expire. */
+  tick?(elapsedMs: number): void
   /** @internal Only the key-value machine has claims. */
   claimStatusOf?(request: ClaimRequest): ClaimStatus
   /** @internal The id under which etcd clients know the lease of an item or an event. */
@@ -21,11 +30,37 @@ export interface ChangeHistory {
   oldestClaims?(queue: Uint8Array, countMax: number): number[]
 }
 
+/** A query that takes many turns. Its answer shows the state as it was when the read began. */
+export interface LongRead {
+  readonly work: Sliced<LongAnswer>
+  /** Returns the memory that the read holds besides the state. */
+  bytes(): number
+  /** Call it once. Neither the work nor the answer's lists may be used afterwards. */
+  release(): void
+}
+
+export interface LongAnswer {
+  /** The encoded answer, in which every list is empty. */
+  readonly body: Uint8Array
+  /** The real content of those lists, in their order. */
+  readonly lists: readonly LongList<unknown>[]
+}
+
 export interface StateMachine {
   /** Members whose machines have other names do not form a cluster. Change it when old and new code would differ in any result. */
   readonly name?: string
   /** Runs one operation and returns its result. Malformed operations return a result too: they never throw. */
   apply(operation: Uint8Array): Uint8Array
+  /** @internal Whether the operation should be given to `applyInSlices` instead of `apply`. */
+  mayPause?(operation: Uint8Array): boolean
+  /** @internal Has the effect and result of `apply`. Between its slices the state is incomplete, and must not be queried, hashed or cloned. */
+  applyInSlices?(operation: Uint8Array): Sliced<Uint8Array>
+  /** @internal Replaces `advance`, as `applyInSlices` replaces `apply`. */
+  advanceInSlices?(timeMs: number): Sliced
+  /** @internal Called before log time advances to `timeMs`, if clients could not renew their leases for the last `outageMs`. */
+  extendLeases?(timeMs: number, outageMs: number): Sliced
+  /** @internal Begins a query that `query` has refused as too long for one turn. */
+  beginLongRead?(query: Uint8Array, logTimeMs?: number): LongRead
   /** @internal Announces operations that may be applied next, so that the machine can load their data into the CPU cache. It changes nothing. */
   prefetch?(operations: readonly Uint8Array[]): void
   /** @internal Like `prefetch`, for queries. */

@@ -157,7 +157,8 @@ export class SimulatedCluster {
 
   /** The hash of everything the node has applied, and at which index; null while it is down or blank. */
   stateHash(node: number): { readonly index: number; readonly hash: string } | null {
-    return this.#machine(node).process?.runtime?.replica?.stateHash ?? null
+    const replica = this.#machine(node).process?.runtime?.replica
+    return replica?.isMidEntry === false ? replica.stateHash : null
   }
 
   /** Lets virtual time pass. Throws what a node threw. */

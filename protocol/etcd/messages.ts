@@ -2,6 +2,7 @@
  * The requests and results of etcd's data model (API v3), with the fields and enum numbers of its messages. A lease id is a signed 64-bit
  * bigint. Other integers are numbers: they may be negative, and one beyond 2^53 counts as the largest safe integer. Pure.
  */
+import type { LongList } from '../../base/pure/long-list.ts'
 
 /** A set of keys. An empty `rangeEnd` means only `key`, a single zero byte means all keys from `key` on, and anything else is an exclusive end. */
 export interface Span {
@@ -106,6 +107,15 @@ export interface TxnResult extends Revised {
 }
 
 export type KvResponse = RangeResult | PutResult | DeleteRangeResult | TxnResult
+
+/** A result whose lists of keys, key-values or lease ids may be LongLists. */
+export type Long<Result> = {
+  readonly [Field in keyof Result]: Field extends 'responses'
+    ? readonly Long<KvResponse>[]
+    : Result[Field] extends readonly (infer Element)[]
+      ? readonly Element[] | LongList<Element>
+      : Result[Field]
+}
 
 export type ResponseTo<Request extends KvRequest> = Extract<KvResponse, Pick<Request, 'type'>>
 

@@ -12,6 +12,8 @@
  *
  * A key-value is u64 createRevision, u64 modRevision, u64 version, i64 lease, bytes key, bytes value. Pure.
  */
+
+import { type LongList, longList } from '../../base/pure/long-list.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
 import { only, RESULTS, readStatus } from '../kv/results.ts'
 import {
@@ -21,6 +23,7 @@ import {
   type KvResponse,
   type LeaseIds,
   type LeaseStatus,
+  type Long,
   type Revised,
 } from './messages.ts'
 import { readInt64, readList, TXN_DEPTH_MAX, writeInt64 } from './requests.ts'
@@ -29,7 +32,7 @@ import { readInt64, readList, TXN_DEPTH_MAX, writeInt64 } from './requests.ts'
 export const KEY_VALUE_HEADER_BYTES = 4 * 8 + 4 + 4
 
 export interface Revisions extends Revised {
-  /** The lowest revision at which a watch can start, or 0 when no history was compacted or dropped. */
+  /** The revision of the last Compact, or 0. In an answer from the log it is at least the start of the replicated history, once that was cut. */
   readonly compactRevision: number
 }
 
@@ -42,11 +45,13 @@ export type EtcdResult =
 /**
  * `misrouted` means that a request sent as a query (answered by one node) needs the log, or that one sent as an operation (through the log) only
  * reads and has a large answer. The request must be sent again as the other kind.
+ *
+ * `long` means that a query is too large for one turn, and must run as a long read. It never leaves the node.
  */
-export type EtcdFailure = EtcdReason | 'misrouted'
+export type EtcdFailure = EtcdReason | 'misrouted' | 'long'
 
 const KINDS = ['range', 'put', 'deleteRange', 'txn', 'lease', 'leases', 'revisions'] as const
-const FAILURES: readonly EtcdFailure[] = ['misrouted', ...ETCD_REASONS]
+const FAILURES: readonly EtcdFailure[] = ['misrouted', ...ETCD_REASONS, 'long']
 const DONE = RESULTS.indexOf('done')
 
 export function encodeEtcdFailure(failure: EtcdFailure): Uint8Array {
@@ -64,6 +69,10 @@ export function writeHead(
   revision: number,
 ): ByteWriter {
   return writer.u8(KINDS.indexOf(type) + 1).u64(revision)
+}
+
+export function bytesOfKeyValue({ key, value }: KeyValue): number {
+  return KEY_VALUE_HEADER_BYTES + key.length + value.length
 }
 
 export function writeKeyValue(writer: ByteWriter, kv: KeyValue): void {
@@ -91,8 +100,47 @@ export function encodeRevisions({ revision, compactRevision }: Revisions): Uint8
 
 /** Keys and values are views of the input. Throws MalformedError. */
 export function decodeEtcdResult(bytes: Uint8Array): EtcdResult | EtcdFailure {
+  return decodeWith(bytes, readList) as EtcdResult | EtcdFailure
+}
+
+/** Decodes the body of a long read, and puts `lists` in the place of its empty lists, in their order. Throws MalformedError. */
+export function withLists(
+  body: Uint8Array,
+  lists: readonly (LongList<unknown> | unknown[])[],
+): Long<EtcdResult> | EtcdFailure {
+  let at = 0
+  return decodeWith(body, (reader) => {
+    reader.u32()
+    return lists[at++] as never
+  })
+}
+
+/** Works like `decodeEtcdResult`, but the key-values of a list are decoded only when they are read. */
+export function decodeLazily(bytes: Uint8Array): Long<EtcdResult> | EtcdFailure {
+  return decodeWith(bytes, (reader, read) => {
+    if (read !== readKeyValue) return readList(reader, read)
+    const [count, start] = [reader.u32(), reader.at]
+    for (let at = 0; at < count; at++) {
+      reader.skip(4 * 8)
+      reader.skip(reader.u32())
+      reader.skip(reader.u32())
+    }
+    const begin = (): (() => KeyValue) => {
+      const again = new ByteReader(bytes, start)
+      return () => readKeyValue(again)
+    }
+    return longList(count, begin, bytesOfKeyValue) as never
+  })
+}
+
+type ReadList = <Element>(
+  reader: ByteReader,
+  read: (reader: ByteReader) => Element,
+) => readonly Element[] | LongList<Element>
+
+function decodeWith(bytes: Uint8Array, list: ReadList): Long<EtcdResult> | EtcdFailure {
   const reader = new ByteReader(bytes)
-  if (readStatus(reader, STATUSES).status === 'done') return only(reader, readResult(reader))
+  if (readStatus(reader, STATUSES).status === 'done') return only(reader, readResult(reader, list))
   const failure = FAILURES[reader.u8()]
   if (failure === undefined) throw new MalformedError('unknown reason')
   return only(reader, failure)
@@ -100,20 +148,20 @@ export function decodeEtcdResult(bytes: Uint8Array): EtcdResult | EtcdFailure {
 
 const STATUSES = ['done', 'failed'] as const
 
-function readResult(reader: ByteReader): EtcdResult {
+function readResult(reader: ByteReader, list: ReadList): Long<EtcdResult> {
   const type = KINDS[reader.u8() - 1]
   const revision = reader.u64()
   switch (type) {
     case 'lease': {
       const [id, ttl, grantedTtl] = [readInt64(reader), reader.u64() - 1, reader.u64()]
-      return { type, revision, id, ttl, grantedTtl, keys: readList(reader, () => reader.bytes()) }
+      return { type, revision, id, ttl, grantedTtl, keys: list(reader, () => reader.bytes()) }
     }
     case 'leases':
-      return { type, revision, ids: readList(reader, readInt64) }
+      return { type, revision, ids: list(reader, readInt64) }
     case 'revisions':
       return { type, revision, compactRevision: reader.u64() }
     default:
-      return readResponse(reader, type, revision, 1)
+      return readResponse(reader, type, revision, 1, list)
   }
 }
 
@@ -122,21 +170,22 @@ function readResponse(
   type: string | undefined,
   revision: number,
   depth: number,
-): KvResponse {
+  list: ReadList,
+): Long<KvResponse> {
   switch (type) {
     case 'range': {
       const more = reader.flag()
-      return { type, revision, more, count: reader.u64(), kvs: readList(reader, readKeyValue) }
+      return { type, revision, more, count: reader.u64(), kvs: list(reader, readKeyValue) }
     }
     case 'put':
       return { type, revision, prevKv: reader.flag() ? readKeyValue(reader) : null }
     case 'deleteRange':
-      return { type, revision, deleted: reader.u64(), prevKvs: readList(reader, readKeyValue) }
+      return { type, revision, deleted: reader.u64(), prevKvs: list(reader, readKeyValue) }
     case 'txn': {
       if (depth > TXN_DEPTH_MAX)
         throw new MalformedError('the transactions in an encoded etcd result are nested too deeply')
-      const readStep = (): KvResponse =>
-        readResponse(reader, KINDS[reader.u8() - 1], reader.u64(), depth + 1)
+      const readStep = (): Long<KvResponse> =>
+        readResponse(reader, KINDS[reader.u8() - 1], reader.u64(), depth + 1, list)
       return { type, revision, succeeded: reader.flag(), responses: readList(reader, readStep) }
     }
     default:

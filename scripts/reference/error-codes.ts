@@ -12,7 +12,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   closing: 'The node is stopping.',
   'command-failed':
     'A function of your state machine threw, and changed nothing. From `lock` and `elect`: the command could not be started.',
-  compacted: 'The history no longer has the revision that a watch asks for.',
+  compacted: 'The history has dropped a change of the keys that a watch or past read asks for.',
   'compare-failed': 'The condition of a write does not hold. Nothing was written.',
   'corrupt-log': 'The write-ahead log is damaged. The message names the file and the offset.',
   'corrupt-snapshot': 'A snapshot or backup is damaged, or no snapshot fits the log.',

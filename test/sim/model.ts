@@ -138,6 +138,8 @@ export class Model {
     if (entry.kind === 'configuration') this.#limit(entry)
     if (entry.kind !== 'time') return
     const ms = Number(Buffer.from(entry.payload).readBigUInt64BE())
+    if (entry.payload.length > 8)
+      this.kv.extendLeases(Math.max(ms, this.kv.timeMs), Buffer.from(entry.payload).readUInt32BE(8))
     if (ms <= this.kv.timeMs) return
     this.kv.advance(ms)
     this.#noteVersions(entry.index)

@@ -123,7 +123,7 @@ export class Oracle {
     }
     this.revocations.look(process)
     cursor.ledTerm = raft.role === 'leader' ? raft.term : 0
-    if (raft.log.appliedIndex > cursor.appliedIndex) {
+    if (raft.log.appliedIndex > cursor.appliedIndex && !replica.isMidEntry) {
       cursor.appliedIndex = raft.log.appliedIndex
       if (this.#isCorrupt(process)) return
       const { index, hash } = replica.stateHash

@@ -112,7 +112,9 @@ class Lab implements ProgressWorld {
   stream({ process }: SimMachine, from = 1): { error: string | null } {
     const service = process?.runtime
     assert.ok(service)
-    const reader = { ask: (_: number, read: () => number) => read() >= 0 }
+    const reader = {
+      ask: (_: number, read: (bytesMax: number) => number | null) => (read(Infinity) ?? 0) >= 0,
+    }
     const watch = { target: Uint8Array.of(0), isKey: true, hasPrevious: false, isBrief: false }
     const seen: { error: string | null } = { error: null }
     const ask = (cursor: WatchCursor): void => {

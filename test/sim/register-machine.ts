@@ -1,6 +1,8 @@
 /** The state machine of the simulated worlds: the key-value machine of production, whose state and snapshots can be made wrong. */
+
+import type { Sliced } from '../../base/pure/slices.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
-import type { ChangeHistory, Restorer, StateMachine } from '../../node/state/machine.ts'
+import type { ChangeHistory, LongRead, Restorer, StateMachine } from '../../node/state/machine.ts'
 import type { DefinedPassenger } from './defined-passenger.ts'
 
 /** No record of the key-value machine begins so, and none can be read that does. */
@@ -31,6 +33,31 @@ export class RegisterMachine implements StateMachine {
   apply(operation: Uint8Array): Uint8Array {
     this.#passenger?.apply(operation)
     return this.#items.apply(operation)
+  }
+
+  mayPause(operation: Uint8Array): boolean {
+    return this.#items.mayPause(operation)
+  }
+
+  applyInSlices(operation: Uint8Array): Sliced<Uint8Array> {
+    this.#passenger?.apply(operation)
+    return this.#items.applyInSlices(operation)
+  }
+
+  advanceInSlices(timeMs: number): Sliced {
+    return this.#items.advanceInSlices(timeMs)
+  }
+
+  extendLeases(timeMs: number, outageMs: number): Sliced {
+    return this.#items.extendLeases(timeMs, outageMs)
+  }
+
+  beginLongRead(query: Uint8Array): LongRead {
+    return this.#items.beginLongRead(query)
+  }
+
+  get counts(): KvMachine['counts'] {
+    return this.#items.counts
   }
 
   useLevel(level: number): void {

@@ -162,6 +162,7 @@ export class SimWorld {
       tell: (text) => this.#say(text),
     })
     this.#etcdCallers = new EtcdCallers({
+      isNoisy: options.apps?.hasShortHistory === true && !options.apps.hasQuota,
       timeline: this.timeline,
       dice: new Dice(options.seed ^ 0xe7cd),
       globals: this.#globals,

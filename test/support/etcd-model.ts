@@ -159,7 +159,8 @@ export class EtcdModel {
         return status(request.id, 0)
       case 'keepAlive': {
         const lease = store.leases.get(this.#leaseOf(request.id))
-        if (lease !== undefined) lease.endsMs = store.timeMs + lease.ttlMs + 100
+        if (lease !== undefined)
+          Object.assign(lease, { endsMs: store.timeMs + lease.ttlMs + 100, isExtended: false })
         return status(request.id, Math.floor((lease?.ttlMs ?? 0) / 1000))
       }
       default:

@@ -86,14 +86,20 @@ export class GrpcStream {
     this.raw = raw
     this.#requestType = requestType
     let rest: Buffer = Buffer.alloc(0)
+    const chunks: Buffer[] = []
+    let missing = 0
     raw.on('data', (chunk: Buffer) => {
-      rest = Buffer.concat([rest, chunk])
+      chunks.push(chunk)
+      missing -= chunk.length
+      if (missing > 0) return
+      rest = Buffer.concat([rest, ...chunks.splice(0)])
       while (rest.length >= 5 && rest.length >= 5 + rest.readUInt32BE(1)) {
         const end = 5 + rest.readUInt32BE(1)
         const message = responseType?.decode(rest.subarray(5, end))
         this.responses.push(message && responseType?.toObject(message, { longs: String }))
         rest = rest.subarray(end)
       }
+      missing = rest.length >= 5 ? 5 + rest.readUInt32BE(1) - rest.length : 0
     })
     let status: GrpcStatus = { code: -1, message: '' }
     const hear = ({

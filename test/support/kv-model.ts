@@ -53,6 +53,7 @@ function bytesOf(word: string): Uint8Array {
 interface ModelLease {
   readonly ttlMs: number
   endsMs: number
+  isExtended?: boolean
 }
 
 export class KvModel {
@@ -108,6 +109,22 @@ export class KvModel {
       if (endsMs <= timeMs) this.end(id)
     const shared = [...this.items.values()].map(({ lease }) => lease).filter((id) => id > SHARED)
     for (const id of shared.sort((a, b) => a - b)) if (id - SHARED <= timeMs) this.end(id)
+  }
+
+  /** An outage has ended at `timeMs`. */
+  extendLeases(timeMs: number, outageMs: number): void {
+    for (const lease of this.leases.values()) {
+      if (lease.isExtended || lease.endsMs - timeMs >= 2 * outageMs) continue
+      Object.assign(lease, { endsMs: timeMs + lease.ttlMs + 100, isExtended: true })
+    }
+  }
+
+  /** Whether the replicated history has dropped a change of one of these keys from this revision on. */
+  hasLost(isWanted: (key: Uint8Array) => boolean, from: number): boolean {
+    return this.events.some(
+      ({ item }) =>
+        item.revision >= from && item.revision < this.firstRevision && isWanted(item.key),
+    )
   }
 
   limitHistory(bytesMax: number): void {
@@ -337,6 +354,7 @@ export class KvModel {
       return encodeLeaseResult({ lease, ttlMs: 0 })
     }
     known.endsMs = this.timeMs + known.ttlMs + 100
+    known.isExtended = false
     return encodeLeaseResult({ lease, ttlMs: Math.min(known.ttlMs, 0xffff_ffff) })
   }
 

@@ -9,12 +9,14 @@ import type {
   Backup,
   CommandBatch,
   LeaderInfo,
+  LongRead,
   NodeStatus,
   Service,
   ServiceAnswer,
   ServiceRequest,
   Watched,
   WatchRead,
+  WatchScope,
 } from '../../node/service.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { IdempotencyKeys } from '../../node/state/sessions/idempotency-keys.ts'
@@ -137,14 +139,18 @@ export class LocalService implements Service {
     return { ok: true, index, body }
   }
 
-  readChanges(cursor: WatchCursor): WatchRead | ErrorBody {
+  readChanges(cursor: WatchCursor, scope?: WatchScope): WatchRead | ErrorBody {
     if (this.failure !== null) return this.failure
-    const read = this.watches.read(this.machine, cursor)
-    return read ?? compacted(cursor.from, this.machine.firstRevision)
+    const read = this.watches.read(this.machine, cursor, scope)
+    return read ?? compacted(cursor.from, this.machine.oldestRevision)
   }
 
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
     return this.watches.wait(cursor, wake)
+  }
+
+  beginLongRead(query: Uint8Array): LongRead {
+    return this.machine.beginLongRead(query)
   }
 
   watched(): Watched {

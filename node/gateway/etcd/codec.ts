@@ -63,14 +63,6 @@ export function encodeMessage(type: Type, message: object): Uint8Array {
   }
 }
 
-/** Merges messages from `encodeMessage` into one. Concatenating protobuf messages appends their repeated fields. */
-export function joinMessages(messages: readonly Uint8Array[]): Uint8Array {
-  const bodies = messages.map((message) => message.subarray(PREFIX_BYTES))
-  const bytes = Buffer.concat([Buffer.alloc(PREFIX_BYTES), ...bodies])
-  bytes.writeUInt32BE(bytes.length - PREFIX_BYTES, 1)
-  return bytes
-}
-
 /** Decodes the JSON messages that a body holds one after the other. Unknown fields are ignored, as in etcd. Throws a Status or a Refusal. */
 export function decodeJsonMessages(type: Type, body: Uint8Array, limits: Limits): object[] {
   requireBoundedJson(body, limits)

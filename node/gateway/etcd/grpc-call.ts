@@ -1,13 +1,15 @@
 /** One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses and then at most one status. */
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
+import type { Job } from '../requests/long-reads.ts'
 import type { Reader } from '../requests/read-scheduler.ts'
-import { decodeMessage, encodeMessage, joinMessages, requestBytesMax } from './codec.ts'
+import { decodeMessage, encodeMessage, requestBytesMax } from './codec.ts'
 import type { Taken } from './http2/frame-writer.ts'
 import { WINDOW_DEFAULT } from './http2/frames.ts'
 import { encodeHeaders } from './http2/hpack.ts'
 import type { Http2Stream, StreamListener } from './http2/stream.ts'
 import { Intake, MessageReader } from './inbox.ts'
+import { protobufParts } from './long-codec.ts'
 import { type FrontParts, type Method, type Streaming, StreamRpc, type Unary } from './rpc.ts'
 import { Status, statusOf } from './status.ts'
 
@@ -68,6 +70,8 @@ export class GrpcCall implements StreamListener {
   fail(error: unknown): void {
     if (this.isFinished) return
     const { code, message } = statusOf(error, this.#parts.failed)
+    // No status can follow a response that was sent in part.
+    if (this.method.unary && this.#hasResponded) return this.stream.reset('internal')
     const text = message
       .slice(0, STATUS_TEXT_MAX)
       .replace(/[^ -$&-~]+/g, (other) => Buffer.from(other).toString('hex').replace(/../g, '%$&'))
@@ -138,16 +142,25 @@ export class GrpcCall implements StreamListener {
       const encode = (response: object): Uint8Array => encodeMessage(responseType, response)
       const role = this.caller?.role ?? null
       const response = await handler(
-        { backend, call, role, encode, join: joinMessages },
+        { backend, call, role, encode, sendLong: (long, job) => this.#sendLong(long, job) },
         request as never,
       )
       if (this.isFinished) return
-      reader.sent(response.length)
-      this.#write(response, (part) => reader.taken(part))
+      if (response !== null) {
+        reader.sent(response.length)
+        this.#write(response, (part) => reader.taken(part))
+      }
       this.#finish(SUCCESS)
     } catch (error) {
       this.fail(error)
     }
+  }
+
+  async #sendLong(response: object, job: Job): Promise<null> {
+    await job.send(protobufParts(this.method.response, response), (bytes, taken) =>
+      this.#write(bytes, taken),
+    )
+    return null
   }
 
   #serveStream(handler: Streaming<never>): void {
@@ -171,6 +184,9 @@ export class GrpcCall implements StreamListener {
           if (unreadBytes === 0) taken()
         })
       },
+      encodeLong: (response) => protobufParts(this.method.response, response),
+      writeLong: (bytes, taken) => this.#write(bytes, taken),
+      cut: () => this.stream.reset('internal'),
       ended: (error) => (error === undefined ? this.#finish(SUCCESS) : this.fail(error)),
     })
     void this.#rpc.run(handler, this.#requests())

@@ -44,7 +44,7 @@ export class GrpcConnection {
   readonly #open = { unary: 0, streaming: 0, stranger: 0 }
   #isProved = false
   /** The calls whose handler was not running at the last `#check`: their request was incomplete, or their response had not left. */
-  #stalled: readonly GrpcCall[] = []
+  #stalled: readonly { readonly call: GrpcCall; readonly sentBytes: number }[] = []
 
   /** The socket's next bytes are the client's preface. */
   constructor(socket: Socket, parts: FrontParts) {
@@ -169,15 +169,18 @@ export class GrpcConnection {
     return 'stranger'
   }
 
-  /** Ends a connection that answers no ping, and calls whose request has not arrived, or whose response has not left, since the last check. */
+  /** Ends a connection that answers no ping, and calls whose request has not arrived, or whose response has not advanced, since the last check. */
   #check(): void {
     if (!this.#session.ping()) return void this.#socket.destroy()
-    for (const call of this.#stalled) {
-      if (call.isRunning) continue
+    for (const { call, sentBytes } of this.#stalled) {
+      if (call.isRunning || call.stream.sentBytes > sentBytes) continue
       if (call.isFinished) call.stream.reset('cancel')
       else call.fail(LATE)
     }
-    this.#stalled = this.#calls.keys().filter((call) => !call.isRunning)
+    this.#stalled = this.#calls
+      .keys()
+      .filter((call) => !call.isRunning)
+      .map((call) => ({ call, sentBytes: call.stream.sentBytes }))
   }
 
   /** Sends GOAWAY and starts `#cutLater`. The client reconnects when it needs to. */

@@ -3,10 +3,12 @@ import type { Caller } from '../access/access.ts'
 import { corsHeaders } from '../http/wire/browsers.ts'
 import type { Exchange } from '../http/wire/exchange.ts'
 import type { StreamSource } from '../http/wire/wire.ts'
+import type { Job, Write } from '../requests/long-reads.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { callerOf } from './callers.ts'
 import { ETCD_VERSION } from './cluster.ts'
 import { decodeJsonMessages, jsonOf, requestBytesMax } from './codec.ts'
+import { jsonParts } from './long-codec.ts'
 import { jsonMethod } from './methods.ts'
 import { type FrontParts, type Method, requireRole, type Streaming, StreamRpc } from './rpc.ts'
 import { NO_BYTES } from './schema.ts'
@@ -74,10 +76,30 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
   const [given] = requests.length === 0 ? decode(Buffer.from('{}')) : requests
   const encode = (response: object) => lineOf(jsonOf(method.response, response))
   const response = await method.unary(
-    { backend, call, role, encode, join: joinPages },
+    { backend, call, role, encode, sendLong: (long, job) => sendLong(exchange, method, long, job) },
     given as never,
   )
-  exchange.reply({ status: 200, headers: JSON_HEADERS, body: response })
+  if (response !== null) exchange.reply({ status: 200, headers: JSON_HEADERS, body: response })
+}
+
+/** Sends a response in chunks. If it cannot be completed, the connection is cut, so that the client does not take a part for the whole. */
+async function sendLong(
+  exchange: Exchange,
+  method: Method,
+  response: object,
+  job: Job,
+): Promise<null> {
+  if (exchange.answered) return null
+  const lines = new Lines(() => {})
+  exchange.stream(lines)
+  try {
+    await job.send(jsonParts(method.response, response, ['', '\n']), lines.write)
+  } catch (error) {
+    exchange.call.reader.cutOff()
+    throw error
+  }
+  lines.add(NO_BYTES)
+  return null
 }
 
 /** Recognises Patroni's request for the members. Patroni sends it before it authenticates, and does not start without an answer. */
@@ -117,6 +139,9 @@ async function serveStream(
       lines.add(bytes, taken)
       begin()
     },
+    encodeLong: (response) => jsonParts(method.response, response, ['{"result":', '}\n']),
+    writeLong: lines.write,
+    cut: exchange.call.reader.cutOff,
     ended: (error) => {
       if (error !== undefined) lines.add(errorLineOf(statusOf(error, parts.failed)))
       lines.add(NO_BYTES)
@@ -145,6 +170,8 @@ class Lines implements StreamSource {
     this.#flush()
   }
 
+  readonly write: Write = (bytes, taken) => this.add(bytes, () => taken(bytes.length))
+
   next(give: (bytes: Uint8Array) => void): void {
     this.#give = give
     queueMicrotask(() => this.#flush())
@@ -166,16 +193,6 @@ class Lines implements StreamSource {
     give(line.bytes)
     line.taken?.()
   }
-}
-
-/** Joins JSON pages into one response. Each page but the last ends with its `kvs` array, and each but the first begins with it. */
-function joinPages(pages: readonly Uint8Array[]): Uint8Array {
-  const [start, end] = ['{"kvs":['.length, ']}\n'.length]
-  const parts = pages.flatMap((page, at) => {
-    const part = page.subarray(at === 0 ? 0 : start, at === pages.length - 1 ? undefined : -end)
-    return at === 0 ? [part] : [Buffer.from(','), part]
-  })
-  return Buffer.concat(parts)
 }
 
 function errorLineOf({ code, message, httpStatus }: Status): Uint8Array {

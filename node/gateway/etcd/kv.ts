@@ -5,13 +5,13 @@ import {
   type DeleteRangeRequest,
   type KvRequest,
   type KvResponse,
+  type Long,
   type PutRequest,
   type RangeRequest,
   type TxnRequest,
 } from '../../../protocol/etcd/messages.ts'
 import { isReadOnly } from '../../../protocol/etcd/requests.ts'
-import { inPages, mayBeLong, PAGE_KEYS } from './long-range.ts'
-import { type Rpc, requireRole, type Unary, type UnaryRpc } from './rpc.ts'
+import { requireRole, type Unary, type UnaryRpc } from './rpc.ts'
 import { bigintOf, fieldBytes, keyValueOf, NO_BYTES, numberOf, type Requests } from './schema.ts'
 import { KEY_NOT_FOUND, TOO_MANY_OPS } from './status.ts'
 
@@ -28,10 +28,7 @@ const RESPONSE_FIELDS = {
   txn: 'responseTxn',
 } as const
 
-export const range: Unary<Requests['RangeRequest']> = (rpc, given) => {
-  const request = rangeOf(given)
-  return mayBeLong(request) ? longRange(rpc, request) : run(rpc, request)
-}
+export const range: Unary<Requests['RangeRequest']> = (rpc, given) => run(rpc, rangeOf(given))
 
 export const put: Unary<Requests['PutRequest']> = (rpc, given) => run(rpc, putOf(given))
 
@@ -49,19 +46,14 @@ export const compact: Unary<Requests['CompactionRequest']> = async (rpc, given) 
   return rpc.encode({ header: rpc.backend.header(revision) })
 }
 
-function run(rpc: Rpc, request: KvRequest): Promise<Uint8Array> {
+function run(rpc: UnaryRpc, request: KvRequest): Promise<Uint8Array | null> {
   const { backend } = rpc
-  return backend.store.etcd.kv(rpc.call, request, (result) =>
-    rpc.encode(responseOf(result, backend.header(result.revision))),
+  return backend.store.etcd.kv<KvRequest, Uint8Array | null>(
+    rpc.call,
+    request,
+    (result) => rpc.encode(responseOf(result, backend.header(result.revision))),
+    (result, job) => rpc.sendLong(responseOf(result, backend.header(result.revision)), job),
   )
-}
-
-async function longRange(rpc: UnaryRpc, request: RangeRequest): Promise<Uint8Array> {
-  const { backend } = rpc
-  const short = await backend.store.etcd.kv(rpc.call, { ...request, limit: PAGE_KEYS }, (page) =>
-    page.more ? null : rpc.encode(responseOf(page, backend.header(page.revision))),
-  )
-  return short ?? (await inPages(rpc, request)) ?? run(rpc, request)
 }
 
 function rangeOf(given: Requests['RangeRequest']): RangeRequest {
@@ -138,7 +130,7 @@ function stepOf(given: Requests['RequestOp'], depth: number): KvRequest {
   }
 }
 
-function responseOf(result: KvResponse, header: object): object {
+function responseOf(result: Long<KvResponse>, header: object): object {
   switch (result.type) {
     case 'range':
       return { header, kvs: result.kvs.map(keyValueOf), more: result.more, count: result.count }

@@ -1,5 +1,5 @@
 /** The handlers of etcd's Lease service. */
-import type { LeaseStatus } from '../../../protocol/etcd/messages.ts'
+import type { LeaseIds, LeaseStatus, Long } from '../../../protocol/etcd/messages.ts'
 import type { Rpc, Streaming, Unary } from './rpc.ts'
 import { bigintOf, int64Of, numberOf, type Requests } from './schema.ts'
 
@@ -32,16 +32,30 @@ export const keepAlive: Streaming<LeaseRequest> = async (rpc, requests) => {
 }
 
 export const timeToLive: Unary<LeaseRequest> = async (rpc, { ID, keys }) => {
-  const lease = await rpc.backend.store.etcd.timeToLive(rpc.call, { id: bigintOf(ID), keys })
-  return rpc.encode({ ...responseOf(rpc, lease), grantedTTL: lease.grantedTtl, keys: lease.keys })
+  const fullOf = (lease: Long<LeaseStatus>): object => ({
+    ...responseOf(rpc, lease),
+    grantedTTL: lease.grantedTtl,
+    keys: lease.keys,
+  })
+  const lease = await rpc.backend.store.etcd.timeToLive(
+    rpc.call,
+    { id: bigintOf(ID), keys },
+    (long, job) => rpc.sendLong(fullOf(long), job),
+  )
+  return lease && rpc.encode(fullOf(lease))
 }
 
 export const list: Unary<object> = async (rpc) => {
-  const { revision, ids } = await rpc.backend.store.etcd.leases(rpc.call)
-  const leases = ids.map((id) => ({ ID: int64Of(id) }))
-  return rpc.encode({ header: rpc.backend.header(revision), leases })
+  const listOf = ({ revision, ids }: Long<LeaseIds>): object => ({
+    header: rpc.backend.header(revision),
+    leases: ids.map((id) => ({ ID: int64Of(id) })),
+  })
+  const leases = await rpc.backend.store.etcd.leases(rpc.call, (long, job) =>
+    rpc.sendLong(listOf(long), job),
+  )
+  return leases && rpc.encode(listOf(leases))
 }
 
-function responseOf({ backend }: Rpc, { revision, id, ttl }: LeaseStatus): object {
+function responseOf({ backend }: Rpc, { revision, id, ttl }: Long<LeaseStatus>): object {
   return { header: backend.header(revision), ID: int64Of(id), TTL: ttl }
 }

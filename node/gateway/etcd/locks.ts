@@ -97,7 +97,7 @@ async function observeLeader(rpc: StreamRpc, oldest: RangeRequest): Promise<void
   const { kvs, revision } = await rpc.backend.store.etcd.kv(rpc.call, oldest, (result) => result)
   let [present] = kvs
   if (present !== undefined) await send(present, revision)
-  for await (const { type, kv } of eventsAfter(rpc, oldest, revision)) {
+  for await (const { type, kv } of eventsAfter(rpc, oldest, revision, !rpc.requiresLeader)) {
     present ??= kv
     if (Buffer.compare(present.key, kv.key) !== 0) continue
     if (type === 'delete') return
@@ -163,15 +163,16 @@ function anyway<T>({ backend }: Caller, work: (caller: Caller) => Promise<T>): P
   return detached(backend, (call) => work({ backend, call }))
 }
 
-/** Yields the events of a key or key range that come after `revision`. Ends when some of them were compacted away. */
+/** Yields the events of a key or key range that come after `revision`. Ends at a revision that was compacted away or is very large. */
 async function* eventsAfter(
   { backend, call }: Caller,
   { key, rangeEnd }: Span,
   revision: number,
+  isPatient = false,
 ): AsyncIterable<WatchEvent> {
   const all = { prevKv: false, noPut: false, noDelete: false }
   const request = { key, rangeEnd, startRevision: revision + 1, ...all }
-  const watch = await backend.store.etcd.watch(call, request)
+  const watch = await backend.store.etcd.watch(call, request, isPatient)
   for (;;) {
     const given = await call.ask<EtcdWatchAnswer>('read', (answer) => watch.next(answer))
     if ('code' in given) throw new Refusal(given)

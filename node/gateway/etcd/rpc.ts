@@ -7,6 +7,7 @@ import { type Access, type Caller, refusalWithout } from '../access/access.ts'
 import type { Connections } from '../connections.ts'
 import type { GatewayLimits } from '../limits.ts'
 import type { Call } from '../requests/call.ts'
+import type { Job, Parts, Write } from '../requests/long-reads.ts'
 import type { Reader } from '../requests/read-scheduler.ts'
 import type { RequestShares } from '../requests/request-shares.ts'
 import type { Store } from '../requests/store.ts'
@@ -47,12 +48,15 @@ export interface Rpc {
 }
 
 export interface UnaryRpc extends Rpc {
-  /** Joins the encoded pages of a range into one response. Only the first has a header, and only the last has `count` and `more`. */
-  join(pages: readonly Uint8Array[]): Uint8Array
+  /** Sends the response, which may hold LongLists, while the client reads it. */
+  sendLong(response: object, job: Job): Promise<null>
 }
 
-/** Resolves with the encoded response. */
-export type Unary<Request> = (rpc: UnaryRpc, request: Request) => Promise<Uint8Array> | Uint8Array
+/** Resolves with the encoded response, or with null after `sendLong`. */
+export type Unary<Request> = (
+  rpc: UnaryRpc,
+  request: Request,
+) => Promise<Uint8Array | null> | Uint8Array
 
 /** The stream ends when the promise settles. */
 export type Streaming<Request> = (rpc: StreamRpc, requests: AsyncIterable<Request>) => Promise<void>
@@ -88,6 +92,12 @@ interface StreamParts extends Omit<Rpc, 'call'> {
   /** The open watches of the connection. */
   readonly watches: { count: number }
   readonly write: (bytes: Uint8Array, taken: () => void) => void
+  /** Encodes a response that may hold LongLists. */
+  readonly encodeLong: (response: object) => Parts
+  /** Writes the parts of such responses. */
+  readonly writeLong: Write
+  /** Breaks the stream off in the middle of a response, where no status can follow. */
+  readonly cut: () => void
   /** Called once. `error` is undefined for success. */
   readonly ended: (error: unknown) => void
 }
@@ -107,6 +117,8 @@ export class StreamRpc implements Rpc {
   #resolveOver = (): void => {}
   #waiting: (() => void)[] = []
   #unreadBytes = 0
+  /** The writes that wait behind long responses, the running one first. */
+  readonly #backlog: (() => Promise<void> | void)[] = []
   #isOver = false
 
   constructor(parts: StreamParts) {
@@ -127,7 +139,7 @@ export class StreamRpc implements Rpc {
   }
 
   get hasRoom(): boolean {
-    return this.#unreadBytes < UNREAD_BYTES_MAX
+    return this.#unreadBytes < UNREAD_BYTES_MAX && this.#backlog.length === 0
   }
 
   /** Runs the handler. It gets the next request only while fewer than UNREAD_BYTES_MAX of its responses are unread. */
@@ -157,13 +169,39 @@ export class StreamRpc implements Rpc {
     if (this.#isOver) return
     const bytes = this.encode(response)
     this.#unreadBytes += bytes.length
-    this.#parts.write(bytes, () => {
-      this.#unreadBytes -= bytes.length
-      if (this.hasRoom) this.#wake()
-    })
+    const write = (): void =>
+      this.#parts.write(bytes, () => {
+        this.#unreadBytes -= bytes.length
+        if (this.hasRoom) this.#wake()
+      })
+    if (this.#backlog.length === 0) write()
+    else this.#backlog.push(write)
   }
 
-  /** Resolves when fewer than UNREAD_BYTES_MAX are unread, or the stream is over. */
+  /** Sends responses that may hold LongLists, each made when the client has room. An undefined one offers a pause. Later sends follow them. */
+  sendLong(responses: Iterable<object | undefined>): void {
+    const { encodeLong, writeLong } = this.#parts
+    function* parts(): Parts {
+      for (const response of responses)
+        yield* response === undefined ? [undefined] : encodeLong(response)
+    }
+    const { longReads } = this.backend.store
+    const write = (): Promise<void> =>
+      this.withCall((call) => longReads.run(call, (job) => job.send(parts(), writeLong)))
+    if (!this.#isOver && this.#backlog.push(write) === 1) void this.#writeBacklog()
+  }
+
+  async #writeBacklog(): Promise<void> {
+    try {
+      for (; this.#backlog.length > 0 && !this.#isOver; this.#backlog.shift())
+        await this.#backlog[0]?.()
+      this.#wake()
+    } catch (error) {
+      this.end(error)
+    }
+  }
+
+  /** Resolves when the stream has room, or is over. */
   async room(): Promise<void> {
     while (!this.hasRoom && !this.#isOver) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -177,6 +215,7 @@ export class StreamRpc implements Rpc {
     for (const call of this.#calls) call.end()
     this.#wake()
     this.#resolveOver()
+    if (this.#backlog.length > 0) this.#parts.cut()
     this.#parts.ended(error)
   }
 

@@ -1,4 +1,6 @@
 /** The Watch service: many watches on one stream. Each is a cursor into the history, so events do not pile up for a slow client. */
+
+import { type LongList, longList } from '../../../base/pure/long-list.ts'
 import type { WatchEvent } from '../../../protocol/etcd/messages.ts'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { EtcdWatch } from '../requests/etcd/etcd-watch.ts'
@@ -111,14 +113,15 @@ class Watchers {
   async #open(request: Requests['WatchCreateRequest']): Promise<EtcdWatch | null> {
     const rpc = this.#rpc
     try {
-      return await rpc.backend.store.etcd.watch(rpc.call, {
+      const wanted = {
         key: fieldBytes(request.key),
         rangeEnd: fieldBytes(request.rangeEnd),
         startRevision: numberOf(request.startRevision),
         prevKv: request.prevKv,
         noPut: request.filters.includes(FILTER.noPut),
         noDelete: request.filters.includes(FILTER.noDelete),
-      })
+      }
+      return await rpc.backend.store.etcd.watch(rpc.call, wanted, !rpc.requiresLeader)
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
       const { body, details } = error
@@ -156,6 +159,9 @@ class Watchers {
         if ('events' in given) {
           this.#sendEvents(watcher, given.events, given.revision)
           this.#readOn(watcher)
+        } else if ('manyEvents' in given) {
+          rpc.sendLong(this.#responsesOf(watcher, given.manyEvents, given.revision))
+          this.#readOn(watcher)
         } else {
           this.#remove(watcher)
           const { compactRevision } = given
@@ -171,10 +177,35 @@ class Watchers {
     if (events.length === 0) return
     watcher.isQuiet = false
     const watchId = int64Of(watcher.id)
-    const parts = watcher.mayFragment ? fragmentsOf(events) : [events]
-    for (const part of parts) {
-      const fragment = part !== parts.at(-1)
-      this.#send(revision, { watchId, fragment, events: part.map(eventOf) })
+    if (!watcher.mayFragment) return this.#send(revision, { watchId, events: events.map(eventOf) })
+    for (const part of fragmentsOf([events])) if (part) this.#send(revision, { watchId, ...part })
+  }
+
+  /** Yields the responses for one large revision, and none if the watch's filters leave no event. It yields undefined where it can pause. */
+  *#responsesOf(
+    watcher: Watcher,
+    events: LongList<WatchEvent>,
+    revision: number,
+  ): Generator<object | undefined> {
+    const head = { header: this.#rpc.backend.header(revision), watchId: int64Of(watcher.id) }
+    watcher.isQuiet = false
+    if (watcher.mayFragment) {
+      for (const part of fragmentsOf(events.chunks())) {
+        yield part && {
+          ...head,
+          fragment: part.fragment,
+          events: longList(
+            part.events.length,
+            () => (at) => part.events[at],
+            () => EVENT_BYTES,
+          ),
+        }
+      }
+      return
+    }
+    for (const chunk of events.chunks()) {
+      if (chunk.length > 0) return yield { ...head, events: events.map(eventOf) }
+      yield
     }
   }
 
@@ -218,18 +249,25 @@ function eventOf({ type, kv, prevKv }: WatchEvent): object {
   return { type: EVENT_TYPE[type], kv: keyValueOf(kv), prevKv: prevKv && keyValueOf(prevKv) }
 }
 
-function fragmentsOf(events: readonly WatchEvent[]): WatchEvent[][] {
-  const parts: WatchEvent[][] = []
-  let room = 0
-  for (const event of events) {
-    const { kv, prevKv } = event
-    const bytes = EVENT_BYTES + 2 * kv.key.length + kv.value.length + (prevKv?.value.length ?? 0)
-    if (bytes > room) {
-      parts.push([])
-      room = FRAGMENT_BYTES
+/** Groups the events into responses of FRAGMENT_BYTES, of which all but the last have `fragment`. It yields undefined after each chunk. */
+function* fragmentsOf(
+  chunks: Iterable<readonly WatchEvent[]>,
+): Generator<{ readonly fragment: boolean; readonly events: object[] } | undefined> {
+  let events: object[] = []
+  let room = FRAGMENT_BYTES
+  for (const chunk of chunks) {
+    for (const event of chunk) {
+      const { kv, prevKv } = event
+      const bytes = EVENT_BYTES + 2 * kv.key.length + kv.value.length + (prevKv?.value.length ?? 0)
+      if (bytes > room && events.length > 0) {
+        yield { fragment: true, events }
+        events = []
+        room = FRAGMENT_BYTES
+      }
+      events.push(eventOf(event))
+      room -= bytes
     }
-    parts.at(-1)?.push(event)
-    room -= bytes
+    yield
   }
-  return parts
+  if (events.length > 0) yield { fragment: false, events }
 }

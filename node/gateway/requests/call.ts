@@ -29,6 +29,7 @@ export class Call {
   readonly #traced: CallOptions['traced']
   readonly #ownsReader: boolean
   #isOver = false
+  #ended: ((refusal: Refusal) => void) | null = null
   /** Ends what the call waits for, with this error. */
   #abandon: ((refusal: Refusal) => void) | null = null
 
@@ -61,6 +62,13 @@ export class Call {
     this.#isOver = true
     if (this.#ownsReader) this.reader.end()
     this.#abandon?.(refuse('closing', GONE))
+    this.#ended?.(refuse('closing', GONE))
+  }
+
+  /** Sets the one listener for the end of the call. If the call is over already, the listener is called at once. */
+  onEnd(ended: ((refusal: Refusal) => void) | null): void {
+    this.#ended = ended
+    if (this.#isOver) ended?.(refuse('closing', GONE))
   }
 
   /** Sends a request with `start`, and waits for its answer. If the client goes or the node closes, it cancels the request and rejects. */
@@ -76,7 +84,10 @@ export class Call {
     return this.ask(effect, this.#traced?.(effect, ask) ?? ask)
   }
 
-  /** Calls `read` when the read budget allows, and charges `sizeOf` its answer. With the effect `write`, a refusal says `maybeApplied`. */
+  /**
+   * Calls `read` when the read budget allows, and charges `sizeOf` its answer. If the answer does not fit, `read` is called again later. With the
+   * effect `write`, a refusal says `maybeApplied`.
+   */
   whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): T | Promise<T> {
     if (this.#isOver || !this.reader.isFree) return this.#waitForRoom(effect, read, sizeOf)
     return this.reader.runNow(read, sizeOf)
@@ -85,11 +96,13 @@ export class Call {
   #waitForRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): Promise<T> {
     const maybeApplied = effect === 'write'
     return this.wait((resolve, reject) => {
-      const isTaken = this.reader.ask(0, () => {
+      const isTaken = this.reader.ask(0, (bytesMax) => {
         try {
           const answer = read()
+          const bytes = sizeOf(answer)
+          if (bytes > bytesMax) return null
           resolve(answer)
-          return sizeOf(answer)
+          return bytes
         } catch (error) {
           reject(error)
           return 0

@@ -28,8 +28,12 @@ export const READ_LIMITS = {
   turnMsMax: 5,
   /** The reads of a client wait while it has this many unread bytes. A job in slices does not check this limit. */
   readerBytesMax: 1024 * 1024,
-  /** All reads wait while the clients together have this many unread bytes. */
+  /** While the clients together have this many unread bytes, only small answers are made, and only for clients with little unread. */
   unreadBytesMax: 64 * 1024 * 1024,
+  /** The room for those small answers, beyond `unreadBytesMax`. When it is used up too, all reads wait. */
+  reserveBytes: 16 * 1024 * 1024,
+  /** The largest answer that counts as small, and the unread bytes from which a client gets none from the reserve. */
+  smallBytesMax: 16 * 1024,
   /** Memory of the reads that wait. Beyond it, a client with more than an equal share is refused. */
   waitingBytesMax: 32 * 1024 * 1024,
   /** After `unreadBytesMax` was reached, clients that left their answers unread for this long are disconnected, until half of that limit is free. */
@@ -42,11 +46,18 @@ type ReadLimits = Readonly<typeof READ_LIMITS>
 const READ_BYTES = 1024
 const CHECKS_PER_STUCK = 4
 
+/** Answers a read, and returns the bytes that it has handled. If the answer is larger than `bytesMax`, it sends nothing and returns null. */
+export type RunRead = (bytesMax: number) => number | null
+
 interface Waiting {
   readonly bytes: number
-  /** Answers the read and returns the size of the answer. */
-  readonly run: () => number
+  readonly run: RunRead
+  /** Whether the answer has proved too large for the reserve. */
+  isLarge: boolean
 }
+
+/** Returns false while the state must not be read, and then calls `resume` once it may (`Service.isReadable`). */
+type IsReadable = (resume: () => void) => boolean
 
 /** Each step is a slice of about a millisecond, and yields the bytes that it has made. It must not throw. */
 export type Slices = Iterator<number, void>
@@ -54,6 +65,7 @@ export type Slices = Iterator<number, void>
 export class ReadScheduler {
   readonly limits: ReadLimits
   readonly #now: () => number
+  readonly #isReadable: IsReadable
   readonly #readers = new Chain<Reader>()
   /** Readers with reads that wait; the first reader is next. */
   readonly #queue = new Set<Reader>()
@@ -67,7 +79,12 @@ export class ReadScheduler {
   #scheduled = false
   #relief: ReturnType<typeof setTimeout> | null = null
 
-  constructor(limits: ReadLimits, now: () => number = () => performance.now()) {
+  constructor(
+    limits: ReadLimits,
+    now: () => number = () => performance.now(),
+    isReadable: IsReadable = () => true,
+  ) {
+    this.#isReadable = isReadable
     this.limits = limits
     this.#now = now
   }
@@ -93,7 +110,7 @@ export class ReadScheduler {
   ask(reader: Reader, read: Waiting): boolean {
     // Most reads find room and no queue.
     if (this.isFreeFor(reader)) {
-      this.run(read.run)
+      this.run(() => read.run(Number.POSITIVE_INFINITY) ?? 0)
       return true
     }
     const share = this.limits.waitingBytesMax / Math.max(1, this.#queue.size)
@@ -138,30 +155,45 @@ export class ReadScheduler {
   }
 
   #hasRoom(): boolean {
-    const { turnBytesMax, unreadBytesMax } = this.limits
-    if (this.#turnBytes >= turnBytesMax || this.#unreadBytes >= unreadBytesMax) return false
+    return this.#unreadBytes < this.limits.unreadBytesMax && this.#hasTime()
+  }
+
+  #hasTime(): boolean {
+    if (this.#turnBytes >= this.limits.turnBytesMax || !this.#isReadable(this.#schedule))
+      return false
     return this.#turnEndMs === null || this.#now() < this.#turnEndMs
   }
 
+  /** Returns how large the answer to the reader's next read may be, or 0 if that read must wait. */
+  #roomFor({ unreadBytes, waiting }: Reader): number {
+    const { readerBytesMax, unreadBytesMax, reserveBytes, smallBytesMax } = this.limits
+    if (unreadBytes >= readerBytesMax) return 0
+    if (this.#unreadBytes < unreadBytesMax) return Number.POSITIVE_INFINITY
+    const hasReserve = this.#unreadBytes < unreadBytesMax + reserveBytes
+    return hasReserve && unreadBytes < smallBytesMax && !waiting[0]?.isLarge ? smallBytesMax : 0
+  }
+
   #serve(): void {
-    const { readerBytesMax } = this.limits
-    let blocked = 0
+    // A reader that was served moves to the end of the queue, where the loop meets it again. A blocked one keeps its position.
     for (const reader of this.#queue) {
-      if (!this.#hasRoom()) break
-      // The loop meets requeued readers again. It stops after a full round in which every reader had too many unread bytes.
-      if (blocked >= this.#queue.size) break
-      this.#queue.delete(reader)
-      if (reader.unreadBytes >= readerBytesMax) {
-        this.#queue.add(reader)
-        blocked++
-        continue
-      }
-      blocked = 0
+      const bytesMax = this.#roomFor(reader)
+      if (bytesMax === 0) continue
+      if (!this.#hasTime()) break
       const read = reader.waiting.shift() as Waiting
+      this.#queue.delete(reader)
       if (reader.waiting.length > 0) this.#queue.add(reader)
       this.#countWaiting(reader, -read.bytes)
-      this.run(read.run)
+      this.run(() => read.run(bytesMax) ?? this.#putBack(reader, read))
     }
+  }
+
+  /** Makes a read whose answer did not fit into the reserve wait for ordinary room. Returns the bytes to charge for the attempt. */
+  #putBack(reader: Reader, read: Waiting): number {
+    read.isLarge = true
+    reader.waiting.unshift(read)
+    this.#countWaiting(reader, read.bytes)
+    this.#queue.add(reader)
+    return this.limits.smallBytesMax
   }
 
   /** Runs slices until the budget is spent. The first one runs without a check, so that a job always makes progress. */
@@ -187,7 +219,7 @@ export class ReadScheduler {
     this.#turnBytes += answerBytes
   }
 
-  #schedule(): void {
+  readonly #schedule = (): void => {
     if (this.#scheduled) return
     this.#scheduled = true
     setImmediate(() => {
@@ -196,7 +228,7 @@ export class ReadScheduler {
       const maySlice = this.#sliced.size > 0 && this.#unreadBytes < this.limits.unreadBytesMax
       this.#renewBudget()
       if (this.#queue.size > 0) this.#serve()
-      if (!maySlice) return
+      if (!maySlice || !this.#isReadable(this.#schedule)) return
       this.#renewBudget()
       this.#serveSlices()
     })
@@ -245,11 +277,14 @@ export class Reader {
   }
 
   /**
-   * Calls `run`, which returns the size of its answer, now or when there is room. Returns false, and never calls it, when too many reads wait.
+   * Calls `run`, now or when there is room. Returns false, and never calls it, when too many reads wait.
    * Once the account is closed, `run` is not called either, but the result is true.
    */
-  ask(queryBytes: number, run: () => number): boolean {
-    return this.#ended || this.#scheduler.ask(this, { bytes: READ_BYTES + queryBytes, run })
+  ask(queryBytes: number, run: RunRead): boolean {
+    return (
+      this.#ended ||
+      this.#scheduler.ask(this, { bytes: READ_BYTES + queryBytes, run, isLarge: false })
+    )
   }
 
   /** Whether a read may run now, without waiting. */

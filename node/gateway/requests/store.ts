@@ -47,6 +47,7 @@ import type { GatewayLimits } from '../limits.ts'
 import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd/etcd-store.ts'
 import { writeKeyed } from './idempotent-writes.ts'
+import { LongReads } from './long-reads.ts'
 import { ReadScheduler } from './read-scheduler.ts'
 import { conditionFailed, invalidField, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
@@ -84,6 +85,7 @@ export class Store {
   readonly limits: GatewayLimits
   /** The read budget of the node, over all front ends. */
   readonly reads: ReadScheduler
+  readonly longReads: LongReads
   /** The same keys and leases, with etcd's semantics. */
   readonly etcd: EtcdStore
   readonly #service: Service
@@ -91,7 +93,12 @@ export class Store {
 
   constructor(service: Service, limits: GatewayLimits) {
     this.limits = limits
-    this.reads = new ReadScheduler(limits)
+    this.reads = new ReadScheduler(
+      limits,
+      undefined,
+      (resume) => service.isReadable?.(resume) ?? true,
+    )
+    this.longReads = new LongReads(service, limits)
     this.#service = service
     this.#writer = new SessionWriter(service, {
       pendingMax: limits.pendingWritesMax,
@@ -100,6 +107,7 @@ export class Store {
     this.etcd = new EtcdStore({
       service,
       limits,
+      longReads: this.longReads,
       write: (call, operation) => this.#write(call, operation),
       prepareRead: (call, query, consistency) => this.#prepareEncoded(call, query, consistency),
     })
@@ -192,7 +200,7 @@ export class Store {
   /** The value is the time that a key has left: Infinity when it does not expire, null when it is absent. */
   async ttl(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<number | null>> {
     const read = await this.#prepareRead(call, { type: 'ttl', key }, consistency)
-    const given = read()
+    const given = await call.whenRoom('read', read, sizeOfRead)
     return { ...given, value: decodeKvTtl(given.value) }
   }
 

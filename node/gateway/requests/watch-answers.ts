@@ -9,7 +9,7 @@ import {
   STREAM_MS,
   type WatchCursor,
 } from '../../../protocol/protocol.ts'
-import type { Service, WatchRead } from '../../service.ts'
+import type { Service, WatchRead, WatchScope } from '../../service.ts'
 import type { Reader } from './read-scheduler.ts'
 import { errorBody } from './refusal.ts'
 
@@ -19,6 +19,7 @@ export interface WatchParts {
   readonly service: Service
   readonly reader: Pick<Reader, 'ask'>
   readonly timeoutMs: number
+  readonly scope?: WatchScope
 }
 
 /** Sends encoded Changes without ending the client's request. Returns false if it sent nothing: the caller then sends them as the final answer. */
@@ -41,7 +42,7 @@ export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void
  * not copied. Returns a function that cancels.
  */
 export function answerWatch(
-  { service, reader, timeoutMs }: WatchParts,
+  { service, reader, timeoutMs, scope }: WatchParts,
   cursor: WatchCursor,
   answer: (given: WatchRead | ErrorBody) => void,
   push?: Push,
@@ -54,13 +55,14 @@ export function answerWatch(
     answer(given)
   }
   const read = (at: WatchCursor, mayWait: boolean): void => {
-    const isTaken = reader.ask(at.target.length, () => {
+    const isTaken = reader.ask(at.target.length, (bytesMax) => {
       if (!isWanted) return 0
-      const given = service.readChanges(at)
+      const given = service.readChanges(at, scope)
       if ('code' in given) {
         settle(given)
         return 0
       }
+      if (given.body.length > bytesMax) return null
       const bytes = given.scannedBytes + given.body.length
       const goesOn = given.isIdle ? mayWait : given.isCurrent && !at.isBrief && push?.(given.body)
       if (!goesOn) settle(given)

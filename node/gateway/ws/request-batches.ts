@@ -180,9 +180,10 @@ export class RequestBatches {
         this.#settle(batch, at, given)
         continue
       }
-      const isTaken = this.#parts.reader.ask(query.length, () => {
+      const isTaken = this.#parts.reader.ask(query.length, (bytesMax) => {
         if (batch.left === 0) return 0
         const answer = read(query)
+        if (answer.ok && answer.body.length > bytesMax) return null
         this.#settle(batch, at, answer)
         return answer.ok ? answer.body.length : 0
       })

@@ -92,7 +92,8 @@ export class LeaderContact {
   tick(isWatched: boolean): void {
     const { replica, peers } = this.#parts
     const { log, leader } = replica.raft
-    this.#idleTicks = log.appliedIndex === this.#appliedIndex ? this.#idleTicks + 1 : 0
+    const isIdle = log.appliedIndex === this.#appliedIndex && !replica.isMidEntry
+    this.#idleTicks = isIdle ? this.#idleTicks + 1 : 0
     this.#appliedIndex = log.appliedIndex
     this.#confirmedTicks++
     if (this.#waitedTicks === null) {

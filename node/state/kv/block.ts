@@ -6,7 +6,7 @@
  */
 import type { ByteWriter } from '../../../protocol/bytes.ts'
 import { hashBytes } from '../hash.ts'
-import { keyAt, keyBytesOf, PackedItem } from './packed-item.ts'
+import { compareStored, keyAt, keyBytesOf, PackedItem } from './packed-item.ts'
 
 /**
  * The size limit of a block with more than one item, including its directory. It is a trade-off: an insert moves half a block on average, and each
@@ -43,6 +43,12 @@ export class Block {
   owner: object
   /** Set when the original map has taken over this block's memory, so that clones can rebuild the content. Invariant: the block is then empty. */
   past: Past | null = null
+  /** Invariant: no item has a higher revision. The map raises it when it stores an item. */
+  revisionMax = 0
+  /** A read-only block with the same array, for long reads. Invariant: the array does not change while that block has readers. */
+  #frozen: Block | null = null
+  /** In a frozen block, the number of long reads that use it. */
+  readers = 0
 
   constructor(owner: object, roomBytes = 0) {
     this.bytes = roomBytes === 0 ? NOTHING : new Uint8Array(roomBytes)
@@ -54,6 +60,30 @@ export class Block {
     const block = new Block(owner)
     block.append(source, from, to)
     return block
+  }
+
+  /** Returns a block that keeps the present content until the caller decrements its `readers`. */
+  freeze(): Block {
+    if (this.#frozen === null) {
+      this.#frozen = new Block(this.owner)
+      this.#shareWith(this.#frozen)
+    }
+    this.#frozen.readers++
+    return this.#frozen
+  }
+
+  /** Makes the array safe to change or to reuse: if long reads share it, the block continues with a copy. */
+  thaw(): void {
+    if (this.#frozen === null) return
+    if (this.#frozen.readers > 0) this.bytes = this.bytes.slice()
+    this.#frozen = null
+  }
+
+  #shareWith(other: Block): void {
+    other.bytes = this.bytes
+    other.used = this.used
+    other.count = this.count
+    other.revisionMax = this.revisionMax
   }
 
   /** The size of the items and the directory. */
@@ -159,6 +189,7 @@ export class Block {
       this.#setStart(this.count++, this.used + source.startOf(at) - start)
     }
     this.used += end - start
+    this.revisionMax = Math.max(this.revisionMax, source.revisionMax)
   }
 
   /** Shrinks the array if it is more than `times` times as large as needed. */
@@ -170,9 +201,7 @@ export class Block {
   /** Moves the memory and the items to a new block, and leaves this one empty. */
   handOver(owner: object): Block {
     const heir = new Block(owner)
-    heir.bytes = this.bytes
-    heir.used = this.used
-    heir.count = this.count
+    this.#shareWith(heir)
     this.bytes = NOTHING
     this.used = 0
     this.count = 0
@@ -203,18 +232,10 @@ export class Block {
     this.bytes[entry + 1] = start
   }
 
-  /** Compares an item's key with `key`, like compareBytes but without allocating a view. */
   #compareAt(at: number, key: Uint8Array): number {
     const { bytes } = this
     const start = this.startOf(at)
-    const length = keyBytesOf(bytes, start)
-    const from = keyAt(bytes, start)
-    const shared = Math.min(length, key.length)
-    for (let i = 0; i < shared; i++) {
-      const difference = (bytes[from + i] as number) - (key[i] as number)
-      if (difference !== 0) return difference
-    }
-    return length - key.length
+    return compareStored(bytes, keyAt(bytes, start), keyBytesOf(bytes, start), key)
   }
 }
 

@@ -3,7 +3,7 @@
  * The index is derived from the items, so it is neither stored in snapshots nor hashed. Updates are O(log n), and cloning is O(1). Pure.
  */
 import { createSortedMap, type SortedMap } from '../ordered-map.ts'
-import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
+import { packBytes } from '../sessions/kept-reply.ts'
 
 /** Deadlines are multiples of this, so that expiring keys cost two time entries a second at most. */
 export const DEADLINE_STEP_MS = 500
@@ -50,13 +50,13 @@ export class Deadlines {
     else this.#counts.delete(deadlineMs)
   }
 
-  /** Returns the first `countMax` keys with this deadline, in ascending order. */
-  keysAt(deadlineMs: number, countMax: number): Uint8Array[] {
+  /** Returns the first `countMax` keys with this deadline, in ascending order and packed into strings. */
+  keysAt(deadlineMs: number, countMax: number): string[] {
     const count = Math.min(countMax, this.countAt(deadlineMs))
-    const keys: Uint8Array[] = []
+    const keys: string[] = []
     for (const text of this.#keys.keys(deadlineKey(deadlineMs, new Uint8Array(0)))) {
       if (keys.length >= count) break
-      keys.push(unpackBytes(text.slice(DEADLINE_BYTES)))
+      keys.push(text.slice(DEADLINE_BYTES))
     }
     return keys
   }

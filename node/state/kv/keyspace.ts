@@ -2,16 +2,21 @@
  * The data of the key-value machine: items, leases, claims, history and revision. Operations change items only through `put` and `delete`, which
  * keep all of these consistent. Pure.
  */
+
+import { Pace, type Sliced } from '../../../base/pure/slices.ts'
 import { isClaim, type KvItem, OPERATIONS } from '../../../protocol/protocol.ts'
+import { unpackBytes } from '../sessions/kept-reply.ts'
 import { Claims } from './claims.ts'
 import { LeaseIds } from './etcd/lease-ids.ts'
-import { History } from './history.ts'
+import { History } from './history/history.ts'
 import { Leases } from './leases.ts'
 import { type ItemLocation, PackedItems } from './packed-items.ts'
+import type { SortedItems } from './reading/sorted-items.ts'
+import type { Source } from './reading/source.ts'
 
 const NOTHING = new Uint8Array(0)
 
-export class Keyspace {
+export class Keyspace implements Source {
   readonly items: PackedItems
   /** The revision of the last change. Invariant: it never decreases, and no item has a higher one. */
   revision: number
@@ -25,6 +30,10 @@ export class Keyspace {
   compactedRevision: number
   /** The feature level in force. It is stored with the applied state, not here. */
   level: number
+  /** The size of the overwritten and deleted items that were copied into the history since the machine last reset this counter. */
+  copiedBytes = 0
+  /** Shared by all operations, so that many small ones in one entry yield as one large one does. */
+  readonly pace = new Pace()
 
   /** Creates an empty keyspace, or a copy-on-write clone of `from`. */
   constructor(from?: Keyspace) {
@@ -38,7 +47,15 @@ export class Keyspace {
     this.level = from?.level ?? 1
   }
 
-  /** The lowest revision at which the items can be read. */
+  get sorted(): SortedItems {
+    return this.items.sorted
+  }
+
+  itemOf(key: Uint8Array): KvItem | null {
+    return this.items.find(key).item
+  }
+
+  /** The lowest revision that a request from the log can read. It is equal on all members. A query may reach further back. */
   get oldestReadable(): number {
     return Math.max(this.compactedRevision, this.history.firstRevision - 1)
   }
@@ -51,6 +68,7 @@ export class Keyspace {
       this.claims.add(item)
     }
     this.revision = item.revision
+    this.copiedBytes += location.item?.bytes ?? 0
     this.items.set(location, this.history.append('put', item, location.item))
   }
 
@@ -58,6 +76,7 @@ export class Keyspace {
     if (location.item === null) return
     if (location.item.lease > 0) this.#detach(location.item)
     this.revision = revision
+    this.copiedBytes += location.item.bytes
     const numbers = { revision, createRevision: 0, version: 0, lease: 0, mediaType: '' }
     this.history.append('delete', { key: location.key, value: NOTHING, ...numbers }, location.item)
     this.items.delete(location)
@@ -74,11 +93,20 @@ export class Keyspace {
     this.claims.remove(item)
   }
 
-  endLease(id: number): void {
+  /** Deletes the key. Returns whether the caller's slice is over. */
+  deleteInSlice(key: Uint8Array, revision: number): boolean {
+    const location = this.items.find(key)
+    const isDue = this.pace.isDue(location.item?.bytes)
+    this.delete(location, revision)
+    return isDue
+  }
+
+  *endLease(id: number): Sliced {
     const revision = this.revision + 1
-    for (const key of this.leases.end(id)) {
-      this.delete(this.items.find(key), revision)
+    for (const key of yield* this.leases.endingKeys(id)) {
+      if (this.deleteInSlice(unpackBytes(key), revision)) yield
     }
+    this.leases.remove(id)
     this.leaseIds.ended(id, this.history.firstRevision)
   }
 }

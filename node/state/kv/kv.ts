@@ -5,6 +5,8 @@
  * This file decodes and dispatches. Each operation that changes keys has the next revision. Only a restore (`skip`) leaves a gap.
  * All changes of a transaction share one.
  */
+
+import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
 import { ByteWriter, orNull } from '../../../protocol/bytes.ts'
 import {
   beginsLeaseTime,
@@ -27,30 +29,36 @@ import {
   encodeQueuePage,
   encodeRangePage,
   hasMultiKeyCode,
+  type KeyRange,
   levelOfKvOperation,
   MALFORMED_RESULT,
   mayTakeLong,
   needsLogTime,
   OPERATIONS,
   QUERIES,
+  type WatchPosition,
 } from '../../../protocol/protocol.ts'
 import { hashBytes, hashItem, MultisetHash } from '../hash.ts'
-import type { ChangeHistory, StateMachine } from '../machine.ts'
+import type { ChangeHistory, LongRead, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf } from './costs.ts'
 import { extraWorkOfEtcd, growthOfEtcd } from './etcd/costs.ts'
-import { applyEtcd, queryEtcd } from './etcd/requests.ts'
-import type { Change } from './history.ts'
+import { beginLongRead, queryEtcd } from './etcd/queries.ts'
+import { applyEtcd } from './etcd/requests.ts'
+import type { Change } from './history/history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
 import { runMultiKey } from './multi-key.ts'
 import { answer, rangePageOf } from './queries.ts'
 import { claimStatusOf, queuesOf } from './queues.ts'
+import { hasLostChanges } from './reading/lost-changes.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
 
 const NOTHING = new Uint8Array(0)
 /** With fewer keys the state fits into the CPU cache, and prefetching gains nothing. */
 const PREFETCH_KEYS_MIN = 20_000
+/** Small writes that replace large values are slow too, so applying may pause whenever it has copied this much into the history. */
+const COPIED_BYTES_MAX = 4 * 1024 * 1024
 const COMPACTED = Uint8Array.of(0x63)
 
 export class KvMachine implements StateMachine, ChangeHistory {
@@ -93,6 +101,20 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.history.from(revision)
   }
 
+  get oldestRevision(): number {
+    return this.#keyspace.history.oldestRevision
+  }
+
+  changesIn(range: KeyRange, position: WatchPosition): Iterable<Change> | null {
+    const isLost = runWhole(hasLostChanges(this.#keyspace, range, position.from))
+    return isLost ? null : this.#keyspace.history.changesIn(range, position)
+  }
+
+  tick(elapsedMs: number): void {
+    this.#keyspace.history.tick(elapsedMs)
+    this.#keyspace.leaseIds.prune(this.oldestRevision)
+  }
+
   etcdLeaseId(lease: number): bigint {
     return this.#keyspace.leaseIds.shown(lease)
   }
@@ -123,16 +145,25 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.leases.dueMs
   }
 
+  advance(timeMs: number): void {
+    runWhole(this.advanceInSlices(timeMs))
+  }
+
+  extendLeases(timeMs: number, outageMs: number): Sliced {
+    return this.#keyspace.leases.extend(timeMs, outageMs)
+  }
+
   /**
    * Each expired lease deletes its keys at a revision of its own. After about DELETED_KEYS_MAX deletions the other leases wait for the next time
-   * entry, which is due at once: deleting a million keys in one event-loop turn would stall every member for seconds.
+   * entry, which is due at once, so that other writes need not wait for a million keys to expire.
    */
-  advance(timeMs: number): void {
+  *advanceInSlices(timeMs: number): Sliced {
     let left = DELETED_KEYS_MAX
     for (const id of this.#keyspace.leases.advance(timeMs)) {
       if (left <= 0) return
       left -= 1 + this.#keyspace.leases.keysOf(id)
-      this.#keyspace.endLease(id)
+      yield* this.#keyspace.endLease(id)
+      if (this.#keyspace.pace.isDue()) yield
     }
   }
 
@@ -141,17 +172,34 @@ export class KvMachine implements StateMachine, ChangeHistory {
    * blocks, never kept as views of the entry.
    */
   apply(operation: Uint8Array): Uint8Array {
+    return this.mayPause(operation)
+      ? runWhole(this.applyInSlices(operation))
+      : this.#applyToKey(operation)
+  }
+
+  mayPause(operation: Uint8Array): boolean {
+    const isWide = operation[0] === ETCD_CODE || hasMultiKeyCode(operation)
+    return isWide || this.#keyspace.copiedBytes > COPIED_BYTES_MAX
+  }
+
+  *applyInSlices(operation: Uint8Array): Sliced<Uint8Array> {
     const keyspace = this.#keyspace
-    const request = this.#etcdRequestIn(operation)
-    if (request !== null) return applyEtcd(keyspace, request)
-    if (hasMultiKeyCode(operation)) {
-      const decoded = orNull(() => decodeMultiKeyOperation(operation))
-      if (decoded === null) return MALFORMED_RESULT
-      if (decoded.type === 'transaction') return transact(keyspace, decoded)
-      return runMultiKey(keyspace, decoded, keyspace.revision + 1)
+    if (keyspace.copiedBytes > COPIED_BYTES_MAX) {
+      keyspace.copiedBytes = 0
+      yield
     }
+    const request = this.#etcdRequestIn(operation)
+    if (request !== null) return yield* applyEtcd(keyspace, request)
+    if (!hasMultiKeyCode(operation)) return this.#applyToKey(operation)
+    const decoded = orNull(() => decodeMultiKeyOperation(operation))
+    if (decoded === null) return MALFORMED_RESULT
+    if (decoded.type === 'transaction') return yield* transact(keyspace, decoded)
+    return yield* runMultiKey(keyspace, decoded, keyspace.revision + 1)
+  }
+
+  #applyToKey(operation: Uint8Array): Uint8Array {
     const decoded = orNull(() => decodeKvOperation(operation))
-    return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(keyspace, decoded))
+    return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(this.#keyspace, decoded))
   }
 
   prefetch(operations: readonly Uint8Array[]): void {
@@ -210,6 +258,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     if (decoded.type === 'queues') return encodeQueuePage(queuesOf(this.#keyspace, decoded))
     if (decoded.type !== 'leases') return answer(this.#keyspace, decoded)
     return encodeLeaseList(this.#keyspace.leases.list(decoded.after, decoded.limit, logTimeMs))
+  }
+
+  beginLongRead(query: Uint8Array, logTimeMs = 0): LongRead {
+    return beginLongRead(this.#keyspace, decodeEtcdRequest(query), logTimeMs)
   }
 
   hash(): string {

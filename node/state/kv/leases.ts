@@ -10,6 +10,7 @@
  */
 
 import { mark } from '../../../base/pure/marks.ts'
+import { Pace, type Sliced, sortedIndices } from '../../../base/pure/slices.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import {
   DEADLINE_MS_MAX,
@@ -22,7 +23,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
 import { STAMP_AGE_MS_MAX } from '../log-clock.ts'
-import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
+import { packBytes } from '../sessions/kept-reply.ts'
 import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 
 /** The overhead that `max-state` counts for each lease, and for each key that is attached to one. */
@@ -40,6 +41,8 @@ const RECORD_BYTES = 8 + 4 + 8
 interface Lease {
   readonly ttlMs: number
   readonly endsMs: number
+  /** Whether an outage has extended the lease since its owner last renewed it. */
+  readonly isExtended: boolean
   readonly keys: Set<string>
   /** The copy-on-write token. Only the table with this token changes the set of keys in place; others copy it first. */
   readonly owner: object
@@ -132,7 +135,13 @@ export class Leases {
 
   /** Grants a lease with the given id. The caller has checked that the id is free, and that there are fewer than LEASES_MAX. */
   grantAs(id: number, ttlMs: number): void {
-    this.#set(id, { ttlMs, endsMs: this.#endOf(ttlMs), keys: new Set(), owner: this.#owner })
+    this.#set(id, {
+      ttlMs,
+      endsMs: this.#endOf(ttlMs),
+      isExtended: false,
+      keys: new Set(),
+      owner: this.#owner,
+    })
   }
 
   /** Returns the ids of the granted leases in ascending order. */
@@ -145,18 +154,32 @@ export class Leases {
     return this.#leases.get(id)?.ttlMs ?? null
   }
 
-  /** Returns the lease's keys, sorted: their insertion order differs on a member that has restored a snapshot. */
-  keysIn(id: number): Uint8Array[] {
-    if (isSharedLease(id)) return this.#deadlines.keysAt(deadlineOf(id), Number.POSITIVE_INFINITY)
-    return [...(this.#leases.get(id)?.keys ?? [])].sort().map(unpackBytes)
+  /** Returns the keys that the lease has at this call, packed and sorted: their insertion order differs on a member that restored a snapshot. */
+  keysIn(id: number, sharedMax = Number.POSITIVE_INFINITY): Sliced<string[]> {
+    if (isSharedLease(id)) return sorted(this.#deadlines.keysAt(deadlineOf(id), sharedMax))
+    return sorted([...(this.#leases.get(id)?.keys ?? [])])
   }
 
   /** Renews the lease for its full TTL. Returns the TTL, or null if there is no such granted lease. */
   keep(id: number): number | null {
     const lease = this.#leases.get(id)
     if (lease === undefined) return null
-    this.#set(id, { ...lease, endsMs: this.#endOf(lease.ttlMs) })
+    this.#set(id, { ...lease, endsMs: this.#endOf(lease.ttlMs), isExtended: false })
     return lease.ttlMs
+  }
+
+  /**
+   * Gives owners one TTL from `timeMs` to come back after an outage, in which they could not renew. That applies to the leases with less than twice
+   * the outage left, and only once between two renewals, so a lease without an owner ends however often outages repeat.
+   */
+  *extend(timeMs: number, outageMs: number): Sliced {
+    const pace = new Pace()
+    for (const [id, lease] of [...this.#leases]) {
+      if (pace.isDue()) yield
+      if (lease.isExtended || lease.endsMs >= timeMs + 2 * outageMs) continue
+      mark('leases: an outage extends one')
+      this.#set(id, { ...lease, endsMs: timeMs + lease.ttlMs + STAMP_AGE_MS_MAX, isExtended: true })
+    }
   }
 
   /** Returns the id of the shared lease for a key that is put now with this TTL. */
@@ -182,30 +205,28 @@ export class Leases {
     this.#keyBytes += leasedKeyBytes(key)
   }
 
-  /** Detaches a key from its lease. Does nothing for a granted lease that `end` has just removed. */
   detach(id: number, key: Uint8Array): void {
     if (isSharedLease(id)) this.#deadlines.remove(deadlineOf(id), key)
-    else if (this.#own(id)?.keys.delete(packBytes(key)) !== true) return
+    else this.#own(id)?.keys.delete(packBytes(key))
     this.#keyBytes -= leasedKeyBytes(key)
   }
 
   /**
-   * Removes the lease and returns its keys in ascending order, for the caller to delete. A shared lease returns no keys before its deadline, and
-   * afterwards as many as one revision may delete: it stays due until it has none left.
+   * Returns the keys that the end of the lease deletes, as `keysIn` does. A shared lease returns none before its deadline, and afterwards as many
+   * as one revision may delete: it stays due until it has none left.
    */
-  end(id: number): Uint8Array[] {
-    if (isSharedLease(id)) {
-      const deadlineMs = deadlineOf(id)
-      return deadlineMs > this.#nowMs ? [] : this.#deadlines.keysAt(deadlineMs, DELETED_KEYS_MAX)
-    }
+  endingKeys(id: number): Sliced<string[]> {
+    const isEarly = isSharedLease(id) && deadlineOf(id) > this.#nowMs
+    return this.keysIn(id, isEarly ? 0 : DELETED_KEYS_MAX)
+  }
+
+  /** Removes a granted lease whose keys are deleted. Any other id is ignored. */
+  remove(id: number): void {
     const lease = this.#leases.get(id)
-    if (lease === undefined) return []
-    const keys = this.keysIn(id)
+    if (lease === undefined) return
     this.#hash.remove(hashOf(id, lease))
     this.#leases.delete(id)
     this.#nextEndMs = null
-    for (const key of keys) this.#keyBytes -= leasedKeyBytes(key)
-    return keys
   }
 
   /**
@@ -314,6 +335,24 @@ export class Leases {
     return writer.finish()
   }
 
+  /** Encodes the ids of the leases that an outage has extended, each as a u64. */
+  encodeExtended(): Uint8Array {
+    const writer = new ByteWriter()
+    for (const [id, { isExtended }] of this.#inOrder()) if (isExtended) writer.u64(id)
+    return writer.finish()
+  }
+
+  /** Reads what `encodeExtended` wrote. Throws MalformedError. */
+  readExtended(reader: ByteReader): void {
+    while (reader.remaining > 0) {
+      const id = reader.u64()
+      const lease = this.#leases.get(id)
+      if (lease === undefined)
+        throw new MalformedError(`the snapshot lacks the extended lease ${id}`)
+      this.#set(id, { ...lease, isExtended: true })
+    }
+  }
+
   /** Throws MalformedError. */
   static decode(bytes: Uint8Array): Leases {
     const reader = new ByteReader(bytes)
@@ -331,7 +370,13 @@ export class Leases {
       last = id
       const shortMs = reader.u32()
       const ttlMs = shortMs === LONG_TTL ? reader.u64() : shortMs
-      leases.#set(id, { ttlMs, endsMs: reader.u64(), keys: new Set(), owner: leases.#owner })
+      leases.#set(id, {
+        ttlMs,
+        endsMs: reader.u64(),
+        isExtended: false,
+        keys: new Set(),
+        owner: leases.#owner,
+      })
     }
     return leases
   }
@@ -349,8 +394,16 @@ export function leasedKeyBytes(key: Uint8Array): number {
   return LEASED_KEY_BYTES + key.length
 }
 
-function hashOf(id: number, { ttlMs, endsMs }: Lease): Lanes {
-  return hashItem(numbers(id), numbers(ttlMs), endsMs)
+function* sorted(keys: string[]): Sliced<string[]> {
+  if (keys.length < 2) return keys
+  const compare = (a: number, b: number) => ((keys[a] as string) < (keys[b] as string) ? -1 : 1)
+  const indices = yield* sortedIndices(keys.length, compare)
+  return keys.map((_, at) => keys[indices[at] as number] as string)
+}
+
+function hashOf(id: number, { ttlMs, endsMs, isExtended }: Lease): Lanes {
+  const value = isExtended ? Uint8Array.of(...numbers(ttlMs), 1) : numbers(ttlMs)
+  return hashItem(numbers(id), value, endsMs)
 }
 
 function numbers(value: number): Uint8Array {

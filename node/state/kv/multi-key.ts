@@ -2,7 +2,7 @@
  * What the multi-key operations (range deletes, leases and claims) do, how much they add to the state, and how long they take. Transactions are in
  * transactions.ts. Pure.
  */
-import { compareBytes } from '../../../protocol/bytes.ts'
+import type { Sliced } from '../../../base/pure/slices.ts'
 import {
   DELETED_KEYS_MAX,
   encodeClaimResult,
@@ -22,18 +22,18 @@ import { claim, growthOfClaim } from './queues.ts'
 type NonTransaction = Exclude<MultiKeyOperation, Transaction>
 
 /** Runs the operation and returns its encoded result. `revision` must be the next one, or that of the transaction whose step this is. */
-export function runMultiKey(
+export function* runMultiKey(
   keyspace: Keyspace,
   operation: NonTransaction,
   revision: number,
-): Uint8Array {
+): Sliced<Uint8Array> {
   switch (operation.type) {
     case 'deleteRange':
-      return encodeRangeDeleteResult(deleteRange(keyspace, operation, revision))
+      return encodeRangeDeleteResult(yield* deleteRange(keyspace, operation, revision))
     case 'grantLease':
     case 'keepLease':
     case 'revokeLease':
-      return runLease(keyspace, operation)
+      return yield* runLease(keyspace, operation)
     case 'claim':
       return encodeClaimResult(claim(keyspace, operation))
   }
@@ -70,7 +70,7 @@ export function extraWorkOfMultiKey(
   }
 }
 
-function runLease(keyspace: Keyspace, operation: LeaseOperation): Uint8Array {
+function* runLease(keyspace: Keyspace, operation: LeaseOperation): Sliced<Uint8Array> {
   if (operation.type === 'grantLease') {
     const { ttlMs } = operation
     const lease = keyspace.leases.grant(ttlMs)
@@ -82,19 +82,19 @@ function runLease(keyspace: Keyspace, operation: LeaseOperation): Uint8Array {
     return encodeLeaseResult({ refused: 'no-lease', lease, ttlMs: 0 })
   if (type === 'keepLease')
     return encodeLeaseResult({ lease, ttlMs: toldMs(keyspace.leases.keep(lease) ?? 0) })
-  keyspace.endLease(lease)
+  yield* keyspace.endLease(lease)
   return encodeLeaseResult({ lease, ttlMs: 0 })
 }
 
-export function deleteRange(
+export function* deleteRange(
   keyspace: Keyspace,
   range: KeyRange,
   revision: number,
-): RangeDeleteResult {
+): Sliced<RangeDeleteResult> {
   const keys = keysIn(keyspace, range, DELETED_KEYS_MAX + 1)
   const more = keys.length > DELETED_KEYS_MAX
   if (more) keys.pop()
-  for (const key of keys) keyspace.delete(keyspace.items.find(key), revision)
+  for (const key of keys) if (keyspace.deleteInSlice(key, revision)) yield
   return { revision: keys.length === 0 ? 0 : revision, deleted: keys.length, more }
 }
 
@@ -105,12 +105,11 @@ export function deletableIn(keyspace: Keyspace, range: KeyRange, countMax: numbe
 }
 
 /** Returns copies of the first `countMax` keys in the range, skipping protected claims. */
-function keysIn(keyspace: Keyspace, { from, to }: KeyRange, countMax: number): Uint8Array[] {
+function keysIn(keyspace: Keyspace, range: KeyRange, countMax: number): Uint8Array[] {
   const keys: Uint8Array[] = []
-  for (const item of keyspace.items.entries(from)) {
-    const { key } = item
-    if (keys.length >= countMax || (to !== null && compareBytes(key, to) >= 0)) break
-    if (!keyspace.isProtected(item)) keys.push(key.slice())
+  for (const item of keyspace.sorted.entries(range)) {
+    if (keys.length >= countMax) break
+    if (!keyspace.isProtected(item)) keys.push(item.key.slice())
   }
   return keys
 }

@@ -43,23 +43,24 @@ const WORD_BYTES = Uint8Array.from({ length: 1 << WORDS }, (_, mask) => {
 
 /** A view of an item inside its block. The view, its key and its value are valid until the map changes, or for a clone until its original does. */
 export class PackedItem implements KvItem {
-  readonly #bytes: Uint8Array
-  readonly #start: number
-  readonly #end: number
+  /** The array of the block, and the offsets of the item in it. */
+  readonly array: Uint8Array
+  readonly start: number
+  readonly end: number
   #lanes: Lanes | null = null
 
   constructor(bytes: Uint8Array, start: number, end: number) {
-    this.#bytes = bytes
-    this.#start = start
-    this.#end = end
+    this.array = bytes
+    this.start = start
+    this.end = end
   }
 
   get key(): Uint8Array {
-    return this.#bytes.subarray(keyAt(this.#bytes, this.#start), this.#mediaAt)
+    return this.array.subarray(keyAt(this.array, this.start), this.#mediaAt)
   }
 
   get value(): Uint8Array {
-    return this.#bytes.subarray(this.#mediaAt + this.#mediaBytes, this.#end)
+    return this.array.subarray(this.#mediaAt + this.#mediaBytes, this.end)
   }
 
   get revision(): number {
@@ -81,7 +82,7 @@ export class PackedItem implements KvItem {
   get mediaType(): string {
     const length = this.#mediaBytes
     if (length === 0) return ''
-    return String.fromCharCode(...this.#bytes.subarray(this.#mediaAt, this.#mediaAt + length))
+    return String.fromCharCode(...this.array.subarray(this.#mediaAt, this.#mediaAt + length))
   }
 
   get lanes(): Lanes {
@@ -93,41 +94,41 @@ export class PackedItem implements KvItem {
 
   /** Returns the item's hash faster than `lanes`, for a caller that has just written the item into `view` at `start`. */
   lanesIn(view: DataView, start: number): Lanes {
-    const at = this.#start + LANES_AT
-    this.#lanes = isLargeAt(this.#bytes, this.#start)
-      ? { a: readU32(this.#bytes, at) | 0, b: readU32(this.#bytes, at + 4) | 0 }
+    const at = this.start + LANES_AT
+    this.#lanes = isLargeAt(this.array, this.start)
+      ? { a: readU32(this.array, at) | 0, b: readU32(this.array, at + 4) | 0 }
       : hashViewed(view, start, start + this.bytes)
     return this.#lanes
   }
 
   /** The size of the item's wire encoding. */
   get bytes(): number {
-    return ITEM_HEADER_BYTES + this.#end - keyAt(this.#bytes, this.#start)
+    return ITEM_HEADER_BYTES + this.end - keyAt(this.array, this.start)
   }
 
   /** Writes the same bytes as writeItem, but faster. */
   writeTo(writer: ByteWriter): void {
-    const bytes = this.#bytes
-    const mask = bytes[this.#start] as number
+    const bytes = this.array
+    const mask = bytes[this.start] as number
     const header = writer.length
-    const body = keyAt(bytes, this.#start)
-    const { room } = writer.raw(EMPTY_HEADER).raw(bytes.subarray(body, this.#end))
-    for (let word = 0, at = wordsAt(bytes, this.#start); at < body; word++) {
+    const body = keyAt(bytes, this.start)
+    const { room } = writer.raw(EMPTY_HEADER).raw(bytes.subarray(body, this.end))
+    for (let word = 0, at = wordsAt(bytes, this.start); at < body; word++) {
       if ((mask & (1 << word)) === 0) continue
       copyWord(bytes, at, room, header + 4 * word)
       at += 4
     }
     room[header + ENCODED_MEDIA_LENGTH_AT] = this.#mediaBytes
-    setU32(room, header + ENCODED_KEY_LENGTH_AT, keyBytesOf(bytes, this.#start))
-    setU32(room, header + ENCODED_VALUE_LENGTH_AT, this.#end - this.#mediaAt - this.#mediaBytes)
+    setU32(room, header + ENCODED_KEY_LENGTH_AT, keyBytesOf(bytes, this.start))
+    setU32(room, header + ENCODED_VALUE_LENGTH_AT, this.end - this.#mediaAt - this.#mediaBytes)
   }
 
   get #mediaAt(): number {
-    return keyAt(this.#bytes, this.#start) + keyBytesOf(this.#bytes, this.#start)
+    return keyAt(this.array, this.start) + keyBytesOf(this.array, this.start)
   }
 
   get #mediaBytes(): number {
-    return this.#bytes[this.#start + MEDIA_LENGTH_AT] as number
+    return this.array[this.start + MEDIA_LENGTH_AT] as number
   }
 
   /** Avoids computing `0 * TWO_32 + low`, whose result the engine would store as a double and not as a small integer. */
@@ -138,10 +139,10 @@ export class PackedItem implements KvItem {
   }
 
   #word(word: number): number {
-    const mask = this.#bytes[this.#start] as number
+    const mask = this.array[this.start] as number
     if ((mask & (1 << word)) === 0) return 0
     const before = WORD_BYTES[mask & ((1 << word) - 1)] as number
-    return readU32(this.#bytes, wordsAt(this.#bytes, this.#start) + before)
+    return readU32(this.array, wordsAt(this.array, this.start) + before)
   }
 }
 
@@ -195,6 +196,25 @@ export function compareEncoded(bytes: Uint8Array, first: number, second: number)
     if (difference !== 0) return difference
   }
   return firstLength - secondLength
+}
+
+/** Compares the `length` bytes at `start` with `key`, like compareBytes but without allocating a view. */
+export function compareStored(
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+  key: Uint8Array,
+): number {
+  const shared = Math.min(length, key.length)
+  for (let i = 0; i < shared; i++) {
+    const difference = (bytes[start + i] as number) - (key[i] as number)
+    if (difference !== 0) return difference
+  }
+  return length - key.length
+}
+
+export function revisionOfEncoded({ bytes, start }: Encoded): number {
+  return readU32(bytes, start) * TWO_32 + readU32(bytes, start + 4)
 }
 
 /** Returns the offset of the key of the packed item at `start`. */

@@ -24,7 +24,9 @@ import {
   type PackedItem,
   pack,
   packedBytesOf,
+  revisionOfEncoded,
 } from './packed-item.ts'
+import { SortedItems } from './reading/sorted-items.ts'
 import { UndoLog } from './undo-log.ts'
 
 /** A smaller block is merged with a neighbour that has room, so that deleting gives memory back. */
@@ -37,6 +39,8 @@ const NOTHING = new Uint8Array(0)
 const INDEX_BITS = 10
 const INDEX_MASK = (1 << INDEX_BITS) - 1
 const NO_BLOCK = new Block({})
+/** The memory that it takes to remember one frozen block. */
+const FROZEN_BLOCK_BYTES = 64
 
 /** Where a key is, or where it belongs. Valid until the next change of the map. */
 export interface ItemLocation {
@@ -50,7 +54,15 @@ export interface ItemLocation {
   readonly at: number
 }
 
+export interface FrozenItems {
+  readonly sorted: SortedItems
+  /** Returns the memory that the freeze holds, mainly the blocks that the map no longer uses. */
+  readonly keptBytes: () => number
+  readonly release: () => void
+}
+
 export class PackedItems {
+  readonly sorted: SortedItems
   /** Maps the low key of each block to its number. A key packed into a string takes a fifth of the memory of a Uint8Array. */
   readonly #order: SortedMap<string, number>
   /** The blocks by number. Number 0 is an empty placeholder, because the location 0 stands for a key that was never seen. */
@@ -75,6 +87,7 @@ export class PackedItems {
 
   constructor(from?: PackedItems) {
     this.#order = from === undefined ? createSortedMap() : from.#order.clone()
+    this.sorted = new SortedItems(this.#order, (number) => this.#blockOf(number))
     this.#blocks = from === undefined ? [NO_BLOCK] : from.#blocks.slice()
     this.#free = from === undefined ? [] : from.#free.slice()
     this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
@@ -206,6 +219,7 @@ export class PackedItems {
     else this.#discount(item)
     const block = this.#resize(location, before, after)
     pack(made, mask, block.bytes, block.startOf(at))
+    block.revisionMax = Math.max(block.revisionMax, revisionOfEncoded(made))
     this.countOnly(made)
   }
 
@@ -235,6 +249,7 @@ export class PackedItems {
     const start = block.used
     block.resize(block.count, 0, bytes)
     pack(made, mask, block.bytes, start)
+    block.revisionMax = Math.max(block.revisionMax, revisionOfEncoded(made))
     this.countOnly(made)
   }
 
@@ -245,26 +260,37 @@ export class PackedItems {
     this.#hash.add(lanes)
   }
 
-  /** Counts the keys in the range, and stops once the count exceeds `countMax`. It visits each block, not each item. */
-  count({ from, to }: KeyRange, countMax: number): number {
-    let count = 0
-    this.#numberOf(from)
-    for (const [, number] of this.#order.entries(this.#found[0])) {
-      const block = this.#blockOf(number)
-      const end = to === null ? block.count : block.lowerBound(to)
-      count += Math.max(0, end - (count === 0 ? block.lowerBound(from) : 0))
-      if (end < block.count || count > countMax) break
-    }
-    return count
+  /** Counts the keys in the range, and stops once the count exceeds `countMax`. */
+  count(range: KeyRange, countMax: number): number {
+    return this.sorted.count(range, countMax)
   }
 
   /** Yields the items in order, from the first key that is not below `from`. The map must not change during the iteration. */
-  *entries(from: Uint8Array = NOTHING): Generator<PackedItem> {
-    let at = this.#blockOf(this.#numberOf(from)).lowerBound(from)
-    for (const [, number] of this.#order.entries(this.#found[0])) {
-      const block = this.#blockOf(number)
-      for (; at < block.count; at++) yield block.itemAt(at)
-      at = 0
+  entries(from: Uint8Array = NOTHING): Generator<PackedItem> {
+    return this.sorted.entries({ from, to: null })
+  }
+
+  /** Returns the items of the ranges as they are now. Unlike a clone, this costs nothing when keys outside their blocks change. */
+  freeze(ranges: readonly KeyRange[]): FrozenItems {
+    const frozen = new Map<number, Block>()
+    for (const range of ranges) {
+      for (const { number, block } of this.sorted.runs(range)) {
+        if (!frozen.has(number)) frozen.set(number, block.freeze())
+      }
+    }
+    return {
+      sorted: new SortedItems(this.#order.clone(), (number) => frozen.get(number) as Block),
+      keptBytes: () => {
+        let sum = FROZEN_BLOCK_BYTES * frozen.size
+        frozen.forEach(({ bytes }, number) => {
+          if (this.#blocks[number]?.bytes !== bytes) sum += bytes.length
+        })
+        return sum
+      },
+      release: () => {
+        for (const block of frozen.values()) block.readers--
+        frozen.clear()
+      },
     }
   }
 
@@ -319,6 +345,7 @@ export class PackedItems {
     if (block.past === null) return block
     const own = new Block(this.#undo)
     block.past.rebuild(own)
+    own.revisionMax = block.revisionMax
     this.#blocks[number] = own
     return own
   }
@@ -326,6 +353,7 @@ export class PackedItems {
   /** Calls Block.resize after preserving the old content for any clones. Returns the block, in which the caller may then overwrite the item. */
   #resize({ number, at }: ItemLocation, before: number, after: number): Block {
     let block = this.#blockOf(number)
+    block.thaw()
     if (!this.#clones.isEmpty) {
       if (block.owner !== this.#undo) {
         const isClone = this.#undoOfOriginal !== null
@@ -365,6 +393,7 @@ export class PackedItems {
     const right = Block.of(this.#undo, block, cut)
     const rightNumber = this.#add(packBytes(block.itemAt(cut).key), right)
     for (let i = 0; i < right.count; i++) this.#note(right.hashOfKeyAt(i), rightNumber, i)
+    block.thaw()
     if (this.#clones.isEmpty) spare(block.bytes)
   }
 

@@ -1,4 +1,6 @@
 /** The answers to the queries for items. Pure. */
+
+import { runWhole } from '../../../base/pure/slices.ts'
 import { compareBytes, encodeBriefly, equalBytes, startsWith } from '../../../protocol/bytes.ts'
 import {
   encodeKvGot,
@@ -13,12 +15,15 @@ import {
 } from '../../../protocol/protocol.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { PackedItem } from './packed-item.ts'
-import { View } from './view.ts'
+import { hasLostChanges } from './reading/lost-changes.ts'
+import { PastView } from './reading/past-view.ts'
 
 /** The size limit on the items in one page of a list or range. The first item is included even if it is larger. */
 export const LIST_BYTES_MAX = 1024 * 1024
 /** The answer to a get of a larger item is allocated on its own, and not in the shared buffer of `encodeBriefly`. */
 const BRIEF_BYTES_MAX = 1024
+/** A page at a past revision is cut to this many items if at least as many have changed since, because those must be sorted in one turn. */
+const REPLACED_MAX = 2048
 
 const NOTHING = new Uint8Array(0)
 
@@ -55,16 +60,27 @@ export function listOf(
 }
 
 export function rangePageOf(keyspace: Keyspace, query: RangeQuery): RangePage {
-  const { revision, limit, keysOnly } = query
-  const revisions = { oldestRevision: keyspace.oldestReadable, latestRevision: keyspace.revision }
+  const { keysOnly } = query
+  const { compactedRevision, history } = keyspace
+  const revision = query.revision || keyspace.revision
+  const isLost = runWhole(hasLostChanges(keyspace, query, revision + 1))
+  const known = Math.min(history.oldestRevision - 1, isLost ? Number.POSITIVE_INFINITY : revision)
+  const revisions = {
+    oldestRevision: Math.max(compactedRevision, known),
+    latestRevision: keyspace.revision,
+  }
   const items: KvItem[] = []
   if (revisionMistake(revisions, revision) !== null) return { items, more: false, ...revisions }
+  const view = new PastView(keyspace, query, revision, () => {})
+  const shortLimit = Math.min(query.limit, REPLACED_MAX)
+  runWhole(view.load(shortLimit + 1))
+  const limit = view.replaced.length > shortLimit ? shortLimit : query.limit
   let bytes = 0
-  for (const item of View.at(keyspace, revision || keyspace.revision, query, () => {}).entries(
-    query,
-  )) {
+  for (const item of view.entries()) {
+    if (item === null) continue
     bytes += ITEM_HEADER_BYTES + item.key.length + (keysOnly ? 0 : item.value.length)
     if (items.length >= limit || (items.length > 0 && bytes > LIST_BYTES_MAX)) {
+      history.paged()
       return { items, more: true, ...revisions }
     }
     items.push(keysOnly ? keyOnly(item) : item)

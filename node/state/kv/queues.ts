@@ -26,7 +26,7 @@ export function claim(keyspace: Keyspace, operation: ClaimOperation): ClaimResul
   const location = keyspace.items.find(claimKeyOf(queue, lease))
   // An ordinary key already has this name. It is not overwritten: the claim is refused, and the client retries with a new lease.
   if (location.item !== null) {
-    keyspace.endLease(lease)
+    keyspace.leases.remove(lease)
     return { refused: 'no-lease', lease, token: 0, isHeld: false }
   }
   const token = keyspace.revision + 1

@@ -2,13 +2,15 @@
  * The key-value machine's part of a snapshot. Pure. Each record begins with a byte that says what it is:
  *   0 the leases (leases.ts); 1 a block of the history (history.ts); 2 items in the order of their keys (writeItem);
  *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision;
- *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts)
+ *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts);
+ *   from feature level 3 on: 5 the leases that an outage has extended (leases.ts); 6 deleted keys (history/deletions.ts)
  */
 
 import { viewOf } from '../../../base/pure/data-view.ts'
 import { ByteReader, ByteWriter, compareBytes, MalformedError } from '../../../protocol/bytes.ts'
 import { isSharedLease, itemFrom, type KvItem, skipItem } from '../../../protocol/protocol.ts'
 import { hashViewed } from '../hash.ts'
+import { Deletions } from './history/deletions.ts'
 import type { Keyspace } from './keyspace.ts'
 import { Leases } from './leases.ts'
 import { compareEncoded, keyOfEncoded } from './packed-item.ts'
@@ -20,6 +22,8 @@ const HISTORY = 1
 const ITEMS = 2
 const END = 3
 const ETCD = 4
+const EXTENDED = 5
+const DELETIONS = 6
 
 const NOTHING = new Uint8Array(0)
 
@@ -52,9 +56,13 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
   const end = new ByteWriter(1 + 4 * 8).u8(END).u64(keyspace.items.size).u64(keyspace.revision)
   yield end.u64(bytesMax).u64(firstRevision).finish()
   const { compactedRevision, leaseIds } = keyspace
-  if (compactedRevision === 0 && leaseIds.isEmpty) return
-  for (const record of leaseIds.records()) {
+  for (const record of compactedRevision === 0 && leaseIds.isEmpty ? [] : leaseIds.records()) {
     yield new ByteWriter().u8(ETCD).u64(compactedRevision).raw(record).finish()
+  }
+  if (keyspace.level < 3) return
+  yield new ByteWriter().u8(EXTENDED).raw(keyspace.leases.encodeExtended()).finish()
+  for (const record of keyspace.history.deletions.records()) {
+    yield new ByteWriter().u8(DELETIONS).raw(record).finish()
   }
 }
 
@@ -68,8 +76,8 @@ export function pieceWriter(
   const write = (piece: Uint8Array): void => {
     const reader = new ByteReader(piece)
     const type = reader.u8()
-    const isAgain = type === at && (type === HISTORY || type === ITEMS || type === ETCD)
-    const isEarly = (at < 0 && type !== LEASES) || (at < END && type === ETCD)
+    const isAgain = type === at && type !== LEASES && type !== END
+    const isEarly = (at < 0 && type !== LEASES) || (at < END && type > END)
     if ((type <= at && !isAgain) || isEarly) {
       throw new MalformedError(
         `a key-value record of type ${type} cannot ${at < 0 ? 'come first' : `follow one of type ${at}`}`,
@@ -80,14 +88,15 @@ export function pieceWriter(
     else if (type === HISTORY) keyspace.history.read(reader.rest(), isKept)
     else if (type === END) readEnd(keyspace, reader)
     else if (type === ETCD) readEtcd(keyspace, reader)
+    else if (type === EXTENDED) keyspace.leases.readExtended(reader)
+    else if (type === DELETIONS) keyspace.history.deletions.read(reader)
     else if (type !== ITEMS || reader.remaining === 0) {
       throw new MalformedError(`a key-value record of type ${type} is unknown or empty`)
     }
     if (type === ITEMS) last = readItems(keyspace, piece, { last, isKept })
   }
   const finish = (): void => {
-    if (at !== END && at !== ETCD)
-      throw new MalformedError('the key-value state lacks its end record')
+    if (at < END) throw new MalformedError('the key-value state lacks its end record')
   }
   return { write, finish }
 }
@@ -150,6 +159,8 @@ function readEnd(keyspace: Keyspace, reader: ByteReader): void {
   }
   keyspace.revision = revision
   keyspace.history.readEnd({ bytesMax: reader.u64(), firstRevision: reader.u64() })
+  // Earlier deletions are unknown, unless their records follow.
+  keyspace.history.deletions = new Deletions(revision + 1)
   reader.end()
   if (count !== items) {
     throw new MalformedError(`the snapshot is damaged: it lists ${count} items, but holds ${items}`)

@@ -1,4 +1,6 @@
 /** Runs a transaction: its comparisons choose the `do` or the `else` steps, and either all of those run, at one revision, or none. Pure. */
+
+import type { Sliced } from '../../../base/pure/slices.ts'
 import { compareBytes } from '../../../protocol/bytes.ts'
 import {
   type Comparison,
@@ -17,16 +19,19 @@ import type { Keyspace } from './keyspace.ts'
 import { deletableIn, runMultiKey } from './multi-key.ts'
 import { answer, listOf } from './queries.ts'
 
+/** The answer of a step that reads, or a function that runs a step that writes. */
+type Plan = Uint8Array | (() => Uint8Array | Sliced<Uint8Array>)
+
 /**
  * Checks every step before the first write runs, so that a refused step leaves no partial transaction behind. `get` and `list` steps are
  * answered during that check, so they do not see the transaction's writes.
  */
-export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Array {
+export function* transact(keyspace: Keyspace, transaction: Transaction): Sliced<Uint8Array> {
   const succeeded = transaction.if.every((one) => compares(one, keyspace.items.find(one.key).item))
   const revision = keyspace.revision + 1
-  const plans: (Uint8Array | (() => Uint8Array))[] = []
+  const plans: Plan[] = []
   let answerBytes = 0
-  /** How many more keys the range deletes may remove. It is limited because every member deletes them in one event-loop turn. */
+  /** How many more keys the range deletes may remove. */
   let deletable = DELETED_KEYS_MAX
   const attached = new Map<number, number>()
   for (const step of succeeded ? transaction.do : transaction.else) {
@@ -37,18 +42,24 @@ export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Arr
     if (answerBytes > TRANSACTION_ANSWER_BYTES_MAX) return refusedTransaction('too-long')
     plans.push(plan)
   }
-  const results = plans.map((plan) => (typeof plan === 'function' ? plan() : plan))
+  const results: Uint8Array[] = []
+  for (const plan of plans) {
+    const { copiedBytes } = keyspace
+    const result = typeof plan === 'function' ? plan() : plan
+    results.push(result instanceof Uint8Array ? result : yield* result)
+    if (keyspace.pace.isDue(keyspace.copiedBytes - copiedBytes)) yield
+  }
   const changed = keyspace.revision === revision
   return encodeTransactionResult({ succeeded, revision: changed ? revision : 0, results })
 }
 
-/** Returns the answer of a query step, a function that runs a write step, or the reason for refusing the step. */
+/** Returns the plan of the step, or the reason for refusing the step. */
 function planOf(
   keyspace: Keyspace,
   step: TransactionStep,
   revision: number,
   attached: Map<number, number>,
-): Uint8Array | (() => Uint8Array) | ResultRefusal {
+): Plan | ResultRefusal {
   switch (step.type) {
     case 'get':
       return isTooLong(keyspace.items.find(step.key).item) ? 'too-long' : answer(keyspace, step)

@@ -123,13 +123,22 @@ export class IdempotencyKeys {
       mark('idempotency keys: a copy arrives too late')
       return encodeOutcome({ status: 'expired', body: EMPTY })
     }
-    if (this.count >= KEYS_MAX || this.#bytes >= this.#bytesMax) {
+    if (this.#isFull) {
       mark('idempotency keys: no room for another key')
       return encodeOutcome({ status: 'full', body: EMPTY })
     }
     const reply = encodeOutcome({ status: 'done', body: run(keyed.subarray(KEYED_HEADER_BYTES)) })
     keep(this.#openPart(), key, keptOf(keyed.subarray(HASH_BYTES, KEYED_HEADER_BYTES), reply))
     return reply
+  }
+
+  /** Whether `apply` with these arguments would run the operation. */
+  wouldRun(keyed: Uint8Array, isLate: boolean): boolean {
+    return !isLate && !this.#isFull && !this.has(keyed)
+  }
+
+  get #isFull(): boolean {
+    return this.count >= KEYS_MAX || this.#bytes >= this.#bytesMax
   }
 
   /** Returns the log time at which the oldest part must be timestamped or expired, or null without keys. `logTimeMs` is that of the last move. */

@@ -8,7 +8,7 @@ import {
   type EtcdRequest,
   encodeEtcdRequest,
 } from '../../../protocol/etcd/requests.ts'
-import { decodeEtcdResult } from '../../../protocol/etcd/results.ts'
+import { decodeEtcdResult, decodeLazily } from '../../../protocol/etcd/results.ts'
 import { EtcdRequests, range, span } from '../../support/etcd-requests.ts'
 import { type AnyRow, row, throwing } from './rows.ts'
 
@@ -64,13 +64,16 @@ export const ETCD_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Uint8Array>({
     name: "the result of etcd's request",
-    covers: ['protocol/etcd/results.ts#decodeEtcdResult'],
+    covers: ['protocol/etcd/results.ts#decodeEtcdResult', 'protocol/etcd/results.ts#decodeLazily'],
     kind: 'bytes',
     values: requests(8).map(([last, ...before]) =>
       machineAfter(before).apply(encodeEtcdRequest(last as EtcdRequest)),
     ),
     encode: (bytes) => bytes,
-    decode: throwing((input) => decodeEtcdResult(input) && input, MalformedError),
+    decode: throwing(
+      (input) => decodeLazily(input) && decodeEtcdResult(input) && input,
+      MalformedError,
+    ),
   }),
   row<Uint8Array, KvMachine>({
     name: 'a snapshot with the leases and the compaction of etcd clients',

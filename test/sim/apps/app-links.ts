@@ -245,8 +245,8 @@ class Gateway {
     const surroundings = surroundingsOf(process, () => this.#enter())
     this.#enter = () => globals.enter(surroundings)
     this.#enter()
-    const reads = new ReadScheduler(limits)
     const service = serviceOf(process, this.#enter)
+    const reads = new ReadScheduler(limits, undefined, service.isReadable)
     this.#clients = new Clients(service, limits, KEY_VALUE_CHECKS, reads)
   }
 
@@ -293,8 +293,10 @@ export function serviceOf({ runtime }: SimProcess, enter: () => void): Service {
   return {
     request: (request, answer) => runtime.request(request, entered(answer)),
     requestAll: (run, answer) => runtime.requestAll(run, entered(answer)),
-    readChanges: (cursor) => runtime.readChanges(cursor),
-    awaitChange: (cursor, wake) => runtime.awaitChange(cursor, entered(wake)),
+    isReadable: (resume) => runtime.isReadable(entered(resume)),
+    beginLongRead: (query) => runtime.beginLongRead(query),
+    readChanges: (cursor, scope) => runtime.readChanges(cursor, scope),
+    awaitChange: (cursor, wake, isPatient) => runtime.awaitChange(cursor, entered(wake), isPatient),
     watched: () => runtime.watched(),
     readClaim: (request) => runtime.readClaim(request),
     awaitClaim: (request, wake) => runtime.awaitClaim(request, entered(wake)),

@@ -16,12 +16,10 @@ const PAUSE_MS_MAX = 500
 
 export class WatchJudge {
   readonly #model: KvModel
-  readonly #hasShortHistory: boolean
   readonly #watchers = new Set<Watcher>()
 
-  constructor(model: KvModel, hasShortHistory: boolean) {
+  constructor(model: KvModel) {
     this.#model = model
-    this.#hasShortHistory = hasShortHistory
   }
 
   /** Two equal watches, which share requests while the slower one keeps up. Ends when the world is kind and all changes were told. */
@@ -59,7 +57,7 @@ export class WatchJudge {
       } catch (error) {
         if (!(error instanceof RaftError)) throw error
         count(`app: watch ${error.code}`)
-        if (error.code === 'compacted' && this.#hasShortHistory) watcher.restart()
+        if (error.code === 'compacted' && watcher.hasLostChange) watcher.restart()
         else if (error.code !== 'aborted' && !error.retriable) {
           wrong('watch', `a watch of ${app.name} has ended: ${error.message}`)
         }
@@ -121,6 +119,11 @@ class Watcher {
     }
     this.#initial = new Map()
     return { initial: true, previous }
+  }
+
+  /** Whether the history has dropped a change of the watched keys that the watch was not told. Nothing else may end it as compacted. */
+  get hasLostChange(): boolean {
+    return this.#model.hasLost((key) => this.#isWatched(wordOf(key)), this.#revision + 1)
   }
 
   /** It begins with the present values again. */

@@ -57,7 +57,7 @@ export class Apps {
     const hasSoundClocks = options?.hasSoundClocks === true
     this.#locks = new LockJudge({ timeline, model, hasSoundClocks })
     this.#runs = new RunJudge(timeline, model)
-    this.#watches = new WatchJudge(model, options?.hasShortHistory === true)
+    this.#watches = new WatchJudge(model)
   }
 
   start(): void {

@@ -12,9 +12,10 @@ import { equalBytes } from '../../../protocol/bytes.ts'
 import type { KvRequest, KvResponse } from '../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, encodeEtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { beginEtcdResult, encodeEtcdFailure } from '../../../protocol/etcd/results.ts'
-import { writeResponse } from '../../support/etcd-model.ts'
+import { isInSpan, writeResponse } from '../../support/etcd-model.ts'
 import {
   askEtcd,
+  deleteRange,
   EtcdRequests,
   latin1,
   NOTHING,
@@ -36,6 +37,8 @@ export interface EtcdWorld {
   readonly dice: Dice
   readonly globals: VirtualGlobals
   readonly model: Model
+  /** Whether a noisy neighbour floods the history, and reads and deletes long ranges. */
+  readonly isNoisy: boolean
   readonly processes: () => readonly SimProcess[]
   readonly note: (operation: Operation) => void
   readonly failed: (error: unknown) => void
@@ -57,6 +60,8 @@ const MATERIAL = {
   ttls: [2, 3, 8],
 }
 const REGISTERS = ['}0', '}1']
+const NOISY = span('~', '\x7f')
+const NOISY_REQUESTS_MAX = 40
 const WATCHERS_MAX = 3
 /** In the history. */
 const CLIENT = 1_000_000
@@ -68,6 +73,7 @@ export class EtcdCallers {
   /** The highest revision in any answer. */
   #toldRevision = 0
   #calls = 0
+  #noisyRequests = 0
   #isOver = false
 
   constructor(world: EtcdWorld) {
@@ -76,9 +82,9 @@ export class EtcdCallers {
     this.#requests = new EtcdRequests(world.dice, { ...MATERIAL, revision })
   }
 
-  /** In half of the worlds. */
+  /** The callers run in half of the worlds, and in all noisy ones. */
   start(): void {
-    if (this.#world.dice.below(2) === 0) this.#actLater()
+    if (this.#world.dice.below(2) === 0 || this.#world.isNoisy) this.#actLater()
   }
 
   finish(): void {
@@ -116,19 +122,44 @@ export class EtcdCallers {
     const { store, watchers } = front
     const { dice, model, count } = this.#world
     for (const watcher of watchers) watcher.checkProgress()
+    const { isNoisy } = this.#world
+    if (isNoisy && dice.below(3) === 0 && this.#noisyRequests++ < NOISY_REQUESTS_MAX) {
+      return void (await Promise.all(
+        [this.#noise(), this.#noise()].map((one) => this.#ask(front, one)),
+      ))
+    }
     const roll = dice.below(8)
     if (roll < 3) return this.#register(front)
     if (roll > 3 || watchers.size >= WATCHERS_MAX) {
       return void (await this.#ask(front, this.#requests.next()))
     }
     const request = {
-      ...this.#requests.span(),
+      ...(isNoisy && dice.below(3) === 0 ? NOISY : this.#requests.span()),
       startRevision: dice.below(2) === 0 ? 0 : this.#requests.revision(),
       ...{ prevKv: dice.below(2) === 0, noPut: dice.below(8) === 0, noDelete: dice.below(8) === 0 },
     }
     const watcher = new EtcdWatcher(model.kv, request, watchers)
     const isOver = (): boolean => this.#isOver || dice.below(30) === 0
     count(`etcd: watch ${await watcher.run(store, this.#toldRevision, isOver)}`)
+  }
+
+  /** Returns a request that takes many slices to apply or to read. */
+  #noise(): KvRequest {
+    const { dice, model } = this.#world
+    const roll = dice.below(8)
+    if (roll === 0) return deleteRange(NOISY)
+    if (roll < 4) {
+      const [group, value] = [dice.below(4), String(dice.below(10)).repeat(dice.pick([1, 900]))]
+      return txn(Array.from({ length: 100 }, (_, at) => put(`~${at}/${group}`, value)))
+    }
+    const read = (): KvRequest => ({
+      ...range(NOISY),
+      ...{ sortOrder: dice.below(3), sortTarget: dice.below(5), limit: dice.pick([0, 0, 3]) },
+      revision: dice.below(4) === 0 ? Math.max(0, model.kv.revision - dice.below(10)) : 0,
+    })
+    return roll === 4
+      ? { ...range(NOISY), serializable: true }
+      : txn(Array.from({ length: dice.pick([1, 12]) }, read))
   }
 
   async #register(front: Front): Promise<void> {
@@ -206,9 +237,12 @@ export class EtcdCallers {
     const { etcd: reason } = details
     if (reason !== 'compacted' && reason !== 'lease-not-found' && reason !== 'key-not-found') return
     if (this.#hasAnswered(request, encodeEtcdFailure(reason))) return
+    const { kv } = this.#world.model
     const isPossible =
       reason === 'compacted' &&
-      (request.type !== 'range' || request.revision < this.#world.model.kv.etcd.oldestReadable)
+      (request.type !== 'range' ||
+        request.revision < kv.etcd.compacted ||
+        kv.hasLost((key) => isInSpan(key, request), request.revision + 1))
     if (!isPossible) wrong('etcd', `a ${request.type} is refused with ${reason}`)
   }
 

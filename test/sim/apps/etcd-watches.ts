@@ -16,6 +16,7 @@ export class EtcdWatcher {
   readonly #all: Set<EtcdWatcher>
   #watch: EtcdWatch | null = null
   #from = 0
+  #toldRevision = 0
   /** In the model's events: all before it were told, or are not for this watch. */
   #at = 0
 
@@ -30,7 +31,7 @@ export class EtcdWatcher {
     const call = store.begin({ cutOff: () => {} })
     this.#all.add(this)
     try {
-      const watch = await store.etcd.watch(call, this.#request)
+      const watch = await store.etcd.watch(call, this.#request, this.#request.prevKv)
       if (watch.revision < floor)
         wrong('etcd-watch', `it begins at ${watch.revision}, before ${floor}`)
       this.#watch = watch
@@ -69,10 +70,17 @@ export class EtcdWatcher {
     if ('code' in given) return given.code
     if ('compactRevision' in given) {
       const floor = Math.max(this.#model.etcd.compacted, this.#model.firstRevision)
-      if (this.#from < given.compactRevision && given.compactRevision <= floor) return 'compacted'
+      const from = Math.max(this.#from, this.#toldRevision + 1)
+      const hasCause =
+        from < this.#model.etcd.compacted ||
+        this.#model.hasLost((key) => isInSpan(key, this.#request), from)
+      if (hasCause && from < given.compactRevision && given.compactRevision <= floor)
+        return 'compacted'
       wrong('etcd-watch', `from ${this.#from} it is compacted at ${given.compactRevision}`)
     }
-    for (const event of given.events) {
+    const events = 'events' in given ? given.events : given.manyEvents.toArray()
+    this.#toldRevision = given.revision
+    for (const event of events) {
       const expected = this.#next()
       if (
         expected === undefined ||
@@ -83,7 +91,7 @@ export class EtcdWatcher {
       }
       this.#at++
     }
-    const last = given.events.at(-1)?.kv.modRevision
+    const last = events.at(-1)?.kv.modRevision
     if (last !== undefined && (last > given.revision || last === this.#next()?.item.revision)) {
       wrong('etcd-watch', `it tells revision ${last} only in part`)
     }

@@ -301,20 +301,17 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'the machine is not deterministic',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
+    find: '      for (const command of commands) {\n',
     replace:
-      '      for (const command of commands) {\n' +
-      '        outcomes.push(Math.random() < 0.001 ? NOTHING : this.#applyCommand(command))\n      }\n',
+      '      for (const command of commands) {\nif (Math.random() < 0.001 && outcomes.push(NOTHING)) continue\n',
     breaks: 'rule 13',
   },
   {
     name: 'only half of the commands of an entry run',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
+    find: '      for (const command of commands) {\n',
     replace:
-      '      for (const [at, command] of commands.entries()) {\n' +
-      // The others get the answer of the first.
-      '        outcomes.push(this.#applyCommand((2 * at > commands.length ? commands[0] : command) ?? null))\n      }\n',
+      'for (const command of commands.map((one, at) => (2 * at > commands.length ? commands[0] : one))) {\n',
     breaks: 'rule 13',
   },
   {
@@ -328,22 +325,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'two writes in one entry share a revision',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
+    find: '      for (const command of commands) {\n',
     replace:
-      '      for (const [at, command] of commands.entries()) {\n' +
-      '        if (at > 0) this.#machine.skip?.(-1)\n        outcomes.push(this.#applyCommand(command))\n      }\n',
+      '      for (const command of commands) {\nif (outcomes.length > 0) this.#machine.skip?.(-1)\n',
     breaks: 'rule 14',
     check: 'answers',
   },
   {
     name: 'two sessions that are opened in one entry share an id',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
+    find: '      for (const command of commands) {\n',
     replace:
-      '    const opens = (at: number): boolean => commands[at]?.kind === "openSession"\n' +
-      '      for (const [at, command] of commands.entries()) {\n' +
-      '      if (opens(at) && opens(at - 1)) this.#sessions.skip(-1)\n' +
-      '        outcomes.push(this.#applyCommand(command))\n      }\n',
+      'for (const [at, command] of commands.entries()) {\nif (command?.kind === "openSession" && commands[at - 1]?.kind === command.kind) this.#sessions.skip(-1)\n',
     breaks: 'rule 10',
   },
   {
@@ -359,8 +352,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'a member leaves out a time entry now and then',
     file: 'node/state/applied-state.ts',
-    find: "    if (entry.kind === 'time') this.#advance(entry)\n",
-    replace: "    if (entry.kind === 'time' && Math.random() < 0.9) this.#advance(entry)\n",
+    find: "entry.kind === 'time')",
+    replace: "entry.kind === 'time' && Math.random() < 0.9)",
     breaks: 'rule 11',
     check: 'state-hash',
   },

@@ -3,6 +3,30 @@ import type { PlantedBug } from './planted-bugs.ts'
 
 const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
   {
+    name: 'etcd: a noisy neighbour ends the watches on other keys',
+    file: 'node/state/kv/reading/lost-changes.ts',
+    find: '  if (first > last) return false\n',
+    replace: '  return first <= last\n',
+  },
+  {
+    name: 'etcd: a watch skips the changes that a noisy neighbour has pushed out',
+    file: 'node/state/kv/reading/lost-changes.ts',
+    find: 'if (first > last) return false',
+    replace: 'return false',
+  },
+  {
+    name: 'etcd: a read beside a noisy neighbour sees half of a large write',
+    file: 'node/replica/replica.ts',
+    find: 'return this.#applier.isMidEntry',
+    replace: 'return false',
+  },
+  {
+    name: 'etcd: an outage extends a lease again and again',
+    file: 'node/state/kv/leases.ts',
+    find: 'lease.isExtended || ',
+    replace: '',
+  },
+  {
     name: 'etcd: a read does not see the put before it in its transaction',
     file: 'node/state/kv/etcd/transactions.ts',
     find: '    this.#view.set(item.key, item)\n',
@@ -10,9 +34,9 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
   },
   {
     name: 'etcd: a past read shows the state before the last change, not the first',
-    file: 'node/state/kv/view.ts',
-    find: 'if (view.#overlay?.has(key) !== true) view.set',
-    replace: 'view.set',
+    file: 'node/state/kv/reading/past-view.ts',
+    find: ' || previousRevision > this.#revision',
+    replace: '',
     check: 'etcd',
   },
   {
@@ -43,9 +67,9 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
   },
   {
     name: 'etcd: a watch tells the whole prefix of its range',
-    file: 'node/gateway/requests/etcd/etcd-watch.ts',
-    find: ' && isInRange(event.item.key, this.#range)',
-    replace: '',
+    file: 'node/replica/watch-history.ts',
+    find: 'scope?.range ?? rangeOfCursor',
+    replace: 'rangeOfCursor',
     check: 'etcd-watch',
   },
 ]

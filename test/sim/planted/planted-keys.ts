@@ -41,15 +41,15 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   {
     name: 'a lease that is kept alive ends when it would have ended before',
     file: 'node/state/kv/leases.ts',
-    find: 'this.#set(id, { ...lease, endsMs: this.#endOf(lease.ttlMs) })',
-    replace: 'this.#set(id, { ...lease })',
+    find: 'endsMs: this.#endOf(lease.ttlMs), isExtended',
+    replace: 'isExtended',
     breaks: 'docs/guide/keys.md, leases',
   },
   {
     name: 'a lease that ends leaves a key behind',
-    file: 'node/state/kv/leases.ts',
-    find: '    return keys\n',
-    replace: '    return keys.slice(1)\n',
+    file: 'node/state/kv/keyspace.ts',
+    find: 'yield* this.leases.endingKeys(id)',
+    replace: '(yield* this.leases.endingKeys(id)).slice(1)',
     breaks: 'docs/guide/keys.md, leases',
   },
   {

@@ -31,6 +31,8 @@ export class Http2Writer {
   window = WINDOW_DEFAULT
   /** The initial send window of a stream. */
   streamWindow = WINDOW_DEFAULT
+  /** How many bytes of response bodies the socket has taken. */
+  takenBytes = 0
   /** The streams that have data to send, by their ids. The first is next. */
   readonly senders = new ChurnMap<number, Sender>()
   readonly #socket: Socket
@@ -118,7 +120,10 @@ export class Http2Writer {
     for (const { payload, taken } of frames) {
       this.#unsentBytes -= FRAME_HEAD_BYTES + payload.length
       if (taken === null) this.#unsentControlBytes -= FRAME_HEAD_BYTES + payload.length
-      else taken(payload.length)
+      else {
+        this.takenBytes += payload.length
+        taken(payload.length)
+      }
     }
     if (this.senders.size > 0) this.schedule()
     this.#written()

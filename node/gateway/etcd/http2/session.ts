@@ -61,6 +61,7 @@ export class Http2Session {
   #receivedBytes = 0
   #hasSettings = false
   #isPingDue = false
+  #takenAtPing = 0
   /** The highest stream id that is still served, as GOAWAY announced it. Null until GOAWAY is sent. */
   #finalStreamId: number | null = null
   #isOver = false
@@ -84,9 +85,14 @@ export class Http2Session {
     socket.on('close', () => this.#stop())
   }
 
-  /** Sends a ping. Returns false, and sends nothing, when the previous ping is still unanswered. */
+  /**
+   * Sends a ping. Returns false, and sends nothing, when the client has neither answered the previous one nor read on. A ping queues behind the
+   * data in the kernel's buffers, so a slow reader may see it only after minutes.
+   */
   ping(): boolean {
-    if (this.#isPingDue) return false
+    const { takenBytes } = this.#writer
+    if (this.#isPingDue && takenBytes < this.#takenAtPing + WINDOW_DEFAULT) return false
+    this.#takenAtPing = takenBytes
     this.#isPingDue = true
     this.#writer.control(TYPE.ping, 0, 0, Buffer.alloc(PING_BYTES))
     return true
@@ -222,6 +228,7 @@ export class Http2Session {
   #takeWindowUpdate(frame: Frame): void {
     requireSize(frame.payload.length === 4)
     const bytes = frame.payload.readInt32BE(0) & WINDOW_MAX
+    this.#isPingDue = false
     if (frame.streamId !== 0) return this.#streamOf(frame)?.widen(bytes)
     if (bytes === 0) throw violation('a WINDOW_UPDATE must have an increment above 0')
     this.#writer.window = requireWindow(this.#writer.window + bytes)

@@ -17,6 +17,8 @@ export class Http2Stream implements Sender {
   readonly id: number
   readonly headers: RequestHeaders
   listener: StreamListener | null = null
+  /** How much of the response body has been put into frames. */
+  sentBytes = 0
   readonly #writer: Http2Writer
   readonly #forget: (stream: Http2Stream) => void
   readonly #unsent: { bytes: Uint8Array; readonly taken: Taken }[] = []
@@ -127,6 +129,7 @@ export class Http2Stream implements Sender {
       part = part.subarray(0, room)
     }
     this.#credit -= part.length
+    this.sentBytes += part.length
     this.#writer.data(this.id, part, next.taken)
     if (this.#unsent.length > 0) return true
     this.#writer.senders.delete(this.id)

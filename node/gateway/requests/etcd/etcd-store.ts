@@ -6,6 +6,7 @@ import type {
   KvRequest,
   LeaseIds,
   LeaseStatus,
+  Long,
   ResponseTo,
   Revised,
   WatchCreateRequest,
@@ -16,22 +17,41 @@ import {
   isReadOnly,
   LEASE_SECONDS,
 } from '../../../../protocol/etcd/requests.ts'
-import { decodeEtcdResult, type Revisions } from '../../../../protocol/etcd/results.ts'
+import {
+  decodeEtcdResult,
+  decodeLazily,
+  type EtcdFailure,
+  type Revisions,
+  withLists,
+} from '../../../../protocol/etcd/results.ts'
 import type { Consistency } from '../../../../protocol/protocol.ts'
 import type { Service } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import type { Call } from '../call.ts'
-import { refuse } from '../refusal.ts'
+import type { Job, LongReads } from '../long-reads.ts'
+import { Refusal, refuse } from '../refusal.ts'
 import { refuseEtcd, requireKvRequest } from './etcd-checks.ts'
 import { EtcdWatch, rangeOfWatch } from './etcd-watch.ts'
 
 /** The most attempts of a request, alternately through the log and as a query (`#run`). Many are needed only if the compared keys keep changing. */
 const ROUTES_MAX = 32
 const MISROUTED = Symbol()
+const LONG = Symbol()
+/** A larger result of a write is decoded and sent in slices. */
+const BRIEF_BYTES_MAX = 256 * 1024
+/** The pause between two attempts to open a watch while there is no leader. */
+const RETRY_MS = 250
+
+/** Formats a result, inside the read budget unless it is the small result of a write. It may be called more than once. */
+type Print<Result, Printed> = (result: Result) => Printed
+
+/** Sends a long result in the slices of the job. Its lists are valid until the promise settles. */
+export type SendLong<Result, Printed> = (result: Long<Result>, job: Job) => Promise<Printed>
 
 export interface EtcdStoreParts {
   readonly service: Service
   readonly limits: GatewayLimits
+  readonly longReads: LongReads
   /** Sends an operation through the log, and returns the state machine's result. */
   readonly write: (call: Call, operation: Uint8Array) => Promise<Uint8Array>
   /** Waits until the query may be answered. The returned function reads the answer. */
@@ -56,14 +76,15 @@ export class EtcdStore {
     return Math.max(1, this.#parts.service.revision())
   }
 
-  /** Runs a Range, Put, DeleteRange or Txn. `print` formats the result, inside the read budget unless it is the small result of a write. */
+  /** Runs a Range, Put, DeleteRange or Txn. Without `sendLong`, even a long result goes to `print`, in one piece. */
   async kv<Request extends KvRequest, Printed>(
     call: Call,
     request: Request,
-    print: (result: ResponseTo<Request>) => Printed,
+    print: Print<ResponseTo<Request>, Printed>,
+    sendLong?: SendLong<ResponseTo<Request>, Printed>,
   ): Promise<Printed> {
     requireKvRequest(request, this.#parts.limits)
-    return await this.#run(call, request, print)
+    return await this.#run(call, request, print, sendLong)
   }
 
   compact(call: Call, revision: number): Promise<Revised> {
@@ -84,21 +105,48 @@ export class EtcdStore {
     return this.#ask(call, { type: 'keepAlive', id })
   }
 
-  timeToLive(call: Call, { id, keys }: { id: bigint; keys: boolean }): Promise<LeaseStatus> {
-    return this.#ask(call, { type: 'timeToLive', id, keys })
+  timeToLive<Sent = never>(
+    call: Call,
+    { id, keys }: { id: bigint; keys: boolean },
+    sendLong?: SendLong<LeaseStatus, Sent>,
+  ): Promise<LeaseStatus | Sent> {
+    return this.#run<LeaseStatus, LeaseStatus | Sent>(
+      call,
+      { type: 'timeToLive', id, keys },
+      (lease) => lease,
+      sendLong,
+    )
   }
 
-  leases(call: Call): Promise<LeaseIds> {
-    return this.#ask(call, { type: 'leases' })
+  leases<Sent = never>(call: Call, sendLong?: SendLong<LeaseIds, Sent>): Promise<LeaseIds | Sent> {
+    return this.#run<LeaseIds, LeaseIds | Sent>(call, { type: 'leases' }, (ids) => ids, sendLong)
   }
 
-  /** Opens a watch. It begins with a linearizable read, so that a watch from the present misses no write that was answered before. */
-  async watch(call: Call, request: WatchCreateRequest): Promise<EtcdWatch> {
+  /**
+   * Opens a watch. It begins with a linearizable read, so that a watch from the present misses no write that was answered before. A patient watch
+   * waits while this node has no leader, now and later. Any other fails then.
+   */
+  async watch(call: Call, request: WatchCreateRequest, isPatient = false): Promise<EtcdWatch> {
     const { service, limits } = this.#parts
-    const range = rangeOfWatch(request, limits)
-    const revisions = await this.#ask<Revisions>(call, { type: 'revisions' })
-    const parts = { service, reader: call.reader, timeoutMs: limits.requestTimeoutMs }
-    return new EtcdWatch(parts, { ...request, range }, revisions)
+    const scope = { range: rangeOfWatch(request, limits), isPatient }
+    const parts = { service, reader: call.reader, timeoutMs: limits.requestTimeoutMs, scope }
+    for (;;) {
+      try {
+        return new EtcdWatch(
+          parts,
+          request,
+          await this.#ask<Revisions>(call, { type: 'revisions' }),
+        )
+      } catch (error) {
+        const code = error instanceof Refusal ? error.body.code : null
+        const mayRecover = (code === 'no-leader' || code === 'timeout') && service.watched?.()
+        if (!isPatient || !mayRecover) throw error
+      }
+      await call.ask<void>('read', (done) => {
+        const timer = setTimeout(done, RETRY_MS)
+        return () => clearTimeout(timer)
+      })
+    }
   }
 
   #ask<Result>(call: Call, request: EtcdRequest): Promise<Result> {
@@ -113,23 +161,24 @@ export class EtcdStore {
   async #run<Result, Printed>(
     call: Call,
     request: EtcdRequest,
-    print: (result: Result) => Printed,
+    print: Print<Result, Printed>,
+    sendLong?: SendLong<Result, Printed>,
   ): Promise<Printed> {
-    const { write, prepareRead } = this.#parts
+    const { write, prepareRead, longReads } = this.#parts
     const encoded = encodeEtcdRequest(request)
-    const finish = (body: Uint8Array): Printed | typeof MISROUTED => {
-      const result = decodeEtcdResult(body)
-      if (result === 'misrouted') return MISROUTED
-      if (typeof result === 'string') throw refuseEtcd(result)
-      this.#answeredRevision = Math.max(this.#answeredRevision, result.revision)
-      return print(result as Result)
-    }
+    const finish = (body: Uint8Array) => this.#finish(decodeEtcdResult(body), print)
     let isLogged = !isReadOnly(request)
     for (let attempt = 0; attempt < ROUTES_MAX; attempt++, isLogged = !isLogged) {
-      let printed: Printed | typeof MISROUTED
+      let printed: Printed | typeof MISROUTED | typeof LONG
       if (isLogged) {
         const body = await write(call, encoded)
-        printed = await call.convert('write', body.length, () => finish(body))
+        // The log was needed only to move an empty store to revision 1. Its answer counts the dropped changes of all keys as compacted.
+        if (request.type === 'revisions') continue
+        printed = await (sendLong === undefined || body.length <= BRIEF_BYTES_MAX
+          ? call.convert('write', body.length, () => finish(body))
+          : longReads.run(call, async (job) =>
+              this.#finish(decodeLazily(body), (result: Long<Result>) => sendLong(result, job)),
+            ))
       } else {
         const consistency = attempt === 0 ? this.#consistencyOf(request) : 'linearizable'
         const read = await prepareRead(call, encoded, consistency)
@@ -139,13 +188,49 @@ export class EtcdStore {
           return finish(body)
         }
         printed = await call.whenRoom('read', answer, () => body.length)
+        if (printed === LONG) printed = await this.#readLong(call, encoded, print, sendLong)
       }
-      if (printed !== MISROUTED) return printed
+      if (printed !== MISROUTED && printed !== LONG) return printed
     }
     throw refuse(
       'overloaded',
       'the keys that this transaction compares change too often; nothing was changed, try again',
     )
+  }
+
+  /** Runs a query as a long read. It sees a later state than the attempt that found it long, so it is linearizable if that one was. */
+  #readLong<Result, Printed>(
+    call: Call,
+    query: Uint8Array,
+    print: Print<Result, Printed>,
+    sendLong: SendLong<Result, Printed> | undefined,
+  ): Promise<Printed | typeof MISROUTED | typeof LONG> {
+    return this.#parts.longReads.run(call, async (job) => {
+      job.read = this.#parts.service.beginLongRead?.(query) ?? null
+      if (job.read === null)
+        throw refuse('no-leader', 'this node cannot read its state now; ask another node')
+      const { body, lists } = await job.select(job.read.work)
+      if (sendLong !== undefined) {
+        return this.#finish(withLists(body, lists), (result: Long<Result>) => sendLong(result, job))
+      }
+      // The result may outlive the frozen state, so it gets its own copy of the bytes.
+      return this.#finish(
+        withLists(body, structuredClone(lists.map((list) => list.toArray()))),
+        print,
+      )
+    })
+  }
+
+  /** Passes a successful result to `print`, and throws the Refusal for a failure that no other route can mend. */
+  #finish<Result, Printed>(
+    result: Revised | EtcdFailure,
+    print: Print<Result, Printed>,
+  ): Printed | typeof MISROUTED | typeof LONG {
+    if (result === 'misrouted') return MISROUTED
+    if (result === 'long') return LONG
+    if (typeof result === 'string') throw refuseEtcd(result)
+    this.#answeredRevision = Math.max(this.#answeredRevision, result.revision)
+    return print(result as Result)
   }
 
   /** As in etcd, a serializable read must see every write that this node has answered. Until those are applied here, it runs as linearizable. */

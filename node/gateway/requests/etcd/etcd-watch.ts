@@ -1,7 +1,9 @@
 /**
- * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. The node can watch only a key or a prefix
- * (watch-answers.ts), so this watches a prefix that covers the range, and drops the events outside the range.
+ * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. The node wakes watches only by a key or a prefix
+ * (watch-answers.ts), so this one waits on a prefix that covers its range, and then reads just the range.
  */
+
+import { LongList } from '../../../../base/pure/long-list.ts'
 import { compareBytes, equalBytes } from '../../../../protocol/bytes.ts'
 import type {
   KeyValue,
@@ -15,7 +17,6 @@ import {
   decodeChanges,
   type ErrorBody,
   errorBody,
-  isInRange,
   type KeyRange,
   type KvEvent,
   type KvItem,
@@ -23,6 +24,7 @@ import {
   type WatchCursor,
 } from '../../../../protocol/protocol.ts'
 import type { WatchRead } from '../../../service.ts'
+import { Refusal } from '../refusal.ts'
 import type { SizeLimits } from '../request-checks.ts'
 import { answerWatch, type WatchParts } from '../watch-answers.ts'
 import { refuseEtcd, requireSpan } from './etcd-checks.ts'
@@ -32,6 +34,11 @@ const LOWEST_KEY = Uint8Array.of(0)
 export type EtcdWatchAnswer =
   /** The events of complete revisions, up to `revision`. The list may be empty. */
   | { readonly events: readonly WatchEvent[]; readonly revision: number }
+  /**
+   * The events of one revision that is too large for one read. The list may be empty. It reads them from the history, so use it only in the slices
+   * of a job (long-reads.ts). It throws a Refusal if the history drops them meanwhile.
+   */
+  | { readonly manyEvents: LongList<WatchEvent>; readonly revision: number }
   /** The watch has ended because its history was compacted. A new one can begin at this revision. */
   | { readonly compactRevision: number }
   | ErrorBody
@@ -51,28 +58,24 @@ export function rangeOfWatch(request: WatchCreateRequest, limits: SizeLimits): K
 export class EtcdWatch {
   /** The store's revision when the watch began. */
   readonly revision: number
-  readonly #parts: WatchParts
-  readonly #range: KeyRange
+  readonly #parts: Required<WatchParts>
   readonly #dropped: Readonly<Record<KvEvent['type'], boolean>>
   /** The compaction revision if the watch asked to start below it, and otherwise 0. */
   readonly #compactRevision: number
   #cursor: WatchCursor
-  /** The events read so far of a revision that takes several reads. */
-  #partial: WatchEvent[] = []
   /** Whether the watch has caught up and waits for the next change under its prefix. */
   #isWaiting = false
 
   constructor(
-    parts: WatchParts,
-    request: WatchCreateRequest & { readonly range: KeyRange },
+    parts: Required<WatchParts>,
+    request: WatchCreateRequest,
     { revision, compactRevision }: Revisions,
   ) {
-    const { range, startRevision } = request
+    const [{ range }, { startRevision }] = [parts.scope, request]
     const from = startRevision === 0 ? revision + 1 : startRevision
     const isKey = request.rangeEnd.length === 0
     this.revision = revision
     this.#parts = parts
-    this.#range = range
     this.#dropped = { put: request.noPut, delete: request.noDelete }
     this.#compactRevision = from < compactRevision ? compactRevision : 0
     this.#cursor = {
@@ -108,11 +111,12 @@ export class EtcdWatch {
     if (this.#compactRevision > 0) later(() => ({ compactRevision: this.#compactRevision }))
     else if (this.#cursor.from <= service.revision()) read()
     else {
-      cancel = service.awaitChange(this.#cursor, (from) => {
+      const wake = (from: number): void => {
         this.#isWaiting = false
         this.#cursor = cursorAt(this.#cursor, { from, skip: 0 })
         read()
-      })
+      }
+      cancel = service.awaitChange(this.#cursor, wake, this.#parts.scope.isPatient)
       this.#isWaiting = cancel !== null
       if (cancel === null)
         later(() =>
@@ -129,19 +133,34 @@ export class EtcdWatch {
   #take(given: WatchRead | ErrorBody): EtcdWatchAnswer {
     if ('code' in given) {
       const watched = given.code === 'compacted' ? this.#parts.service.watched?.() : null
-      return watched ? { compactRevision: watched.history.firstRevision } : given
+      return watched
+        ? { compactRevision: watched.history.oldestRevision ?? watched.history.firstRevision }
+        : given
     }
     const { from, skip, events } = decodeChanges(given.body)
-    this.#cursor = cursorAt(this.#cursor, { from, skip })
-    const all = this.#partial
-    for (const event of events) {
-      const isWanted = !this.#dropped[event.type] && isInRange(event.item.key, this.#range)
-      if (isWanted) all.push(this.#eventOf(event))
+    // With `skip`, the read has ended inside revision `from`. That revision is read again from its start, once the earlier ones are delivered.
+    const whole = skip === 0 ? events : events.filter(({ item }) => item.revision < from)
+    const isLarge = skip > 0 && whole.length === 0
+    this.#cursor = cursorAt(this.#cursor, { from: isLarge ? from + 1 : from, skip: 0 })
+    const revision = this.progress
+    return isLarge
+      ? { manyEvents: new LongList(() => this.#chunksOf(from)), revision }
+      : { events: this.#wanted(whole), revision }
+  }
+
+  *#chunksOf(revision: number): Generator<WatchEvent[]> {
+    const { service, scope } = this.#parts
+    for (let position = { from: revision, skip: 0 }; position.from === revision; ) {
+      const given = service.readChanges(cursorAt(this.#cursor, position), scope)
+      if ('code' in given) throw new Refusal(given)
+      const changes = decodeChanges(given.body)
+      position = changes
+      yield this.#wanted(changes.events.filter(({ item }) => item.revision === revision))
     }
-    // More events of revision `from` may follow, so those read so far are held back.
-    const whole = all.findLastIndex(({ kv }) => kv.modRevision < from) + 1
-    this.#partial = whole === 0 ? all : all.slice(whole)
-    return { events: all.slice(0, whole), revision: this.progress }
+  }
+
+  #wanted(events: readonly KvEvent[]): WatchEvent[] {
+    return events.filter(({ type }) => !this.#dropped[type]).map((event) => this.#eventOf(event))
   }
 
   #eventOf({ type, item, previous }: KvEvent): WatchEvent {

@@ -1,13 +1,20 @@
 /** Builds the answer to one etcd request, and limits its size and the work spent on it. Pure. */
+
+import { type LongList, longList } from '../../../../base/pure/long-list.ts'
+import { Pace, type Sliced } from '../../../../base/pure/slices.ts'
 import type { ByteWriter } from '../../../../protocol/bytes.ts'
+import type { KeyValue } from '../../../../protocol/etcd/messages.ts'
 import {
   beginEtcdResult,
+  bytesOfKeyValue,
   type EtcdFailure,
+  encodeEtcdFailure,
   KEY_VALUE_HEADER_BYTES,
   writeKeyValue,
 } from '../../../../protocol/etcd/results.ts'
 import type { KvItem } from '../../../../protocol/protocol.ts'
-import type { Keyspace } from '../keyspace.ts'
+import { ItemList } from '../reading/item-list.ts'
+import type { Source } from '../reading/source.ts'
 
 export interface Allowance {
   readonly bytes: number
@@ -17,8 +24,10 @@ export interface Allowance {
 
 /** The limits for each kind of request. `write` and `loggedRead` affect how log entries apply, so a change needs a feature level. */
 export const ALLOWANCES = {
-  /** A query runs on one node only. */
-  query: { bytes: 128 * 1024 * 1024, items: 8_000_000 },
+  /** A query that is answered in one turn. If it lists more, it fails as `long`, and is asked again as a long read. One item may be larger. */
+  brief: { bytes: 256 * 1024, items: Number.POSITIVE_INFINITY },
+  /** A long read runs in slices, on a frozen part of one node's state. */
+  long: { bytes: 128 * 1024 * 1024, items: 8_000_000 },
   /** Every member computes a write's answer and keeps it for retries, and it must fit into a frame to the follower that forwarded it. */
   write: { bytes: 8 * 1024 * 1024, items: 4_000_000 },
   /**
@@ -40,15 +49,35 @@ export class Failed extends Error {
   }
 }
 
+/** Returns the encoded answer for a Failed, and throws any other error again. */
+export function answerOfFailure(error: unknown): Uint8Array {
+  if (error instanceof Failed) return encodeEtcdFailure(error.failure)
+  throw error
+}
+
 export class Answer {
   readonly writer: ByteWriter = beginEtcdResult()
-  readonly #keyspace: Keyspace
+  /** The lists of a long read, in the order of the answer. In `writer` each is empty. */
+  readonly longLists: LongList<KeyValue>[] = []
+  readonly pace = new Pace()
+  /** The lists of items whose memory the request holds. */
+  readonly held = new Set<ItemList>()
+  readonly #source: Source
   #allowance: Allowance
   #items = 0
+  #listed = 0
+  /** The size that `longLists` would have in `writer`. */
+  #longBytes = 0
 
-  constructor(keyspace: Keyspace, allowance: Allowance) {
-    this.#keyspace = keyspace
+  constructor(source: Source, allowance: Allowance) {
+    this.#source = source
     this.#allowance = allowance
+  }
+
+  newList(): ItemList {
+    const list = new ItemList()
+    this.held.add(list)
+    return list
   }
 
   /** Switches to the limits of `loggedRead`, for a request from the log that writes nothing. */
@@ -59,21 +88,49 @@ export class Answer {
   readonly spend = (items: number): void => {
     this.#items += items
     if (this.#items > this.#allowance.items) throw this.#exceeded('too-much-work')
-  }
+  };
 
   /** Writes the number of items, and then each item. */
-  list(items: readonly KvItem[], keysOnly = false): void {
-    this.writer.u32(items.length)
-    for (const item of items) this.item(item, keysOnly)
+  *list(items: ItemList, keysOnly = false): Sliced {
+    const isLong = this.#allowance === ALLOWANCES.long
+    this.writer.u32(isLong ? 0 : items.length)
+    for (let at = 0; at < items.length; at++) {
+      const item = items.at(at)
+      const bytes = KEY_VALUE_HEADER_BYTES + item.key.length + (keysOnly ? 0 : item.value.length)
+      if (isLong) this.#longBytes += bytes
+      else this.item(item, keysOnly)
+      if (this.pace.isDue(isLong || items.length === 1 ? 0 : bytes)) yield
+    }
+    if (!isLong) return
+    this.#requireRoom(0)
+    const keyValueAt = (at: number): KeyValue => this.#keyValueOf(items.at(at), keysOnly)
+    this.longLists.push(longList(items.length, () => keyValueAt, bytesOfKeyValue))
   }
 
   item(item: KvItem, keysOnly = false): void {
+    const kv = this.#keyValueOf(item, keysOnly)
+    this.#listed++
+    this.#requireRoom(bytesOfKeyValue(kv))
+    writeKeyValue(this.writer, kv)
+  }
+
+  #keyValueOf(item: KvItem, keysOnly: boolean): KeyValue {
     const { key, createRevision, revision: modRevision, version } = item
-    const value = keysOnly ? NOTHING : item.value
-    const bytes = this.writer.length + KEY_VALUE_HEADER_BYTES + key.length + value.length
-    if (bytes > this.#allowance.bytes) throw this.#exceeded('answer-too-large')
-    const lease = this.#keyspace.leaseIds.shown(item.lease)
-    writeKeyValue(this.writer, { key, value, createRevision, modRevision, version, lease })
+    const lease = this.#source.leaseIds.shown(item.lease)
+    return {
+      key,
+      value: keysOnly ? NOTHING : item.value,
+      createRevision,
+      modRevision,
+      version,
+      lease,
+    }
+  }
+
+  #requireRoom(bytes: number): void {
+    if (this.writer.length + this.#longBytes + bytes <= this.#allowance.bytes) return
+    if (this.#allowance !== ALLOWANCES.brief || this.#listed > 1)
+      throw this.#exceeded('answer-too-large')
   }
 
   /** Throws early if `count` key-value pairs cannot fit into the answer even with empty keys and values. */
@@ -83,11 +140,12 @@ export class Answer {
   }
 
   finish(): Uint8Array {
-    if (this.writer.length > this.#allowance.bytes) throw this.#exceeded('answer-too-large')
+    this.#requireRoom(0)
     return this.writer.finish()
   }
 
   #exceeded(failure: EtcdFailure): Failed {
+    if (this.#allowance === ALLOWANCES.brief) return new Failed('long')
     return new Failed(this.#allowance === ALLOWANCES.loggedRead ? 'misrouted' : failure)
   }
 }

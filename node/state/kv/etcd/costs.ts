@@ -38,10 +38,13 @@ function workOf(keyspace: Keyspace, request: EtcdRequest): number {
   switch (request.type) {
     case 'txn': {
       let work = 0
-      for (const one of request.compare)
-        work += Math.floor(countIn(keyspace, one) / ITEMS_PER_WRITE)
-      for (const step of request.success) work += workOf(keyspace, step)
-      for (const step of request.failure) work += workOf(keyspace, step)
+      for (const one of [...request.compare, ...request.success, ...request.failure]) {
+        work +=
+          'type' in one
+            ? workOf(keyspace, one)
+            : Math.floor(countIn(keyspace, one) / ITEMS_PER_WRITE)
+        if (work > COUNTED_MAX) break
+      }
       return work
     }
     case 'put':

@@ -32,6 +32,9 @@ interface Alias {
 
 export class LeaseIds {
   readonly #aliases: SortedMap<number, Alias>
+  /** Dropped aliases, for the events that this node alone retains (history/retention.ts). They are in no snapshot and no hash. */
+  readonly #retained: SortedMap<number, Alias>
+  #prunedAt = 0
   /** Maps each chosen id, in decimal, to its lease. Invariant: it holds exactly the aliases whose leases have not ended. */
   readonly #leases: SortedMap<string, number>
   readonly #hash: MultisetHash
@@ -41,9 +44,23 @@ export class LeaseIds {
   /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: LeaseIds) {
     this.#aliases = from === undefined ? createSortedMap() : from.#aliases.clone()
+    this.#retained = from === undefined ? createSortedMap() : from.#retained.clone()
     this.#leases = from === undefined ? createSortedMap() : from.#leases.clone()
     this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
     this.#last = from === undefined ? 0 : from.#last
+  }
+
+  clone(): LeaseIds {
+    return new LeaseIds(this)
+  }
+
+  /** Forgets the dropped aliases that no event from `oldestRevision` on names. It does so only once every SWEEP_EVERY ids. */
+  prune(oldestRevision: number): void {
+    if (this.#last < this.#prunedAt + SWEEP_EVERY) return
+    this.#prunedAt = this.#last
+    for (const [lease, { lastRevision }] of this.#retained.toArray()) {
+      if (lastRevision < oldestRevision) this.#retained.delete(lease)
+    }
   }
 
   get isEmpty(): boolean {
@@ -60,7 +77,7 @@ export class LeaseIds {
   /** The id that etcd clients see. */
   shown(lease: number): bigint {
     if (lease === 0) return 0n
-    return this.#aliases.get(lease)?.chosen ?? BigInt(lease)
+    return (this.#aliases.get(lease) ?? this.#retained.get(lease))?.chosen ?? BigInt(lease)
   }
 
   /** Returns the lease that etcd clients know by this id, or 0 if there is none. */
@@ -107,6 +124,7 @@ export class LeaseIds {
   #set(lease: number, alias: Alias | null): void {
     const before = this.#aliases.get(lease)
     if (before !== undefined) this.#hash.remove(hashOf(lease, before))
+    if (alias === null && before?.lastRevision) this.#retained.set(lease, before)
     if (alias === null) return void this.#aliases.delete(lease)
     this.#aliases.set(lease, alias)
     this.#hash.add(hashOf(lease, alias))

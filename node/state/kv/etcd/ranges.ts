@@ -1,4 +1,6 @@
 /** What etcd's Range selects, and whether a comparison holds. Pure. */
+
+import type { Sliced } from '../../../../base/pure/slices.ts'
 import { compareBytes } from '../../../../protocol/bytes.ts'
 import {
   COMPARE_RESULT,
@@ -10,67 +12,101 @@ import {
   type Span,
 } from '../../../../protocol/etcd/messages.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
-import type { KvItem } from '../../../../protocol/protocol.ts'
-import type { Keyspace } from '../keyspace.ts'
-import type { View } from '../view.ts'
+import type { KeyRange, KvItem } from '../../../../protocol/protocol.ts'
+import type { ItemList, ItemOrder } from '../reading/item-list.ts'
+import type { Source } from '../reading/source.ts'
+import type { Items } from '../reading/view.ts'
 import type { Answer } from './answer.ts'
 
-type Order = (a: KvItem, b: KvItem) => number
-
-const ORDERS: Readonly<Record<number, Order>> = {
-  [SORT_TARGET.version]: (a, b) => a.version - b.version,
-  [SORT_TARGET.create]: (a, b) => a.createRevision - b.createRevision,
-  [SORT_TARGET.mod]: (a, b) => a.revision - b.revision,
-  [SORT_TARGET.value]: (a, b) => compareBytes(a.value, b.value),
-}
+/** The field of an item that each SORT_TARGET names. */
+const SORTED_FIELDS = ['key', 'version', 'createRevision', 'revision', 'value'] as const
 
 /** Comparing so many bytes takes about as long as looking at an item. */
 const BYTES_PER_ITEM = 256
 
-/** Returns the items of the span (etcd's `key` and `range_end`: one key or a range) in key order. */
-export function itemsIn(view: View, span: Span): Iterable<KvItem> {
+/** Returns the items of the span (etcd's `key` and `range_end`: one key or a range) as `Items.entries` does. */
+export function itemsIn(view: Items, span: Span): Iterable<KvItem | null> {
   if (span.rangeEnd.length > 0) return view.entries(rangeOfSpan(span))
   const item = view.get(span.key)
   return item === null ? [] : [item]
 }
 
-/** Runs a Range request, and writes its result: whether there is more, the count of keys in the range, and the items. */
-export function writeRange(answer: Answer, view: View, request: RangeRequest): void {
+/** Returns how many of the range's first items decide the answer to the request, or Infinity if any item may. */
+export function leadingItemsOf(request: RangeRequest): number {
+  if (request.countOnly) return 1
+  const isCut = request.limit > 0 && !hasFilter(request) && !needsAll(request)
+  return isCut ? request.limit + 1 : Number.POSITIVE_INFINITY
+}
+
+/** For a request for the last keys of a range, returns the end of the range that decides the answer. For any other it returns null. */
+export function tailOf({ sorted }: Source, request: RangeRequest): KeyRange | null {
+  const { sortOrder, sortTarget, limit } = request
+  const isReversed = sortTarget === SORT_TARGET.key && sortOrder === SORT_ORDER.descend
+  if (!isReversed || limit <= 0 || hasFilter(request)) return null
+  const range = rangeOfSpan(request)
+  const surplus = sorted.count(range) - (limit + 1)
+  return surplus > 0 ? sorted.without(range, surplus) : null
+}
+
+/**
+ * Runs a Range request, and writes its result: whether the limit left items out, the count of keys in the range, and the items. It returns the
+ * first of these too. With a `tail`, only that part of the range is searched for items.
+ */
+export function* writeRange(
+  answer: Answer,
+  view: Items,
+  request: RangeRequest,
+  tail: KeyRange | null,
+): Sliced<boolean> {
   const { limit, countOnly } = request
   const isKey = request.rangeEnd.length === 0
-  const items = countOnly ? [] : selected(answer, view, request)
+  const items = answer.newList()
+  if (!countOnly)
+    yield* select(answer, tail ? view.entries(tail) : itemsIn(view, request), request, items)
   const more = limit > 0 && items.length > limit
   if (more) items.length = limit
-  const count = isKey ? items.length || +(view.get(request.key) !== null) : null
-  answer.writer.u8(+more).u64(count ?? view.count(rangeOfSpan(request)))
-  answer.list(items, request.keysOnly)
+  const count = isKey
+    ? items.length || +(view.get(request.key) !== null)
+    : yield* view.count(rangeOfSpan(request))
+  answer.writer.u8(+more).u64(count)
+  yield* answer.list(items, request.keysOnly)
+  return more
 }
 
-/** Returns the items filtered and sorted, with at least one item beyond the limit if there is one. Ties stay in the order of their keys. */
-function selected(answer: Answer, view: View, request: RangeRequest): KvItem[] {
-  const { limit, sortOrder } = request
-  const order = ORDERS[request.sortTarget]
-  const isDescending = sortOrder === SORT_ORDER.descend
-  const isFiltered = hasFilter(request)
-  // With a sort target but neither a sort order nor a filter, etcd 3.5 reads only the first `limit` + 1 keys and sorts those. So does this.
-  const needsAll = order === undefined ? isDescending : sortOrder !== SORT_ORDER.none || isFiltered
-  const items: KvItem[] = []
-  for (const item of itemsIn(view, request)) {
-    if (isFiltered && !passes(item, request)) continue
-    items.push(item)
-    if (limit <= 0) answer.expect(items.length)
-    else if (!needsAll && items.length > limit) break
+/** Fills `into` with the filtered and sorted items, with one beyond the limit if there is one. Ties stay in the order of their keys. */
+function* select(
+  answer: Answer,
+  items: Iterable<KvItem | null>,
+  request: RangeRequest,
+  into: ItemList,
+): Sliced {
+  const { limit } = request
+  const field = SORTED_FIELDS[request.sortTarget] ?? 'key'
+  const order: ItemOrder = { field, isDescending: request.sortOrder === SORT_ORDER.descend }
+  const countMax = limit > 0 ? limit + 1 : Number.POSITIVE_INFINITY
+  const [isFiltered, isExhaustive] = [hasFilter(request), needsAll(request)]
+  let [count, valueBytes] = [0, 0]
+  for (const item of items) {
+    if (answer.pace.isDue()) yield
+    if (item === null || (isFiltered && !passes(item, request))) continue
+    into.push(item)
+    count++
+    if (field === 'value') valueBytes += item.value.length
+    if (limit <= 0) answer.expect(count)
+    else if (!isExhaustive && count > limit) break
+    else if (into.hasOutgrown(countMax)) yield* into.sort(order, countMax)
   }
-  if (order === undefined) return isDescending ? items.reverse() : items
-  // A formula counts the sort against the work limit. The real number of comparisons depends on the engine, so members could disagree on it.
-  answer.spend(sortingWork(items, request.sortTarget === SORT_TARGET.value))
-  return items.sort(isDescending ? (a, b) => order(b, a) : order)
+  // A formula counts the sort against the work limit, so that members agree on it whichever way they sort.
+  const rounds = 32 - Math.clz32(count)
+  if (field !== 'key') answer.spend((rounds * (count + valueBytes / BYTES_PER_ITEM)) / 4)
+  if (field !== 'key' || order.isDescending) yield* into.sort(order, countMax)
 }
 
-function sortingWork(items: readonly KvItem[], byValue: boolean): number {
-  const bytes = byValue ? items.reduce((sum, item) => sum + item.value.length, 0) : 0
-  const rounds = 32 - Math.clz32(items.length)
-  return (rounds * (items.length + bytes / BYTES_PER_ITEM)) / 4
+/** Whether all items must be seen before the limit can be applied. */
+function needsAll(request: RangeRequest): boolean {
+  if (request.sortTarget === SORT_TARGET.key) return request.sortOrder === SORT_ORDER.descend
+  // With a sort target but neither a sort order nor a filter, etcd 3.5 reads only the first `limit` + 1 keys and sorts those. So does this.
+  return request.sortOrder !== SORT_ORDER.none || hasFilter(request)
 }
 
 function hasFilter(request: RangeRequest): boolean {
@@ -88,11 +124,18 @@ function passes({ revision, createRevision }: KvItem, request: RangeRequest): bo
 }
 
 /** Whether the comparison holds for all keys in its span. If there are none, version, revisions and lease count as 0, and comparing values fails. */
-export function holds(keyspace: Keyspace, view: View, compare: Compare, answer: Answer): boolean {
+export function* holds(
+  source: Source,
+  view: Items,
+  compare: Compare,
+  answer: Answer,
+): Sliced<boolean> {
   let isEmpty = true
   for (const item of itemsIn(view, compare)) {
+    if (answer.pace.isDue(compare.value.length)) yield
+    if (item === null) continue
     answer.spend(compare.value.length / BYTES_PER_ITEM)
-    if (!isSatisfied(compare.result, orderOf(keyspace, item, compare))) return false
+    if (!isSatisfied(compare.result, orderOf(source, item, compare))) return false
     isEmpty = false
   }
   if (!isEmpty) return true
@@ -100,12 +143,12 @@ export function holds(keyspace: Keyspace, view: View, compare: Compare, answer: 
   return isSatisfied(compare.result, -Number(compare.number))
 }
 
-function orderOf(keyspace: Keyspace, item: KvItem, { target, value, number }: Compare): number {
+function orderOf(source: Source, item: KvItem, { target, value, number }: Compare): number {
   switch (target) {
     case COMPARE_TARGET.value:
       return compareBytes(item.value, value)
     case COMPARE_TARGET.lease:
-      return Number(keyspace.leaseIds.shown(item.lease) - number)
+      return Number(source.leaseIds.shown(item.lease) - number)
     case COMPARE_TARGET.create:
       return item.createRevision - Number(number)
     case COMPARE_TARGET.mod:

@@ -2,6 +2,8 @@
  * Runs etcd's Range, Put, DeleteRange and Txn. The whole answer is computed on a View (the keys with the pending changes laid over them) before
  * the first key changes, so a request that fails or exceeds a limit leaves nothing behind. Pure.
  */
+
+import type { Sliced } from '../../../../base/pure/slices.ts'
 import type {
   DeleteRangeRequest,
   KvRequest,
@@ -14,9 +16,12 @@ import { beginEtcdResult, writeHead } from '../../../../protocol/etcd/results.ts
 import type { KeyRange, KvItem } from '../../../../protocol/protocol.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { deleteRange } from '../multi-key.ts'
-import { View } from '../view.ts'
+import { hasLostChanges } from '../reading/lost-changes.ts'
+import { PastView } from '../reading/past-view.ts'
+import type { Source } from '../reading/source.ts'
+import { View } from '../reading/view.ts'
 import { ALLOWANCES, Answer, Failed } from './answer.ts'
-import { holds, itemsIn, writeRange } from './ranges.ts'
+import { holds, itemsIn, leadingItemsOf, tailOf, writeRange } from './ranges.ts'
 
 type Step = Exclude<KvRequest, TxnRequest>
 
@@ -30,11 +35,23 @@ interface Branch {
 /** The size of a put's result without a previous item: status, kind, revision and a flag. */
 const PUT_RESULT_BYTES = 1 + 1 + 8 + 1
 
-/** Runs a request. `isLogged` means that it comes from the log, so every member runs it and it may write. Throws Failed. */
-export function runKv(keyspace: Keyspace, request: KvRequest, isLogged: boolean): Uint8Array {
+/** Runs a request from the log. Throws Failed. */
+export function* applyKv(keyspace: Keyspace, request: KvRequest): Sliced<Uint8Array> {
   if (request.type === 'put') checkLease(keyspace, request)
-  if (request.type === 'put' && isLogged && !request.prevKv) return putAlone(keyspace, request)
-  return new Execution(keyspace, isLogged).finish(request)
+  if (request.type === 'put' && !request.prevKv) return putAlone(keyspace, request)
+  return yield* new Execution(keyspace, null, new Answer(keyspace, ALLOWANCES.write)).finish(
+    request,
+  )
+}
+
+/** Runs a request as a query on `source`, which is the keyspace or a frozen part of it. Throws Failed. */
+export function queryKv(
+  keyspace: Keyspace,
+  source: Source,
+  request: KvRequest,
+  answer: Answer,
+): Sliced<Uint8Array> {
+  return new Execution(keyspace, source, answer).finish(request)
 }
 
 /** The fast path for a put without `prevKv`, which most writes are. It needs no View. */
@@ -46,22 +63,25 @@ function putAlone(keyspace: Keyspace, request: PutRequest): Uint8Array {
 
 class Execution {
   readonly #keyspace: Keyspace
+  readonly #source: Source
   readonly #isLogged: boolean
   readonly #answer: Answer
   readonly #view: View
   /** What the steps so far will put and delete, in order. */
   readonly #changes: (KvItem | KeyRange)[] = []
 
-  constructor(keyspace: Keyspace, isLogged: boolean) {
+  /** `queried` is what a query reads. It is null for a request from the log, which reads and writes the keyspace. */
+  constructor(keyspace: Keyspace, queried: Source | null, answer: Answer) {
     this.#keyspace = keyspace
-    this.#isLogged = isLogged
-    this.#answer = new Answer(keyspace, isLogged ? ALLOWANCES.write : ALLOWANCES.query)
-    this.#view = new View(keyspace, this.#answer.spend)
+    this.#source = queried ?? keyspace
+    this.#isLogged = queried === null
+    this.#answer = answer
+    this.#view = new View(this.#source, answer.spend)
   }
 
-  finish(request: KvRequest): Uint8Array {
+  *finish(request: KvRequest): Sliced<Uint8Array> {
     const steps: Step[] = []
-    const decided = this.#decide(request, steps)
+    const decided = yield* this.#decide(request, steps)
     const writes = steps.some(({ type }) => type !== 'range')
     if (writes && !this.#isLogged) throw new Failed('misrouted')
     if (!writes && this.#isLogged) {
@@ -70,31 +90,36 @@ class Execution {
     }
     // Errors are checked in the same order as in etcd.
     for (const step of steps) if (step.type === 'put') this.#checkPut(step)
-    for (const step of steps) if (step.type === 'range') this.#checkRevision(step)
-    this.#run(decided)
+    for (const step of steps)
+      if (step.type === 'range' && step.revision > 0) yield* this.#checkRevision(step)
+    yield* this.#run(decided)
     const result = this.#answer.finish()
     // The revision of the outermost transaction is known only now.
     if (decided.type === 'txn') result.set(headOfTxn(this.#revision))
-    this.#commit()
+    if (writes) yield* this.#commit()
     return result
   }
 
   /** The revision that the store has after the steps so far. */
   get #revision(): number {
-    return this.#keyspace.revision + Math.min(1, this.#changes.length)
+    return this.#source.revision + Math.min(1, this.#changes.length)
   }
 
   /** Evaluates the comparisons, and adds the steps that will run to `all`. */
-  #decide(request: KvRequest, all: Step[]): Step | Branch {
+  *#decide(request: KvRequest, all: Step[]): Sliced<Step | Branch> {
     if (request.type !== 'txn') {
       all.push(request)
       return request
     }
-    const succeeded = request.compare.every((one) =>
-      holds(this.#keyspace, this.#view, one, this.#answer),
-    )
-    const steps = succeeded ? request.success : request.failure
-    return { type: 'txn', succeeded, steps: steps.map((step) => this.#decide(step, all)) }
+    let succeeded = true
+    for (const one of request.compare) {
+      succeeded &&= yield* holds(this.#source, this.#view, one, this.#answer)
+    }
+    const steps: (Step | Branch)[] = []
+    for (const step of succeeded ? request.success : request.failure) {
+      steps.push(yield* this.#decide(step, all))
+    }
+    return { type: 'txn', succeeded, steps }
   }
 
   #checkPut(request: PutRequest): void {
@@ -103,32 +128,50 @@ class Execution {
     checkLease(this.#keyspace, request)
   }
 
-  #checkRevision({ revision }: RangeRequest): void {
-    if (revision > this.#keyspace.revision) throw new Failed('future-revision')
-    if (revision > 0 && revision < this.#keyspace.oldestReadable) throw new Failed('compacted')
+  *#checkRevision(request: RangeRequest): Sliced {
+    const { revision } = request
+    const source = this.#source
+    if (revision > source.revision) throw new Failed('future-revision')
+    const isGone = this.#isLogged
+      ? revision < this.#keyspace.oldestReadable
+      : revision < source.compactedRevision ||
+        (yield* hasLostChanges(source, rangeOfSpan(request), revision + 1))
+    if (isGone) throw new Failed('compacted')
   }
 
-  #run(step: Step | Branch): void {
+  *#run(step: Step | Branch): Sliced {
     switch (step.type) {
       case 'range':
-        return this.#range(step)
+        return yield* this.#range(step)
       case 'put':
         return this.#put(step)
       case 'deleteRange':
-        return this.#delete(step)
+        return yield* this.#delete(step)
       case 'txn':
         writeHead(this.#answer.writer, 'txn', 0).u8(+step.succeeded).u32(step.steps.length)
-        for (const inner of step.steps) this.#run(inner)
+        for (const inner of step.steps) {
+          yield* this.#run(inner)
+          if (this.#answer.pace.isDue()) yield
+        }
     }
   }
 
-  #range(request: RangeRequest): void {
-    const { revision } = request
-    const { writer, spend } = this.#answer
-    const view =
-      revision > 0 ? View.at(this.#keyspace, revision, rangeOfSpan(request), spend) : this.#view
-    writeHead(writer, 'range', this.#revision)
-    writeRange(this.#answer, view, request)
+  *#range(request: RangeRequest): Sliced {
+    const { revision, limit } = request
+    const answer = this.#answer
+    const past =
+      revision > 0 ? new PastView(this.#source, rangeOfSpan(request), revision, answer.spend) : null
+    if (past !== null) {
+      answer.held.add(past.replaced)
+      if (this.#isLogged) yield* past.chargeAsLogged()
+      yield* past.load(leadingItemsOf(request))
+    }
+    // A request from the log takes no shortcut, because its feature level fixes how much work it is charged.
+    const tail = this.#isLogged || past !== null ? null : tailOf(this.#source, request)
+    writeHead(answer.writer, 'range', this.#revision)
+    const more = yield* writeRange(answer, past ?? this.#view, request, tail)
+    if (past !== null) answer.held.delete(past.replaced)
+    if (more && leadingItemsOf(request) === limit + 1) this.#keyspace.history.paged()
   }
 
   #put(request: PutRequest): void {
@@ -141,17 +184,21 @@ class Execution {
     if (previous !== null) this.#answer.item(previous)
   }
 
-  #delete(request: DeleteRangeRequest): void {
+  *#delete(request: DeleteRangeRequest): Sliced {
     const isKey = request.rangeEnd.length === 0
-    const previous: KvItem[] = []
+    const previous = this.#answer.newList()
     let deleted = 0
     for (const item of itemsIn(this.#view, request)) {
+      if (this.#answer.pace.isDue()) yield
+      if (item === null) continue
       if (this.#keyspace.isProtected(item)) {
         if (isKey) throw new Failed('claimed')
         continue
       }
       deleted++
-      if (request.prevKv) this.#answer.expect(previous.push(item))
+      if (!request.prevKv) continue
+      previous.push(item)
+      this.#answer.expect(previous.length)
     }
     if (deleted > 0) {
       const range = rangeOfSpan(request)
@@ -160,15 +207,19 @@ class Execution {
       this.#changes.push(range)
     }
     writeHead(this.#answer.writer, 'deleteRange', this.#revision).u64(deleted)
-    this.#answer.list(previous)
+    yield* this.#answer.list(previous)
   }
 
-  #commit(): void {
+  *#commit(): Sliced {
     const keyspace = this.#keyspace
     const revision = keyspace.revision + 1
     for (const change of this.#changes) {
-      if ('key' in change) keyspace.put(keyspace.items.find(change.key), change)
-      else while (deleteRange(keyspace, change, revision).more);
+      if ('key' in change) {
+        const location = keyspace.items.find(change.key)
+        const isDue = keyspace.pace.isDue(location.item?.bytes)
+        keyspace.put(location, change)
+        if (isDue) yield
+      } else while ((yield* deleteRange(keyspace, change, revision)).more);
     }
   }
 }

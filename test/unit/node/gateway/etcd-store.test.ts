@@ -57,6 +57,7 @@ async function news(watch: EtcdWatch): Promise<EtcdWatchAnswer> {
 }
 
 function keysOf(given: EtcdWatchAnswer): string[] {
+  if ('manyEvents' in given) return given.manyEvents.map(({ kv }) => wordOf(kv.key)).toArray()
   return 'events' in given ? given.events.map(({ kv }) => wordOf(kv.key)) : []
 }
 
@@ -113,7 +114,7 @@ test('compaction refuses a new watch and spares a running one; a full history en
   await ask({ type: 'compact', revision: 4 })
   assert.equal(await news(await watch(span('a'), { startRevision: 3 })), { compactRevision: 4 })
   assert.equal(keysOf(await news(running)), ['a', 'a'])
-  service.machine.configure({ historyBytes: 65_536 })
+  service.machine.configure({ historyBytes: 0 })
   for (const key of ['x', 'y']) await ask(put(key, 'x'.repeat(60_000)))
   assert.equal(await news(slow), { compactRevision: 6 })
 })

@@ -9,6 +9,8 @@ const LIMITS = {
   turnMsMax: 5,
   readerBytesMax: 4000,
   unreadBytesMax: 20_000,
+  reserveBytes: 0,
+  smallBytesMax: 100,
   waitingBytesMax: 100_000,
   stuckMsMax: 20,
 }

@@ -97,13 +97,13 @@ cursors('a revision that is too large for one answer comes in several, without a
   assert.ok(answers > 3, `${answers} answers`)
 })
 
-cursors('a long history without anything for the watch is read in parts', () => {
+cursors('a long history without anything for the watch is skipped in one read', () => {
   const machine = new KvMachine()
   for (let i = 0; i < 300; i++) put(machine, 'other', new Uint8Array(10_000))
   put(machine, 'mine')
   const watches = new Watches()
   const read = watches.read(machine, cursorAt('mine', 1))
-  assert.ok(read !== null && read.from > 1 && read.from <= 300 && !read.isIdle)
+  assert.ok(read !== null && read.from === 302 && read.scannedBytes < 100)
   assert.is(follow(machine, cursorAt('mine', 1)).events.length, 1)
 })
 
@@ -111,10 +111,10 @@ cursors('forgotten changes are no gap but an end', () => {
   const machine = new KvMachine()
   machine.configure({ historyBytes: 100_000 })
   for (let i = 0; i < 100; i++) put(machine, 'a', new Uint8Array(10_000))
-  assert.ok(machine.firstRevision > 1)
-  assert.is(new Watches().read(machine, cursorAt('a', machine.firstRevision - 1)), null)
-  const { events } = follow(machine, cursorAt('a', machine.firstRevision))
-  assert.is(events.length, 100 - machine.firstRevision + 1)
+  assert.ok(machine.oldestRevision > 1)
+  assert.is(new Watches().read(machine, cursorAt('a', machine.oldestRevision - 1)), null)
+  const { events } = follow(machine, cursorAt('a', machine.oldestRevision))
+  assert.is(events.length, 100 - machine.oldestRevision + 1)
 })
 
 const waiting = suite('watches that wait')

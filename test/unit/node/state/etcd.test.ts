@@ -2,15 +2,12 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { runWhole } from '../../../../base/pure/slices.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import type { KvRequest } from '../../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, encodeEtcdRequest } from '../../../../protocol/etcd/requests.ts'
-import {
-  beginEtcdResult,
-  decodeEtcdResult,
-  encodeEtcdFailure,
-} from '../../../../protocol/etcd/results.ts'
+import { decodeEtcdResult, withLists } from '../../../../protocol/etcd/results.ts'
 import {
   decodeClaimResult,
   decodeKvEvent,
@@ -22,7 +19,6 @@ import {
   encodeMultiKeyOperation,
   MALFORMED_RESULT,
 } from '../../../../protocol/protocol.ts'
-import { writeResponse } from '../../../support/etcd-model.ts'
 import {
   deleteRange,
   EtcdRequests,
@@ -63,7 +59,16 @@ function apply(machine: KvMachine, request: EtcdRequest): Result {
 }
 
 function query(machine: KvMachine, request: EtcdRequest): Result {
-  return decodeEtcdResult(machine.query(encodeEtcdRequest(request)))
+  const result = decodeEtcdResult(machine.query(encodeEtcdRequest(request)))
+  return result === 'long' ? readLong(machine, request) : result
+}
+
+function readLong(machine: KvMachine, request: EtcdRequest): Result {
+  const { body, lists } = runWhole(machine.beginLongRead(encodeEtcdRequest(request)).work)
+  return withLists(
+    body,
+    lists.map((list) => list.toArray()),
+  )
 }
 
 function nativeGrant(machine: KvMachine): number {
@@ -77,18 +82,17 @@ function fill(machine: KvMachine, count: number, value: string, lease = 0n): voi
 
 /** Both kinds of query read what the model has, now and in the past. */
 function checkReads(machine: KvMachine, model: KvModel, request: KvRequest, past: number): void {
-  const answer = machine.query(encodeEtcdRequest(request))
-  if (decodeEtcdResult(answer) !== 'misrouted') {
-    const read = model.etcd.answerAt(model.revision, request, model.etcd.oldestReadable)
-    const isFailure = typeof read === 'string'
-    assert.equal(
-      answer,
-      isFailure ? encodeEtcdFailure(read) : writeResponse(beginEtcdResult(), read).finish(),
-    )
+  const answer = query(machine, request)
+  if (answer !== 'misrouted') {
+    // A query may reach further back than the replicated history, but need not.
+    const oldest = answer === 'compacted' ? model.etcd.oldestReadable : model.etcd.compacted
+    assert.equal(answer, model.etcd.answerAt(model.revision, request, oldest))
+    assert.equal(readLong(machine, request), answer)
   }
   const asked = { from: latin1('a/'), to: latin1('z'), revision: past, limit: 3, keysOnly: false }
   const page = decodeRangePage(machine.query(encodeKvQuery({ type: 'range', ...asked })))
-  const isThere = past >= model.etcd.oldestReadable && past <= model.revision
+  assert.ok(page.oldestRevision <= model.etcd.oldestReadable)
+  const isThere = past >= page.oldestRevision && past <= model.revision
   const items = [...(isThere ? model.etcd.itemsAt(past) : [])].filter(
     ([key]) => key >= 'a/' && key < 'z',
   )

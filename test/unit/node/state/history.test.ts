@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashBytes } from '../../../../node/state/hash.ts'
-import { History } from '../../../../node/state/kv/history.ts'
+import { History } from '../../../../node/state/kv/history/history.ts'
 import { ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import {
   decodeKvEvent,

@@ -1,11 +1,21 @@
 /** Leases by themselves: when they end, what belongs to them, clones and snapshots. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { runWhole } from '../../../../base/pure/slices.ts'
 import { Leases } from '../../../../node/state/kv/leases.ts'
+import { unpackBytes } from '../../../../node/state/sessions/kept-reply.ts'
 import { MalformedError } from '../../../../protocol/bytes.ts'
 
 const KEY = Uint8Array.of(200)
 const LOWER_KEY = Uint8Array.of(9, 9)
+
+/** Ends a lease as the keyspace does, and returns its keys. */
+function end(leases: Leases, id: number): Uint8Array[] {
+  const keys = runWhole(leases.endingKeys(id)).map(unpackBytes)
+  for (const key of keys) leases.detach(id, key)
+  leases.remove(id)
+  return keys
+}
 
 const test = suite('leases')
 
@@ -21,10 +31,10 @@ test('a lease ends after its time and one tick, and keeping it alive begins it a
   assert.is(leases.keep(second), 2000)
   assert.is(leases.dueMs, 5199)
   assert.equal(leases.advance(6100), [first, second])
-  leases.end(first)
+  end(leases, first)
   assert.is(leases.keep(first), null)
   assert.is(leases.has(second), true)
-  leases.end(second)
+  end(leases, second)
   assert.is(leases.dueMs, null)
   assert.is(leases.grant(1000), 3)
 })
@@ -46,8 +56,8 @@ test('its keys come in their order, however they were attached', () => {
   leases.attach(id, Uint8Array.of(1))
   leases.detach(id, Uint8Array.of(1))
   assert.is(leases.keysOf(id), 2)
-  assert.equal(leases.end(id), [LOWER_KEY, KEY])
-  assert.equal(leases.end(id), [])
+  assert.equal(end(leases, id), [LOWER_KEY, KEY])
+  assert.equal(end(leases, id), [])
 })
 
 test('a clone and its origin change apart', () => {
@@ -59,7 +69,7 @@ test('a clone and its origin change apart', () => {
   leases.attach(id, LOWER_KEY)
   assert.is(clone.keysOf(id), 1)
   clone.detach(id, KEY)
-  assert.equal(leases.end(id), [LOWER_KEY, KEY])
+  assert.equal(end(leases, id), [LOWER_KEY, KEY])
   assert.is(clone.has(id), true)
 })
 
@@ -81,7 +91,7 @@ test('a snapshot holds them all, and damage is refused', () => {
   const leases = new Leases()
   leases.advance(77)
   for (const ttlMs of [1000, 2000, 3000]) leases.grant(ttlMs)
-  leases.end(2)
+  end(leases, 2)
   const bytes = leases.encode()
   const copy = Leases.decode(bytes)
   assert.equal(copy.lanes, leases.lanes)

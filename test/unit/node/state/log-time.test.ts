@@ -227,6 +227,8 @@ function clockLab() {
     nowMs: () => lab.nowMs,
     logTimeMs: () => lab.logTimeMs,
     dueMs: () => lab.dueMs,
+    reportsOutages: () => false,
+    electionMs: 1000,
     wantsCheckpoints: () => lab.hasLeases,
   })
   const apply = (entry: Partial<Entry> & Pick<Entry, 'index' | 'kind'>) =>

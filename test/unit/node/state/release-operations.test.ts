@@ -6,9 +6,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
+import type { KvRequest } from '../../../../protocol/etcd/messages.ts'
 import { encodeEtcdRequest } from '../../../../protocol/etcd/requests.ts'
 import type { Condition } from '../../../../protocol/protocol.ts'
-import { EtcdRequests } from '../../../support/etcd-requests.ts'
+import { deleteRange, EtcdRequests, put, range, span, txn } from '../../../support/etcd-requests.ts'
 import { encodedOperations } from '../../../support/kv-codecs.ts'
 import { haveRelease, importRelease, RELEASES } from '../../../support/release.ts'
 
@@ -62,5 +63,56 @@ for (const [release, path, whole] of [
     fc.assert(property, { seed: 1, numRuns: 500 })
   })
 }
+
+const large = haveRelease('0.2.0') ? alike : alike.skip
+
+large('0.2.0: large transactions reach the limit on work at the same step', async () => {
+  const released = await importRelease<{ KvMachine: typeof KvMachine }>(
+    '0.2.0',
+    'node/state/kv/kv.js',
+  )
+  const [old, present] = [new released.KvMachine(), new KvMachine()]
+  for (const machine of [old, present]) machine.useLevel(2)
+  const succeeds = (request: KvRequest): boolean => {
+    const bytes = encodeEtcdRequest(request).slice()
+    const result = present.apply(bytes)
+    assert.ok(Buffer.from(result).equals(old.apply(bytes)))
+    assert.is(present.hash(), old.hash())
+    return result.length > 2
+  }
+  const dice = new Dice(1)
+  for (let at = 0; at < 3000; at++) {
+    const name = `k${dice.below(2000)}`
+    succeeds(dice.below(5) === 0 ? deleteRange(span(name)) : put(name, String(dice.below(50))))
+  }
+  // Comparing with an operand of 256 * n bytes is charged n for each key, and is quick if the first byte differs.
+  const costly = (of: ReturnType<typeof span>, work: number) => ({
+    ...of,
+    result: 3,
+    target: 3,
+    value: new Uint8Array(256 * work),
+    number: 0n,
+  })
+  const [all, keys] = [span('k', 'l'), present.size]
+  succeeds(put('one', 'v'))
+  const most = costly(all, Math.floor(3_970_000 / keys))
+  for (let round = 0; round < 24; round++) {
+    const read = range(all, {
+      ...{ sortOrder: dice.below(3), sortTarget: dice.below(5), limit: dice.pick([0, 1, 40]) },
+      ...{
+        revision: dice.pick([0, 1500]),
+        minModRevision: dice.pick([0, 0, 900]),
+        countOnly: round % 8 === 0,
+      },
+    })
+    let [fits, fails] = [0, 32_768]
+    while (fails - fits > 1) {
+      const work = (fits + fails) / 2
+      if (succeeds(txn([put('one', 'v'), read], [most, costly(span('one'), work)]))) fits = work
+      else fails = work
+    }
+    assert.ok(fits > 0 && fails < 32_768, 'the search has found the limit')
+  }
+})
 
 alike.run()

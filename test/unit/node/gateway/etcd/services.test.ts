@@ -77,20 +77,20 @@ services(
   },
 )
 
-services(
-  'without a leader only a watch that requires one gets the error that ends it for good',
-  async () => {
-    const { client, service } = await openEtcd()
-    service.failure = errorBody('no-leader', 'cut off')
-    const statusWith = (headers: Record<string, string>) =>
-      client.open('Watch/Watch', headers).send({ create_request: { key: b('a') } }).status
-    assert.equal(await statusWith({ hasleader: 'true' }), {
-      code: 14,
-      message: 'etcdserver: no leader',
-    })
-    assert.equal(await statusWith({}), { code: 14, message: 'cut off' })
-  },
-)
+services('without a leader a watch waits, unless it requires one', async () => {
+  const { client, service } = await openEtcd()
+  service.failure = errorBody('no-leader', 'cut off')
+  const statusWith = (headers: Record<string, string>) =>
+    client.open('Watch/Watch', headers).send({ create_request: { key: b('a') } }).status
+  assert.equal(await statusWith({ hasleader: 'true' }), {
+    code: 14,
+    message: 'etcdserver: no leader',
+  })
+  const patient = client.open('Watch/Watch').send({ create_request: { key: b('a') } })
+  await eventually('two more attempts', () => service.seen.length >= 3)
+  service.failure = null
+  assert.is((await patient.next()).created, true)
+})
 
 services('renewals are answered in their order, with ids of 64 bits', async () => {
   const { client } = await openEtcd()

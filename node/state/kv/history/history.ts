@@ -11,27 +11,31 @@
  *   transaction: put b and c   [a@1 b@2]       c@2          1
  *   put a                                      c@2 a@3      3
  *
- * The last put drops the block with b@2. So revision 2 is incomplete and cannot be watched, although c@2 is still stored.
+ * The last put drops the block with b@2. So revision 2 is incomplete, although c@2 is still stored.
+ *
+ * Watches and queries see more than this replicated part: the blocks that this node retains (retention.ts), and the deleted keys (deletions.ts).
  */
 
-import { viewOf } from '../../../base/pure/data-view.ts'
-import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
+import { viewOf } from '../../../../base/pure/data-view.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import {
-  decodeKvEvent,
   eventTypeFrom,
-  glanceAtKvEvent,
   ITEM_HEADER_BYTES,
   isInRange,
   type KeyRange,
   type KvEvent,
   type KvItem,
   skipItem,
+  type WatchPosition,
   writeEventHead,
   writeItem,
-} from '../../../protocol/protocol.ts'
-import { hashViewed, type Lanes, MultisetHash } from '../hash.ts'
-import { Clones } from './clones.ts'
-import type { Encoded, PackedItem } from './packed-item.ts'
+} from '../../../../protocol/protocol.ts'
+import { hashViewed, type Lanes, MultisetHash } from '../../hash.ts'
+import { Clones } from '../clones.ts'
+import type { Encoded, PackedItem } from '../packed-item.ts'
+import { Deletions } from './deletions.ts'
+import { blocksFrom, EventBlock, EventCursor } from './event-block.ts'
+import { Retention } from './retention.ts'
 
 /** Used when the cluster's settings name no limit. */
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
@@ -41,14 +45,15 @@ const BLOCK_BYTES = 60 * 1024
 const SPARE_TIMES_MAX = 1.25
 const NOTHING = new Uint8Array(0)
 
-/** Its content never changes while a history holds it. */
-interface Block {
-  bytes: Uint8Array
-  /** The sum of the hashes of its items. */
-  readonly lanes: Lanes
-  readonly lastRevision: number
-  /** The copy-on-write token. No clone shares a block whose token is the current one of its history. */
-  owner: object
+const ALL_KEYS: KeyRange = { from: NOTHING, to: null }
+
+/** The events that this node has, replicated or retained. */
+export interface KnownEvents {
+  /** The node has every event from this revision on. */
+  readonly oldestRevision: number
+  readonly deletions: Deletions
+  /** Returns the blocks that have events at this revision or later, oldest first. */
+  blocksFrom(revision: number): readonly EventBlock[]
 }
 
 /** The item that a change replaces. */
@@ -66,8 +71,14 @@ export interface Change {
   readonly alone: Uint8Array
 }
 
-export class History {
-  #blocks: Block[]
+export class History implements KnownEvents {
+  deletions: Deletions
+  /** Invariant: it is at most `firstRevision`. */
+  oldestRevision: number
+  #retention = new Retention()
+  /** The sealed blocks of the replicated history, and for each the sum of the hashes of its items. */
+  #blocks: EventBlock[]
+  #blockHashes: Lanes[]
   #owner: object = {}
   /** In a clone, the token that the original got when the clone was made. Null in an original. */
   readonly #ownerOfOriginal: object | null = null
@@ -76,6 +87,7 @@ export class History {
   #spare: Uint8Array | null = null
   /** The newest block, which takes the next event. */
   #open: ByteWriter
+  #openDeletedBytes = 0
   #viewed: { readonly room: Uint8Array; readonly view: DataView } | null = null
   #openHash: MultisetHash
   /** Invariant: it is the sum of the hashes of all items in `#blocks` and `#open`. */
@@ -90,6 +102,9 @@ export class History {
   /** Creates an empty history, or a clone of `from`, which copies only the open block. */
   constructor(from?: History) {
     this.#blocks = from === undefined ? [] : from.#blocks.slice()
+    this.#blockHashes = from === undefined ? [] : from.#blockHashes.slice()
+    this.deletions = from?.deletions.clone() ?? new Deletions(1)
+    this.oldestRevision = from?.firstRevision ?? 1
     this.#open = new ByteWriter()
     if (from !== undefined) this.#open.raw(from.#open.since(0))
     this.#openHash = new MultisetHash(from === undefined ? undefined : from.#openHash.lanes)
@@ -111,7 +126,7 @@ export class History {
     this.#blocks = []
   }
 
-  /** The oldest revision from which the history is complete. */
+  /** The oldest revision from which the replicated history is complete. */
   get firstRevision(): number {
     return this.#firstRevision
   }
@@ -137,6 +152,11 @@ export class History {
 
   /** Drops all changes. The next one must have a higher revision than `revision`. */
   restart(revision: number): void {
+    this.#retention = new Retention()
+    this.deletions = new Deletions(revision + 1)
+    this.oldestRevision = revision + 1
+    this.#openDeletedBytes = 0
+    this.#blockHashes = []
     this.#blocks = []
     this.#open = new ByteWriter()
     this.#openHash = new MultisetHash()
@@ -160,6 +180,10 @@ export class History {
     const lanes = hashViewed(this.#viewed.view, itemStart, itemStart + itemBytes)
     this.#count(lanes)
     if (previous !== null) this.#count(previous.lanesIn(this.#viewed.view, itemStart + itemBytes))
+    if (type === 'delete') {
+      this.#openDeletedBytes += bytes
+      this.deletions.add(key, item.revision)
+    }
     this.#lastRevision = item.revision
     this.#bytes += bytes
     if (this.#bytes > this.#bytesMax) this.#forget()
@@ -171,68 +195,87 @@ export class History {
     this.#hash.add(lanes)
   }
 
-  /**
-   * Returns the changes from this revision on, oldest first, or null if some of them were dropped. The history must not change while they are
-   * read.
-   */
+  /** Advances the clock by which retained blocks expire. */
+  tick(elapsedMs: number): void {
+    this.#retention.nowMs += elapsedMs
+    this.#trimRetained()
+  }
+
+  /** Records that a client pages through a list, so that this node retains more (retention.ts). */
+  paged(): void {
+    this.#retention.paged()
+  }
+
+  /** Returns all changes from this revision on, oldest first, or null if the replicated history has dropped some of them. */
   from(revision: number): Iterable<Change> | null {
-    return revision < this.#firstRevision ? null : this.#from(revision)
+    return revision < this.#firstRevision
+      ? null
+      : this.changesIn(ALL_KEYS, { from: revision, skip: 0 })
   }
 
-  *#from(revision: number): Generator<Change> {
-    for (const block of this.#blocksFrom(revision)) {
-      for (const event of eventsIn(block)) {
-        const { revision: of, key, alone } = glanceAtKvEvent(event)
-        yield { revision: of, key, event, alone }
+  /** Yields the range's changes that this node has from the position on, oldest first. The history must not change while they are read. */
+  *changesIn(range: KeyRange, { from, skip }: WatchPosition): Generator<Change> {
+    const blocks = this.blocksFrom(from)
+    let left = skip
+    for (const block of blocks) {
+      // An outline pays only when it is used again. A watch that keeps up reads the last two blocks, once.
+      if (blocks.length > 2 && !block.mayTouch(range)) continue
+      if (left > 0 && block.lastRevision === from) {
+        const { lowestKey, highestKey, firstRevision, count } = block.outline()
+        const isInside = isInRange(lowestKey, range) && isInRange(highestKey, range)
+        if (isInside && firstRevision === from && count <= left) {
+          block.readMs = this.#retention.nowMs
+          left -= count
+          continue
+        }
+      }
+      for (const events = new EventCursor(block.bytes); events.nextIn(range, from); ) {
+        const { revision } = events
+        block.readMs = this.#retention.nowMs
+        if (revision === from && left > 0) left--
+        else yield { revision, key: events.key, event: events.event, alone: events.alone }
       }
     }
   }
 
-  /**
-   * Calls `found` for each change in the range from this revision on, oldest first, with a function that decodes the previous item. The history
-   * must reach back to `revision`. Returns the number of events scanned.
-   */
-  scan(
-    revision: number,
-    range: KeyRange,
-    found: (key: Uint8Array, previous: () => KvItem | null) => void,
-  ): number {
-    let count = 0
-    for (const block of this.#blocksFrom(revision)) {
-      const view = viewOf(block)
-      for (let at = 0; at < block.length; at += 4 + view.getUint32(at), count++) {
-        const keyStart = at + 4 + 1 + ITEM_HEADER_BYTES
-        const key = block.subarray(keyStart, keyStart + view.getUint32(keyStart - 8))
-        if (!isInRange(key, range)) continue
-        const event = block.subarray(at + 4, at + 4 + view.getUint32(at))
-        found(key, () => decodeKvEvent(event).previous)
-      }
+  blocksFrom(revision: number): EventBlock[] {
+    const replicated = blocksFrom(this.#blocks, revision)
+    const blocks = blocksFrom(this.#retention.blocks, revision).concat(replicated)
+    if (this.#open.length > 0 && this.#lastRevision >= revision) {
+      blocks.push(new EventBlock(this.#open.since(0), this.#lastRevision))
     }
-    return count
+    return blocks
   }
 
-  /** Yields the events from this revision on, block by block. */
-  *#blocksFrom(revision: number): Generator<Uint8Array> {
-    let low = 0
-    let high = this.#blocks.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#blocks[middle] as Block).lastRevision < revision) low = middle + 1
-      else high = middle
-    }
-    for (let at = low; at <= this.#blocks.length; at++) {
-      const bytes = this.#blocks[at]?.bytes ?? this.#open.since(0)
-      yield bytes.subarray(offsetOf(bytes, revision))
+  /** Returns the events from this revision on as they are now. `keptBytes` is the size of those that the node has dropped since. */
+  freeze(revision: number): KnownEvents & { keptBytes(): number } {
+    const blocks = this.blocksFrom(revision)
+    for (const block of blocks) block.isFrozen = true
+    const open = this.#open.length > 0 ? blocks.at(-1) : undefined
+    open?.moveTo(open.bytes.slice())
+    return {
+      oldestRevision: this.oldestRevision,
+      // Later deletions have higher revisions than the frozen state asks about.
+      deletions: this.deletions,
+      blocksFrom: (from) => blocksFrom(blocks, from),
+      keptBytes: () =>
+        blocks
+          .filter(({ lastRevision }) => lastRevision < this.oldestRevision)
+          .reduce((sum, { bytes }) => sum + bytes.length, 0),
     }
   }
 
   /** Seals the open block, and begins one that has room for at least `nextBytes`. */
   #seal(nextBytes: number): void {
     if (this.#open.length === 0) return
-    const bytes = this.#open.since(0)
-    const { lanes } = this.#openHash
-    const block = { bytes, lanes, lastRevision: this.#lastRevision, owner: this.#owner }
+    const block = new EventBlock(this.#open.since(0), this.#lastRevision)
+    block.owner = this.#owner
+    block.deletedBytes = this.#openDeletedBytes
+    // A range delete can fill thousands of blocks. Outlining them now, in its slices, spares the first watch a long scan.
+    if (block.deletedBytes === block.bytes.length) block.outline()
+    this.#openDeletedBytes = 0
     this.#blocks.push(block)
+    this.#blockHashes.push(this.#openHash.lanes)
     const wanted = Math.max(BLOCK_BYTES, nextBytes)
     const spare = this.#spare ?? NOTHING
     const fits = spare.length >= wanted && spare.length <= wanted * SPARE_TIMES_MAX
@@ -242,24 +285,41 @@ export class History {
   }
 
   #forget(): void {
-    let count = 0
-    while (this.#bytes > this.#bytesMax && count < this.#blocks.length) {
-      const block = this.#blocks[count++] as Block
+    while (this.#bytes > this.#bytesMax && this.#blocks.length > 0) {
+      const block = this.#blocks.shift() as EventBlock
       this.#bytes -= block.bytes.length
-      this.#hash.remove(block.lanes)
-      this.#spare ??= this.#roomOf(block)
+      this.#hash.remove(this.#blockHashes.shift() as Lanes)
       // The next block may begin with the rest of this revision, and a transaction is seen whole or not at all.
       this.#firstRevision = block.lastRevision + 1
+      if (this.#clones.has(this)) this.oldestRevision = this.#firstRevision
+      else this.#retain(block)
     }
-    this.#blocks.splice(0, count)
+    this.#trimRetained()
   }
 
-  /** Returns the memory of a dropped block for reuse, or null in a clone. Clones that share the block get a copy (clones.ts). */
-  #roomOf(block: Block): Uint8Array | null {
-    const { bytes, owner } = block
-    if (this.#clones.has(this)) return null
-    if (owner !== this.#owner && !this.#clones.isEmpty) block.bytes = this.#clones.copyOf(bytes)
-    return new Uint8Array(bytes.buffer)
+  #retain(block: EventBlock): void {
+    const { bytes } = block
+    if (block.owner === this.#owner || this.#clones.isEmpty) block.owner = null
+    // Retention counts only the events, so a block with much unused room moves into an array of the exact size.
+    if (!block.isFrozen && bytes.buffer.byteLength > bytes.length * SPARE_TIMES_MAX) {
+      block.moveTo(bytes.slice())
+      this.#spare ??= new Uint8Array(bytes.buffer)
+    }
+    this.#retention.add(block)
+  }
+
+  /** Drops the surplus retained blocks, and keeps the array of one for reuse. Clones that share that block get a copy (clones.ts). */
+  #trimRetained(): void {
+    for (;;) {
+      const block = this.#retention.takeSurplus(this.#bytesMax)
+      if (block === null) return
+      this.oldestRevision = block.lastRevision + 1
+      const { bytes, owner, isFrozen } = block
+      if (this.#spare !== null || isFrozen || bytes.buffer.byteLength < BLOCK_BYTES) continue
+      const isShared = owner !== null && owner !== this.#owner && !this.#clones.isEmpty
+      if (isShared) block.moveTo(this.#clones.copyOf(bytes))
+      this.#spare = new Uint8Array(bytes.buffer)
+    }
   }
 
   // --- snapshots ------------------------------------------------------------------------------------------------
@@ -318,25 +378,7 @@ export class History {
       )
     }
     this.#firstRevision = firstRevision
+    this.oldestRevision = firstRevision
     this.#bytesMax = bytesMax
   }
-}
-
-/**
- * Returns the offset of the first event at `revision` or later. Watches ask for the newest events in every event-loop turn, so older ones are
- * skipped by reading only their length (u32) and, after their type (u8), their revision (u64).
- */
-function offsetOf(block: Uint8Array, revision: number): number {
-  const view = viewOf(block)
-  let at = 0
-  while (at < block.length) {
-    if (view.getUint32(at + 5) * 2 ** 32 + view.getUint32(at + 9) >= revision) break
-    at += 4 + view.getUint32(at)
-  }
-  return at
-}
-
-function* eventsIn(block: Uint8Array): Generator<Uint8Array> {
-  const reader = new ByteReader(block)
-  while (reader.remaining > 0) yield reader.bytes()
 }

@@ -1,0 +1,141 @@
+/**
+ * Encodes a response that has LongLists in its repeated fields, part by part, to the same bytes as codec.ts would give for the whole. The protobuf
+ * library encodes every field and chunk. This file only writes the nesting around them.
+ */
+import protobuf, { type Field, type Type } from 'protobufjs'
+import { invariant } from '../../../base/pure/assert.ts'
+import { LongList } from '../../../base/pure/long-list.ts'
+import type { Parts } from '../requests/long-reads.ts'
+import { jsonOf, PREFIX_BYTES } from './codec.ts'
+
+const LENGTH_DELIMITED = 2
+
+/** Yields a message with gRPC's prefix. Protobuf puts each length before its content, so the lists are encoded twice: first only to be measured. */
+export function* protobufParts(type: Type, message: object): Parts {
+  const sizes = new Map<object, number>()
+  const prefix = Buffer.alloc(PREFIX_BYTES)
+  let left = yield* measure(type, message, sizes)
+  prefix.writeUInt32BE(left, 1)
+  yield prefix
+  for (const part of encoded(type, message, sizes)) {
+    left -= part.length
+    if (left < 0) break
+    yield part
+  }
+  invariant(left === 0, 'a long list yields the same elements at each reading')
+}
+
+/** A message inside another one that holds a LongList. */
+interface Nested {
+  readonly field: Field
+  readonly message: object
+}
+
+/** Returns the size of the message, and records it and those of the nested ones in `sizes`. */
+function* measure(
+  type: Type,
+  message: object,
+  sizes: Map<object, number>,
+): Generator<undefined, number> {
+  let size = 0
+  for (const piece of piecesOf(type, message)) {
+    if (piece instanceof Uint8Array) size += piece.length
+    else {
+      const inner = yield* measure(piece.field.resolvedType as Type, piece.message, sizes)
+      size += headOf(piece.field, inner).length + inner
+    }
+    yield
+  }
+  sizes.set(message, size)
+  return size
+}
+
+function* encoded(
+  type: Type,
+  message: object,
+  sizes: ReadonlyMap<object, number>,
+): Generator<Uint8Array> {
+  for (const piece of piecesOf(type, message)) {
+    if (piece instanceof Uint8Array) yield piece
+    else {
+      yield headOf(piece.field, sizes.get(piece.message) as number)
+      yield* encoded(piece.field.resolvedType as Type, piece.message, sizes)
+    }
+  }
+}
+
+/** Encodes each field and chunk as a message of its own. Protobuf reads concatenated messages as one. */
+function* piecesOf(type: Type, message: object): Generator<Uint8Array | Nested> {
+  for (const [field, value] of fieldsOf(type, message)) {
+    if (value instanceof LongList) {
+      for (const chunk of value.chunks()) yield type.encode({ [field.name]: chunk }).finish()
+    } else if (!holdsLongList(value)) yield type.encode({ [field.name]: value }).finish()
+    else for (const inner of [value].flat()) yield { field, message: inner as object }
+  }
+}
+
+function headOf({ id }: Field, size: number): Uint8Array {
+  return protobuf.Writer.create()
+    .uint32((id << 3) | LENGTH_DELIMITED)
+    .uint32(size)
+    .finish()
+}
+
+/** Yields a message as JSON, between the texts `before` and `after`. */
+export function* jsonParts(
+  type: Type,
+  message: object,
+  [before, after]: readonly [string, string],
+): Parts {
+  yield Buffer.from(before)
+  for (const text of jsonTexts(type, message)) yield Buffer.from(text)
+  yield Buffer.from(after)
+}
+
+function* jsonTexts(type: Type, message: object): Generator<string> {
+  let separator = ''
+  yield '{'
+  for (const [field, value] of fieldsOf(type, message)) {
+    let isEmpty = true
+    for (const text of jsonOfField(type, field, value)) {
+      yield isEmpty && text !== '' ? separator + text : text
+      isEmpty &&= text === ''
+    }
+    if (!isEmpty) separator = ','
+  }
+  yield '}'
+}
+
+/** Yields `"name":value` in pieces, or only empty texts for a field that has its default value. */
+function* jsonOfField(type: Type, field: Field, value: unknown): Generator<string> {
+  const name = `"${field.protoName ?? field.name}":`
+  const textOf = (one: unknown): string =>
+    JSON.stringify(jsonOf(type, { [field.name]: one })).slice(1, -1)
+  if (!holdsLongList(value)) return yield textOf(value)
+  let opening = field.repeated ? `${name}[` : name
+  if (value instanceof LongList) {
+    for (const chunk of value.chunks()) {
+      yield chunk.length === 0 ? '' : opening + textOf(chunk).slice(name.length + 1, -1)
+      if (chunk.length > 0) opening = ','
+    }
+  } else {
+    for (const inner of [value].flat()) {
+      yield opening
+      yield* jsonTexts(field.resolvedType as Type, inner as object)
+      opening = ','
+    }
+  }
+  if (field.repeated && opening === ',') yield ']'
+}
+
+function* fieldsOf(type: Type, message: object): Generator<[Field, unknown]> {
+  for (const field of type.fieldsArray) {
+    const value = (message as Record<string, unknown>)[field.name]
+    if (value !== undefined && value !== null) yield [field.resolve(), value]
+  }
+}
+
+function holdsLongList(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false
+  return value instanceof LongList || Object.values(value).some(holdsLongList)
+}

@@ -1,0 +1,57 @@
+/**
+ * Keeps blocks in this node's memory for a while after the replicated history has dropped them, for watches and past reads. They are in no
+ * snapshot and no hash, and members differ in what they retain, so applying an entry must never read them. Pure.
+ *
+ * With the default `history-size`, the retained puts may take:
+ *
+ *   32 MiB                 always, which lets a watch fall behind for a moment
+ *   2.5 MiB more a second  of the oldest block's age, so writes of 1 MB/s are kept for a minute, while a flood of writes takes no extra memory
+ *   128 MiB                at most, and at once while a client pages through a list
+ *
+ * Deletes are not counted, because the state has given up as much memory as their events take. So a watch can read a range delete of any size.
+ */
+import type { EventBlock } from './event-block.ts'
+
+const MIB = 1024 * 1024
+/** The limits above apply from this `history-size` on, and shrink in proportion to a smaller one. */
+const FULL_HISTORY_BYTES = 16 * MIB
+const BYTES_MIN = 32 * MIB
+const BYTES_PER_MS = (2.5 * MIB) / 1000
+const BYTES_MAX = 128 * MIB
+/** A block is dropped this long after it arrived here or was last read by a watch. A paged list counts as running for as long after each page. */
+export const RETAINED_MS = 75_000
+
+export class Retention {
+  /** The oldest block comes first. The replicated history continues after the last one. */
+  readonly blocks: EventBlock[] = []
+  /** The sum of all ticks. */
+  nowMs = 0
+  /** Invariant: it is the total size of the put events in `blocks`. */
+  #putBytes = 0
+  #pagedUntilMs = 0
+
+  add(block: EventBlock): void {
+    block.retainedMs = this.nowMs
+    block.readMs = this.nowMs
+    this.blocks.push(block)
+    this.#putBytes += block.bytes.length - block.deletedBytes
+  }
+
+  /** Records that a client got a page of a list, and may ask for the next one at the same revision. */
+  paged(): void {
+    this.#pagedUntilMs = this.nowMs + RETAINED_MS
+  }
+
+  /** Removes and returns the oldest block if it has expired or the blocks take too much memory. Otherwise it returns null. */
+  takeSurplus(historyBytes: number): EventBlock | null {
+    const [oldest] = this.blocks
+    if (oldest === undefined) return null
+    const earned = BYTES_MIN + BYTES_PER_MS * (this.nowMs - oldest.retainedMs)
+    const full = this.nowMs < this.#pagedUntilMs ? BYTES_MAX : Math.min(earned, BYTES_MAX)
+    const fits = this.#putBytes < full * Math.min(1, historyBytes / FULL_HISTORY_BYTES)
+    if (fits && this.nowMs < oldest.readMs + RETAINED_MS) return null
+    this.blocks.shift()
+    this.#putBytes -= oldest.bytes.length - oldest.deletedBytes
+    return oldest
+  }
+}

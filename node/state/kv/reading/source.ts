@@ -1,0 +1,61 @@
+/** What a read sees: the keyspace itself, or a frozen part of it that later writes do not change. Pure. */
+import { compareBytes } from '../../../../protocol/bytes.ts'
+import { type KeyRange, type KvItem, keyAfter } from '../../../../protocol/protocol.ts'
+import type { LeaseIds } from '../etcd/lease-ids.ts'
+import type { History, KnownEvents } from '../history/history.ts'
+import type { PackedItems } from '../packed-items.ts'
+import type { SortedItems } from './sorted-items.ts'
+
+export interface Source {
+  readonly revision: number
+  readonly compactedRevision: number
+  readonly sorted: SortedItems
+  readonly history: KnownEvents
+  readonly leaseIds: Pick<LeaseIds, 'shown'>
+  itemOf(key: Uint8Array): KvItem | null
+}
+
+export interface FrozenSource extends Source {
+  /** Returns the size of the blocks that the keyspace has replaced or dropped since it was frozen, and that this source keeps in memory. */
+  keptBytes(): number
+  /** Call it once. Neither the source nor an item from it may be used afterwards. */
+  release(): void
+}
+
+interface Freezable extends Source {
+  readonly items: PackedItems
+  readonly history: History
+  readonly leaseIds: LeaseIds
+}
+
+/** Freezes the keys in the ranges, and the events from `oldestRevision` on. It copies no item: a later write copies the block that it changes. */
+export function freeze(
+  keyspace: Freezable,
+  ranges: readonly KeyRange[],
+  oldestRevision: number,
+): FrozenSource {
+  const { sorted, release, keptBytes } = keyspace.items.freeze(unionOf(ranges))
+  const history = keyspace.history.freeze(oldestRevision)
+  return {
+    revision: keyspace.revision,
+    compactedRevision: keyspace.compactedRevision,
+    sorted,
+    history,
+    leaseIds: keyspace.leaseIds.clone(),
+    itemOf: (key) => sorted.entries({ from: key, to: keyAfter(key) }).next().value ?? null,
+    keptBytes: () => keptBytes() + history.keptBytes(),
+    release,
+  }
+}
+
+/** Merges the ranges that overlap, so that a thousand equal ones are walked once. */
+function unionOf(ranges: readonly KeyRange[]): KeyRange[] {
+  const union: { readonly from: Uint8Array; to: Uint8Array | null }[] = []
+  for (const { from, to } of [...ranges].sort((a, b) => compareBytes(a.from, b.from))) {
+    const last = union.at(-1)
+    if (last?.to === null) break
+    if (last === undefined || compareBytes(last.to, from) < 0) union.push({ from, to })
+    else if (to === null || compareBytes(last.to, to) < 0) last.to = to
+  }
+  return union
+}

@@ -21,6 +21,12 @@ import { measureWithWrk } from './wrk.ts'
 type RaftName = 'raft-p2p' | 'base' | 'grpc' | 'bun' | 'deno'
 export type ContenderName = RaftName | 'etcd' | 'baseline' | 'bare'
 
+export interface Member {
+  /** Serves HTTP and gRPC. */
+  readonly url: string
+  readonly running: Running
+}
+
 export interface Contender {
   readonly name: ContenderName
   readonly version: string
@@ -28,6 +34,8 @@ export interface Contender {
   readonly urls: readonly string[]
   /** Process ids, the first leader's first. */
   readonly servers: readonly number[]
+  /** The nodes of a raft-p2p or etcd cluster. */
+  readonly members?: readonly Member[]
   /** Why leaders resigned so far. A healthy cluster gives no reason, however large the load is. */
   resignations(): readonly string[]
   /** Writes once each key of the case from `firstKey` on. */
@@ -46,6 +54,8 @@ export interface StartOptions {
   readonly base: string | null
   /** The gRPC load goes to all members in turn, not only to the leader. */
   readonly spread?: boolean
+  /** More environment variables for the nodes of raft-p2p. */
+  readonly nodeEnv?: NodeJS.ProcessEnv
   /** The program; by default `etcd` on the PATH. */
   readonly etcd?: string | undefined
 }
@@ -115,7 +125,7 @@ function loadedBy(
 async function startRaft(
   name: RaftName,
   root: string,
-  { nodes, profiles, spread }: StartOptions,
+  { nodes, profiles, spread, nodeEnv }: StartOptions,
 ): Promise<Contender> {
   const args = ['--expect', String(nodes), '--max-voters', String(nodes), '--no-lan']
   const profiler = `--import=${pathToFileURL(join(ROOT, 'bench/profiler.mjs')).href}`
@@ -123,7 +133,7 @@ async function startRaft(
     profiles !== null && isProfiled(name) ? { NODE_OPTIONS: profiler, PROFILE_DIR: profiles } : {}
   const runtime = name === 'bun' || name === 'deno' ? name : null
   const program = runtime === null ? { cli: join(root, 'dist/node/cli.js') } : { runtime }
-  const cluster = startCluster(nodes, { args, env, ...program })
+  const cluster = startCluster(nodes, { args, env: { ...env, ...nodeEnv }, ...program })
   const leader = (await agreed(cluster)).findIndex(({ role }) => role === 'leader')
   const urls = await Promise.all(cluster.map((node) => node.url()))
   const library = pathToFileURL(join(root, 'dist/client/node.js')).href
@@ -139,6 +149,7 @@ async function startRaft(
     version: runtime === null ? commitOf(root) : versionOf(runtime),
     urls: addresses.split(','),
     servers: [...pids.splice(leader, 1), ...pids],
+    members: cluster.map(({ running }, at) => ({ url: urls[at] ?? '', running })),
     resignations: () =>
       cluster
         .flatMap(({ running }) => running.events)
@@ -221,6 +232,7 @@ async function startEtcd({
       version,
       urls: [`http://127.0.0.1:${leader}`],
       servers: running.map(({ pid }) => pid),
+      members: running.map((one, at) => ({ url: members[at]?.url ?? '', running: one })),
       resignations: () => [],
     },
   )

@@ -3,6 +3,7 @@
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { type ErrorCode, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
+import { DeniedError } from '../../protocol/users.ts'
 import type { ForwardReply } from '../frames.ts'
 import { type ChangeAnswer, encodeChangeAnswer } from '../members/change-request.ts'
 import type { Index, PeerId } from '../raft/types.ts'
@@ -46,6 +47,7 @@ export function answerOf(
     return { ok: true, index: state.index, body: state.query(query, logTimeMs) }
   } catch (error) {
     if (error instanceof MalformedError) return failed('bad-request', error.message)
+    if (error instanceof DeniedError) return failed('unauthorised', error.message)
     throw error
   }
 }

@@ -7,6 +7,7 @@ import type { LongList } from '../../base/pure/long-list.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
 import type { ClaimRequest, ClaimStatus, KeyRange, WatchPosition } from '../../protocol/protocol.ts'
 import type { Change } from './kv/history/history.ts'
+import type { UserDirectory } from './kv/users/users.ts'
 
 /** The machine's recent changes, as watches and callers that wait for a lock read them. No log entry may be applied during such a read. */
 export interface ChangeHistory {
@@ -22,6 +23,8 @@ export interface ChangeHistory {
   readonly oldestRevision?: number
   /** @internal Reports the passing of local time, by which the changes that only this node keeps expire. */
   tick?(elapsedMs: number): void
+  /** @internal The named users, or null below the feature level that has them. */
+  readonly users?: UserDirectory | null
   /** @internal Only the key-value machine has claims. */
   claimStatusOf?(request: ClaimRequest): ClaimStatus
   /** @internal The id under which etcd clients know the lease of an item or an event. */

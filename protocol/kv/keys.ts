@@ -36,3 +36,15 @@ export function rangeOf(prefix: Uint8Array): KeyRange {
   to[length - 1] = (to[length - 1] as number) + 1
   return { from: prefix, to }
 }
+
+/** Sorts the ranges, and merges those that overlap or touch. */
+export function unionOf(ranges: readonly KeyRange[]): KeyRange[] {
+  const union: { readonly from: Uint8Array; to: Uint8Array | null }[] = []
+  for (const { from, to } of [...ranges].sort((a, b) => compareBytes(a.from, b.from))) {
+    const last = union.at(-1)
+    if (last?.to === null) break
+    if (last === undefined || compareBytes(last.to, from) < 0) union.push({ from, to })
+    else if (to === null || compareBytes(last.to, to) < 0) last.to = to
+  }
+  return union
+}

@@ -1,5 +1,5 @@
 /**
- * The data of the key-value machine: items, leases, claims, history and revision. Operations change items only through `put` and `delete`, which
+ * The data of the key-value machine: items, leases, claims, users, history and revision. Operations change items only through `put` and `delete`, which
  * keep all of these consistent. Pure.
  */
 
@@ -13,6 +13,7 @@ import { Leases } from './leases.ts'
 import { type ItemLocation, PackedItems } from './packed-items.ts'
 import type { SortedItems } from './reading/sorted-items.ts'
 import type { Source } from './reading/source.ts'
+import { Users } from './users/users.ts'
 
 const NOTHING = new Uint8Array(0)
 
@@ -26,6 +27,7 @@ export class Keyspace implements Source {
   /** Invariant: it indexes exactly the items that are claims. */
   readonly claims: Claims
   readonly leaseIds: LeaseIds
+  readonly users: Users
   /** The revision of the last etcd Compact, or 0 if there was none. Invariant: it is at most `revision`. */
   compactedRevision: number
   /** The feature level in force. It is stored with the applied state, not here. */
@@ -43,6 +45,7 @@ export class Keyspace implements Source {
     this.leases = new Leases(from?.leases)
     this.claims = new Claims(from?.claims)
     this.leaseIds = new LeaseIds(from?.leaseIds)
+    this.users = new Users(from?.users)
     this.compactedRevision = from?.compactedRevision ?? 0
     this.level = from?.level ?? 1
   }

@@ -38,6 +38,16 @@ import {
   QUERIES,
   type WatchPosition,
 } from '../../../protocol/protocol.ts'
+import {
+  CHANGE_OUTCOMES,
+  contentOf,
+  DENIED,
+  DeniedError,
+  decodeUserChange,
+  ENVELOPE_CODE,
+  USER_CHANGE_CODE,
+  USERS_LEVEL,
+} from '../../../protocol/users.ts'
 import { hashBytes, hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, LongRead, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf } from './costs.ts'
@@ -53,6 +63,9 @@ import { claimStatusOf, queuesOf } from './queues.ts'
 import { hasLostChanges } from './reading/lost-changes.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
+import { authorize } from './users/permissions.ts'
+import type { Rights } from './users/rights.ts'
+import type { UserDirectory } from './users/users.ts'
 
 const NOTHING = new Uint8Array(0)
 /** With fewer keys the state fits into the CPU cache, and prefetching gains nothing. */
@@ -115,6 +128,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.leaseIds.prune(this.oldestRevision)
   }
 
+  get users(): UserDirectory | null {
+    return this.#keyspace.level >= USERS_LEVEL ? this.#keyspace.users : null
+  }
+
   etcdLeaseId(lease: number): bigint {
     return this.#keyspace.leaseIds.shown(lease)
   }
@@ -137,7 +154,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.level = level
   }
 
-  needsLogTime(operation: Uint8Array): boolean {
+  needsLogTime(given: Uint8Array): boolean {
+    const operation = contentOf(given)
     return operation[0] === ETCD_CODE ? beginsLeaseTime(operation) : needsLogTime(operation)
   }
 
@@ -171,23 +189,30 @@ export class KvMachine implements StateMachine, ChangeHistory {
    * A malformed operation changes nothing and answers `malformed` on every member. The key and value are copied into the machine's own
    * blocks, never kept as views of the entry.
    */
-  apply(operation: Uint8Array): Uint8Array {
-    return this.mayPause(operation)
-      ? runWhole(this.applyInSlices(operation))
-      : this.#applyToKey(operation)
+  apply(given: Uint8Array): Uint8Array {
+    if (this.mayPause(given)) return runWhole(this.applyInSlices(given))
+    const operation = this.#allowed(given)
+    return operation === null ? Uint8Array.of(DENIED) : this.#applyToKey(operation)
   }
 
-  mayPause(operation: Uint8Array): boolean {
-    const isWide = operation[0] === ETCD_CODE || hasMultiKeyCode(operation)
+  mayPause(given: Uint8Array): boolean {
+    const operation = contentOf(given)
+    const isWide =
+      operation[0] === ETCD_CODE || operation[0] === USER_CHANGE_CODE || hasMultiKeyCode(operation)
     return isWide || this.#keyspace.copiedBytes > COPIED_BYTES_MAX
   }
 
-  *applyInSlices(operation: Uint8Array): Sliced<Uint8Array> {
+  *applyInSlices(given: Uint8Array): Sliced<Uint8Array> {
     const keyspace = this.#keyspace
     if (keyspace.copiedBytes > COPIED_BYTES_MAX) {
       keyspace.copiedBytes = 0
       yield
     }
+    const rights = this.#hasEnvelope(given) ? authorize(keyspace, given, 'operation') : undefined
+    if (rights === null) return Uint8Array.of(DENIED)
+    const operation = rights === undefined ? given : contentOf(given)
+    keyspace.leases.grantee = rights?.id ?? 0
+    if (operation[0] === USER_CHANGE_CODE) return this.#changeUsers(operation)
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return yield* applyEtcd(keyspace, request)
     if (!hasMultiKeyCode(operation)) return this.#applyToKey(operation)
@@ -197,6 +222,31 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return yield* runMultiKey(keyspace, decoded, keyspace.revision + 1)
   }
 
+  #hasEnvelope(bytes: Uint8Array): boolean {
+    return bytes[0] === ENVELOPE_CODE && this.#keyspace.level >= USERS_LEVEL
+  }
+
+  /** Returns the operation without its envelope, if it has one, or null if that envelope's user may not run it. */
+  #allowed(given: Uint8Array): Uint8Array | null {
+    return this.#hasEnvelope(given)
+      ? authorize(this.#keyspace, given, 'operation') && contentOf(given)
+      : given
+  }
+
+  /** Returns the rights that narrow the answer to a query, or undefined if its caller sees everything. Throws DeniedError. */
+  #askerOf(query: Uint8Array): Rights | undefined {
+    if (query[0] !== ENVELOPE_CODE) return undefined
+    const rights = authorize(this.#keyspace, query, 'query')
+    if (rights === null) throw new DeniedError()
+    return rights.rank === 'user' ? rights : undefined
+  }
+
+  #changeUsers(operation: Uint8Array): Uint8Array {
+    const change = this.users && decodeUserChange(operation)
+    if (change === null) return MALFORMED_RESULT
+    return Uint8Array.of(1, CHANGE_OUTCOMES.indexOf(this.#keyspace.users.apply(change)))
+  }
+
   #applyToKey(operation: Uint8Array): Uint8Array {
     const decoded = orNull(() => decodeKvOperation(operation))
     return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(this.#keyspace, decoded))
@@ -204,7 +254,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   prefetch(operations: readonly Uint8Array[]): void {
     if (this.size < PREFETCH_KEYS_MIN) return
-    this.#keyspace.items.prefetch(operations.map(hashOfPlainKey))
+    this.#keyspace.items.prefetch(operations.map((one) => hashOfPlainKey(contentOf(one))))
   }
 
   prefetchQueries(queries: readonly Uint8Array[]): void {
@@ -226,42 +276,62 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.history.restart(this.#keyspace.revision)
   }
 
-  growth(operation: Uint8Array): number {
+  growth(given: Uint8Array): number {
+    // An operation that its user may not run counts with its length, so that `quota` does not tell what foreign keys hold.
+    const operation = this.#allowed(given)
+    if (operation === null) return given.length
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return growthOfEtcd(this.#keyspace, request)
     const decoded = orNull(() => decodeOperation(operation))
     return decoded === null ? 0 : growthOf(this.#keyspace, decoded)
   }
 
-  extraWork(operation: Uint8Array): number {
+  extraWork(given: Uint8Array): number {
+    // Most writes are puts, which have no extra work and need not be decoded.
+    const code = contentOf(given)[0] ?? 0
+    const operation = code === ETCD_CODE || mayTakeLong(code) ? this.#allowed(given) : null
+    if (operation === null) return 0
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return extraWorkOfEtcd(this.#keyspace, request)
-    // Most writes are puts, which have no extra work and need not be decoded.
-    if (!mayTakeLong(operation[0] ?? 0)) return 0
     const decoded = orNull(() => decodeOperation(operation))
     return decoded === null ? 0 : extraWorkOf(this.#keyspace, decoded)
   }
 
-  levelOf(operation: Uint8Array): number {
-    return operation[0] === ETCD_CODE ? ETCD_LEVEL : levelOfKvOperation(operation)
+  levelOf(given: Uint8Array): number {
+    const operation = contentOf(given)
+    const level = operation[0] === ETCD_CODE ? ETCD_LEVEL : levelOfKvOperation(operation)
+    return operation !== given || operation[0] === USER_CHANGE_CODE
+      ? Math.max(level, USERS_LEVEL)
+      : level
   }
 
-  query(query: Uint8Array, logTimeMs = 0): Uint8Array {
+  /** Throws DeniedError for a query in the envelope of a user that may not ask it. */
+  query(given: Uint8Array, logTimeMs = 0): Uint8Array {
+    const asker = this.#askerOf(given)
+    const query = contentOf(given)
     if (query[0] === ETCD_CODE)
-      return queryEtcd(this.#keyspace, decodeEtcdRequest(query), logTimeMs)
+      return queryEtcd(this.#keyspace, decodeEtcdRequest(query), logTimeMs, asker?.id)
     const decoded = decodeKvQuery(query)
     if (decoded.type === 'ttl') {
       const { item } = this.#keyspace.items.find(decoded.key)
       return encodeKvTtl(item && this.#keyspace.leases.remainingMs(item.lease, logTimeMs))
     }
     if (decoded.type === 'range') return encodeRangePage(rangePageOf(this.#keyspace, decoded))
-    if (decoded.type === 'queues') return encodeQueuePage(queuesOf(this.#keyspace, decoded))
+    if (decoded.type === 'queues')
+      return encodeQueuePage(queuesOf(this.#keyspace, decoded, asker?.read))
     if (decoded.type !== 'leases') return answer(this.#keyspace, decoded)
-    return encodeLeaseList(this.#keyspace.leases.list(decoded.after, decoded.limit, logTimeMs))
+    return encodeLeaseList(
+      this.#keyspace.leases.list(decoded.after, decoded.limit, logTimeMs, asker?.id),
+    )
   }
 
   beginLongRead(query: Uint8Array, logTimeMs = 0): LongRead {
-    return beginLongRead(this.#keyspace, decodeEtcdRequest(query), logTimeMs)
+    return beginLongRead(
+      this.#keyspace,
+      decodeEtcdRequest(contentOf(query)),
+      logTimeMs,
+      this.#askerOf(query)?.id,
+    )
   }
 
   hash(): string {
@@ -269,6 +339,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     const sum = new MultisetHash(items.hash)
     sum.add(leases.lanes)
     sum.add(leaseIds.lanes)
+    sum.add(this.#keyspace.users.lanes)
     if (compactedRevision > 0) sum.add(hashItem(COMPACTED, NOTHING, compactedRevision))
     if (revision > 0) {
       const { firstRevision, bytesMax, hash } = history

@@ -38,17 +38,24 @@ const LONG_TTL = 0xffff_ffff
 /** The size of a lease in a snapshot: its id, TTL and expiry time. */
 const RECORD_BYTES = 8 + 4 + 8
 
+/** Stands for the user of a lease from etcd, which records none. No real user has this id. */
+export const IMPORTED_LEASE_OWNER = 1
+
 interface Lease {
   readonly ttlMs: number
   readonly endsMs: number
   /** Whether an outage has extended the lease since its owner last renewed it. */
   readonly isExtended: boolean
+  /** The id of the user that was granted the lease, or 0 if that caller was no user. */
+  readonly user: number
   readonly keys: Set<string>
   /** The copy-on-write token. Only the table with this token changes the set of keys in place; others copy it first. */
   readonly owner: object
 }
 
 export class Leases {
+  /** The id of the user whose operation is being applied, or 0. A new lease belongs to this user. */
+  grantee = 0
   /** The granted leases by id. Invariant: none has the id of a shared lease. */
   #leases: Map<number, Lease>
   /** An upper bound on the ids while `#leases` is sorted by id. It is null after an id was inserted out of order, as etcd clients can cause. */
@@ -139,14 +146,27 @@ export class Leases {
       ttlMs,
       endsMs: this.#endOf(ttlMs),
       isExtended: false,
+      user: this.grantee,
       keys: new Set(),
       owner: this.#owner,
     })
   }
 
-  /** Returns the ids of the granted leases in ascending order. */
-  ids(): number[] {
-    return [...this.#inOrder().keys()]
+  /** Returns the ids of the granted leases in ascending order: of all, or of those of one user. */
+  ids(user?: number): number[] {
+    const ids = [...this.#inOrder().keys()]
+    return user === undefined ? ids : ids.filter((id) => this.userOf(id) === user)
+  }
+
+  /** Returns the id of the lease's user (0 for none), or null for a shared or unknown lease. */
+  userOf(id: number): number | null {
+    return this.#leases.get(id)?.user ?? null
+  }
+
+  /** Whether all keys of a granted lease pass the test. */
+  everyKey(id: number, passes: (key: Uint8Array) => boolean): boolean {
+    for (const key of this.#leases.get(id)?.keys ?? []) if (!passes(unpackBytes(key))) return false
+    return true
   }
 
   /** Returns the TTL that the lease was granted with, or null for a shared or unknown lease. */
@@ -263,13 +283,15 @@ export class Leases {
 
   /**
    * Returns a page of the leases with ids above `after`. `nowMs` is the best estimate of log time. There may be millions of shared leases and no
-   * client can act on them, so a page lists them only if it starts in their id range. That is how a 0.1.0 client looks one up.
+   * client can act on them, so a page lists them only if it starts in their id range. That is how a 0.1.0 client looks one up. With a `user`, the
+   * page has only the leases of that user.
    */
-  list(after: number, limit: number, nowMs: number): LeaseList {
-    if (isSharedLease(after + 1)) return this.#listShared(after + 1, limit, nowMs)
+  list(after: number, limit: number, nowMs: number, user?: number): LeaseList {
+    if (isSharedLease(after + 1) && user === undefined)
+      return this.#listShared(after + 1, limit, nowMs)
     const leases: LeaseInfo[] = []
     for (const [lease, { ttlMs, keys }] of this.#inOrder()) {
-      if (lease <= after) continue
+      if (lease <= after || (user !== undefined && this.userOf(lease) !== user)) continue
       if (leases.length >= limit) return { leases, more: true }
       const remainingMs = toldMs(this.remainingMs(lease, nowMs))
       leases.push({ lease, ttlMs: toldMs(ttlMs), remainingMs, keys: keys.size })
@@ -335,21 +357,25 @@ export class Leases {
     return writer.finish()
   }
 
-  /** Encodes the ids of the leases that an outage has extended, each as a u64. */
-  encodeExtended(): Uint8Array {
+  /** Encodes what feature level 3 adds, for each lease that has any of it: u64 id, u8 whether it is extended, u32 user. */
+  encodeAttributes(): Uint8Array {
     const writer = new ByteWriter()
-    for (const [id, { isExtended }] of this.#inOrder()) if (isExtended) writer.u64(id)
+    for (const [id, { isExtended, user }] of this.#inOrder()) {
+      if (isExtended || user > 0) writer.u64(id).u8(+isExtended).u32(user)
+    }
     return writer.finish()
   }
 
-  /** Reads what `encodeExtended` wrote. Throws MalformedError. */
-  readExtended(reader: ByteReader): void {
+  /** Reads what `encodeAttributes` wrote. Throws MalformedError. */
+  readAttributes(reader: ByteReader): void {
     while (reader.remaining > 0) {
       const id = reader.u64()
       const lease = this.#leases.get(id)
       if (lease === undefined)
-        throw new MalformedError(`the snapshot lacks the extended lease ${id}`)
-      this.#set(id, { ...lease, isExtended: true })
+        throw new MalformedError(
+          `the snapshot has attributes of the lease ${id}, but lacks that lease`,
+        )
+      this.#set(id, { ...lease, isExtended: reader.flag(), user: reader.u32() })
     }
   }
 
@@ -374,6 +400,7 @@ export class Leases {
         ttlMs,
         endsMs: reader.u64(),
         isExtended: false,
+        user: 0,
         keys: new Set(),
         owner: leases.#owner,
       })
@@ -401,9 +428,10 @@ function* sorted(keys: string[]): Sliced<string[]> {
   return keys.map((_, at) => keys[indices[at] as number] as string)
 }
 
-function hashOf(id: number, { ttlMs, endsMs, isExtended }: Lease): Lanes {
-  const value = isExtended ? Uint8Array.of(...numbers(ttlMs), 1) : numbers(ttlMs)
-  return hashItem(numbers(id), value, endsMs)
+function hashOf(id: number, { ttlMs, endsMs, isExtended, user }: Lease): Lanes {
+  const value = new ByteWriter(8).u64(ttlMs)
+  if (isExtended || user > 0) value.u8(+isExtended).u32(user)
+  return hashItem(numbers(id), value.finish(), endsMs)
 }
 
 function numbers(value: number): Uint8Array {

@@ -13,11 +13,13 @@ import {
   LEASE_DIGITS_MAX,
   type ListedQueue,
   type QueuePage,
+  rangeOf,
 } from '../../../protocol/protocol.ts'
 import { ITEM_OVERHEAD_BYTES } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
 import { LEASE_BYTES, leasedKeyBytes } from './leases.ts'
 import { LIST_BYTES_MAX } from './queries.ts'
+import type { KeySet } from './users/rights.ts'
 
 export function claim(keyspace: Keyspace, operation: ClaimOperation): ClaimResult {
   const { queue, ttlMs, places, value } = operation
@@ -54,6 +56,7 @@ export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimS
 export function queuesOf(
   keyspace: Keyspace,
   { prefix, after, limit }: KvQuery & { readonly type: 'queues' },
+  readable?: KeySet,
 ): QueuePage {
   const { claims, items } = keyspace
   const queues: ListedQueue[] = []
@@ -62,6 +65,7 @@ export function queuesOf(
   for (const queue of claims.queues(from)) {
     if (after !== null && equalBytes(queue, after)) continue
     if (!startsWith(queue, prefix)) break
+    if (readable?.covers(rangeOf(queue)) === false) continue
     const count = claims.countIn(queue)
     const shown: KvItem[] = []
     for (const lease of claims.oldest(queue, left)) {

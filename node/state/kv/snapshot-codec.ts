@@ -3,7 +3,7 @@
  *   0 the leases (leases.ts); 1 a block of the history (history.ts); 2 items in the order of their keys (writeItem);
  *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision;
  *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts);
- *   from feature level 3 on: 5 the leases that an outage has extended (leases.ts); 6 deleted keys (history/deletions.ts)
+ *   from feature level 3 on: 5 more attributes of leases (leases.ts); 6 deleted keys (history/deletions.ts); 7 users (users/users.ts)
  */
 
 import { viewOf } from '../../../base/pure/data-view.ts'
@@ -22,8 +22,9 @@ const HISTORY = 1
 const ITEMS = 2
 const END = 3
 const ETCD = 4
-const EXTENDED = 5
+const LEASE_ATTRIBUTES = 5
 const DELETIONS = 6
+const USERS = 7
 
 const NOTHING = new Uint8Array(0)
 
@@ -60,10 +61,12 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
     yield new ByteWriter().u8(ETCD).u64(compactedRevision).raw(record).finish()
   }
   if (keyspace.level < 3) return
-  yield new ByteWriter().u8(EXTENDED).raw(keyspace.leases.encodeExtended()).finish()
+  yield new ByteWriter().u8(LEASE_ATTRIBUTES).raw(keyspace.leases.encodeAttributes()).finish()
   for (const record of keyspace.history.deletions.records()) {
     yield new ByteWriter().u8(DELETIONS).raw(record).finish()
   }
+  for (const record of keyspace.users.records())
+    yield new ByteWriter().u8(USERS).raw(record).finish()
 }
 
 /** Fills an empty keyspace from records. Without `isKept`, items and history are only counted and hashed. Both functions throw MalformedError. */
@@ -88,8 +91,9 @@ export function pieceWriter(
     else if (type === HISTORY) keyspace.history.read(reader.rest(), isKept)
     else if (type === END) readEnd(keyspace, reader)
     else if (type === ETCD) readEtcd(keyspace, reader)
-    else if (type === EXTENDED) keyspace.leases.readExtended(reader)
+    else if (type === LEASE_ATTRIBUTES) keyspace.leases.readAttributes(reader)
     else if (type === DELETIONS) keyspace.history.deletions.read(reader)
+    else if (type === USERS) keyspace.users.read(reader)
     else if (type !== ITEMS || reader.remaining === 0) {
       throw new MalformedError(`a key-value record of type ${type} is unknown or empty`)
     }

@@ -25,8 +25,13 @@ const BRIEF_LIST_MAX = 512
 /** The memory and the share of a chunk that are counted for each listed lease or key, besides the key's bytes. */
 const ELEMENT_BYTES = 32
 
-/** `logTimeMs` is this node's estimate of log time. */
-export function queryEtcd(keyspace: Keyspace, request: EtcdRequest, logTimeMs: number): Uint8Array {
+/** `logTimeMs` is this node's estimate of log time. With a `user`, a list of leases has only those of that user. */
+export function queryEtcd(
+  keyspace: Keyspace,
+  request: EtcdRequest,
+  logTimeMs: number,
+  user?: number,
+): Uint8Array {
   const { revision, leases, leaseIds } = keyspace
   if (revision === 0) return encodeEtcdFailure('misrouted')
   switch (request.type) {
@@ -37,7 +42,10 @@ export function queryEtcd(keyspace: Keyspace, request: EtcdRequest, logTimeMs: n
       return encodeRevisions({ revision, compactRevision: keyspace.compactedRevision })
     case 'leases':
       if (leases.count > BRIEF_LIST_MAX) return encodeEtcdFailure('long')
-      return encodeLeaseIds({ revision, ids: leases.ids().map((lease) => leaseIds.shown(lease)) })
+      return encodeLeaseIds({
+        revision,
+        ids: leases.ids(user).map((lease) => leaseIds.shown(lease)),
+      })
     case 'timeToLive': {
       const listed = request.keys ? leaseIds.find(request.id, leases) : 0
       if (leases.keysOf(listed) > BRIEF_LIST_MAX) return encodeEtcdFailure('long')
@@ -67,12 +75,13 @@ export function beginLongRead(
   keyspace: Keyspace,
   request: EtcdRequest,
   logTimeMs: number,
+  user?: number,
 ): LongRead {
   if (request.type === 'range' || request.type === 'txn') return readKeys(keyspace, request)
   const { revision, leases } = keyspace
   const leaseIds = keyspace.leaseIds.clone()
   if (request.type !== 'timeToLive') {
-    const ids = leases.ids()
+    const ids = leases.ids(user)
     const shownAt = (at: number): bigint => leaseIds.shown(ids[at] as number)
     return readList(encodeLeaseIds({ revision, ids: [] }), ids.length, function* () {
       yield

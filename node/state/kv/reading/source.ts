@@ -1,6 +1,5 @@
 /** What a read sees: the keyspace itself, or a frozen part of it that later writes do not change. Pure. */
-import { compareBytes } from '../../../../protocol/bytes.ts'
-import { type KeyRange, type KvItem, keyAfter } from '../../../../protocol/protocol.ts'
+import { type KeyRange, type KvItem, keyAfter, unionOf } from '../../../../protocol/protocol.ts'
 import type { LeaseIds } from '../etcd/lease-ids.ts'
 import type { History, KnownEvents } from '../history/history.ts'
 import type { PackedItems } from '../packed-items.ts'
@@ -46,16 +45,4 @@ export function freeze(
     keptBytes: () => keptBytes() + history.keptBytes(),
     release,
   }
-}
-
-/** Merges the ranges that overlap, so that a thousand equal ones are walked once. */
-function unionOf(ranges: readonly KeyRange[]): KeyRange[] {
-  const union: { readonly from: Uint8Array; to: Uint8Array | null }[] = []
-  for (const { from, to } of [...ranges].sort((a, b) => compareBytes(a.from, b.from))) {
-    const last = union.at(-1)
-    if (last?.to === null) break
-    if (last === undefined || compareBytes(last.to, from) < 0) union.push({ from, to })
-    else if (to === null || compareBytes(last.to, to) < 0) last.to = to
-  }
-  return union
 }

@@ -1,0 +1,152 @@
+/**
+ * The one place that decides whether a user may run an operation or query, whichever API it came through. It runs with the request, so on every
+ * member a write after a revocation in the log is refused. Both branches of a transaction are checked, and no decision depends on a key that the
+ * user may not read. Pure.
+ */
+import { orNull } from '../../../../protocol/bytes.ts'
+import type { Span } from '../../../../protocol/etcd/messages.ts'
+import {
+  decodeEtcdRequest,
+  type EtcdRequest,
+  rangeOfSpan,
+} from '../../../../protocol/etcd/requests.ts'
+import {
+  decodeKvQuery,
+  decodeOperation,
+  ETCD_CODE,
+  isSharedLease,
+  type KvQuery,
+  type Operation,
+  rangeOf,
+} from '../../../../protocol/protocol.ts'
+import { contentOf, principalIn, USER_CHANGE_CODE } from '../../../../protocol/users.ts'
+import type { Keyspace } from '../keyspace.ts'
+import { IMPORTED_LEASE_OWNER } from '../leases.ts'
+import type { KeySet, Rights } from './rights.ts'
+
+/** Returns the rights of the envelope's user if they allow its content. It returns null if they do not, or the content is malformed. */
+export function authorize(
+  keyspace: Keyspace,
+  envelope: Uint8Array,
+  as: 'operation' | 'query',
+): Rights | null {
+  return orNull(() => {
+    const rights = keyspace.users.rightsOf(principalIn(envelope))
+    const content = contentOf(envelope)
+    if (rights === null || rights.rank === 'root') return rights
+    if (content[0] === USER_CHANGE_CODE) return null
+    if (rights.rank === 'writer') return rights
+    if (content[0] === ETCD_CODE)
+      return allowsEtcd(keyspace, rights, decodeEtcdRequest(content)) ? rights : null
+    const request = as === 'query' ? decodeKvQuery(content) : decodeOperation(content)
+    return allows(keyspace, rights, request) ? rights : null
+  })
+}
+
+function allows(keyspace: Keyspace, rights: Rights, request: Operation | KvQuery): boolean {
+  const { read, write } = rights
+  switch (request.type) {
+    case 'get':
+    case 'ttl':
+      return read.has(request.key)
+    case 'list':
+      return read.covers(rangeOf(request.prefix))
+    case 'range':
+      return read.covers(request)
+    case 'leases':
+    case 'queues':
+      // The answers list only the user's own leases, and the queues that it may read.
+      return true
+    case 'put':
+    case 'delete':
+      if (!write.has(request.key) || (request.condition.type !== 'none' && !read.has(request.key)))
+        return false
+      return (
+        request.type === 'delete' || mayAttach(keyspace, rights, request.key, request.lease ?? 0)
+      )
+    case 'append':
+    case 'increment':
+      return write.has(request.key) && read.has(request.key)
+    case 'deleteRange':
+      return write.covers(request)
+    case 'claim':
+      return write.covers(rangeOf(request.queue)) && read.covers(rangeOf(request.queue))
+    case 'grantLease':
+      return !write.isEmpty
+    case 'keepLease':
+    case 'revokeLease':
+      return mayUse(keyspace, rights, request.lease)
+    case 'transaction':
+      return (
+        request.if.every(({ key }) => read.has(key)) &&
+        [...request.do, ...request.else].every((step) => allows(keyspace, rights, step))
+      )
+  }
+}
+
+function allowsEtcd(keyspace: Keyspace, rights: Rights, request: EtcdRequest): boolean {
+  const { read, write } = rights
+  const { leases, leaseIds } = keyspace
+  switch (request.type) {
+    case 'range':
+      return spans(read, request)
+    case 'put':
+      if (!write.has(request.key) || (request.prevKv && !read.has(request.key))) return false
+      return (
+        request.lease === 0n ||
+        mayAttach(keyspace, rights, request.key, leaseOf(keyspace, request.lease))
+      )
+    case 'deleteRange':
+      return spans(write, request) && (!request.prevKv || spans(read, request))
+    case 'txn':
+      return (
+        request.compare.every((one) => spans(read, one)) &&
+        [...request.success, ...request.failure].every((step) => allowsEtcd(keyspace, rights, step))
+      )
+    case 'compact':
+      return write.isAll
+    case 'grant':
+      return !write.isEmpty && !isSharedLease(leaseOf(keyspace, request.id))
+    case 'revoke':
+    case 'keepAlive':
+      return mayUse(keyspace, rights, leaseIds.find(request.id, leases))
+    case 'timeToLive': {
+      const lease = leaseOf(keyspace, request.id)
+      if (read.isAll || isSharedLease(lease)) return read.isAll
+      return (
+        !request.keys ||
+        (mayUse(keyspace, rights, lease) && leases.everyKey(lease, (key) => read.has(key)))
+      )
+    }
+    case 'leases':
+    case 'revisions':
+      return true
+  }
+}
+
+function spans(keys: KeySet, span: Span): boolean {
+  return span.rangeEnd.length === 0 ? keys.has(span.key) : keys.covers(rangeOfSpan(span))
+}
+
+/** Returns the lease with this etcd id, or 0. The id of a shared lease is returned even if no key has it, so that a refusal does not tell which. */
+function leaseOf({ leases, leaseIds }: Keyspace, id: bigint): number {
+  const isShared = Number.isSafeInteger(Number(id)) && isSharedLease(Number(id))
+  return leaseIds.find(id, leases) || (isShared ? Number(id) : 0)
+}
+
+/** A put may keep the shared lease, and so the deadline, that its key has. Any other shared lease would tell when foreign keys expire. */
+function mayAttach(keyspace: Keyspace, rights: Rights, key: Uint8Array, lease: number): boolean {
+  if (lease === 0) return true
+  return isSharedLease(lease)
+    ? keyspace.itemOf(key)?.lease === lease
+    : mayUse(keyspace, rights, lease)
+}
+
+/** A lease that does not exist passes, so that the request fails with its usual error. An imported one follows etcd's rule. */
+function mayUse({ leases }: Keyspace, { id, write }: Rights, lease: number): boolean {
+  const user = leases.userOf(lease)
+  if (write.isEmpty) return false
+  return user === IMPORTED_LEASE_OWNER
+    ? leases.everyKey(lease, (key) => write.has(key))
+    : user === null || user === id
+}

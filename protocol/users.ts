@@ -1,0 +1,134 @@
+/**
+ * Named users and roles: their grants, the changes that administrators make to them, and the envelope in which a user's request reaches the state
+ * machine. Only a node's own gateway makes these encodings, and it refuses them from clients. Pure.
+ */
+import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
+import {
+  type Checked,
+  hex,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+  type Shape,
+  text,
+} from '../base/pure/shapes.ts'
+import { ByteReader, ByteWriter } from './bytes.ts'
+import { writeAscii } from './kv/items.ts'
+
+export const USERS_LEVEL = 3
+/** The first byte of a change of users, which ASCII JSON follows, and of an envelope. No row of the operation table may have them. */
+export const USER_CHANGE_CODE = 23
+export const ENVELOPE_CODE = 24
+/** The one-byte result of an operation that its user may not run. */
+export const DENIED = 255
+/** As in etcd, a user with the role of this name may do everything. */
+export const ROOT_ROLE = 'root'
+
+export const NAME_CHARS_MAX = 128
+export const GRANTS_MAX = 1024
+export const ROLES_PER_USER_MAX = 64
+export const GRANT_KEY_BYTES_MAX = 4097
+
+/** Thrown for a query that its user may not ask. The message is the same whatever the keys hold. */
+export class DeniedError extends Error {
+  static readonly TEXT =
+    'permission denied: this user has no grant for these keys or does not own this lease; `raft-p2p user show` lists its grants'
+  override readonly name = 'DeniedError'
+  override readonly message = DeniedError.TEXT
+}
+
+export const isName: Shape<string> = (value): value is string =>
+  text(NAME_CHARS_MAX)(value) && /^[^\p{Cc}\p{Surrogate}]+$/u.test(value)
+
+/** Keys in grants are strings with one character for each byte. */
+const isKey: Shape<string> = (value): value is string =>
+  text(GRANT_KEY_BYTES_MAX)(value) && !/[\u0100-\uffff]/.test(value)
+
+export const isGrant = objectOf({
+  /** `write` without `read` comes only from etcd's API. */
+  access: oneOf(['read', 'write', 'readwrite']),
+  /** A `prefix` covers the keys, locks, elections, `once` runs and schedules that begin with `key`. A `range` covers only keys. */
+  kind: oneOf(['prefix', 'range']),
+  key: isKey,
+  /** A range ends as in etcd: '' means only `key`, a zero byte means no end, and anything else is exclusive. A prefix has ''. */
+  end: isKey,
+})
+export type Grant = Checked<typeof isGrant>
+
+const isUserChange = objectOf({
+  /**
+   * `credentials` replaces the token or password that it names, and readmits a revoked user. `revoke` locks a user out, and keeps its grants.
+   * `grant` adds grants and roles, and `ungrant` removes them. Two grants of the same keys count as one, whatever their access.
+   */
+  action: oneOf(['add', 'remove', 'grant', 'ungrant', 'credentials', 'revoke']),
+  /** A role has only a name and grants. */
+  of: oneOf(['user', 'role']),
+  name: isName,
+  grants: optional(listOf(isGrant, GRANTS_MAX)),
+  roles: optional(listOf(isName, ROLES_PER_USER_MAX)),
+  /** The SHA-256 of the token. */
+  tokenHash: optional(hex(64)),
+  /** The method, salt and hash of the password, as the gateway has written them. */
+  passwordHash: optional(text(256)),
+})
+export type UserChange = Checked<typeof isUserChange>
+
+/** The result of a change is two bytes: 1, and the index in this list. So add only at the end. */
+export const CHANGE_OUTCOMES = [
+  'done',
+  'user-exists',
+  'role-exists',
+  'no-user',
+  'no-role',
+  'not-granted',
+  'role-not-granted',
+  'too-many',
+] as const
+export type ChangeOutcome = (typeof CHANGE_OUTCOMES)[number]
+
+export function encodeUserChange(change: UserChange): Uint8Array {
+  return new ByteWriter().u8(USER_CHANGE_CODE).raw(encodeAsciiJson(change)).finish()
+}
+
+/** Returns null if the change is malformed. */
+export function decodeUserChange(operation: Uint8Array): UserChange | null {
+  const change = decodeAsciiJson(operation.subarray(1))
+  return operation[0] === USER_CHANGE_CODE && isUserChange(change) ? change : null
+}
+
+/** Who a gateway has found a caller to be. The state machine looks up what that user may do when the request runs. */
+export interface Principal {
+  /** The user's name, percent-encoded. */
+  readonly key: string
+  /** The user's `generation` when its token or password was checked, or one of the two values below. */
+  readonly generation: number
+}
+
+/** The generation of a caller that is known by its certificate or network, and so stays valid when its user gets a new token. */
+export const BY_NAME = 0
+/** Like BY_NAME, but the caller has the write role on all keys if there has never been a user of this name. */
+export const BY_NAME_OR_WRITER = 1
+
+/** Returns the head of an envelope, which the operation or query follows: u8 code, u16 length of the name, u32 generation, name. */
+export function envelopeOf({ key, generation }: Principal): Uint8Array {
+  const writer = new ByteWriter().u8(ENVELOPE_CODE).u16(key.length).u32(generation)
+  writeAscii(writer, key)
+  return writer.finish()
+}
+
+/** Returns the operation or query inside an envelope. Bytes without an envelope are returned as they are. */
+export function contentOf(bytes: Uint8Array): Uint8Array {
+  return bytes[0] === ENVELOPE_CODE
+    ? bytes.subarray(1 + 2 + 4 + (((bytes[1] ?? 0) << 8) | (bytes[2] ?? 0)))
+    : bytes
+}
+
+/** Reads the head of an envelope. Throws MalformedError. */
+export function principalIn(envelope: Uint8Array): Principal {
+  const reader = new ByteReader(envelope, 1)
+  const [length, generation] = [reader.u16(), reader.u32()]
+  let key = ''
+  for (let at = 0; at < length; at++) key += String.fromCharCode(reader.u8())
+  return { key, generation }
+}

@@ -23,7 +23,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
 import { STAMP_AGE_MS_MAX } from '../log-clock.ts'
-import { packBytes } from '../sessions/kept-reply.ts'
+import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 
 /** The overhead that `max-state` counts for each lease, and for each key that is attached to one. */

@@ -34,6 +34,7 @@ import { runtimeName, VERSION } from '../options/version.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
+import type { User } from './gateway/requests/users/user-service.ts'
 import { withRemedy } from './local/damage-remedy.ts'
 import { lazyDelegate } from './local/delegate.ts'
 import { checkInvite, claimTopic } from './local/directory-checks.ts'
@@ -202,7 +203,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       ...this.#tokens(),
       requireToken: options.requireToken,
       limits: gatewayLimits(options),
-      delegate: lazyDelegate(() => this.client()),
+      delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
@@ -250,8 +251,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   /** Returns an in-process client with full rights, which needs no socket and no token. It is closed when the node stops. */
   async client(options: CallOptions = {}): Promise<Client> {
+    return await this.#clientOf(undefined, options)
+  }
+
+  async #clientOf(user: User | undefined, options: CallOptions = {}): Promise<Client> {
     const { connectTo } = await import('../client/connect-to.ts')
-    const WebSocket = this.#gateway.localWebSocket()
+    const WebSocket = this.#gateway.localWebSocket(user)
     const client = await connectTo(this.url, { ...options, followLeader: false, WebSocket })
     void this.stopped.then(() => client.close())
     return client

@@ -21,8 +21,12 @@ export type {
   NodeStatus,
   SnapshotStatus,
 } from '../protocol/status.ts'
+
+import type { UserDirectory } from './state/kv/users/users.ts'
+
 export type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
 export type { WatchRead, WatchScope } from './replica/watch-history.ts'
+export type { Account, UserDirectory } from './state/kv/users/users.ts'
 export type { LongAnswer, LongRead } from './state/machine.ts'
 
 /** Encoded Commands (protocol/protocol.ts) that came from one client in one turn. */
@@ -72,6 +76,10 @@ export interface Service {
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody
   /** Works like `awaitChange`, after `readClaim` has returned `waiting`. */
   awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null
+  /** Returns the named users as far as this node has applied them, or null if its state machine or feature level has none. */
+  users?(): UserDirectory | null
+  /** Sets the one listener for changes of users and roles. */
+  onUsersChange?(changed: () => void): void
   status(): NodeStatus
   /** In the text format of Prometheus. */
   metrics(): string

@@ -97,6 +97,25 @@ export function decodeUserChange(operation: Uint8Array): UserChange | null {
   return operation[0] === USER_CHANGE_CODE && isUserChange(change) ? change : null
 }
 
+/** Keys in the admin API: a prefix, or the range from `from` up to but without `to`, where null means no end. They are UTF-8 text. */
+export type GrantedKeys = string | { readonly from: string; readonly to: string | null }
+
+/** A user as the admin API shows it. */
+export interface UserInfo {
+  readonly name: string
+  readonly isRevoked: boolean
+  readonly hasToken: boolean
+  readonly hasPassword: boolean
+  /** The roles that it was given through etcd's API. */
+  readonly roles: readonly string[]
+  /** Its own grants, and then those of its roles, each with that `role`. */
+  readonly grants: readonly {
+    readonly access: Grant['access']
+    readonly keys: GrantedKeys
+    readonly role?: string
+  }[]
+}
+
 /** Who a gateway has found a caller to be. The state machine looks up what that user may do when the request runs. */
 export interface Principal {
   /** The user's name, percent-encoded. */

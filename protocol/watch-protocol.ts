@@ -13,6 +13,7 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
 import { decodeKvEvent, type KvEvent } from './kv/events.ts'
+import { type KeyRange, keyAfter, rangeOf } from './kv/keys.ts'
 
 /** How far a watch has come. */
 export interface WatchPosition {
@@ -63,6 +64,10 @@ export function cursorAt(
   { from, skip }: WatchPosition,
 ): WatchCursor {
   return { target, isKey, from, skip, hasPrevious, isBrief }
+}
+
+export function rangeOfCursor({ target, isKey }: WatchCursor): KeyRange {
+  return isKey ? { from: target, to: keyAfter(target) } : rangeOf(target)
 }
 
 /** Advances a position past one event of `revision`. `isLast` means that the revision has no further event for this watch. */

@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
+import type { NetworkUser } from '../../options/network-users.ts'
 import {
   CLIENT_PATH,
   OPERATOR_SUBPROTOCOL,
@@ -25,17 +26,16 @@ import {
   type AccessOptions,
   type Caller,
   createAccess,
-  isExpired,
   isLoopbackHost,
-  knowsToken,
   subprotocolsOf,
-  TOKEN_EXPIRED,
+  whyExpired,
 } from './access/access.ts'
 import type { TokenEpochs } from './access/client-tokens.ts'
 import { LeaseHolders } from './access/lease-holders.ts'
 import { createFindPeerSocket } from './access/peer-socket.ts'
 import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
 import { createSameUser, type IsSameUser } from './access/same-user.ts'
+import { UserAccess } from './access/user-access.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
 import { LazyEtcd } from './etcd/lazy.ts'
 import { createDispatch, type Dispatch } from './http/router.ts'
@@ -59,7 +59,10 @@ import {
 } from './requests/refusal.ts'
 import { checkCluster, KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './requests/request-checks.ts'
 import { Store } from './requests/store.ts'
-import { Clients } from './ws/clients.ts'
+import { describeChange, runUserOperation } from './requests/users/user-operations.ts'
+import type { User } from './requests/users/user-service.ts'
+import type { AdmittedClient } from './ws/client-connection.ts'
+import { type ClientSocket, Clients } from './ws/clients.ts'
 import { localWebSocket } from './ws/local-socket.ts'
 import { answerProblem, refuseUpgrade } from './ws/refuse-upgrade.ts'
 
@@ -73,6 +76,7 @@ export interface GatewayOptions extends TokenEpochs {
   readonly traces?: Traces | undefined
   /** Ask programs of the node's own user for a token too. */
   readonly requireToken: boolean
+  readonly networkUsers?: readonly NetworkUser[]
   /** Tells whether a local caller runs as the node's user. The default asks the kernel. */
   readonly isSameUser?: IsSameUser
   /** Looks up the processes that hold leases. The default asks the kernel. */
@@ -128,6 +132,7 @@ export class Gateway {
   readonly #leaseHolders: LeaseHolders | null
   #accessOptions: AccessOptions
   #access: Access
+  readonly #userAccess: UserAccess
   readonly #connections: Connections
   /** Clients that came over a link. The transport owns their sockets. */
   readonly #linked = new Set<WebSocketOverChannel>()
@@ -156,11 +161,21 @@ export class Gateway {
     })
     const { service, keyValue = true } = options
     this.#store = new Store(service, limits)
+    this.#userAccess = new UserAccess({
+      service,
+      store: this.#store,
+      networkUsers: options.networkUsers ?? [],
+      options: () => this.#accessOptions,
+      roleAccess: (request) => this.#access(request),
+    })
+    this.#store.users.onChange = (call, change, isCertain) =>
+      options.log('info', 'access.changed', { ...describeChange(call, change), isCertain })
+    service.onUsersChange?.(() => this.#endExpired())
     this.#leaseHolders = keyValue
       ? new LeaseHolders({
           findPeerSocket,
           processes: options.processes ?? SYSTEM_PROCESSES,
-          revoke: (lease) => void this.#revoke(lease),
+          revoke: (lease, user) => void this.#revoke(lease, user),
         })
       : null
     const checks = keyValue ? KEY_VALUE_CHECKS : OPAQUE_CHECKS
@@ -176,8 +191,9 @@ export class Gateway {
       delegate: options.delegate,
       limits,
       keyValue,
+      userAccess: this.#userAccess,
       tokens: () => this.#accessOptions,
-      access: (request) => this.#access(request),
+      access: this.#userAccess.access,
       admit: ({ socket }, priority) => this.#connections.admit(socket, priority),
       failed,
     })
@@ -223,10 +239,16 @@ export class Gateway {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
     this.#access = createAccess(this.#accessOptions, this.#isSameUser)
     this.#clients.renew(tokens)
-    this.#etcd?.loaded?.renewTokens(tokens)
+    this.#endExpired()
+  }
+
+  /** Ends the connections, streams and waits of callers whose token has expired, or whose user is locked out. */
+  #endExpired(): void {
+    this.#clients.checkUsers()
+    this.#etcd?.loaded?.renewTokens(this.#accessOptions)
     for (const exchange of [...this.#pipelines.values()].flat()) {
-      if (!isExpired(exchange.caller?.epoch, tokens)) continue
-      exchange.expire(errorBody('unauthorised', TOKEN_EXPIRED))
+      const reason = whyExpired(exchange.caller, this.#accessOptions)
+      if (reason !== null) exchange.expire(errorBody('unauthorised', reason))
     }
   }
 
@@ -250,14 +272,30 @@ export class Gateway {
       this.#linked.delete(socket)
       leave()
     })
-    this.#clients.accept(socket, { role, epoch, origin: LINKED })
+    this.#acceptClient(socket, { role, epoch, origin: LINKED })
   }
 
-  /** The WebSocket class of clients in this process. They need no token and may do everything, as the program itself can. */
-  localWebSocket(): WebSocketConstructor {
+  #acceptClient(socket: ClientSocket, admitted: AdmittedClient): void {
+    const store = this.#store
+    const caller = { user: admitted.user, address: admitted.origin }
+    this.#clients.accept(socket, {
+      ...admitted,
+      manageUsers: (operation, args) =>
+        store.detached(caller, (call) => runUserOperation(store.users, call, operation, args)),
+    })
+  }
+
+  /** The WebSocket class of clients in this process. They need no token and may do everything, unless they act for a `user`. */
+  localWebSocket(user?: User): WebSocketConstructor {
     return localWebSocket((socket) => {
       if (this.#closing !== null) socket.close(1001, 'the node is stopping')
-      else this.#clients.accept(socket, { role: 'admin', epoch: undefined, origin: IN_PROCESS })
+      else
+        this.#acceptClient(socket, {
+          role: user ? 'write' : 'admin',
+          user,
+          epoch: undefined,
+          origin: IN_PROCESS,
+        })
     })
   }
 
@@ -348,8 +386,8 @@ export class Gateway {
       store: this.#store,
       service: this.#options.service,
       limits: this.#limits,
-      access: (request) => this.#access(request),
-      isToken: (token) => knowsToken(this.#accessOptions, token),
+      access: this.#userAccess.access,
+      logIn: (name, password) => this.#userAccess.logIn(name, password),
       admit: (socket, { role }) => connections.admit(socket, role === 'admin' ? role : 'ordinary'),
       connections,
       shares: this.#clients.shares,
@@ -395,6 +433,7 @@ export class Gateway {
     const { traces } = this.#options
     const call = this.#store.begin({
       cutOff: () => socket.destroy(),
+      address: socket.remoteAddress,
       idempotencyKey: request.headers['idempotency-key']?.toString(),
       traced: traces && ((effect, ask) => traces.ofHttp(effect, request.headers, ask)),
     })
@@ -458,17 +497,17 @@ export class Gateway {
     this.#upgraded.add(socket)
     this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => {
       if (this.#closing !== null) return webSocket.close(1001)
-      const { role, epoch } = admitted
+      const { role, epoch, user } = admitted
       const origin = originOf(request.socket.remoteAddress ?? '')
-      const leaseHolder = this.#leaseHolders?.open(request.socket)
+      const leaseHolder = this.#leaseHolders?.open(request.socket, user)
       useBinaryFrames(webSocket, { bytesMax: this.#limits.frameBytesMax })
-      this.#clients.accept(webSocket, { role, epoch, origin, leaseHolder })
+      this.#acceptClient(webSocket, { role, epoch, user, origin, leaseHolder })
     })
   }
 
   /** Revokes a lease whose process has exited. If no leader accepts the write in time, the lease expires by its TTL. */
-  async #revoke(lease: number): Promise<void> {
-    const call = this.#store.begin({ cutOff: () => {} })
+  async #revoke(lease: number, user: User | undefined): Promise<void> {
+    const call = this.#store.begin({ cutOff: () => {}, user })
     try {
       await this.#store.revokeLease(call, lease)
       this.#options.log('info', 'lease.ended', { lease, reason: 'its process is gone' })
@@ -483,7 +522,7 @@ export class Gateway {
     if (this.#closing !== null) return refuse('closing', 'the node is stopping')
     if (path !== CLIENT_PATH)
       return refuse('not-found', `no WebSocket is served at this path; clients use ${CLIENT_PATH}`)
-    const caller = await this.#access(request)
+    const caller = await this.#userAccess.access(request)
     if (caller instanceof Refusal) return caller
     const { service } = this.#options
     const wrongCluster = checkCluster(service, request.headers['raft-cluster-id'])

@@ -1,20 +1,35 @@
 /** The node's own client for the HTTP routes of locks, elections and `once`. Most nodes never need it, so it is loaded lazily. */
 import type { Delegate } from '../../client/coordination/delegate.ts'
 import type { LeaseClient } from '../../client/coordination/lease-client.ts'
+import type { User } from '../gateway/requests/users/user-service.ts'
 
-export function lazyDelegate(connect: () => Promise<LeaseClient>): () => Promise<Delegate> {
-  let made: Promise<Delegate> | null = null
-  const make = async (): Promise<Delegate> => {
+type Closable = LeaseClient & { close(): void }
+
+/** Returns a function that finds the delegate of a named user, or without one the delegate of all other callers. */
+export function lazyDelegate(
+  connect: (user?: User) => Promise<Closable>,
+): (user?: User) => Promise<Delegate> {
+  const made = new Map<User | undefined, Promise<{ db: Closable; delegate: Delegate }>>()
+  const make = async (user: User | undefined) => {
+    for (const [other, earlier] of made) {
+      if (other?.rank === null && made.delete(other))
+        earlier.then(
+          ({ db }) => db.close(),
+          () => {},
+        )
+    }
     try {
       const { Delegate } = await import('../../client/coordination/delegate.ts')
-      return new Delegate(await connect())
+      const db = await connect(user)
+      return { db, delegate: new Delegate(db) }
     } catch (error) {
-      made = null
+      made.delete(user)
       throw error
     }
   }
-  return () => {
-    made ??= make()
-    return made
+  return async (user) => {
+    const found = made.get(user) ?? make(user)
+    made.set(user, found)
+    return (await found).delegate
   }
 }

@@ -21,8 +21,7 @@ import {
   encodeChanges,
   isInRange,
   type KeyRange,
-  keyAfter,
-  rangeOf,
+  rangeOfCursor,
   type WatchCursor,
   type WatchPosition,
 } from '../../protocol/protocol.ts'
@@ -281,8 +280,4 @@ function nameOf({ target, isKey }: WatchCursor): string {
 
 function nameOfRange({ from, to }: KeyRange): string {
   return WHOLE_KEY + packBytes(from) + (to === null ? '' : WHOLE_KEY + packBytes(to))
-}
-
-function rangeOfCursor({ target, isKey }: WatchCursor): KeyRange {
-  return isKey ? { from: target, to: keyAfter(target) } : rangeOf(target)
 }

@@ -42,6 +42,7 @@ import type {
   Service,
   ServiceAnswer,
   ServiceRequest,
+  UserDirectory,
   Watched,
   WatchRead,
   WatchScope,
@@ -111,6 +112,8 @@ export class Runtime implements Service, TransportEvents {
   readonly #pausedReaders = new Set<() => void>()
   /** The read round of the last heartbeat received. The leader begins a new round to confirm its leadership for linearizable reads. */
   #readRound = 0
+  #usersSerial = 0
+  #usersChanged = (): void => {}
   #isLogFull = false
   #draining = false
   #cancelWake = (): void => {}
@@ -499,6 +502,24 @@ export class Runtime implements Service, TransportEvents {
     return keyHistory
   }
 
+  users(): UserDirectory | null {
+    return this.#replica?.keyHistory?.users ?? null
+  }
+
+  onUsersChange(changed: () => void): void {
+    this.#usersChanged = changed
+  }
+
+  /** After a change of users, wakes every watch and lock waiter, so that its grant is checked again. */
+  #noteUsers(): void {
+    const serial = this.users()?.serial ?? 0
+    if (serial === this.#usersSerial) return
+    this.#usersSerial = serial
+    this.#usersChanged()
+    this.#watches.wakeAll()
+    this.#claimWaiters.wakeAll()
+  }
+
   status(): NodeStatus {
     const status = buildStatus(this.#statusParts())
     return this.#reports === null ? status : Object.assign(status, { reports: this.#reports.list })
@@ -642,6 +663,7 @@ export class Runtime implements Service, TransportEvents {
     if (replica.keyHistory !== null && !replica.isMidEntry) {
       this.#claimWaiters.applied(replica.keyHistory)
       this.#watches.applied(replica.keyHistory)
+      this.#noteUsers()
       this.#resumeReaders()
     }
     this.#alarms.show('divergence', replica.comparison.alarm)

@@ -35,8 +35,8 @@ export async function openLab(
   const logged: Lab['logged'] = []
   const gateway: Gateway = new Gateway({
     service,
-    delegate: lazyDelegate(() =>
-      connectClient('ws://lab', { WebSocket: gateway.localWebSocket() }),
+    delegate: lazyDelegate((user) =>
+      connectClient('ws://lab', { WebSocket: gateway.localWebSocket(user) }),
     ),
     tokens: TOKENS,
     requireToken: false,

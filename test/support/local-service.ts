@@ -3,6 +3,7 @@
  * meet (no leader, slow answers) is set by hand.
  */
 
+import { answerOf } from '../../node/replica/answers.ts'
 import { ClaimWaiters } from '../../node/replica/claim-waiters.ts'
 import { Watches } from '../../node/replica/watch-history.ts'
 import type {
@@ -59,6 +60,7 @@ export class LocalService implements Service {
   /** What a backup is read from. */
   backupBytes = new Uint8Array(0)
   backupsOpen = 0
+  #usersChanged = (): void => {}
   readonly #listeners = new Set<(leader: LeaderInfo) => void>()
 
   request(request: ServiceRequest, answer: (answer: ServiceAnswer) => void): () => void {
@@ -122,11 +124,16 @@ export class LocalService implements Service {
     }
     if (request.type === 'query') {
       this.reads++
-      return { ok: true, index: this.index, body: this.machine.query(request.query) }
+      return answerOf(
+        { index: this.index, query: (query) => this.machine.query(query) },
+        request.query,
+        0,
+      )
     }
     if (request.type === 'change') {
       return { ok: false, error: errorBody('bad-request', 'nothing changes here') }
     }
+    const serial = this.users()?.serial
     const index = ++this.index
     const command = decodeCommand(request.command)
     const run = (operation: Uint8Array) => this.machine.apply(operation)
@@ -136,6 +143,11 @@ export class LocalService implements Service {
         : this.sessions.apply(command, run)
     this.watches.applied(this.machine)
     this.turns.applied(this.machine)
+    if (serial !== this.users()?.serial) {
+      this.#usersChanged()
+      this.watches.wakeAll()
+      this.turns.wakeAll()
+    }
     return { ok: true, index, body }
   }
 
@@ -151,6 +163,14 @@ export class LocalService implements Service {
 
   beginLongRead(query: Uint8Array): LongRead {
     return this.machine.beginLongRead(query)
+  }
+
+  users(): KvMachine['users'] {
+    return this.machine.users
+  }
+
+  onUsersChange(changed: () => void): void {
+    this.#usersChanged = changed
   }
 
   watched(): Watched {

@@ -8,6 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
+import type { User } from '../requests/users/user-service.ts'
 import type { TokenEpochs, Tokens } from './client-tokens.ts'
 import type { IsSameUser } from './same-user.ts'
 
@@ -20,6 +21,8 @@ export interface AccessOptions extends TokenEpochs {
 
 export interface Caller {
   readonly role: ClientRole
+  /** The named user, whose grants narrow the role. */
+  readonly user?: User
   /** The Origin to name in CORS headers, or null when the request has none. */
   readonly origin: string | null
   /** The epoch of the caller's token or ticket. Absent when it sent neither, or the accepted tokens were configured without an epoch. */
@@ -34,10 +37,13 @@ export interface Caller {
 }
 
 /** The parts of a request that the access rules look at. */
-export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion'>
+export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion' | 'method'>
 
-/** Resolves with the caller, or with the refusal to answer with. */
-export type Access = (request: Asking) => Caller | Refusal | Promise<Caller | Refusal>
+/** Resolves with the caller, or with the refusal to answer with. With `takesAnyCertificate`, a certificate that names no user has the write role. */
+export type Access = (
+  request: Asking,
+  takesAnyCertificate?: boolean,
+) => Caller | Refusal | Promise<Caller | Refusal>
 
 /** The caller, judged by the request alone. `proved` means that it sent a valid token. Otherwise the kernel must confirm that it is the node's user. */
 export type Claim = { readonly caller: Caller; readonly proved: boolean }
@@ -45,10 +51,30 @@ export type Claim = { readonly caller: Caller; readonly proved: boolean }
 export const TOKEN_EXPIRED =
   'this token is not valid any more: the secret of the cluster was renewed'
 
-/** Returns whether the tokens of `epoch` have expired. */
-export function isExpired(epoch: number | undefined, valid: TokenEpochs): boolean {
-  if (epoch === undefined || valid.epoch === undefined) return false
-  return epoch !== valid.epoch && epoch !== valid.earlier?.epoch
+export const USER_REVOKED =
+  'this user was revoked or removed, or its token, password or role has changed'
+
+/** Returns why a caller that was admitted earlier is not valid any more, or null if it is. */
+export function whyExpired(
+  caller: Pick<Caller, 'role' | 'epoch' | 'user'> | null,
+  valid: TokenEpochs,
+): string | null {
+  if (caller === null) return null
+  if (isLockedOut(caller)) return USER_REVOKED
+  const { epoch } = caller
+  if (epoch === undefined || valid.epoch === undefined) return null
+  return epoch === valid.epoch || epoch === valid.earlier?.epoch ? null : TOKEN_EXPIRED
+}
+
+/** Whether the caller is a user that has lost its credentials, or the root role by which it was admitted as an administrator. */
+export function isLockedOut({
+  role,
+  user,
+}: {
+  readonly role: ClientRole
+  readonly user?: User | undefined
+}): boolean {
+  return user !== undefined && (role === 'admin' ? user.rank !== 'root' : user.rank === null)
 }
 
 function permits(role: ClientRole, wanted: ClientRole): boolean {
@@ -155,7 +181,7 @@ function tokenNeeded(reason: string): Refusal {
 }
 
 /** The token that a request carries, or null. A malformed Authorization header gives '', which is then refused as a wrong token. */
-function tokenOf(request: Asking): string | null {
+export function tokenOf(request: Asking): string | null {
   const { authorization } = request.headers
   if (authorization !== undefined) return /^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? ''
   if (request.headers.upgrade === undefined) return null
@@ -176,7 +202,7 @@ function whyNotLocal(request: Asking): string | null {
   return Object.keys(request.headers).some(isOfProxy) ? 'a proxy has passed the request on' : null
 }
 
-function isOfProxy(name: string): boolean {
+export function isOfProxy(name: string): boolean {
   return (
     name === 'forwarded' ||
     name === 'via' ||
@@ -226,7 +252,7 @@ function createWhyForeignPage(ownHosts: readonly string[]): (request: Asking) =>
   }
 }
 
-function hostnameOf(host: string): string | null {
+export function hostnameOf(host: string): string | null {
   const url = urlOfHost(host.includes(':') && !/^\[|^[^:]*:\d*$/.test(host) ? `[${host}]` : host)
   return url === null ? null : nameIn(url)
 }

@@ -10,6 +10,7 @@
  * - The process's requests on this connection were passed on to the node's runtime before the lease ends.
  */
 import type { Socket } from 'node:net'
+import type { User } from '../requests/users/user-service.ts'
 import { isLoopbackAddress } from './access.ts'
 import type { FindPeerSocket } from './peer-socket.ts'
 import type { Processes, ProcessIdentity } from './processes.ts'
@@ -32,7 +33,7 @@ export interface LeaseHoldersParts {
   readonly findPeerSocket: FindPeerSocket
   readonly processes: Processes
   /** Ends a lease in the cluster, if it is still there. */
-  readonly revoke: (lease: number) => void
+  readonly revoke: (lease: number, user?: User) => void
 }
 
 /** LEASES_MAX limits the leases in one report, HELD_MAX those remembered for one connection, and OTHERS_MAX the further pids of one lease. */
@@ -55,16 +56,16 @@ export class LeaseHolders {
     this.#parts = parts
   }
 
-  /** Creates the LeaseHolder for a new client connection. */
-  open(socket: Socket): LeaseHolder {
-    return new LeaseHolder(socket, this.#parts, (held) => this.#monitor(held))
+  /** Creates the LeaseHolder for a new client connection. Its leases are revoked as `user`, who thus cannot end those of another. */
+  open(socket: Socket, user?: User): LeaseHolder {
+    return new LeaseHolder(socket, this.#parts, (held) => this.#monitor(held, user))
   }
 
   close(): void {
     this.#isClosed = true
   }
 
-  async #monitor(held: readonly Bound[]): Promise<void> {
+  async #monitor(held: readonly Bound[], user: User | undefined): Promise<void> {
     let left = held
     let pollMs = POLL_MS_MIN
     for (
@@ -80,7 +81,7 @@ export class LeaseHolders {
       await new Promise((resolve) => setImmediate(resolve))
       if (this.#isClosed) return
       const isOver = ({ processes }: Bound) => processes.every((one) => gone.has(one))
-      for (const { lease } of left.filter(isOver)) this.#parts.revoke(lease)
+      for (const { lease } of left.filter(isOver)) this.#parts.revoke(lease, user)
       left = left.filter((one) => !isOver(one))
       await new Promise((resolve) => setTimeout(resolve, pollMs).unref())
       pollMs = Math.min(2 * pollMs, POLL_MS_MAX)

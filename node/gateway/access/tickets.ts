@@ -5,9 +5,12 @@
  * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same URL, perhaps hours later. So the stream
  * appends a renewal, which is a later signed expiry time, to the id of its server-sent events. The browser sends the last id back in
  * Last-Event-ID. A renewal counts only together with its ticket.
+ *
+ * The ticket of a named user ends with that user's generation and name, which its signature covers.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { type Refusal, refuse } from '../requests/refusal.ts'
+import type { User } from '../requests/users/user-service.ts'
 import { type Caller, TOKEN_EXPIRED } from './access.ts'
 import type { TokenEpochs } from './client-tokens.ts'
 
@@ -18,8 +21,8 @@ export const RENEWAL_MS = 600_000
 export const RENEWAL_MARK = '~'
 
 const SIGNATURE_CHARS = 22
-/** A signature covers an expiry time and a `subject`. This is the subject of every ticket; the subject of a renewal is its ticket. */
-const FIRST = ''
+/** Splits a ticket into its signed expiry time and its suffix. The suffix is a ticket's `subject`; the subject of a renewal is its whole ticket. */
+const TICKET = /^([^.]*\.[^.]*)(\.(\d{1,10})\.([\w-]+))?$/
 
 interface Signer {
   readonly epoch: number | undefined
@@ -27,10 +30,24 @@ interface Signer {
 }
 
 /** Issues a ticket for `epoch`, or for the current epoch if that is undefined. Throws a Refusal when that epoch has no valid read token. */
-export function issueTicket(valid: TokenEpochs, epoch: number | undefined, endsMs: number): string {
+export function issueTicket(
+  valid: TokenEpochs,
+  epoch: number | undefined,
+  endsMs: number,
+  user?: User,
+): string {
   const signer = signersOf(valid).find((one) => one.epoch === (epoch ?? valid.epoch))
   if (signer === undefined) throw refuse('unauthorised', TOKEN_EXPIRED)
-  return signed(signer, FIRST, endsMs)
+  const suffix = user ? `.${user.generation}.${Buffer.from(user.name).toString('base64url')}` : ''
+  return signed(signer, suffix, endsMs) + suffix
+}
+
+/** Returns the user that a valid ticket was issued to, or null if it is a ticket for all keys. */
+export function userInTicket(ticket: string): Pick<User, 'name' | 'generation'> | null {
+  const [, , , generation, name] = TICKET.exec(ticket) ?? []
+  return name === undefined
+    ? null
+    : { name: Buffer.from(name, 'base64url').toString(), generation: Number(generation) }
 }
 
 export function holderOfTicket(
@@ -39,14 +56,15 @@ export function holderOfTicket(
   now: () => number = Date.now,
 ): Caller | Refusal {
   const { ticket, lastEventId, origin } = shown
-  const signer = signersOf(valid).find((one) => endOf(one, FIRST, ticket) > 0)
+  const [, head = '', suffix = ''] = TICKET.exec(ticket) ?? []
+  const signer = signersOf(valid).find((one) => endOf(one, suffix, head) > 0)
   if (signer === undefined)
     return refuse(
       'unauthorised',
       'this ticket is not valid here: it is mistyped, from another cluster, or its token was rotated. POST /v1/watch/ticket gives a new one',
     )
   const [, renewal = ''] = lastEventId.split(RENEWAL_MARK)
-  if (Math.max(endOf(signer, FIRST, ticket), endOf(signer, ticket, renewal)) <= now()) {
+  if (Math.max(endOf(signer, suffix, head), endOf(signer, ticket, renewal)) <= now()) {
     return refuse('unauthorised', 'this ticket has expired: POST /v1/watch/ticket gives a new one')
   }
   const { epoch } = signer

@@ -1,8 +1,8 @@
-/** What etcd's clients ask about the cluster: MemberList, Status, Alarm and Authenticate. */
+/** What etcd's clients ask about the cluster: MemberList, Status and Alarm. */
 import type { MemberStatus, NodeStatus } from '../../service.ts'
 import type { Rpc, Unary } from './rpc.ts'
 import type { Requests } from './schema.ts'
-import { Status, WRONG_PASSWORD } from './status.ts'
+import { Status } from './status.ts'
 
 /** The etcd version that this node reports. Clients choose features by it: Kubernetes asks watches for their progress from 3.5.13 on. */
 export const ETCD_VERSION = { etcdserver: '3.5.16', etcdcluster: '3.5.0' }
@@ -19,7 +19,7 @@ export const memberList: Unary<object> = (rpc) =>
   respond(rpc, { members: rpc.backend.service.status().members.map(memberOf) })
 
 export const status: Unary<object> = (rpc) => {
-  const node = rpc.backend.service.status()
+  const node = (rpc.call.user ?? rpc.backend).service.status()
   const alarms = alarmsOf(node).map(({ name }) => `memberID:${node.memberId} alarm:${name}`)
   return respond(rpc, {
     version: ETCD_VERSION.etcdserver,
@@ -46,13 +46,7 @@ export const alarm: Unary<Requests['AlarmRequest']> = (rpc, { action }) => {
   return respond(rpc, { alarms })
 }
 
-/** The password is a client token, and is returned as the auth token. So it is valid on every node until the cluster renews its secret. */
-export const authenticate: Unary<Requests['AuthenticateRequest']> = (rpc, { password }) => {
-  if (!rpc.backend.isToken(password)) throw WRONG_PASSWORD
-  return respond(rpc, { token: password })
-}
-
-function respond(rpc: Rpc, fields: object): Uint8Array {
+export function respond(rpc: Rpc, fields: object): Uint8Array {
   const { backend } = rpc
   return rpc.encode({ header: backend.header(backend.store.etcd.revision), ...fields })
 }

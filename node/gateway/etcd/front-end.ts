@@ -16,8 +16,8 @@ export class EtcdFrontEnd {
   readonly #parts: FrontParts
   readonly #connections = new Set<GrpcConnection>()
 
-  constructor({ store, service, isToken, ...others }: EtcdParts) {
-    this.#parts = { ...others, backend: { store, service, isToken, header: headersOf(service) } }
+  constructor({ store, service, logIn, ...others }: EtcdParts) {
+    this.#parts = { ...others, backend: { store, service, logIn, header: headersOf(service) } }
   }
 
   /** Serves gRPC on a socket whose next bytes are the HTTP/2 preface. */

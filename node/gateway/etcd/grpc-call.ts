@@ -3,6 +3,7 @@ import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
 import type { Job } from '../requests/long-reads.ts'
 import type { Reader } from '../requests/read-scheduler.ts'
+import { refuse } from '../requests/refusal.ts'
 import { decodeMessage, encodeMessage, requestBytesMax } from './codec.ts'
 import type { Taken } from './http2/frame-writer.ts'
 import { WINDOW_DEFAULT } from './http2/frames.ts'
@@ -24,6 +25,7 @@ export interface CallParts extends FrontParts {
   /** The read-budget account of all unary calls. Each streaming call has its own account, so that its unread responses block no other call. */
   readonly reader: Reader
   readonly intake: Intake
+  readonly address: string | undefined
   readonly watches: { count: number }
   readonly closed: (call: GrpcCall) => void
 }
@@ -78,6 +80,12 @@ export class GrpcCall implements StreamListener {
     this.#finish(encodeHeaders({ 'grpc-status': String(code), 'grpc-message': text.trim() }))
   }
 
+  /** Ends the call, because its credentials have expired. Only a unary request that runs, and waits for no lock, still finishes. */
+  expire(reason: string): void {
+    if (this.#call === null) this.fail(refuse('unauthorised', reason))
+    else this.#call.expire(refuse('unauthorised', reason))
+  }
+
   received(chunk: Buffer): void {
     if (this.isFinished || this.#call !== null) return
     this.#messages.add(chunk)
@@ -127,6 +135,8 @@ export class GrpcCall implements StreamListener {
     const { request: requestType, response: responseType } = this.method
     const call = backend.store.begin({
       cutOff: reader.cutOff,
+      user: this.caller?.user,
+      address: this.#parts.address,
       reader,
       traced:
         traces &&
@@ -171,6 +181,7 @@ export class GrpcCall implements StreamListener {
     this.#rpc = new StreamRpc({
       backend,
       role: this.caller?.role ?? null,
+      user: this.caller?.user,
       reader,
       requiresLeader: this.stream.headers.get('hasleader') === 'true',
       watches,

@@ -1,7 +1,7 @@
 /** One HTTP/2 connection of a gRPC client: who calls, how many calls it may have, and when it is closed. */
 import type { Socket } from 'node:net'
 import { ChurnMap } from '../../../base/churn-map.ts'
-import { type Caller, isExpired } from '../access/access.ts'
+import { type Caller, whyExpired } from '../access/access.ts'
 import type { TokenEpochs } from '../access/client-tokens.ts'
 import { callerOf } from './callers.ts'
 import { type CallParts, GrpcCall } from './grpc-call.ts'
@@ -12,7 +12,7 @@ import type { Http2Stream } from './http2/stream.ts'
 import { Intake } from './inbox.ts'
 import { grpcMethod } from './methods.ts'
 import { type FrontParts, requireRole } from './rpc.ts'
-import { INVALID_TOKEN, STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
+import { STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 
 /** HTTP/2 streams allowed beyond the limit of calls, so that the first excess calls get an error status. A client queues the rest. */
 const SPARE_STREAMS = 256
@@ -53,6 +53,7 @@ export class GrpcConnection {
     this.#socket = socket
     this.#parts = {
       ...parts,
+      address: socket.remoteAddress,
       reader,
       intake: new Intake(2 * limits.frameBytesMax),
       watches: { count: 0 },
@@ -74,11 +75,12 @@ export class GrpcConnection {
     })
   }
 
-  /** Ends the streaming calls whose token has expired. Unary calls finish by themselves. */
+  /** Judges the callers again, after a change of the tokens or of the users. */
   renewTokens(tokens: TokenEpochs): void {
     this.#known = null
     for (const call of this.#calls.keys()) {
-      if (call.method.streaming && isExpired(call.caller?.epoch, tokens)) call.fail(INVALID_TOKEN)
+      const reason = whyExpired(call.caller, tokens)
+      if (reason !== null) call.expire(reason)
     }
   }
 
@@ -148,7 +150,13 @@ export class GrpcConnection {
     const judged = callerOf(this.#parts.access, asking)
     const known: Judged = { headers, caller: judged }
     this.#known = known
-    judged.then((caller) => Object.assign(known, { caller }), ignore)
+    judged.then(
+      (caller) => Object.assign(known, { caller }),
+      (error: unknown) => {
+        // A node that could not look up its users may succeed with the next call.
+        if (!(error instanceof Status)) this.#known = null
+      },
+    )
     return judged
   }
 
@@ -204,5 +212,3 @@ function haveSameClaim(known: RequestHeaders, given: RequestHeaders): boolean {
   }
   return given.size - Number(given.has(TIMEOUT)) === known.size - Number(known.has(TIMEOUT))
 }
-
-function ignore(): void {}

@@ -53,7 +53,7 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
       throw error
     }
     if (exchange.answered) return
-    exchange.caller = caller
+    exchange.identify(caller)
     exchange.header(corsHeaders(request))
     if (!parts.admit(request.socket, caller)) {
       exchange.header({ connection: 'close' })
@@ -131,6 +131,7 @@ async function serveStream(
   const rpc: StreamRpc = new StreamRpc({
     backend: parts.backend,
     role: exchange.caller?.role ?? null,
+    user: exchange.call.user,
     reader: exchange.call.reader,
     requiresLeader: exchange.request.headers['grpc-metadata-hasleader'] === 'true',
     watches: { count: 0 },

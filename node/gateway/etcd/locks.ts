@@ -17,9 +17,10 @@ import {
   type TxnResult,
   type WatchEvent,
 } from '../../../protocol/etcd/messages.ts'
+import type { Call } from '../requests/call.ts'
 import type { EtcdWatchAnswer } from '../requests/etcd/etcd-watch.ts'
 import { Refusal } from '../requests/refusal.ts'
-import { detached, type Rpc, type Streaming, type StreamRpc, type Unary } from './rpc.ts'
+import type { Rpc, Streaming, StreamRpc, Unary } from './rpc.ts'
 import {
   bigintOf,
   fieldBytes,
@@ -112,6 +113,7 @@ async function acquire(
   value: Uint8Array,
 ): Promise<Claim & { readonly lease: bigint; readonly revision: number }> {
   const { etcd } = rpc.backend.store
+  rpc.call.becomeOpenEnded()
   const name = fieldBytes(request.name)
   const lease =
     bigintOf(request.lease) || (await etcd.grant(rpc.call, { id: 0n, ttl: DEFAULT_TTL_SECONDS })).id
@@ -125,7 +127,9 @@ async function acquire(
   const newestTwo = { ...oldestOf(name), sortOrder: SORT_ORDER.descend, limit: 2, keysOnly: true }
   const joining = [putOf(key, value, lease), own, newestTwo]
   // This write is awaited even if the client disconnects, because the key that it creates must then be removed below.
-  let state = await anyway(rpc, (caller) => transact(caller, [hasValue], [own, newestTwo], joining))
+  let state = await anyway(rpc, rpc.call, (caller) =>
+    transact(caller, [hasValue], [own, newestTwo], joining),
+  )
   const { createRevision } = kvsOf(state, -2)[0] as KeyValue
   const claim = { key, createRevision }
   const upToOwn = { ...newestTwo, maxCreateRevision: createRevision }
@@ -155,12 +159,17 @@ async function acquire(
 /** Deletes the caller's key if all `guards` still exist. If this fails, the key ends with its lease. */
 async function withdraw(rpc: Rpc, key: Uint8Array, guards: readonly Claim[]): Promise<void> {
   const remove = (caller: Caller) => transact(caller, guards.map(stands), [deletionOf(key)])
-  await anyway(rpc, remove).catch(() => {})
+  // The node removes the key in its own name, because the wait may have ended with the user's grant.
+  await anyway(rpc, { user: undefined }, remove).catch(() => {})
 }
 
 /** Runs `work` with a call that continues even if the client disconnects. */
-function anyway<T>({ backend }: Caller, work: (caller: Caller) => Promise<T>): Promise<T> {
-  return detached(backend, (call) => work({ backend, call }))
+function anyway<T>(
+  { backend }: Caller,
+  as: Pick<Call, 'user'>,
+  work: (caller: Caller) => Promise<T>,
+): Promise<T> {
+  return backend.store.detached(as, (call) => work({ backend, call }))
 }
 
 /** Yields the events of a key or key range that come after `revision`. Ends at a revision that was compacted away or is very large. */

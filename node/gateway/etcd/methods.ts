@@ -1,5 +1,6 @@
 /** The methods of the etcd API: gRPC path, paths in the JSON gateway, required role and handler. An unsupported one says what to use instead. */
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
+import * as auth from './auth.ts'
 import * as cluster from './cluster.ts'
 import * as kv from './kv.ts'
 import * as leases from './leases.ts'
@@ -37,7 +38,6 @@ function instead(advice: string): Method {
 
 const DONE = 'HeaderResponse'
 const HASHES = instead('members compare their state by themselves; use `raft-p2p doctor`')
-const USERS = instead('there are three roles and no users; use `raft-p2p token` as the password')
 const UNKNOWN = instead('see `raft-p2p --help`')
 
 // biome-ignore format: a table
@@ -63,7 +63,23 @@ const ROWS: readonly Row[] = [
   ['etcdserverpb.Cluster/MemberList', 'cluster/member/list', unary('read', 'Empty', 'MemberListResponse', cluster.memberList)],
   ['etcdserverpb.Maintenance/Status', 'maintenance/status', unary('read', 'Empty', 'StatusResponse', cluster.status)],
   ['etcdserverpb.Maintenance/Alarm', 'maintenance/alarm', unary('read', 'AlarmRequest', 'AlarmResponse', cluster.alarm)],
-  ['etcdserverpb.Auth/Authenticate', 'auth/authenticate', unary(null, 'AuthenticateRequest', 'AuthenticateResponse', cluster.authenticate)],
+  ['etcdserverpb.Auth/Authenticate', 'auth/authenticate', unary(null, 'AuthenticateRequest', 'AuthenticateResponse', auth.authenticate)],
+  ['etcdserverpb.Auth/AuthEnable', 'auth/enable', unary('admin', 'Empty', DONE, auth.enable)],
+  ['etcdserverpb.Auth/AuthDisable', 'auth/disable', unary('admin', 'Empty', DONE, auth.disable)],
+  ['etcdserverpb.Auth/AuthStatus', 'auth/status', unary('read', 'Empty', 'AuthStatusResponse', auth.status)],
+  ['etcdserverpb.Auth/UserAdd', 'auth/user/add', unary('admin', 'AuthUserAddRequest', DONE, auth.userAdd)],
+  ['etcdserverpb.Auth/UserGet', 'auth/user/get', unary('read', 'AuthUserRequest', 'AuthRolesResponse', auth.userGet)],
+  ['etcdserverpb.Auth/UserList', 'auth/user/list', unary('admin', 'Empty', 'AuthUsersResponse', auth.userList)],
+  ['etcdserverpb.Auth/UserDelete', 'auth/user/delete', unary('admin', 'AuthUserRequest', DONE, auth.userDelete)],
+  ['etcdserverpb.Auth/UserChangePassword', 'auth/user/changepw', unary('admin', 'AuthUserChangePasswordRequest', DONE, auth.userChangePassword)],
+  ['etcdserverpb.Auth/UserGrantRole', 'auth/user/grant', unary('admin', 'AuthUserGrantRoleRequest', DONE, auth.userGrantRole)],
+  ['etcdserverpb.Auth/UserRevokeRole', 'auth/user/revoke', unary('admin', 'AuthUserRequest', DONE, auth.userRevokeRole)],
+  ['etcdserverpb.Auth/RoleAdd', 'auth/role/add', unary('admin', 'AuthUserRequest', DONE, auth.roleAdd)],
+  ['etcdserverpb.Auth/RoleGet', 'auth/role/get', unary('read', 'AuthRoleRequest', 'AuthRoleGetResponse', auth.roleGet)],
+  ['etcdserverpb.Auth/RoleList', 'auth/role/list', unary('admin', 'Empty', 'AuthRolesResponse', auth.roleList)],
+  ['etcdserverpb.Auth/RoleDelete', 'auth/role/delete', unary('admin', 'AuthRoleRequest', DONE, auth.roleDelete)],
+  ['etcdserverpb.Auth/RoleGrantPermission', 'auth/role/grant', unary('admin', 'AuthRoleGrantPermissionRequest', DONE, auth.roleGrantPermission)],
+  ['etcdserverpb.Auth/RoleRevokePermission', 'auth/role/revoke', unary('admin', 'AuthRoleRequest', DONE, auth.roleRevokePermission)],
 
   ['etcdserverpb.Cluster/MemberAdd', 'cluster/member/add', instead('run `raft-p2p join` on the new machine')],
   ['etcdserverpb.Cluster/MemberRemove', 'cluster/member/remove', instead('use `raft-p2p members remove`')],
@@ -83,10 +99,10 @@ const BY_JSON_PATH = new Map(
 )
 
 export function grpcMethod(path: string): Method {
-  return BY_GRPC_PATH.get(path) ?? (path.startsWith('/etcdserverpb.Auth/') ? USERS : UNKNOWN)
+  return BY_GRPC_PATH.get(path) ?? UNKNOWN
 }
 
 /** `path` is what follows `/v3/`. */
 export function jsonMethod(path: string): Method {
-  return BY_JSON_PATH.get(path) ?? (path.startsWith('auth/') ? USERS : UNKNOWN)
+  return BY_JSON_PATH.get(path) ?? UNKNOWN
 }

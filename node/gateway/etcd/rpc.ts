@@ -22,7 +22,8 @@ export interface Backend {
   readonly service: Service
   /** The `header` of a response. */
   header(revision: number): object
-  isToken(token: string): boolean
+  /** Returns the token for these credentials, or null if they are wrong. */
+  logIn(name: string, password: string): Promise<string | null>
 }
 
 /** What the gRPC and JSON front ends both get from the gateway. */
@@ -75,17 +76,8 @@ export function requireRole(role: ClientRole | null, wanted: ClientRole): void {
   if (role === null || refusalWithout(role, wanted) !== null) throw PERMISSION_DENIED
 }
 
-/** Runs `work` with a call that belongs to no client. */
-export async function detached<T>(backend: Backend, work: (call: Call) => Promise<T>): Promise<T> {
-  const call = backend.store.begin({ cutOff: () => {} })
-  try {
-    return await work(call)
-  } finally {
-    call.end()
-  }
-}
-
 interface StreamParts extends Omit<Rpc, 'call'> {
+  readonly user: Caller['user']
   readonly reader: Reader
   /** The client wants an error, and no retry, when the cluster has no leader. */
   readonly requiresLeader: boolean
@@ -228,8 +220,8 @@ export class StreamRpc implements Rpc {
   }
 
   #begin(): Call {
-    const { reader } = this.#parts
-    const call = this.backend.store.begin({ cutOff: reader.cutOff, reader })
+    const { reader, user } = this.#parts
+    const call = this.backend.store.begin({ cutOff: reader.cutOff, reader, user })
     this.#calls.add(call)
     return call
   }

@@ -81,6 +81,18 @@ message Alarm { enum Kind { NONE = 0; NOSPACE = 1; CORRUPT = 2; } uint64 memberI
 message AlarmResponse { Header header = 1; repeated Alarm alarms = 2; }
 message AuthenticateRequest { string name = 1; string password = 2; }
 message AuthenticateResponse { Header header = 1; string token = 2; }
+message AuthStatusResponse { Header header = 1; bool enabled = 2; uint64 authRevision = 3; }
+message UserAddOptions { bool no_password = 1; }
+message AuthUserAddRequest { string name = 1; string password = 2; UserAddOptions options = 3; }
+message AuthUserChangePasswordRequest { string name = 1; string password = 2; }
+message AuthUserRequest { string name = 1; string role = 2; }
+message AuthUserGrantRoleRequest { string user = 1; string role = 2; }
+message AuthUsersResponse { Header header = 1; repeated string users = 2; }
+message AuthRolesResponse { Header header = 1; repeated string roles = 2; }
+message Permission { enum Type { READ = 0; WRITE = 1; READWRITE = 2; } Type permType = 1; bytes key = 2; bytes range_end = 3; }
+message AuthRoleRequest { string role = 1; bytes key = 2; bytes range_end = 3; }
+message AuthRoleGrantPermissionRequest { string name = 1; Permission perm = 2; }
+message AuthRoleGetResponse { Header header = 1; repeated Permission perm = 2; }
 `
 
 const { root } = protobuf.parse(SCHEMA)
@@ -150,6 +162,14 @@ export interface Requests {
   LeaderRequest: Fields<'name', Bytes>
   AlarmRequest: Fields<'action', number>
   AuthenticateRequest: Fields<'name' | 'password', string>
+  AuthUserAddRequest: Fields<'name' | 'password', string> &
+    Fields<'options', Fields<'noPassword', boolean> | null>
+  AuthUserChangePasswordRequest: Fields<'name' | 'password', string>
+  AuthUserRequest: Fields<'name' | 'role', string>
+  AuthUserGrantRoleRequest: Fields<'user' | 'role', string>
+  AuthRoleRequest: Span & Fields<'role', string>
+  AuthRoleGrantPermissionRequest: Fields<'name', string> &
+    Fields<'perm', (Span & Fields<'permType', number>) | null>
 }
 
 export const NO_BYTES = new Uint8Array(0)

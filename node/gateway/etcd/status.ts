@@ -2,6 +2,7 @@
 import type { EtcdReason } from '../../../protocol/etcd/messages.ts'
 import type { ErrorCode } from '../../../protocol/protocol.ts'
 import { Refusal } from '../requests/refusal.ts'
+import { isDenial } from '../requests/users/user-service.ts'
 
 /** Each gRPC status that the node uses, with its number, and its HTTP status in the JSON gateway. */
 const CODES = {
@@ -33,7 +34,7 @@ export class Status extends Error {
   }
 }
 
-function etcdStatus(code: Code, text: string): Status {
+export function etcdStatus(code: Code, text: string): Status {
   return new Status(code, `etcdserver: ${text}`)
 }
 
@@ -96,6 +97,7 @@ export function statusOf(thrown: unknown, failed: (error: unknown) => void): Sta
     failed(thrown)
     return new Status('internal', 'the request failed inside the node; its log says why')
   }
+  if (isDenial(thrown.body)) return PERMISSION_DENIED
   const { etcd } = thrown.details
   const meaning =
     etcd === undefined ? MEANINGS[thrown.body.code] : (CODES_OF_REASONS[etcd] ?? 'invalidArgument')

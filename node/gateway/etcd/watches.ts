@@ -5,6 +5,7 @@ import type { WatchEvent } from '../../../protocol/etcd/messages.ts'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { EtcdWatch } from '../requests/etcd/etcd-watch.ts'
 import { Refusal } from '../requests/refusal.ts'
+import { isDenial } from '../requests/users/user-service.ts'
 import type { Streaming, StreamRpc } from './rpc.ts'
 import { bigintOf, fieldBytes, int64Of, keyValueOf, numberOf, type Requests } from './schema.ts'
 import { Status } from './status.ts'
@@ -19,6 +20,8 @@ const PROGRESS_MS = 5000
 const FRAGMENT_BYTES = 1024 * 1024
 /** An upper bound on the encoded size of an event without its keys and values. */
 const EVENT_BYTES = 100
+/** The `cancel_reason` with which etcd refuses a watch outside the user's grants. */
+const DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
 
 interface Watcher {
   readonly id: bigint
@@ -87,11 +90,11 @@ class Watchers {
   }
 
   /** Cancels a watch and confirms it. An unknown id gets no response. */
-  cancel(id: bigint): void {
+  cancel(id: bigint, cancelReason = ''): void {
     const watcher = this.#byId.get(id)
     if (watcher === undefined) return
     this.#remove(watcher)
-    this.#send(this.#revision, { watchId: int64Of(id), canceled: true })
+    this.#send(this.#revision, { watchId: int64Of(id), canceled: true, cancelReason })
     this.#answerProgress()
   }
 
@@ -125,8 +128,9 @@ class Watchers {
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
       const { body, details } = error
-      if (details.etcd === undefined && body.code !== 'too-large') throw this.#endOf(body)
-      this.#refuse(error.message)
+      if (details.etcd === undefined && body.code !== 'too-large' && !isDenial(body))
+        throw this.#endOf(body)
+      this.#refuse(isDenial(body) ? DENIED : error.message)
       return null
     }
   }
@@ -155,7 +159,8 @@ class Watchers {
       if (rpc.isOver) return
       if (!this.#due.delete(watcher)) continue
       watcher.cancel = watcher.watch.next((given) => {
-        if ('code' in given) return rpc.end(this.#endOf(given))
+        if ('code' in given)
+          return isDenial(given) ? this.cancel(watcher.id, DENIED) : rpc.end(this.#endOf(given))
         if ('events' in given) {
           this.#sendEvents(watcher, given.events, given.revision)
           this.#readOn(watcher)

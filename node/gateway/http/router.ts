@@ -91,6 +91,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
   const show = (path: string, role: Route['role'], run: Route['run']): void =>
     add(['GET', 'HEAD'], path, { role, run })
   const { service } = parts
+  const serviceOf = ({ call }: Exchange): Service => call.user?.service ?? service
   show('/', null, sendDashboard)
   show('/healthz', null, (exchange) => answerText(exchange, 'ok'))
   show('/readyz', null, (exchange) => answerReady(service, exchange))
@@ -100,10 +101,10 @@ export function createDispatch(parts: RouteParts): Dispatch {
     exchange.reply({ status: 200, headers: DOCUMENT_HEADERS, body: document })
   })
   show(METRICS_PATH, 'read', (exchange) => {
-    exchange.reply({ status: 200, headers: METRICS_HEADERS, body: service.metrics() })
+    exchange.reply({ status: 200, headers: METRICS_HEADERS, body: serviceOf(exchange).metrics() })
   })
   show('/v1/status', 'read', (exchange) => {
-    exchange.json(service.status(), { headers: { 'raft-role': exchange.caller?.role } })
+    exchange.json(serviceOf(exchange).status(), { headers: { 'raft-role': exchange.caller?.role } })
   })
   show('/v1/members', 'read', (exchange) => exchange.json(service.status().members))
   show('/v1/leader', 'read', (exchange) => {
@@ -170,7 +171,7 @@ function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void 
   exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
   // Authenticate before answering 404, so that a stranger cannot learn which paths exist.
-  const caller = ticketHolderOf(parts, exchange) ?? parts.access(request)
+  const caller = ticketHolderOf(parts, exchange) ?? parts.access(request, path === METRICS_PATH)
   const serve = (known: Caller | Refusal) => serveCaller(parts, find, exchange, route, known)
   return caller instanceof Promise ? caller.then(serve) : serve(caller)
 }
@@ -186,7 +187,7 @@ function serveCaller(
   if (caller instanceof Refusal) throw caller
   // While the caller was authenticated, the client may have gone, or the node may have answered that it is stopping.
   if (exchange.answered) return
-  exchange.caller = caller
+  exchange.identify(caller)
   exchange.header(corsHeaders(request))
   const priority = caller.role !== 'admin' ? 'ordinary' : route?.isData ? 'admin' : 'operator'
   if (!parts.admit(request, priority)) {

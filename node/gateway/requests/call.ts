@@ -5,6 +5,7 @@
 import type { Ask, Effect, ServiceAnswer } from '../../service.ts'
 import type { Reader, ReadScheduler } from './read-scheduler.ts'
 import { errorBody, Refusal, refuse } from './refusal.ts'
+import type { User } from './users/user-service.ts'
 
 const CROWDED = 'too many reads are queued on this node; try again later'
 /** Data up to this size is converted at once. Larger data waits for the read budget. */
@@ -12,6 +13,8 @@ const BRIEF_BYTES_MAX = 2048
 const GONE = 'the client has gone'
 
 export interface CallOptions {
+  readonly user?: User | undefined
+  readonly address?: string | undefined
   /** Ends the connection of a client that does not take its answers. */
   readonly cutOff: () => void
   /** The read-budget account that the calls of one connection share, if any. Its owner ends it. Such a call cannot use `inSlices`. */
@@ -23,6 +26,12 @@ export interface CallOptions {
 }
 
 export class Call {
+  /** The named user whose grants limit the call. It is undefined for a caller with a role on all keys, and before the caller is known. */
+  user: User | undefined
+  /** Where the call comes from, for the log. */
+  readonly address: string | undefined
+  #expired: Refusal | null = null
+  #isOpenEnded = false
   /** The call's account in the read budget, which counts its unread bytes. The front end tells it which were queued and which have left. */
   readonly reader: Reader
   readonly idempotencyKey: string | undefined
@@ -33,7 +42,12 @@ export class Call {
   /** Ends what the call waits for, with this error. */
   #abandon: ((refusal: Refusal) => void) | null = null
 
-  constructor(reads: ReadScheduler, { cutOff, reader, idempotencyKey, traced }: CallOptions) {
+  constructor(
+    reads: ReadScheduler,
+    { cutOff, reader, idempotencyKey, traced, user, address }: CallOptions,
+  ) {
+    this.user = user
+    this.address = address
     this.reader = reader ?? reads.open(cutOff)
     this.#ownsReader = reader === undefined
     this.idempotencyKey = idempotencyKey
@@ -55,6 +69,17 @@ export class Call {
     if (this.#abandon === null) return false
     this.#abandon(refusal)
     return true
+  }
+
+  /** Declares that the call may wait without a time limit, as for a lock. Such a call ends when its credentials expire. */
+  becomeOpenEnded(): void {
+    this.#isOpenEnded = true
+  }
+
+  /** Records that the caller's credentials have expired. An ordinary call still finishes. */
+  expire(refusal: Refusal): void {
+    this.#expired = refusal
+    if (this.#isOpenEnded) this.abandon(refusal)
   }
 
   /** Ends the call once its answer has left or its client has gone. It must be called for every call. */
@@ -144,6 +169,7 @@ export class Call {
     maybeApplied: boolean,
   ): Promise<T> {
     if (this.#isOver) throw refuse('closing', GONE)
+    if (this.#expired !== null && this.#isOpenEnded) throw this.#expired
     return new Promise((resolve, reject) => {
       let release = (): void => {}
       let settled = false

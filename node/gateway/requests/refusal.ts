@@ -6,6 +6,7 @@ import {
   errorBody,
   errorBodyIn,
 } from '../../../protocol/protocol.ts'
+import type { ChangeOutcome } from '../../../protocol/users.ts'
 
 export { errorBody } from '../../../protocol/protocol.ts'
 
@@ -17,6 +18,8 @@ export interface RefusalDetails {
   readonly isKeyReused?: true
   /** The reason in etcd's terms, when `EtcdStore` refuses a request. */
   readonly etcd?: EtcdReason
+  /** Why a user or role could not be read or changed. */
+  readonly change?: Exclude<ChangeOutcome, 'done'>
 }
 
 /** Thrown to end a request with this error. */

@@ -42,6 +42,7 @@ import {
   writeKvOperation,
   writeKvQuery,
 } from '../../../protocol/protocol.ts'
+import { DENIED } from '../../../protocol/users.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { Call, type CallOptions } from './call.ts'
@@ -52,6 +53,8 @@ import { ReadScheduler } from './read-scheduler.ts'
 import { conditionFailed, invalidField, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'
+import { PERMISSION_DENIED } from './users/user-service.ts'
+import { UserStore } from './users/user-store.ts'
 import { beginWatch, type PrintChanges, type Watch, type WatchRequest } from './watch.ts'
 
 /** The answer to a query, and the state that it was read from. */
@@ -88,6 +91,7 @@ export class Store {
   readonly longReads: LongReads
   /** The same keys and leases, with etcd's semantics. */
   readonly etcd: EtcdStore
+  readonly users: UserStore
   readonly #service: Service
   readonly #writer: SessionWriter
 
@@ -104,6 +108,11 @@ export class Store {
       pendingMax: limits.pendingWritesMax,
       openTimeoutMs: limits.requestTimeoutMs,
     })
+    this.users = new UserStore({
+      service,
+      write: (call, operation) => this.#write(call, operation),
+      catchUp: (call) => this.#prepareEncoded(call, new Uint8Array(0), 'linearizable'),
+    })
     this.etcd = new EtcdStore({
       service,
       limits,
@@ -116,6 +125,19 @@ export class Store {
   /** Creates the Call for one request. The front end must end it. */
   begin(options: CallOptions): Call {
     return new Call(this.reads, options)
+  }
+
+  /** Runs `work` with a call that no connection owns, and so continues when a client disconnects. */
+  async detached<T>(
+    caller: Pick<CallOptions, 'user' | 'address'>,
+    work: (call: Call) => Promise<T>,
+  ): Promise<T> {
+    const call = this.begin({ cutOff: () => {}, user: caller.user, address: caller.address })
+    try {
+      return await work(call)
+    } finally {
+      call.end()
+    }
   }
 
   /** Refuses the writes that wait for a session, and all later ones that need it. Idempotent. */
@@ -257,8 +279,12 @@ export class Store {
   async watch(call: Call, request: WatchRequest, print: PrintChanges): Promise<Watch> {
     requireBound(request.target, this.limits)
     const { requestTimeoutMs: timeoutMs } = this.limits
-    const parts = { service: this.#service, reader: call.reader, timeoutMs }
+    const parts = { service: this.#serviceOf(call), reader: call.reader, timeoutMs }
     return beginWatch(parts, call, request, print)
+  }
+
+  #serviceOf(call: Call): Service {
+    return call.user?.service ?? this.#service
   }
 
   #encodeMultiKey(operation: MultiKeyOperation): Uint8Array {
@@ -269,11 +295,16 @@ export class Store {
   async #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
     const { requestTimeoutMs: timeoutMs } = this.limits
     const name = call.idempotencyKey
-    if (name !== undefined) return writeKeyed(this.#service, call, { name, operation, timeoutMs })
+    if (name !== undefined)
+      return writeKeyed(this.#serviceOf(call), call, { name, operation, timeoutMs })
     const answer = await call.askMachine('write', (done) =>
-      this.#writer.write({ operation, timeoutMs }, done),
+      this.#writer.write(
+        { operation: call.user?.enclose(operation) ?? operation, timeoutMs },
+        done,
+      ),
     )
     if (!answer.ok) throw new Refusal(answer.error)
+    if (answer.body[0] === DENIED) throw new Refusal(PERMISSION_DENIED)
     return answer.body
   }
 
@@ -303,7 +334,7 @@ export class Store {
   #askRead(call: Call, query: Uint8Array, consistency: Consistency): Promise<ServiceAnswer> {
     const { requestTimeoutMs: timeoutMs } = this.limits
     return call.askMachine('read', (done) =>
-      this.#service.request(
+      this.#serviceOf(call).request(
         { type: 'query', query, consistency, timeoutMs, isDeferred: true },
         done,
       ),

@@ -48,6 +48,7 @@ export function answerWatch(
   push?: Push,
 ): () => void {
   let isWanted = true
+  let hasCaughtUp = false
   let cancel = (): void => {}
   const settle = (given: WatchRead | ErrorBody): void => {
     if (!isWanted) return
@@ -59,7 +60,9 @@ export function answerWatch(
       if (!isWanted) return 0
       const given = service.readChanges(at, scope)
       if ('code' in given) {
-        settle(given)
+        // This node may not have applied the user's grant yet.
+        if (given.code === 'unauthorised' && !hasCaughtUp) readCaughtUp(at)
+        else settle(given)
         return 0
       }
       if (given.body.length > bytesMax) return null
@@ -82,13 +85,14 @@ export function answerWatch(
     if (!isTaken)
       settle(errorBody('overloaded', 'too many reads are queued on this node; try again later'))
   }
-  if (cursor.from > 0) read(cursor, !cursor.isBrief)
-  else {
-    cancel = catchUp({ service, timeoutMs }, cursor, (error) => {
-      if (error === null) read(cursor, false)
-      else settle(error)
-    })
+  const readCaughtUp = (at: WatchCursor): void => {
+    hasCaughtUp = true
+    cancel = catchUp({ service, timeoutMs }, at, (error) =>
+      error === null ? read(at, false) : settle(error),
+    )
   }
+  if (cursor.from > 0) read(cursor, !cursor.isBrief)
+  else readCaughtUp(cursor)
   return () => {
     isWanted = false
     cancel()
@@ -117,7 +121,7 @@ function catchUp(
   const never = cursorAt(cursor, { from: Number.MAX_SAFE_INTEGER, skip: 0 })
   const cancelWait = service.awaitChange(never, () => {
     const given = service.readChanges(never)
-    if (!('code' in given)) return
+    if (!('code' in given) || given.code === 'unauthorised') return
     cancel()
     done(given)
   })

@@ -17,7 +17,13 @@ import {
 import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
-import { refusalWithout, TOKEN_EXPIRED, withoutAdmin } from '../access/access.ts'
+import {
+  isLockedOut,
+  refusalWithout,
+  TOKEN_EXPIRED,
+  USER_REVOKED,
+  withoutAdmin,
+} from '../access/access.ts'
 import type { TokenEpochs } from '../access/client-tokens.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
@@ -29,6 +35,8 @@ import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
 import { type Checks, refusalOf, requireBound, requireSize } from '../requests/request-checks.ts'
 import type { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
+import { isUserOperation, type UserOperation } from '../requests/users/user-operations.ts'
+import { ALL_KEYS, PERMISSION_DENIED, type User } from '../requests/users/user-service.ts'
 import { answerWatch, type Push, pushWithin } from '../requests/watch-answers.ts'
 import { ClientBackup } from './client-backup.ts'
 import { type ClientSocket, ClientWriter } from './client-writer.ts'
@@ -52,6 +60,9 @@ const OVER_SHARE = encodeJson(
 export type Report = 'status' | 'metrics'
 
 export interface AdmittedClient {
+  readonly user?: User | undefined
+  /** Runs an operation on users in the name of this client. */
+  readonly manageUsers?: (operation: UserOperation, args: unknown) => Promise<object>
   readonly role: ClientRole
   /** The epoch of the token or secret with which the client was admitted. */
   readonly epoch: number | undefined
@@ -80,8 +91,9 @@ export class ClientConnection {
   readonly #socket: ClientSocket
   #role: ClientRole
   #epoch: number | undefined
-  /** Whether the client's token or secret belongs to an expired epoch. */
-  #isExpired = false
+  /** Why the client's credentials are not valid any more, or null while they are. */
+  #expiry: string | null = null
+  readonly #admitted: AdmittedClient
   readonly #leaseHolder: LeaseHolder | undefined
   readonly #parts: ClientParts
   readonly #reader: Reader
@@ -100,6 +112,7 @@ export class ClientConnection {
     const { role, epoch, origin, leaseHolder } = admitted
     this.#socket = socket
     this.#role = role
+    this.#admitted = admitted
     this.#epoch = epoch
     this.#leaseHolder = leaseHolder
     this.#openings = new SessionOpenings(parts.service, origin, parts.limits)
@@ -139,17 +152,25 @@ export class ClientConnection {
       return
     }
     this.#role = withoutAdmin(this.#role)
-    if (this.#epoch === earlier?.epoch) return
-    this.#isExpired = true
+    if (this.#epoch !== earlier?.epoch) this.#expire(TOKEN_EXPIRED)
+  }
+
+  checkUser(): void {
+    if (isLockedOut(this.#admitted)) this.#expire(USER_REVOKED)
+  }
+
+  #expire(reason: string): void {
+    this.#expiry = reason
     for (const { requestId } of [...this.#polls.values()]) {
-      this.#endPoll(requestId, errorBody('unauthorised', TOKEN_EXPIRED))
+      this.#endPoll(requestId, errorBody('unauthorised', reason))
     }
     this.#closeIfExpired()
   }
 
   /** Closes an expired client once its open requests are answered: one of them may be the request that renewed the secret. */
   #closeIfExpired(): void {
-    if (this.#isExpired && this.#openRequests() === 0) this.leave(CLOSE.unauthorised, TOKEN_EXPIRED)
+    if (this.#expiry !== null && this.#openRequests() === 0)
+      this.leave(CLOSE.unauthorised, this.#expiry)
   }
 
   leave(code: number = CLOSE.goingAway, reason = 'the node is stopping'): void {
@@ -206,8 +227,8 @@ export class ClientConnection {
     if (request.type === 'unwatch') {
       return this.#endPoll(requestId, errorBody('closing', UNWATCHED))
     }
-    if (this.#isExpired)
-      return this.send(errorAnswer(requestId, errorBody('unauthorised', TOKEN_EXPIRED)))
+    if (this.#expiry !== null)
+      return this.send(errorAnswer(requestId, errorBody('unauthorised', this.#expiry)))
     if (this.#openRequests() >= this.#parts.limits.inFlightMax) {
       const error = errorBody(
         'overloaded',
@@ -362,8 +383,9 @@ export class ClientConnection {
     this.#pending.add(pending)
     const isTaken = this.#reader.ask(0, () => {
       if (!this.#pending.delete(pending)) return 0
-      const json = this.#parts.reportJson(report)
-      this.send({ type: 'json', requestId, json })
+      const isDenied = report === 'metrics' && this.#admitted.user?.mayRead(ALL_KEYS) === false
+      const json = isDenied ? encodeJson(PERMISSION_DENIED) : this.#parts.reportJson(report)
+      this.send({ type: isDenied ? 'error' : 'json', requestId, json })
       this.#closeIfExpired()
       return json.length
     })
@@ -425,7 +447,12 @@ export class ClientConnection {
       if (this.#pending.delete(pending)) this.send(answer)
       this.#closeIfExpired()
     }
-    this.#parts.service.admin(name, args).then(
+    const { manageUsers } = this.#admitted
+    const running =
+      manageUsers && isUserOperation(name)
+        ? manageUsers(name, args)
+        : this.#parts.service.admin(name, args)
+    running.then(
       (result) => settle({ type: 'json', requestId, json: encodeJson(result ?? null) }),
       (failure) => settle(errorAnswer(requestId, errorBodyOf(failure))),
     )
@@ -489,7 +516,7 @@ export class ClientConnection {
     this.#batches.cancel()
     this.#forgetRequests()
     this.#backup.close()
-    if (!this.#isExpired) this.#leaseHolder?.closed()
+    if (this.#expiry === null) this.#leaseHolder?.closed()
     this.#parts.ended()
   }
 }

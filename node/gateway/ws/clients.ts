@@ -48,13 +48,15 @@ export class Clients {
   }
 
   accept(socket: ClientSocket, admitted: AdmittedClient): void {
+    const { user } = admitted
+    const service = user?.restrict(this.#service) ?? this.#service
     const client: ClientConnection = new ClientConnection(socket, admitted, {
-      service: this.#service,
+      service,
       limits: this.#limits,
       checks: this.#checks,
       reads: this.#reads,
       shares: this.shares,
-      reportJson: (report) => this.#reportJson(report),
+      reportJson: (report) => (user ? encodeJson(service[report]()) : this.#reportJson(report)),
       ended: () => {
         this.#clients.delete(client)
         if (this.#clients.size === 0) this.#emptied()
@@ -69,6 +71,11 @@ export class Clients {
   renew(tokens: TokenEpochs): void {
     this.#tokens = tokens
     for (const client of this.#clients) client.renew(tokens)
+  }
+
+  /** Closes the clients of users that are locked out. */
+  checkUsers(): void {
+    for (const client of this.#clients) client.checkUser()
   }
 
   /** Answers what is pending with `closing` and closes the sockets. `terminate` cuts the clients that do not close. */

@@ -237,6 +237,7 @@ const COMMON_ERRORS: readonly ErrorCode[] = [
   ...(['bad-request', 'unauthorised', 'forbidden-origin', 'wrong-cluster'] as const),
   ...(['overloaded', 'internal', 'no-leader', 'not-founded', 'closing', 'timeout'] as const),
 ]
+const GRANTED_KEYS = { oneOf: [TEXT, object({ from: TEXT, to: orNull(TEXT) })] }
 const FIELDS: Readonly<Record<Field, Json>> = {
   id: { type: ['string', 'integer'], description: 'a member: its id, name, or start of its key' },
   with: { type: ['string', 'integer'], description: 'the stand-by that votes instead' },
@@ -249,8 +250,22 @@ const FIELDS: Readonly<Record<Field, Json>> = {
   graceMs: { ...WHOLE, description: 'how long the old tokens stay valid' },
   validMs: { ...WHOLE, description: 'how long the invitation is valid' },
   role: oneOfWords('read', 'write', 'admin'),
+  name: { ...TEXT, description: 'the name of a user' },
+  read: { ...list(GRANTED_KEYS), description: 'prefixes and ranges to read' },
+  write: { ...list(GRANTED_KEYS), description: 'prefixes and ranges to read and write' },
 }
 
+const USER = object({
+  ...{ name: TEXT, isRevoked: FLAG, hasToken: FLAG, hasPassword: FLAG, roles: list(TEXT) },
+  grants: list(
+    object(
+      { access: oneOfWords('read', 'write', 'readwrite'), keys: GRANTED_KEYS },
+      { role: TEXT },
+    ),
+  ),
+})
+const CHANGED_USER = object({ name: TEXT })
+const USER_TOKEN = object({ name: TEXT, token: TEXT })
 const CHANGE = ref('Change')
 const ADMIN_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, answer: Json]>> = {
   'members.add': ['admit a node that waits, as a stand-by', CHANGE],
@@ -263,6 +278,13 @@ const ADMIN_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, 
   'token.rotate': ['renew the secret, and with it all tokens', CHANGE],
   invite: ['an invitation for new machines', object({ clusterId: TEXT, key: orNull(TEXT) })],
   'config.set': ['change the settings that all nodes share', CHANGE],
+  'users.list': ['the named users', object({ users: list(USER) })],
+  'users.show': ['one user with its grants', USER],
+  'users.add': ['add a user; its token is shown only here', USER_TOKEN],
+  'users.grant': ['give a user more grants', CHANGED_USER],
+  'users.revoke': ['take these grants away or, if none is named, lock the user out', CHANGED_USER],
+  'users.token': ['replace the token of a user, and readmit a revoked one', USER_TOKEN],
+  'users.remove': ['remove a user', CHANGED_USER],
 }
 
 const ADMIN_DESCRIPTIONS = Object.fromEntries(

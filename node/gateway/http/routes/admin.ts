@@ -1,5 +1,5 @@
 /**
- * Changes of the cluster itself, over HTTP: members, leader, settings. This file checks the shape of a request and passes it on by name.
+ * Changes of the cluster itself, over HTTP: members, leader, settings, users. This file checks the shape of a request and passes it on by name.
  * The leader decides whether the change may be made now.
  */
 import { decodeJsonObject } from '../../../../base/json.ts'
@@ -9,6 +9,12 @@ import type { Service } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
 import { errorBody, errorBodyOf, invalidField, Refusal, refuse } from '../../requests/refusal.ts'
+import type { Store } from '../../requests/store.ts'
+import {
+  isUserOperation,
+  runUserOperation,
+  USER_FIELDS,
+} from '../../requests/users/user-operations.ts'
 import type { Exchange } from '../wire/exchange.ts'
 
 /** The size limit of a body. A request only names members and settings, so it needs far less. */
@@ -18,6 +24,7 @@ const ID_CHARS_MAX = 128
 
 export interface AdminParts {
   readonly service: Service
+  readonly store: Store
   readonly limits: GatewayLimits
 }
 
@@ -29,9 +36,12 @@ const MEMBER: Check = [
 ]
 const SWITCH: Check = ['true or false', flag]
 const PERIOD: Check = ['a non-negative integer of milliseconds', integer(0)]
+const GRANTED: Check = ['a list of prefixes and ranges', Array.isArray]
 const FIELDS = {
   ...{ id: MEMBER, with: MEMBER, to: MEMBER },
   ...{ dryRun: SWITCH, revoke: SWITCH, once: SWITCH, graceMs: PERIOD, validMs: PERIOD },
+  name: ['a string', (value) => typeof value === 'string'],
+  ...{ read: GRANTED, write: GRANTED },
   role: ['read, write or admin', oneOf(CLIENT_ROLES)],
   ifConfig: ['the index of a configuration', integer(1)],
   settings: ['an object of names and values', isObject],
@@ -39,7 +49,7 @@ const FIELDS = {
 export type Field = keyof typeof FIELDS
 
 /** These fields are required by every admin operation that takes them. */
-export const REQUIRED: readonly Field[] = ['id', 'settings']
+export const REQUIRED: readonly Field[] = ['id', 'settings', 'name']
 
 /** The fields of each admin operation, by its name. `members.add` is at /v1/members/add; `config.set` is PUT /v1/config. */
 export const ADMIN_FIELDS = {
@@ -53,6 +63,7 @@ export const ADMIN_FIELDS = {
   'token.rotate': ['graceMs', 'revoke'],
   invite: ['once', 'validMs'],
   'config.set': ['settings', 'dryRun', 'ifConfig'],
+  ...USER_FIELDS,
 } as const satisfies Record<string, readonly Field[]>
 
 export type AdminOperation = keyof typeof ADMIN_FIELDS
@@ -69,7 +80,12 @@ export async function runAdminOperation(
 ): Promise<void> {
   const bytes = await exchange.body('the body of an admin request', BODY_BYTES_MAX)
   requireBoundedJson(bytes, parts.limits)
-  exchange.json(await ask(parts, exchange, name, parseArguments(name, bytes)))
+  const args = parseArguments(name, bytes)
+  exchange.json(
+    await (isUserOperation(name)
+      ? runUserOperation(parts.store.users, exchange.call, name, args)
+      : ask(parts, exchange, name, args)),
+  )
 }
 
 export async function showConfig(parts: AdminParts, exchange: Exchange): Promise<void> {

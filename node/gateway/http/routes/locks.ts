@@ -19,12 +19,13 @@ import {
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
 import { errorBody, invalidField, Refusal, refuse } from '../../requests/refusal.ts'
 import type { Store } from '../../requests/store.ts'
+import type { User } from '../../requests/users/user-service.ts'
 import type { Exchange } from '../wire/exchange.ts'
 import { pageOf, printPage } from './kv.ts'
 import { jsonBody } from './multi-key.ts'
 
-/** Returns the delegate: a client inside the node that waits on behalf of HTTP callers. It is created at the first request that needs it. */
-export type FindDelegate = () => Promise<Delegate>
+/** Returns the delegate: a client inside the node that waits on behalf of HTTP callers. Each named user has its own, with its grants. */
+export type FindDelegate = (user?: User) => Promise<Delegate>
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -132,6 +133,7 @@ function delegated<T>(
   find: FindDelegate,
   run: (delegate: Delegate, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
+  call.becomeOpenEnded()
   return call.wait((resolve, reject, onAbandon) => {
     const stop = new AbortController()
     onAbandon(() => stop.abort())
@@ -139,7 +141,7 @@ function delegated<T>(
       if (!(error instanceof RaftError)) return reject(error)
       reject(new Refusal(errorBodyIn(error) ?? errorBody('closing', error.message, true)))
     }
-    find()
+    find(call.user)
       .then((delegate) => run(delegate, stop.signal))
       .then(resolve, failed)
   }, true)

@@ -2,9 +2,10 @@
 
 import { isInteger } from '../../../../base/pure/shapes.ts'
 import type { Service } from '../../../service.ts'
-import type { Caller } from '../../access/access.ts'
+import { type Caller, USER_REVOKED } from '../../access/access.ts'
 import type { TokenEpochs } from '../../access/client-tokens.ts'
-import { holderOfTicket, issueTicket, TICKET_MS } from '../../access/tickets.ts'
+import { holderOfTicket, issueTicket, TICKET_MS, userInTicket } from '../../access/tickets.ts'
+import type { UserAccess } from '../../access/user-access.ts'
 import { invalidField, Refusal, refuse } from '../../requests/refusal.ts'
 import type { Store } from '../../requests/store.ts'
 import { declaredNames } from '../openapi/declared-inputs.ts'
@@ -24,6 +25,7 @@ import { jsonBody } from './multi-key.ts'
 export interface TicketParts {
   readonly service: Service
   readonly store: Store
+  readonly userAccess: UserAccess
   /** Returns the tokens that are currently valid. */
   readonly tokens: () => TokenEpochs
 }
@@ -47,19 +49,32 @@ export async function sendTicket(parts: TicketParts, exchange: Exchange): Promis
   if (!isInteger(validMs, minimum) || validMs > maximum) {
     throw invalidField('validMs', `an integer from ${minimum} to ${maximum}`, validMs)
   }
-  const ticket = issueTicket(parts.tokens(), exchange.caller?.epoch, Date.now() + validMs)
+  const ticket = issueTicket(
+    parts.tokens(),
+    exchange.caller?.epoch,
+    Date.now() + validMs,
+    exchange.call.user,
+  )
   exchange.json({ ticket, validMs })
 }
 
 /** Authenticates a request by its ticket. Returns null when it has no ticket, has an Authorization header, or its route accepts no tickets. */
-export function ticketHolderOf(parts: TicketParts, exchange: Exchange): Caller | Refusal | null {
+export function ticketHolderOf(
+  parts: TicketParts,
+  exchange: Exchange,
+): Caller | Refusal | Promise<Caller | Refusal> | null {
   const { target, operation } = exchange
   const { authorization, origin = null, 'last-event-id': last = '' } = exchange.request.headers
   const ticket = wordOf(target, 'ticket')
   if (ticket === null || authorization !== undefined || operation === null) return null
   if (!declaredNames(operation, 'query').includes('ticket')) return null
   const holder = holderOfTicket(parts.tokens(), { ticket, lastEventId: String(last), origin })
-  if (!(holder instanceof Refusal)) return holder
+  if (!(holder instanceof Refusal)) {
+    const named = userInTicket(ticket)
+    if (named === null) return holder
+    const user = parts.userAccess.userOf(named.name, named.generation)
+    return parts.userAccess.orCaughtUp(() => user.rank && { ...holder, user }, USER_REVOKED)
+  }
   // A node that has not caught up may not know the newest tokens. It answers with a retriable error, since a 401 would end the EventSource.
   const { ready, reason } = parts.service.readiness()
   return ready ? holder : refuse('no-leader', reason)

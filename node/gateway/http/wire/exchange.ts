@@ -28,7 +28,7 @@ export class Exchange {
   /** The OpenAPI description of the request's route, or null until the route is found. */
   operation: Operation | null = null
   /** Who sent the request. It is null before authentication, and for routes that are open to every caller. */
-  caller: Caller | null = null
+  #caller: Caller | null = null
   readonly hasBody: boolean
   readonly #headers: OutgoingHttpHeaders = {
     'cache-control': 'no-store',
@@ -49,6 +49,16 @@ export class Exchange {
       closed(this)
       this.#source?.close()
     }
+  }
+
+  get caller(): Caller | null {
+    return this.#caller
+  }
+
+  /** Records the authenticated caller, whose grants then limit the call. */
+  identify(caller: Caller): void {
+    this.#caller = caller
+    this.call.user = caller.user
   }
 
   get answered(): boolean {
@@ -141,9 +151,10 @@ export class Exchange {
     else if (!this.call.abandon(refusal)) this.refuse(refusal)
   }
 
-  /** Called when the caller's token expires. An ordinary request is still answered, but an endless stream is ended. */
+  /** Called when the caller's token expires. An ordinary request is still answered, but an endless stream or a wait for a lock is ended. */
   expire(error: ErrorBody): void {
     this.#expired = error
+    this.call.expire(new Refusal(error))
     this.#source?.interrupt?.(error)
   }
 }

@@ -30,6 +30,7 @@ import type { GatewayLimits } from '../../limits.ts'
 import type { Call } from '../call.ts'
 import type { Job, LongReads } from '../long-reads.ts'
 import { Refusal, refuse } from '../refusal.ts'
+import { PERMISSION_DENIED } from '../users/user-service.ts'
 import { refuseEtcd, requireKvRequest } from './etcd-checks.ts'
 import { EtcdWatch, rangeOfWatch } from './etcd-watch.ts'
 
@@ -127,16 +128,15 @@ export class EtcdStore {
    * waits while this node has no leader, now and later. Any other fails then.
    */
   async watch(call: Call, request: WatchCreateRequest, isPatient = false): Promise<EtcdWatch> {
-    const { service, limits } = this.#parts
+    const { limits } = this.#parts
+    const { service } = call.user ?? this.#parts
     const scope = { range: rangeOfWatch(request, limits), isPatient }
     const parts = { service, reader: call.reader, timeoutMs: limits.requestTimeoutMs, scope }
     for (;;) {
       try {
-        return new EtcdWatch(
-          parts,
-          request,
-          await this.#ask<Revisions>(call, { type: 'revisions' }),
-        )
+        const revisions = await this.#ask<Revisions>(call, { type: 'revisions' })
+        if (call.user?.mayRead(scope.range) === false) throw new Refusal(PERMISSION_DENIED)
+        return new EtcdWatch(parts, request, revisions)
       } catch (error) {
         const code = error instanceof Refusal ? error.body.code : null
         const mayRecover = (code === 'no-leader' || code === 'timeout') && service.watched?.()
@@ -206,7 +206,7 @@ export class EtcdStore {
     sendLong: SendLong<Result, Printed> | undefined,
   ): Promise<Printed | typeof MISROUTED | typeof LONG> {
     return this.#parts.longReads.run(call, async (job) => {
-      job.read = this.#parts.service.beginLongRead?.(query) ?? null
+      job.read = (call.user ?? this.#parts).service.beginLongRead?.(query) ?? null
       if (job.read === null)
         throw refuse('no-leader', 'this node cannot read its state now; ask another node')
       const { body, lists } = await job.select(job.read.work)

@@ -1,0 +1,203 @@
+/**
+ * Authenticates named users, on top of the rules of access.ts. The first of these that a request has decides: a token, a client certificate, being
+ * the node's own user, and an address in a network of `--network-user`.
+ */
+import { createHmac } from 'node:crypto'
+import { isIP, type Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
+import type { NetworkUser } from '../../../options/network-users.ts'
+import { BY_NAME, BY_NAME_OR_WRITER, isName } from '../../../protocol/users.ts'
+import type { Account, Service, UserDirectory } from '../../service.ts'
+import { Refusal, refuse } from '../requests/refusal.ts'
+import type { Store } from '../requests/store.ts'
+import { hashOfToken, isSameText, USER_TOKEN_PREFIX } from '../requests/users/secrets.ts'
+import { User } from '../requests/users/user-service.ts'
+import {
+  type Access,
+  type AccessOptions,
+  type Asking,
+  type Caller,
+  hostnameOf,
+  isLoopbackHost,
+  isOfProxy,
+  knowsToken,
+  tokenOf,
+  USER_REVOKED,
+} from './access.ts'
+
+/** A password is exchanged for a login token: this prefix, the user's name, a dot and a signature. Every node can check it without any state. */
+const LOGIN_PREFIX = 'login.'
+/** The most User objects that are kept for reuse. */
+const CACHED_MAX = 10_000
+
+type Judged = Caller | Refusal
+
+interface UserAccessParts {
+  readonly service: Service
+  readonly store: Store
+  readonly networkUsers: readonly NetworkUser[]
+  readonly options: () => AccessOptions
+  /** Judges the callers that are no named user. */
+  readonly roleAccess: Access
+}
+
+export class UserAccess {
+  readonly #parts: UserAccessParts
+  readonly #users = new Map<string, User>()
+  /** The read of the users that runs, and the one that will follow it. Strangers cause these reads, so they share them. */
+  #reading: Promise<unknown> = Promise.resolve()
+  #nextReading: Promise<UserDirectory | Refusal> | null = null
+
+  constructor(parts: UserAccessParts) {
+    this.#parts = parts
+  }
+
+  readonly access: Access = (request, takesAnyCertificate = false) => {
+    const { roleAccess, networkUsers } = this.#parts
+    const token = tokenOf(request)
+    if (token !== null)
+      return isOfUser(token)
+        ? this.#byToken(token, request.headers.origin ?? null)
+        : roleAccess(request)
+    const judged = this.#byCertificate(request, takesAnyCertificate) ?? roleAccess(request)
+    if (networkUsers.length === 0) return judged
+    const orByNetwork = (one: Judged): Judged | Promise<Judged> =>
+      one instanceof Refusal && one.message !== USER_REVOKED
+        ? (this.#byNetwork(request) ?? one)
+        : one
+    return judged instanceof Promise ? judged.then(orByNetwork) : orByNetwork(judged)
+  }
+
+  /** Returns the token for a name and password, or null if they are wrong. Any valid token serves as a password too, whatever the name. */
+  async logIn(name: string, password: string): Promise<string | null> {
+    if (knowsToken(this.#parts.options(), password)) return password
+    const users = await this.#readUsers()
+    if (users instanceof Refusal && users.body.code === 'unsupported') return null
+    if (users instanceof Refusal) throw users
+    if (users.userWithToken(hashOfToken(password)) !== null) return password
+    const user = users.find('user', name)
+    const matches = await this.#parts.store.users.passwords.matches(
+      password,
+      user?.passwordHash ?? null,
+    )
+    return matches && user !== null ? this.#loginTokenOf(user) : null
+  }
+
+  /** Returns the User of this name and generation, whether or not it is valid. */
+  userOf(name: string, generation: number): User {
+    const key = `${generation} ${name}`
+    if (this.#users.size >= CACHED_MAX) this.#users.clear()
+    const user = this.#users.get(key) ?? new User(this.#parts.service, name, generation)
+    this.#users.set(key, user)
+    return user
+  }
+
+  /** Returns what `find` finds. If that is nothing, this node may merely lag, so it catches up and tries again before it refuses with `reason`. */
+  orCaughtUp(find: () => Caller | null, reason: string): Judged | Promise<Judged> {
+    return (
+      find() ??
+      this.#readUsers().then((users) => {
+        const isUnsure = users instanceof Refusal && users.body.code !== 'unsupported'
+        return (
+          find() ??
+          (isUnsure
+            ? refuse('no-leader', 'this node cannot look up users now; try another node')
+            : refuse('unauthorised', reason))
+        )
+      })
+    )
+  }
+
+  #byToken(token: string, origin: string | null): Judged | Promise<Judged> {
+    return this.orCaughtUp(() => {
+      const user = this.#holderOf(token)
+      return user && this.#callerOf(user.name, user.generation, origin)
+    }, 'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced')
+  }
+
+  #holderOf(token: string): Account | null {
+    const users = this.#parts.service.users?.()
+    if (token.startsWith(USER_TOKEN_PREFIX)) return users?.userWithToken(hashOfToken(token)) ?? null
+    const user = users?.find('user', Buffer.from(token.split('.')[1] ?? '', 'base64url').toString())
+    return user?.passwordHash && isSameText(token, this.#loginTokenOf(user)) ? user : null
+  }
+
+  /** The token is signed with the admin token, so that the stored hash alone cannot make one. It ends with either of them. */
+  #loginTokenOf({ name, generation, passwordHash }: Account): string {
+    const signature = createHmac('sha256', this.#parts.options().tokens.admin).update(
+      `login ${generation} ${passwordHash} ${name}`,
+    )
+    return `${LOGIN_PREFIX}${Buffer.from(name).toString('base64url')}.${signature.digest('base64url')}`
+  }
+
+  #byCertificate(request: Asking, takesAny: boolean): Judged | Promise<Judged> | null {
+    // A browser sends its client certificate on behalf of any web page, so certificates count only for other programs.
+    const name = isOfBrowser(request) ? null : commonNameOf(request.socket)
+    if (name === null) return null
+    if (!isName(name)) return takesAny ? { role: 'write', origin: null } : null
+    if (!takesAny && !this.#parts.service.users?.()?.find('user', name)) return null
+    return this.orCaughtUp(
+      () => this.#callerOf(name, takesAny ? BY_NAME_OR_WRITER : BY_NAME, null),
+      USER_REVOKED,
+    )
+  }
+
+  #byNetwork(request: Asking): Judged | Promise<Judged> | null {
+    const { headers, socket } = request
+    const name = this.#parts.networkUsers.find(({ includes }) =>
+      includes(socket.remoteAddress ?? ''),
+    )?.name
+    if (name === undefined || isOfBrowser(request) || Object.keys(headers).some(isOfProxy))
+      return null
+    // After DNS rebinding, a web page's GET shows only by its Host header. Every other request of a page has an Origin.
+    const host = hostnameOf(headers.host ?? '') ?? ''
+    const isOwn =
+      isIP(host.replace(/^\[|\]$/g, '')) !== 0 ||
+      isLoopbackHost(host) ||
+      this.#parts.options().hosts?.includes(host)
+    const isGet =
+      (request.method === 'GET' || request.method === 'HEAD') && headers.upgrade === undefined
+    if (isGet && !isOwn) return null
+    return this.orCaughtUp(
+      () => this.#callerOf(name, BY_NAME, null),
+      'the user that --network-user gives this address does not exist, or is revoked',
+    )
+  }
+
+  #callerOf(name: string, generation: number, origin: string | null): Caller | null {
+    const user = this.userOf(name, generation)
+    const { rank } = user
+    return rank && { role: rank === 'root' ? 'admin' : 'write', origin, user }
+  }
+
+  #readUsers(): Promise<UserDirectory | Refusal> {
+    const { store } = this.#parts
+    this.#nextReading ??= this.#reading.then(() => {
+      this.#nextReading = null
+      return store.detached({}, (call) => store.users.read(call)).catch((error: Refusal) => error)
+    })
+    this.#reading = this.#nextReading
+    return this.#nextReading
+  }
+}
+
+function isOfUser(token: string): boolean {
+  return token.startsWith(USER_TOKEN_PREFIX) || token.startsWith(LOGIN_PREFIX)
+}
+
+function isOfBrowser({ headers }: Asking): boolean {
+  return headers.origin !== undefined || headers['sec-fetch-site'] !== undefined
+}
+
+/** Returns the common name of a client certificate that the client CA accepts, '' if it has no name, and null without such a certificate. */
+function commonNameOf(socket: Socket): string | null {
+  const secure = socket as Partial<TLSSocket>
+  if (secure.authorized !== true) return null
+  // Deno forgets in a resumed TLS session that the certificate was refused, so there such a session never counts.
+  if ('Deno' in globalThis && secure.isSessionReused?.() !== false) return null
+  // A resumed TLS session is `authorized` even with no certificate.
+  const certificate = secure.getPeerCertificate?.()
+  if (certificate?.raw === undefined) return null
+  // Of several common names the last counts, as in Go.
+  return [certificate.subject?.CN ?? ''].flat().at(-1) ?? ''
+}

@@ -1,0 +1,139 @@
+/** The admin operations `users.*`, which the commands, the admin routes and the dashboard call. */
+import { isObject } from '../../../../base/pure/shapes.ts'
+import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
+import type { Grant, GrantedKeys, UserChange, UserInfo } from '../../../../protocol/users.ts'
+import type { Account, UserDirectory } from '../../../service.ts'
+import type { Call } from '../call.ts'
+import { invalidField, refuse } from '../refusal.ts'
+import { newToken } from './secrets.ts'
+import type { UserStore } from './user-store.ts'
+
+/** The fields of each operation. `name` is required, and `read` and `write` are lists of GrantedKeys. */
+export const USER_FIELDS = {
+  'users.list': [],
+  'users.show': ['name'],
+  'users.add': ['name', 'read', 'write'],
+  'users.grant': ['name', 'read', 'write'],
+  'users.revoke': ['name', 'read', 'write'],
+  'users.token': ['name'],
+  'users.remove': ['name'],
+} as const
+
+export type UserOperation = keyof typeof USER_FIELDS
+
+export function isUserOperation(name: string): name is UserOperation {
+  return Object.hasOwn(USER_FIELDS, name)
+}
+
+/** Returns `{ users }` for the list, a UserInfo for `show`, and `{ name }` for a change, with the `token` if it has made one. Throws a Refusal. */
+export async function runUserOperation(
+  store: UserStore,
+  call: Call,
+  operation: UserOperation,
+  given: unknown,
+): Promise<object> {
+  const args = given ?? {}
+  if (!isObject(args)) throw invalidField('arguments', 'an object', args)
+  const fields: readonly string[] = USER_FIELDS[operation]
+  const unknown = Object.keys(args).find((field) => !fields.includes(field))
+  if (unknown !== undefined)
+    throw refuse(
+      'bad-request',
+      `${operation} takes ${fields.join(', ') || 'nothing'}, but got ${JSON.stringify(unknown)}`,
+    )
+  if (operation === 'users.list') {
+    const users = await store.read(call)
+    return { users: users.list('user').map((user) => infoOf(users, user)) }
+  }
+  const { name } = args
+  if (typeof name !== 'string') throw invalidField('name', 'a string', name)
+  if (operation === 'users.show')
+    return infoOf(await store.read(call), await store.find(call, 'user', name))
+  const grants = [...grantsIn(args.read, 'read'), ...grantsIn(args.write, 'write')]
+  const namesGrants = args.read !== undefined || args.write !== undefined
+  if (
+    grants.length === 0 &&
+    (operation === 'users.grant' || (operation === 'users.revoke' && namesGrants))
+  ) {
+    throw refuse(
+      'bad-request',
+      '"read" or "write" must name at least one prefix or range, but neither does',
+    )
+  }
+  const { token, tokenHash } = newToken()
+  const changes: Record<typeof operation, Omit<UserChange, 'of' | 'name'>> = {
+    'users.add': { action: 'add', grants, tokenHash },
+    'users.grant': { action: 'grant', grants },
+    'users.revoke': namesGrants ? { action: 'ungrant', grants } : { action: 'revoke' },
+    'users.token': { action: 'credentials', tokenHash },
+    'users.remove': { action: 'remove' },
+  }
+  await store.change(call, { of: 'user', name, ...changes[operation] })
+  return 'tokenHash' in changes[operation] ? { name, token } : { name }
+}
+
+function grantsIn(list: unknown, field: 'read' | 'write'): Grant[] {
+  if (list === undefined) return []
+  if (!Array.isArray(list)) throw invalidField(field, 'a list of prefixes and ranges', list)
+  const access = field === 'read' ? field : 'readwrite'
+  const packed = (text: string): string => Buffer.from(text).toString('latin1')
+  return list.map((keys: unknown, at): Grant => {
+    if (typeof keys === 'string') return { access, kind: 'prefix', key: packed(keys), end: '' }
+    const { from, to } = isObject(keys) ? keys : { from: null, to: null }
+    if (
+      typeof from === 'string' &&
+      (to === null || (typeof to === 'string' && packed(to) > (packed(from) || '\0')))
+    ) {
+      return { access, kind: 'range', key: packed(from), end: to === null ? '\0' : packed(to) }
+    }
+    throw invalidField(
+      `${field}[${at}]`,
+      'a prefix, or { from, to } where "to" is after "from" or null',
+      keys,
+    )
+  })
+}
+
+function infoOf(users: UserDirectory, user: Account): UserInfo {
+  const { name, state, tokenHash, passwordHash, roles } = user
+  const inherited = roles.flatMap((role) =>
+    (users.find('role', role)?.grants ?? []).map((grant) => ({ ...describeGrant(grant), role })),
+  )
+  const grants = [...user.grants.map(describeGrant), ...inherited]
+  return {
+    name,
+    isRevoked: state === 'revoked',
+    hasToken: tokenHash !== null,
+    hasPassword: passwordHash !== null,
+    roles,
+    grants,
+  }
+}
+
+export function describeGrant({ access, kind, key, end }: Grant): {
+  readonly access: Grant['access']
+  readonly keys: GrantedKeys
+} {
+  const from = Buffer.from(key, 'latin1')
+  if (kind === 'prefix') return { access, keys: from.toString() }
+  const { to } = rangeOfSpan({ key: from, rangeEnd: Buffer.from(end, 'latin1') })
+  return { access, keys: { from: from.toString(), to: to && Buffer.from(to).toString() } }
+}
+
+/** Returns the fields of the log event for a change. They say that a token or password was set, and never hold its hash. */
+export function describeChange(
+  call: Call,
+  { action, of, name, grants, roles, tokenHash, passwordHash }: UserChange,
+): Record<string, unknown> {
+  const secret = tokenHash !== undefined ? 'token' : passwordHash && 'password'
+  const by = call.user === undefined ? 'admin role' : `user ${call.user.name}`
+  return {
+    by,
+    from: call.address,
+    action,
+    [of === 'user' ? 'user' : 'etcdRole']: name,
+    grants: grants?.map(describeGrant),
+    roles,
+    secret,
+  }
+}

@@ -1,0 +1,169 @@
+/**
+ * The node's Service as one named user sees it. Operations and queries go into the user's envelope, and the state machine checks them
+ * (node/state/kv/users/permissions.ts). Watches, lock waits and reports bypass the state machine, so they are checked here, by the same rights.
+ */
+import { createHash } from 'node:crypto'
+import { encodeBriefly } from '../../../../protocol/bytes.ts'
+import {
+  COMMAND_HEADER_BYTES,
+  type Command,
+  decodeCommand,
+  type ErrorBody,
+  errorBody,
+  KEYED_HEADER_BYTES,
+  type KeyRange,
+  rangeOf,
+  rangeOfCursor,
+} from '../../../../protocol/protocol.ts'
+import {
+  BY_NAME_OR_WRITER,
+  DENIED,
+  DeniedError,
+  envelopeOf,
+  type Principal,
+} from '../../../../protocol/users.ts'
+import type { NodeStatus, Service, ServiceAnswer, ServiceRequest } from '../../../service.ts'
+import { Refusal } from '../refusal.ts'
+
+export const PERMISSION_DENIED: ErrorBody = errorBody('unauthorised', DeniedError.TEXT)
+export const ALL_KEYS: KeyRange = rangeOf(new Uint8Array(0))
+
+const IDEMPOTENCY_HASH_BYTES = 32
+
+export function isDenial({ code, message }: ErrorBody): boolean {
+  return code === PERMISSION_DENIED.code && message === PERMISSION_DENIED.message
+}
+
+export class User {
+  readonly name: string
+  readonly generation: number
+  /** Stands in for the node's Service in everything that this user asks. */
+  readonly service: Service
+  readonly #node: Service
+  readonly #principal: Principal
+  readonly #envelope: Uint8Array
+
+  constructor(node: Service, name: string, generation: number) {
+    this.name = name
+    this.generation = generation
+    this.#node = node
+    this.#principal = { key: encodeURIComponent(name), generation }
+    this.#envelope = envelopeOf(this.#principal)
+    this.service = this.restrict(node)
+  }
+
+  /** What the user is now, as far as this node has applied. Null means that it is locked out. */
+  get rank(): 'root' | 'writer' | 'user' | null {
+    return this.#isUnchecked
+      ? 'writer'
+      : (this.#node.users?.()?.rightsOf(this.#principal)?.rank ?? null)
+  }
+
+  /** Below the feature level of users, a client certificate has the write role, and no member could read an envelope. */
+  get #isUnchecked(): boolean {
+    return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
+  }
+
+  mayRead(range: KeyRange): boolean {
+    return (
+      this.#isUnchecked ||
+      this.#node.users?.()?.rightsOf(this.#principal)?.read.covers(range) === true
+    )
+  }
+
+  /** Puts an operation or query into the user's envelope. */
+  enclose(bytes: Uint8Array): Uint8Array {
+    if (this.#isUnchecked) return bytes
+    return encodeBriefly((writer, content) => writer.raw(this.#envelope).raw(content), bytes)
+  }
+
+  /** Returns this user's view of `node`, which is the node's Service or a wrapper of it. */
+  restrict(node: Service): Service {
+    const own: Partial<Service> = {
+      request: (request, answer) => this.#request(node, request, answer),
+      requestAll: ({ commands, decoded, timeoutMs }, answer) => {
+        const enclosed = commands.map((bytes, at) => this.#encloseCommand(bytes, decoded?.[at]))
+        return node.requestAll({ commands: enclosed, timeoutMs }, (at, given) =>
+          answer(at, unlessDenied(given)),
+        )
+      },
+      beginLongRead: (query) => {
+        try {
+          return node.beginLongRead?.(this.enclose(query)) ?? null
+        } catch (error) {
+          throw error instanceof DeniedError ? new Refusal(PERMISSION_DENIED) : error
+        }
+      },
+      readChanges: (cursor, scope) =>
+        this.mayRead(scope?.range ?? rangeOfCursor(cursor))
+          ? node.readChanges(cursor, scope)
+          : PERMISSION_DENIED,
+      // A node that has not applied the claim may not have applied the grant either. It answers `waiting` then, whatever the queue holds.
+      readClaim: (request) =>
+        this.mayRead(rangeOf(request.queue)) || node.revision() < request.token
+          ? node.readClaim(request)
+          : PERMISSION_DENIED,
+      status: () => (this.mayRead(ALL_KEYS) ? node.status() : withoutCounts(node.status())),
+      metrics: () => {
+        if (!this.mayRead(ALL_KEYS)) throw new Refusal(PERMISSION_DENIED)
+        return node.metrics()
+      },
+    }
+    return new Proxy(node, { get: (_, name: keyof Service) => own[name] ?? node[name]?.bind(node) })
+  }
+
+  #request(
+    node: Service,
+    request: ServiceRequest,
+    answer: (answer: ServiceAnswer) => void,
+  ): () => void {
+    if (request.type === 'change')
+      throw new Error('bug: a gateway sends no change of members as a request')
+    if (request.type === 'command') {
+      const command = this.#encloseCommand(request.command, request.decoded)
+      return node.request({ type: 'command', command, timeoutMs: request.timeoutMs }, (given) =>
+        answer(unlessDenied(given)),
+      )
+    }
+    if (!request.isDeferred)
+      return node.request({ ...request, query: this.enclose(request.query) }, answer)
+    return node.request(request, (given) => {
+      if (!given.ok || given.read === undefined) return answer(given)
+      const { index, body, read, prefetch = () => {} } = given
+      answer({
+        ok: true,
+        index,
+        body,
+        prefetch,
+        read: (query = request.query) => read(this.enclose(query)),
+      })
+    })
+  }
+
+  #encloseCommand(bytes: Uint8Array, { kind }: Command = decodeCommand(bytes)): Uint8Array {
+    if (this.#isUnchecked || kind === 'openSession' || kind === 'closeSession') return bytes
+    const at = COMMAND_HEADER_BYTES + (kind === 'keyed' ? KEYED_HEADER_BYTES : 0)
+    const enclosed = encodeBriefly(
+      (writer, all) => writer.raw(all.subarray(0, at)).raw(this.#envelope).raw(all.subarray(at)),
+      bytes,
+    )
+    if (kind === 'operation') return enclosed
+    // Each user has idempotency keys of its own. With shared ones, a repeat of another's request would get that one's result unchecked.
+    const key = enclosed.subarray(
+      COMMAND_HEADER_BYTES,
+      COMMAND_HEADER_BYTES + IDEMPOTENCY_HASH_BYTES,
+    )
+    key.set(createHash('sha256').update(`${this.#principal.key}\0`).update(key).digest())
+    return enclosed
+  }
+}
+
+/** Byte 0 of an outcome is the session's status, and byte 1 the result's. */
+function unlessDenied(answer: ServiceAnswer): ServiceAnswer {
+  return answer.ok && answer.body[1] === DENIED ? { ok: false, error: PERMISSION_DENIED } : answer
+}
+
+/** Returns the status without what tells of the number, size or content of all keys. */
+function withoutCounts({ keys: _, ...status }: NodeStatus): NodeStatus {
+  return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
+}

@@ -65,7 +65,7 @@ function flagValue(
   { long = '', flags: declared }: Option,
   values: readonly string[],
   { command, io }: { readonly command: Command; readonly io: Io },
-): string {
+): string | readonly string[] {
   for (const text of values) {
     checkEncoding(text, long.slice(2), long)
     // Refuse a value that is itself a flag. With `$T` unset, `--token $T --json` would otherwise take `--json` as the token.
@@ -82,6 +82,8 @@ function flagValue(
     warn(io, '--log-level has no effect: it takes debug, info, warn or error')
   }
   if (declared.endsWith(',...>')) return values.join(',')
+  // A key can contain any separator, so the values of a flag that grants keys stay a list.
+  if (/^--(read|write)(-range)?$/.test(long)) return values
   // A cron expression can contain commas, so several are joined by newlines.
   if (long === '--cron') return values.join('\n')
   if (new Set(values).size > 1) warn(io, `${long} is given more than once: the last one counts`)

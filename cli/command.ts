@@ -18,7 +18,7 @@ export interface Invocation {
   readonly args: readonly string[]
   /**
    * Flag values by name, without the leading `--`. A flag without a value (a switch) is `true`. Repeated values of a list flag are joined by commas,
-   * those of `--cron` by newlines.
+   * those of `--cron` by newlines. The grants of `user` are arrays.
    */
   readonly flags: Readonly<Record<string, unknown>>
   readonly json: boolean

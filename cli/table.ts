@@ -11,6 +11,7 @@ import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
+import { USER } from './users/commands.ts'
 
 export { type CommandSpec, GROUPS }
 
@@ -23,6 +24,7 @@ export const COMMANDS: readonly CommandSpec[] = [
   ...LOCK_COMMANDS,
   ...FUNCTION_COMMANDS,
   ...CLUSTER_COMMANDS,
+  USER,
   WAL_DUMP,
   REJOIN,
   ...RECOVERY_COMMANDS,
@@ -41,7 +43,16 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Locks and elections:': ['lock', 'elect'],
   'Functions and state machines:': ['deploy', 'dev', 'functions', 'serve', 'call', 'ask'],
-  'Members and access:': ['members', 'leader', 'config', 'invite', 'token', 'key', 'context'],
+  'Members and access:': [
+    'members',
+    'leader',
+    'config',
+    'invite',
+    'user',
+    'token',
+    'key',
+    'context',
+  ],
   'Monitoring:': ['top', 'doctor', 'dashboard', 'ready', 'bench'],
   "This machine's node:": ['stop', 'leave', 'rejoin'],
   'Backup and recovery:': ['snapshot', 'recover', 'founding', 'wal'],

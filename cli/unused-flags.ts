@@ -31,6 +31,13 @@ const USES: readonly Use[] = [
     isUsed: ([action]) => action !== 'rotate',
   },
   {
+    command: 'user',
+    flags: ['read', 'write', 'read-range', 'write-range'],
+    form: 'user add, user grant and user revoke',
+    isUsed: ([action = '']) => ['add', 'grant', 'revoke'].includes(action),
+    matters: true,
+  },
+  {
     command: 'deploy',
     flags: ['cron', 'watch', 'port', 'host', 'env'],
     form: 'a deploy with a file',

@@ -29,6 +29,7 @@ import { LIMITS, type NodeOptions, overruledFlags } from '../options/config.ts'
 import { refuseGuessable } from '../options/guessable.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import type { Log } from '../options/log.ts'
+import { parseNetworkUser } from '../options/network-users.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
@@ -202,6 +203,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       traces: makeTraces?.(this.#meter, record.name),
       ...this.#tokens(),
       requireToken: options.requireToken,
+      networkUsers: options.networkUsers.flatMap((rule) => parseNetworkUser(rule) ?? []),
       limits: gatewayLimits(options),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
@@ -401,6 +403,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       streams: this.#streams,
       machine: machine ?? new KvMachine(),
       machineName,
+      networkUsers: options.networkUsers,
       founding: foundingOptions(options, { bootId, machineName }),
       urls: () => this.#urls(),
       heartbeatMs: options.heartbeatMs,

@@ -19,6 +19,7 @@ import {
   wholeNumber,
 } from './kinds.ts'
 import { LIMITS } from './limits.ts'
+import { parseNetworkUser } from './network-users.ts'
 
 export { UsageError } from '../base/command-error.ts'
 export { parseBytes } from '../base/text/numbers.ts'
@@ -119,13 +120,23 @@ const OPTIONS = {
   tlsClientCa: {
     flag: 'tls-client-ca',
     ...text('FILE'),
-    help: 'authorities whose client certificates may read and write through the etcd API, PEM',
+    help: 'authorities of client certificates, PEM; a common name selects a user',
   },
   /** Off by default, so that the user's local programs need no secret. */
   requireToken: {
     flag: 'require-token',
     ...SWITCH,
     help: "programs of the node's own user need a token too",
+  },
+  /** It is for clients that cannot send a password without TLS. The first network that has the caller's address counts. */
+  networkUsers: {
+    flag: 'network-user',
+    ...list(
+      'NETWORK=USER',
+      'networks with a user, such as 10.0.0.0/24=billing',
+      (rule) => parseNetworkUser(rule) && rule,
+    ),
+    help: 'callers from this network need no credentials, and have the grants of this user',
   },
   stayLeft: {
     flag: 'stay-left',

@@ -79,6 +79,8 @@ export interface NodeStatus {
   readonly network?: NetworkStatus
   /** The election timeout that this node uses. Absent on blank and older nodes. */
   readonly electionMs?: number | undefined
+  /** The values of this node's `--network-user`. Absent if it has none. */
+  readonly networkUsers?: readonly string[]
   /** The milliseconds since this node started. */
   readonly uptimeMs: number
 }

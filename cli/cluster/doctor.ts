@@ -67,6 +67,7 @@ export const doctor: Run = async (invocation) => {
   ])
   checks.push(...proxies, ...asked.map((one) => one.check))
   const statuses = asked.flatMap(({ status }) => status ?? [])
+  checks.push(...statuses.flatMap(networkUserChecks))
   const byCluster = new Map(statuses.map((one) => [`${one.topic} ${one.clusterId}`, one]))
   for (const status of byCluster.values()) checks.push(...clusterChecks(status))
   if (statuses.length === 0) {
@@ -144,6 +145,12 @@ async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked
     const detail = `${name} runs, but does not answer: ${message}`
     return { check: check('node', 'failed', detail, ...steps), status: null }
   }
+}
+
+function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
+  if (networkUsers.length === 0) return []
+  const detail = `${name} admits callers without credentials by --network-user ${networkUsers.join(',')}. Every program in these networks has that user's grants`
+  return [check('access', 'warning', detail, step('See what they may do', 'raft-p2p user list'))]
 }
 
 function answered(status: NodeStatus): Asked {

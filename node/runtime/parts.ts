@@ -27,6 +27,8 @@ export interface RuntimeParts {
   readonly machine: StateMachine
   /** The name of the state machine in the cluster's settings. It is absent for the key-value store, which has none. */
   readonly machineName?: string | null
+  /** The values of `--network-user`, which the status shows. */
+  readonly networkUsers?: readonly string[]
   readonly founding: Omit<FoundingOptions, 'self' | 'record'>
   readonly urls: () => readonly string[]
   readonly heartbeatMs: number

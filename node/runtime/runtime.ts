@@ -522,6 +522,8 @@ export class Runtime implements Service, TransportEvents {
 
   status(): NodeStatus {
     const status = buildStatus(this.#statusParts())
+    const { networkUsers = [] } = this.#parts
+    if (networkUsers.length > 0) Object.assign(status, { networkUsers })
     return this.#reports === null ? status : Object.assign(status, { reports: this.#reports.list })
   }
 

@@ -18,10 +18,11 @@ import { Locks } from './locks.tsx'
 import { Members } from './members.tsx'
 import { Overview } from './overview.tsx'
 import { SignIn } from './sign-in.tsx'
+import { Users } from './users.tsx'
 import { Watch } from './watch.tsx'
 
 const CLUSTER_VIEWS = ['Overview', 'Members'] as const
-const STORE_VIEWS = { Keys, Locks, Watch, Functions }
+const STORE_VIEWS = { Keys, Locks, Watch, Functions, Users }
 type View = (typeof CLUSTER_VIEWS)[number] | keyof typeof STORE_VIEWS
 
 const home = new URL('.', location.href).href.replace(/\/$/, '')

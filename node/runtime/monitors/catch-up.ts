@@ -37,6 +37,7 @@ export class CatchUp {
   readonly #parts: CatchUpParts
   #commitIndexes: Index[] = []
   #samples: ReadonlyMap<PeerId, readonly Sample[]> = new Map()
+  #behind: readonly MemberBehind[] = []
 
   constructor(parts: CatchUpParts) {
     this.#parts = parts
@@ -56,8 +57,11 @@ export class CatchUp {
       const transfer = progress.state === 'snapshot' ? this.#parts.transferTo(peer) : null
       const now = sampleOf({ log, progress, transfer, link, nowMs }, earlier?.at(-1))
       all.set(peer, [...(earlier ?? []), now].slice(-SPEED_SAMPLES))
-      // A member that has just fallen behind or reconnected is not reported until its second sample.
-      if (earlier?.[0] === undefined) continue
+      if (earlier?.[0] === undefined) {
+        // A speed takes two samples. A member that has only moved to another link keeps its last report, or it would look stuck.
+        behind.push(...this.#behind.filter(({ memberId }) => memberId === member.memberId))
+        continue
+      }
       const snapshotBytes = transfer === null ? 0 : transfer.sizeBytes - transfer.sentBytes
       const isLineBusy = (link.queuedBytes ?? 0) > 0
       behind.push({
@@ -68,6 +72,7 @@ export class CatchUp {
       })
     }
     this.#samples = all
+    this.#behind = behind
     return behind
   }
 }

@@ -185,13 +185,17 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       reports: list(ref('Report')),
       uptimeMs: { type: 'number' },
     } satisfies Record<
-      Exclude<keyof NodeStatus, 'keys' | 'logTimeMs' | 'network' | 'electionMs' | 'lostQuorum'>,
+      Exclude<
+        keyof NodeStatus,
+        'keys' | 'logTimeMs' | 'network' | 'networkUsers' | 'electionMs' | 'lostQuorum'
+      >,
       Json
     >,
     {
       keys: WHOLE,
       logTimeMs: WHOLE,
       network: ref('Network'),
+      networkUsers: list(TEXT),
       electionMs: WHOLE,
       lostQuorum: ref('LostQuorum'),
     },

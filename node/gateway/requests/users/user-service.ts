@@ -163,7 +163,7 @@ function unlessDenied(answer: ServiceAnswer): ServiceAnswer {
   return answer.ok && answer.body[1] === DENIED ? { ok: false, error: PERMISSION_DENIED } : answer
 }
 
-/** Returns the status without what tells of the number, size or content of all keys. */
-function withoutCounts({ keys: _, ...status }: NodeStatus): NodeStatus {
+/** Returns the status without what tells of the number, size or content of all keys, or of other users. */
+function withoutCounts({ keys: _, networkUsers: __, ...status }: NodeStatus): NodeStatus {
   return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
 }

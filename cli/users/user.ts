@@ -1,0 +1,87 @@
+/** `user`: lists and changes named users. A new token goes to stdout alone, so that a script can capture it. */
+import { escapeControls } from '../../base/text/escape.ts'
+import { credentialsText, grantText } from '../../protocol/user-text.ts'
+import { type GrantedKeys, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
+import { type Invocation, type Run, report, UsageError } from '../command.ts'
+import { OPERATOR, withClient } from '../connect/with-client.ts'
+import { confirmOnTerminal } from '../output/confirm.ts'
+import { alignedLines } from '../output/tables.ts'
+
+const ACTIONS = ['list', 'show', 'add', 'grant', 'revoke', 'token', 'remove']
+
+export const user: Run = async (invocation) => {
+  const [action = 'list', name] = invocation.args
+  if (!ACTIONS.includes(action))
+    throw new UsageError(`user takes ${ACTIONS.join(', ')}, not ${JSON.stringify(action)}`)
+  if (action === 'list' && name !== undefined)
+    throw new UsageError('user list takes no name', 'Show one user with: raft-p2p user show <name>')
+  if (action !== 'list' && name === undefined)
+    throw new UsageError(`user ${action} needs the name of a user`)
+  const [read, write] = [grantsOf(invocation, 'read'), grantsOf(invocation, 'write')]
+  const hasGrants = read.length + write.length > 0
+  if (action === 'grant' && !hasGrants)
+    throw new UsageError('user grant needs --read, --write, --read-range or --write-range')
+  if (action === 'remove' || (action === 'revoke' && !hasGrants)) {
+    await confirmOnTerminal(invocation, [
+      `The token and the password of ${name} end for good, and its programs are cut off.`,
+    ])
+  }
+  return withClient(
+    invocation,
+    'admin',
+    async (client, view) => {
+      const result = (await client.admin(`users.${action}`, {
+        name,
+        ...(hasGrants && { read, write }),
+      })) as { users?: UserInfo[]; token?: string }
+      if (result.users !== undefined) return report(invocation, result, tableOf(result.users))
+      if (action === 'remove')
+        return report(invocation, result, [`The user ${name} is removed. Its keys stay.`])
+      if (result.token !== undefined) {
+        if (view.isTerminal && !view.json) view.remark(`This token of ${name} is shown only once:`)
+        return report(invocation, result, [result.token])
+      }
+      const info = (
+        action === 'show' ? result : await client.admin('users.show', { name })
+      ) as UserInfo
+      return report(invocation, info, tableOf([info]))
+    },
+    OPERATOR,
+  )
+}
+
+function grantsOf({ args, flags }: Invocation, access: 'read' | 'write'): GrantedKeys[] {
+  const [prefixes = [], ranges = []] = [flags[access], flags[`${access}-range`]] as (
+    | readonly string[]
+    | undefined
+  )[]
+  // An unset shell variable must not grant everything.
+  if (prefixes.includes('') && args[0] !== 'revoke')
+    throw new UsageError(
+      `--${access} takes a prefix, not ""`,
+      `Grant all keys with: --${access}-range ..`,
+    )
+  const rangeOf = (text: string): GrantedKeys => {
+    const [from = '', to] = text.split('..')
+    if (to !== undefined && text.indexOf('..') === text.lastIndexOf('..'))
+      return { from, to: to || null }
+    throw new UsageError(
+      `--${access}-range takes two keys with one ".." between them, not ${JSON.stringify(text)}`,
+    )
+  }
+  return [...prefixes, ...ranges.map(rangeOf)]
+}
+
+function tableOf(users: readonly UserInfo[]): string[] {
+  if (users.length === 0)
+    return ['There are no users. Add one with: raft-p2p user add <name> --write <prefix>']
+  const rows = users.flatMap((one) => {
+    const [first = 'none', ...more] = one.roles.includes(ROOT_ROLE)
+      ? ['everything (role root)']
+      : one.grants.map(grantText)
+    return [[one.name, credentialsText(one), first], ...more.map((grant) => ['', '', grant])]
+  })
+  return alignedLines(['NAME', 'CREDENTIALS', 'GRANTS'], rows).map((line) =>
+    escapeControls(line, 'layout'),
+  )
+}

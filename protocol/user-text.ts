@@ -1,0 +1,25 @@
+/** Describes users in words, the same way for the command line and the dashboard. Pure. */
+import type { GrantedKeys, UserInfo } from './users.ts'
+
+const ACCESS = { read: 'read', readwrite: 'write', write: 'write-only' } as const
+
+export function credentialsText({ isRevoked, hasToken, hasPassword }: UserInfo): string {
+  const kinds = [...(hasToken ? ['token'] : []), ...(hasPassword ? ['password'] : [])]
+  return isRevoked ? 'revoked' : kinds.join(', ') || 'none'
+}
+
+export function grantText({ access, keys, role }: UserInfo['grants'][number]): string {
+  return `${ACCESS[access]} ${keysText(keys)}${role === undefined ? '' : ` (role ${role})`}`
+}
+
+function keysText(keys: GrantedKeys): string {
+  if (typeof keys === 'string') return keys === '' ? 'all keys' : quoted(keys)
+  const { from, to } = keys
+  if (to === null && from <= '\0') return 'all keys'
+  return to === `${from}\0` ? `the key ${quoted(from)}` : `${quoted(from)}..${quoted(to ?? '')}`
+}
+
+/** Quotes a key that could be misread in a list of grants. */
+function quoted(key: string): string {
+  return /[\s\p{C}",]|\.\./u.test(key) ? JSON.stringify(key) : key
+}

@@ -192,7 +192,7 @@ export function compacted(from: number, firstRevision: number): ErrorBody {
 
 export type Consistency = 'linearizable' | 'stale'
 
-const REQUESTS = {
+export const REQUESTS = {
   command: { code: 1 },
   query: { code: 2 },
   status: { code: 3 },

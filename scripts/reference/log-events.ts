@@ -38,6 +38,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'identity.not-updated': 'The identity file in the data directory could not be written.',
   'leader.changed': 'This node has a new view of who leads: `leaderId`.',
   'leader.resigned': 'This node has stepped down as the leader, for `reason`.',
+  'access.changed':
+    'A `user` or `etcdRole` was changed through this node: the `action`, `by` whom, and `from` which address. `isCertain` is false if the outcome is unknown.',
   'lease.ended': 'The node ends a `lease` early, because its process on this machine is gone.',
   'link.disconnecting': 'This node closes its link to a `peer`, for `reason`.',
   'link.down':

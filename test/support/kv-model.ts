@@ -2,6 +2,8 @@
  * What the key-value machine does, told a second time and as simply as possible: a Map of items, a Map of leases and a list of all events
  * ever. It shares the codec of operations with the machine, and nothing else.
  */
+
+import { orNull } from '../../protocol/bytes.ts'
 import { decodeEtcdRequest } from '../../protocol/etcd/requests.ts'
 import {
   type ClaimOperation,
@@ -35,7 +37,16 @@ import {
   type Transaction,
   type TransactionStep,
 } from '../../protocol/protocol.ts'
+import {
+  contentOf,
+  DENIED,
+  decodeUserChange,
+  ENVELOPE_CODE,
+  principalIn,
+  USER_CHANGE_CODE,
+} from '../../protocol/users.ts'
 import { EtcdModel } from './etcd-model.ts'
+import { UsersModel } from './users-model.ts'
 
 const NOTHING = new Uint8Array(0)
 /** The lease of a key with `ttlMs` is this plus its deadline. */
@@ -65,6 +76,7 @@ export class KvModel {
   /** The feature level in force. */
   level = 1
   readonly etcd: EtcdModel
+  readonly users: UsersModel
   lastLease = 0
   /** The history has all events from here on. */
   firstRevision = 1
@@ -77,6 +89,7 @@ export class KvModel {
     this.leases = new Map([...(from?.leases ?? [])].map(([id, lease]) => [id, { ...lease }]))
     this.events = [...(from?.events ?? [])]
     this.etcd = new EtcdModel(this, from?.etcd)
+    this.users = new UsersModel(from?.users)
     if (from === undefined) return
     this.firstRevision = from.firstRevision
     this.#historyBytesMax = from.#historyBytesMax
@@ -90,6 +103,15 @@ export class KvModel {
   /** Returns the encoded answer. */
   apply(operation: Uint8Array): Uint8Array {
     try {
+      const change =
+        operation[0] === USER_CHANGE_CODE && this.level >= 3 && decodeUserChange(operation)
+      if (change) return this.users.apply(change, this.revision)
+      if (operation[0] === ENVELOPE_CODE && this.level >= 3) {
+        const content = orNull(() => decodeKvOperation(contentOf(operation)))
+        return content && this.users.allows(principalIn(operation), wordOf(content.key))
+          ? this.#one(content)
+          : Uint8Array.of(DENIED)
+      }
       if (operation[0] === ETCD_CODE && this.level >= 2)
         return this.etcd.apply(decodeEtcdRequest(operation))
       if (!hasMultiKeyCode(operation)) return this.#one(decodeKvOperation(operation))

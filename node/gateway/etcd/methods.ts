@@ -41,7 +41,7 @@ const HASHES = instead('members compare their state by themselves; use `raft-p2p
 const UNKNOWN = instead('see `raft-p2p --help`')
 
 // biome-ignore format: a table
-const ROWS: readonly Row[] = [
+export const ROWS: readonly Row[] = [
   ['etcdserverpb.KV/Range', 'kv/range', unary('read', 'RangeRequest', 'RangeResponse', kv.range)],
   ['etcdserverpb.KV/Put', 'kv/put', unary('write', 'PutRequest', 'PutResponse', kv.put)],
   ['etcdserverpb.KV/DeleteRange', 'kv/deleterange', unary('write', 'DeleteRangeRequest', 'DeleteRangeResponse', kv.deleteRange)],

@@ -17,6 +17,7 @@ import { SNAPSHOT_DECODERS } from './decoders-snapshots.ts'
 import { STATE_DECODERS } from './decoders-state.ts'
 import { TEXT_DECODERS } from './decoders-text.ts'
 import { TRANSFER_DECODERS } from './decoders-transfer.ts'
+import { USER_DECODERS } from './decoders-users.ts'
 import type { AnyRow } from './rows.ts'
 
 export const DECODERS: readonly AnyRow[] = [
@@ -32,6 +33,7 @@ export const DECODERS: readonly AnyRow[] = [
   ...GATEWAY_DECODERS,
   ...STATE_DECODERS,
   ...ETCD_DECODERS,
+  ...USER_DECODERS,
   ...TEXT_DECODERS,
   ...TRANSFER_DECODERS,
 ]

@@ -12,7 +12,7 @@ import type { KvRequest } from '../../../protocol/etcd/messages.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../support/etcd-requests.ts'
 import type { Message } from '../../support/grpc.ts'
-import { cleanUp } from '../harness.ts'
+import { cleanUp, raft } from '../harness.ts'
 import { CHOSEN_BY_SERVER, Judged } from './judged.ts'
 import { areInstalled, leading, startEndpoints, startEtcd } from './programs.ts'
 
@@ -32,6 +32,8 @@ const MATERIAL = {
 let etcd: Judged
 let ours: Judged
 let etcdLog: () => string
+let urls: { readonly ours: string; readonly etcd: string }
+let adminToken: string
 let revision = 1
 let compacted = 0
 /** Revisions that changed one key twice. */
@@ -125,14 +127,31 @@ function mayCrashEtcd(request: EtcdRequest): boolean {
   )
 }
 
+/** etcd 3.5.16 checks no grant inside a nested transaction, and none for the previous value of a put in a transaction. */
+function isCheckedLooselyByEtcd(request: KvRequest): boolean {
+  return (
+    request.type === 'txn' &&
+    [...request.success, ...request.failure].some(
+      (step) => step.type === 'txn' || (step.type === 'put' && step.prevKv),
+    )
+  )
+}
+
 const test = suite('the same requests to etcd 3.5')
 
 test.before(async () => {
-  const [real, { nodes }] = await Promise.all([startEtcd(['--unsafe-no-fsync']), startEndpoints()])
+  const [real, { nodes }] = await Promise.all([
+    startEtcd(['--unsafe-no-fsync', '--bcrypt-cost=4']),
+    startEndpoints(),
+  ])
   const leader = await leading(nodes)
   etcdLog = () => real.running.tail()
-  etcd = new Judged(real.url)
-  ours = new Judged(await (nodes.find((node) => node !== leader) ?? leader).url())
+  urls = { etcd: real.url, ours: await (nodes.find((node) => node !== leader) ?? leader).url() }
+  etcd = new Judged(urls.etcd)
+  ours = new Judged(urls.ours)
+  adminToken = (
+    await raft(['token', '--role', 'admin'], { env: leader.options.env ?? {} })
+  ).stdout.trim()
 })
 
 test.after(async () => {
@@ -208,6 +227,82 @@ test('large answers and large ranges', async () => {
   await same(deleteRange(all, true))
   await same(range(all, { revision: revision - 1, limit: 3, sortOrder: 2 }))
   await sameEvents()
+})
+
+test('users with random grants', async () => {
+  const dice = new Dice(SEED)
+  const requests = new EtcdRequests(dice, {
+    ...MATERIAL,
+    keys: KEYS,
+    leases: [0n],
+    revision: () => revision,
+  })
+  const [users, roles] = [
+    ['ann', 'bob'],
+    ['r1', 'r2', 'r3'],
+  ]
+  const callers = new Map([['root', [new Judged(urls.ours, { token: adminToken }), etcd]]])
+  const both = async (name: string, asked: unknown, ask: (server: Judged) => Promise<Message>) => {
+    const [actual, expected] = await Promise.all((callers.get(name) as Judged[]).map(ask))
+    assertSame(actual, expected, [name, asked])
+    return expected
+  }
+  const auth = (method: string, request: Message, name = 'root') =>
+    both(name, [method, request], (server) => server.auth(method, request))
+  const logIn = async (name: string, server: Judged, url: string) =>
+    new Judged(url, {
+      token: (await server.auth('Authenticate', { name, password: name })).response.token,
+    })
+  await same(deleteRange(span('\0', '\0')))
+  for (const name of ['root', ...roles]) await auth('RoleAdd', { name })
+  for (const name of ['root', ...users]) await auth('UserAdd', { name, password: name })
+  await auth('UserGrantRole', { user: 'root', role: 'root' })
+  await auth('AuthEnable', {})
+  for (const name of ['root', ...users])
+    callers.set(name, [await logIn(name, ours, urls.ours), await logIn(name, etcd, urls.etcd)])
+
+  const granted: { role: string; key: Uint8Array; range_end: Uint8Array }[] = []
+  const administer = async (user: string, role: string) => {
+    const { key, rangeEnd: range_end } = requests.span(dice.pick([1, 1, 9]))
+    const roll = dice.below(20)
+    if (roll < 3) return auth('UserGrantRole', { user, role })
+    if (roll < 4) return auth('UserRevokeRole', { name: user, role })
+    if (roll < 5) return auth('UserGet', { name: user }, dice.pick(users))
+    if (roll < 6) return auth(dice.pick(['UserList', 'RoleList']), {}, dice.pick(['root', user]))
+    if (roll < 7) return auth('RoleDelete', { role }).then(() => auth('RoleAdd', { name: role }))
+    if (roll < 10 && granted.length > 0)
+      return auth('RoleRevokePermission', dice.pick(granted.slice(-8)))
+    // etcd may keep both of two grants of one range, if another begins at the same key.
+    await auth('RoleRevokePermission', { role, key, range_end })
+    granted.push({ role, key, range_end })
+    return auth('RoleGrantPermission', {
+      name: role,
+      perm: { permType: dice.pick([0, 1, 2, 2]), key, range_end },
+    })
+  }
+  seen.clear()
+  for (let count = 0; count < REQUESTS; count++) {
+    const user = dice.pick(users)
+    if (dice.below(5) === 0) await administer(user, dice.pick(roles))
+    const request = requests.kv()
+    if (mayCrashEtcd(request) || isCheckedLooselyByEtcd(request)) continue
+    const { code, response } = await both(user, request, (server) => server.ask(request))
+    revision = Number(response?.header.revision ?? revision)
+    note(`${request.type} ${code}`)
+    if (request.type !== 'range' || dice.below(5) > 0) continue
+    const watch = {
+      create_request: { key: request.key, range_end: request.rangeEnd, filters: [0, 1] },
+    }
+    const reason = await both(
+      user,
+      watch,
+      async (server) => (await server.watch(watch)).cancel_reason,
+    )
+    note(`watch ${reason === undefined ? 0 : 7}`)
+  }
+  console.log(Object.fromEntries([...seen].sort()))
+  for (const kind of ['range', 'put', 'deleteRange', 'txn', 'watch'])
+    assert.ok(seen.has(`${kind} 0`) && seen.has(`${kind} 7`), kind)
 })
 
 if (areInstalled('etcd')) test.run()

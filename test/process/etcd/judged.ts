@@ -1,5 +1,6 @@
 /** One of the two servers of the differential test: it takes typed requests, and returns answers without what may differ between servers. */
 import { once } from 'node:events'
+import type { OutgoingHttpHeaders } from 'node:http2'
 import type { Compare, KvRequest } from '../../../protocol/etcd/messages.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { GrpcClient, type GrpcStatus, type GrpcStream, type Message } from '../../support/grpc.ts'
@@ -27,9 +28,9 @@ export class Judged {
   /** Every id that the server chose, the last one last. */
   readonly #chosen = [`${CHOSEN_BY_SERVER}`]
 
-  constructor(url: string) {
+  constructor(url: string, headers: OutgoingHttpHeaders = {}) {
     this.#url = url
-    this.#client = new GrpcClient(url)
+    this.#client = Object.assign(new GrpcClient(url), { headers })
     this.#watches = this.#client.open('Watch/Watch')
   }
 
@@ -45,6 +46,12 @@ export class Judged {
     if (request.type === 'timeToLive') response?.keys?.sort()
     response?.leases?.sort((a: Message, b: Message) => (a.ID < b.ID ? -1 : 1))
     return { ...answer, response }
+  }
+
+  /** Calls a method of the Auth service. */
+  async auth(method: string, request: Message): Promise<GrpcStatus & { response: Message }> {
+    const answer = await this.#client.call(`Auth/${method}`, request)
+    return { ...answer, response: this.#plain(answer.response) }
   }
 
   /** Sends a request to create or cancel a watch, and returns the response. */

@@ -189,6 +189,31 @@ dashboard('a watch shows the changes of its prefix, and functions show their cod
   await isAccessible()
 })
 
+dashboard('a user is added, gets a grant, loses it, and is revoked', async () => {
+  await go('Users')
+  await page.getByLabel('Name', { exact: true }).fill(HOSTILE)
+  await page.getByLabel('Prefix').fill('billing/')
+  await button('Add user').click()
+  const token = await page.getByRole('status').locator('code').last().textContent()
+  const statusOf = async (key: string) =>
+    (await http(link.origin, `/v1/kv/${key}`, { headers: { authorization: `Bearer ${token}` } }))
+      .status
+  await page.getByLabel('Access').selectOption('read')
+  await page.getByLabel('Prefix').fill('config/')
+  await button('Grant').click()
+  await shows(page, 'Users', /write billing\/.*read config\//)
+  await isAccessible()
+  await page.screenshot({ path: '/tmp/t/users.png' })
+  assert.equal(await Promise.all(['billing/a', 'config/a', 'a'].map(statusOf)), [404, 404, 401])
+  await button(`Take away read config/: ${HOSTILE}`).click()
+  await button('Take away').click()
+  await eventually('the end of the grant', async () => (await statusOf('config/a')) === 401)
+  await button(`Revoke: ${HOSTILE}`).click()
+  await button('Revoke').click()
+  await shows(page, 'Users', 'revoked')
+  assert.is(await statusOf('billing/a'), 401)
+})
+
 dashboard('a node that waits is admitted, and removed again', async () => {
   const applicant = new NodeProcess({
     ...cluster.nodes[0]?.options,

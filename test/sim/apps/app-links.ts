@@ -298,6 +298,7 @@ export function serviceOf({ runtime }: SimProcess, enter: () => void): Service {
     readChanges: (cursor, scope) => runtime.readChanges(cursor, scope),
     awaitChange: (cursor, wake, isPatient) => runtime.awaitChange(cursor, entered(wake), isPatient),
     watched: () => runtime.watched(),
+    users: () => runtime.users(),
     readClaim: (request) => runtime.readClaim(request),
     awaitClaim: (request, wake) => runtime.awaitClaim(request, entered(wake)),
     status: () => runtime.status(),

@@ -1,10 +1,11 @@
 /**
  * Callers of etcd's API, at the production EtcdStore of each node. Every answer must be the model's at its revision, and no older than what
- * anybody was told before. Puts, reads and swaps of two further keys go to the judge of histories.
+ * anybody was told before. Puts, reads and swaps of two further keys go to the judge of histories. Named users share these stores.
  */
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'
 import { Store } from '../../../node/gateway/requests/store.ts'
+import type { Service } from '../../../node/service.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
 import type { SimProcess } from '../../../node/testing/sim-machine.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
@@ -30,6 +31,7 @@ import type { Operation } from '../history.ts'
 import type { Model } from '../model.ts'
 import { serviceOf, surroundingsOf } from './app-links.ts'
 import { EtcdWatcher } from './etcd-watches.ts'
+import { UserCallers } from './user-callers.ts'
 import type { VirtualGlobals } from './virtual-globals.ts'
 
 export interface EtcdWorld {
@@ -47,6 +49,7 @@ export interface EtcdWorld {
 
 interface Front {
   readonly process: SimProcess
+  readonly service: Service
   readonly store: Store
   readonly enter: () => void
   readonly watchers: Set<EtcdWatcher>
@@ -69,6 +72,7 @@ const CLIENT = 1_000_000
 export class EtcdCallers {
   readonly #world: EtcdWorld
   readonly #requests: EtcdRequests
+  readonly #users: UserCallers
   readonly #fronts = new WeakMap<SimProcess, Front>()
   /** The highest revision in any answer. */
   #toldRevision = 0
@@ -78,6 +82,7 @@ export class EtcdCallers {
 
   constructor(world: EtcdWorld) {
     this.#world = world
+    this.#users = new UserCallers(world)
     const revision = (): number => world.model.kv.revision
     this.#requests = new EtcdRequests(world.dice, { ...MATERIAL, revision })
   }
@@ -99,7 +104,10 @@ export class EtcdCallers {
       const process = dice.pick([...processes(), null])
       if (process?.runtime == null) return
       const act = (): void => {
-        if (!this.#isOver) this.#act(this.#frontOf(process)).catch(failed)
+        if (this.#isOver) return
+        const front = this.#frontOf(process)
+        this.#act(front).catch(failed)
+        if (dice.below(3) === 0) this.#users.act(front).catch(failed)
       }
       process.later(1, act)
     })
@@ -112,8 +120,9 @@ export class EtcdCallers {
     const enter = (): void => this.#world.globals.enter(surroundings)
     const surroundings = surroundingsOf(process, enter)
     enter()
-    const store = new Store(serviceOf(process, enter), GATEWAY_LIMITS)
-    const front = { process, store, enter, watchers: new Set<EtcdWatcher>() }
+    const service = serviceOf(process, enter)
+    const store = new Store(service, GATEWAY_LIMITS)
+    const front = { process, service, store, enter, watchers: new Set<EtcdWatcher>() }
     this.#fronts.set(process, front)
     return front
   }

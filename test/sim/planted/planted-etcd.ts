@@ -21,6 +21,25 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     replace: 'return false',
   },
   {
+    name: 'users: a node keeps the rights of a revoked user',
+    file: 'node/state/kv/users/users.ts',
+    find: '    this.#rights.clear()\n',
+    replace: '',
+  },
+  {
+    name: 'users: a replaced token stays valid',
+    file: 'node/state/kv/users/users.ts',
+    find: 'generation === known.generation',
+    replace: 'generation <= known.generation',
+  },
+  {
+    name: 'users: a watch outlives its grant',
+    file: 'node/gateway/requests/users/user-service.ts',
+    find: 'this.mayRead(scope?.range ?? rangeOfCursor(cursor))',
+    replace: 'this.rank !== null',
+    check: 'users',
+  },
+  {
     name: 'etcd: an outage extends a lease again and again',
     file: 'node/state/kv/leases.ts',
     find: 'lease.isExtended || ',

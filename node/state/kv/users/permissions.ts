@@ -24,6 +24,8 @@ import type { Keyspace } from '../keyspace.ts'
 import { IMPORTED_LEASE_OWNER } from '../leases.ts'
 import type { KeySet, Rights } from './rights.ts'
 
+const SLASH = 0x2f
+
 /** Returns the rights of the envelope's user if they allow its content. It returns null if they do not, or the content is malformed. */
 export function authorize(
   keyspace: Keyspace,
@@ -54,9 +56,14 @@ function allows(keyspace: Keyspace, rights: Rights, request: Operation | KvQuery
     case 'range':
       return read.covers(request)
     case 'leases':
-    case 'queues':
-      // The answers list only the user's own leases, and the queues that it may read.
+      // The answer lists only the user's own leases.
       return true
+    case 'queues':
+      // A list of all locks or elections shows those that the user may read. For one name that would falsely say that nobody holds it.
+      return (
+        request.prefix.indexOf(SLASH) === request.prefix.length - 1 ||
+        read.covers(rangeOf(request.prefix))
+      )
     case 'put':
     case 'delete':
       if (!write.has(request.key) || (request.condition.type !== 'none' && !read.has(request.key)))

@@ -1,26 +1,21 @@
 /** The value of `--network-user`: networks whose callers count as a named user without any credentials. */
-import { BlockList, isIP } from 'node:net'
 import { isName } from '../protocol/users.ts'
 
 export interface NetworkUser {
   readonly name: string
-  readonly includes: (address: string) => boolean
+  readonly network: string
+  readonly bits: number
+  readonly family: 'ipv4' | 'ipv6'
 }
 
-/** Parses `ADDRESS/BITS=NAME` or `ADDRESS=NAME`. Returns null for any other text. */
+const IPV4 = /^(\.(25[0-5]|(2[0-4]|1\d|[1-9])?\d)){4}$/
+
+/** Parses `ADDRESS/BITS=NAME` or `ADDRESS=NAME`. Returns null for any other text. The simulator's page imports this, so it cannot use node:net. */
 export function parseNetworkUser(text: string): NetworkUser | null {
-  const [, network = '', bits, name] = /^([\da-f.:]+)(?:\/(\d{1,3}))?=(.+)$/i.exec(text) ?? []
-  const bitsMax = isIP(network) === 4 ? 32 : 128
-  if (isIP(network) === 0 || Number(bits) > bitsMax || !isName(name)) return null
-  const list = new BlockList()
-  list.addSubnet(network, Number(bits ?? bitsMax), familyOf(network))
-  const includes = (given: string): boolean => {
-    const address = given.replace(/^::ffff:(?=\d+\.)|%.*$/gi, '')
-    return isIP(address) === isIP(network) && list.check(address, familyOf(address))
-  }
-  return { name, includes }
-}
-
-function familyOf(address: string): 'ipv4' | 'ipv6' {
-  return isIP(address) === 4 ? 'ipv4' : 'ipv6'
+  const [, network = '', given, name] =
+    /^([\d.]+|[\da-f:]+)(?:\/(\d{1,3}))?=(.+)$/i.exec(text) ?? []
+  const family = IPV4.test(`.${network}`) ? 'ipv4' : URL.canParse(`http://[${network}]`) && 'ipv6'
+  const bitsMax = family === 'ipv4' ? 32 : 128
+  const bits = Number(given ?? bitsMax)
+  return family && bits <= bitsMax && isName(name) ? { name, network, bits, family } : null
 }

@@ -3,7 +3,7 @@
  * the node's own user, and an address in a network of `--network-user`.
  */
 import { createHmac } from 'node:crypto'
-import { isIP, type Socket } from 'node:net'
+import { BlockList, isIP, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { NetworkUser } from '../../../options/network-users.ts'
 import { BY_NAME, BY_NAME_OR_WRITER, isName } from '../../../protocol/users.ts'
@@ -111,7 +111,10 @@ export class UserAccess {
   #byToken(token: string, origin: string | null): Judged | Promise<Judged> {
     return this.orCaughtUp(() => {
       const user = this.#holderOf(token)
-      return user && this.#callerOf(user.name, user.generation, origin)
+      const caller = user && this.#callerOf(user.name, user.generation, origin)
+      // A stolen member's disk is enough to make a login token, so its connections must end with the secret.
+      const epoch = token.startsWith(LOGIN_PREFIX) ? this.#parts.options().epoch : undefined
+      return caller && epoch !== undefined ? { ...caller, epoch } : caller
     }, 'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced')
   }
 
@@ -144,8 +147,8 @@ export class UserAccess {
 
   #byNetwork(request: Asking): Judged | Promise<Judged> | null {
     const { headers, socket } = request
-    const name = this.#parts.networkUsers.find(({ includes }) =>
-      includes(socket.remoteAddress ?? ''),
+    const name = this.#parts.networkUsers.find((one) =>
+      isInNetwork(socket.remoteAddress ?? '', one),
     )?.name
     if (name === undefined || isOfBrowser(request) || Object.keys(headers).some(isOfProxy))
       return null
@@ -183,6 +186,12 @@ export class UserAccess {
 
 function isOfUser(token: string): boolean {
   return token.startsWith(USER_TOKEN_PREFIX) || token.startsWith(LOGIN_PREFIX)
+}
+
+function isInNetwork(remote: string, { network, bits, family }: NetworkUser): boolean {
+  const [address, list] = [remote.replace(/^::ffff:(?=\d+\.)|%.*$/gi, ''), new BlockList()]
+  list.addSubnet(network, bits, family)
+  return `ipv${isIP(address)}` === family && list.check(address, family)
 }
 
 function isOfBrowser({ headers }: Asking): boolean {

@@ -1,7 +1,8 @@
 /** The changes of users, the envelopes of their requests, and the value of `--network-user`. */
+import { BlockList } from 'node:net'
 import fc from 'fast-check'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
-import { parseNetworkUser } from '../../../options/network-users.ts'
+import { type NetworkUser, parseNetworkUser } from '../../../options/network-users.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
 import {
   decodeUserChange,
@@ -65,6 +66,9 @@ export const USER_DECODERS: readonly AnyRow[] = [
       .map(([network, bits, user]) => `${network}/${bits}=${user}`),
     encode: (text) => text,
     decode: guard((text) => parseNetworkUser(text) !== null),
-    sound: (text) => void parseNetworkUser(text)?.includes('::ffff:10.0.0.1'),
+    sound: (text) => {
+      const { network, bits, family } = parseNetworkUser(text) as NetworkUser
+      new BlockList().addSubnet(network, bits, family)
+    },
   }),
 ]

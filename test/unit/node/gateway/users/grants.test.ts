@@ -155,7 +155,7 @@ for (const [action, args] of [
   })
 }
 
-test('revoked role tokens end the waits for locks, and the tokens of users stay valid', async () => {
+test('a revoked secret ends the waits of role tokens and all logins, but no token of a user', async () => {
   const lab = await openUsers({ epoch: 1 })
   const [user, writer] = [await lab.add('u', { write: ['a'] }), await lab.callerWith(TOKENS.write)]
   const locks = ({ token, send }: typeof user) =>
@@ -166,7 +166,12 @@ test('revoked role tokens end the waits for locks, and the tokens of users stay 
   await locks(user)
   const [revision, waits] = [lab.service.revision(), locks(writer)]
   await eventually('two claims', () => lab.service.revision() === revision + 2)
+  await lab.admin.grpc.ask('Auth/UserAdd', { name: 'p', password: 'p' })
+  const { token } = await lab.client.ask('Auth/Authenticate', { name: 'p', password: 'p' })
+  const stream = lab.client.open('Watch/Watch', { token }).send({ create_request: { key: b('a') } })
+  await stream.next()
   lab.gateway.renewTokens({ epoch: 2, tokens: { read: 'r', write: 'w', admin: 'a' } })
+  assert.match((await stream.status).message, 'invalid auth token')
   assert.equal(
     (await waits).map(({ status }) => status),
     [401, 401],

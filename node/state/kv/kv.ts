@@ -77,9 +77,9 @@ const COMPACTED = Uint8Array.of(0x63)
 export class KvMachine implements StateMachine, ChangeHistory {
   readonly #keyspace: Keyspace
 
-  /** Creates an empty machine, or a copy-on-write clone of `from`. */
-  constructor(from?: KvMachine) {
-    this.#keyspace = new Keyspace(from === undefined ? undefined : from.#keyspace)
+  /** Creates an empty machine, a copy-on-write clone of another one, or a machine around a keyspace that an importer fills. */
+  constructor(from: KvMachine | Keyspace = new Keyspace()) {
+    this.#keyspace = from instanceof Keyspace ? from : new Keyspace(from.#keyspace)
   }
 
   /** The number of keys. */

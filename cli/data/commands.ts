@@ -1,9 +1,12 @@
 /** The commands for data directories and backups. */
-import { JOIN_FLAGS } from '../../options/config.ts'
+import { flagOf, JOIN_FLAGS, REPLICATED_SETTINGS } from '../../options/config.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { CLIENT, COMMON, DATA, flagsOf, TOPIC, YES } from '../flags.ts'
 
 const MACHINE = flagsOf(JOIN_FLAGS.filter(({ flag }) => flag.startsWith('machine')))
+const SETTINGS = flagsOf(
+  JOIN_FLAGS.filter(({ flag }) => REPLICATED_SETTINGS.map(flagOf).includes(flag)),
+)
 const REVISIONS = {
   'revision-above N': 'new revisions are higher than N, even if the clock is wrong',
 }
@@ -64,6 +67,27 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
       ...COMMON,
     },
     load: async () => (await import('./snapshot-restore.ts')).restore,
+  },
+  {
+    usage: 'snapshot from-etcd <file>',
+    help: 'make a backup from a running etcd, with its revisions, leases, roles and users',
+    notes: [
+      'The flags from --expect to --history-size configure the new cluster. The file - is stdout.',
+    ],
+    flags: {
+      'endpoint URL': 'http:// or https:// address of one member of etcd',
+      'cacert FILE': "authority that signed etcd's certificate, PEM",
+      'cert FILE': 'client certificate, PEM',
+      'key FILE': 'key of the client certificate, PEM',
+      'user NAME': 'user of etcd with the role root',
+      'password-file FILE': "read that user's password from this file",
+      'allow-writes': 'go on if etcd changes meanwhile; the backup lacks those changes',
+      'skip-unsupported': 'leave out keys, roles and users that exceed a hard limit',
+      'timeout D': 'give up when etcd is silent for this time (default: 10s)',
+      ...SETTINGS,
+      ...COMMON,
+    },
+    load: async () => (await import('./etcd/from-etcd.ts')).fromEtcd,
   },
 ]
 

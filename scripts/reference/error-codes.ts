@@ -19,6 +19,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   demo: 'A node of `demo` did not start.',
   dev: 'The node of `dev` has ended, or does not run the function.',
   'disk-full': 'The disk has no room.',
+  'etcd-changed': '`snapshot from-etcd`: etcd was written to during the copy.',
+  'etcd-refused': '`snapshot from-etcd`: etcd answered with an error, which the message quotes.',
   'forbidden-origin': 'A request without a token came from a web page, or named a foreign `Host`.',
   founded: '`founding abandon`: the node already belongs to a cluster.',
   internal: "An unexpected failure. The node's log says more.",

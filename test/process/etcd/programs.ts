@@ -35,9 +35,10 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** A real etcd of one member. */
+/** A real etcd of one member. It serves clients at the returned URL without TLS, and at `moreUrls`. */
 export async function startEtcd(
   more: readonly string[] = [],
+  moreUrls: readonly string[] = [],
 ): Promise<{ url: string; running: Running }> {
   const [url, peer] = [
     `http://127.0.0.1:${await freePort()}`,
@@ -49,7 +50,7 @@ export async function startEtcd(
       'log-level': 'error',
       'initial-cluster': `default=${peer}`,
     },
-    ...{ 'listen-client-urls': url, 'advertise-client-urls': url },
+    ...{ 'listen-client-urls': [url, ...moreUrls], 'advertise-client-urls': url },
     ...{ 'listen-peer-urls': peer, 'initial-advertise-peer-urls': peer },
   }
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)

@@ -18,6 +18,8 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(zsh|fish) is not installed here$/,
   /^(nginx|caddy|javac) is not installed here$/,
   /^(etcd|etcdctl|traefik|kube-apiserver|kubectl|patroni|initdb) is not installed here$/,
+  /^(kubeadm|kube-controller-manager|kube-scheduler) is not installed here$/,
+  /^(vault|grpcurl|promtool|python3-etcd3) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
   /^this is no git checkout$/,

@@ -207,6 +207,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       limits: gatewayLimits(options),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
+      etcdVersion: options.etcdVersion,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
       log,

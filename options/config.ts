@@ -42,6 +42,8 @@ export interface FlagSpec {
 const KIB = 1024
 /** The most that `--max-value` may be. */
 export const VALUE_BYTES_CEILING = 4 * KIB * KIB
+/** The default of `--etcd-version`. It is the oldest version that kubeadm 1.34 accepts. */
+export const ETCD_VERSION = '3.5.24'
 const GIB = 1024 ** 3
 const HOUR_MS = 3_600_000
 
@@ -247,6 +249,16 @@ const OPTIONS = {
     ...wholeNumber(1, 1_000_000),
     help: 'most clients at a time',
     default: '10000',
+  },
+  etcdVersion: {
+    flag: 'etcd-version',
+    takes: 'VERSION',
+    wanted: `a version of etcd from 3.4.0 on, such as ${ETCD_VERSION}`,
+    read: (given: string) =>
+      /^3\.([4-9]|[1-9]\d)\.(0|[1-9]\d{0,2})$/.exec(given.trim())?.[0] ?? null,
+    absent: ETCD_VERSION as string,
+    help: 'the version that the etcd API reports to its clients',
+    default: ETCD_VERSION,
   },
   machine: {
     flag: 'machine',

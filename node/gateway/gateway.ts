@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
+import { ETCD_VERSION } from '../../options/config.ts'
 import type { NetworkUser } from '../../options/network-users.ts'
 import {
   CLIENT_PATH,
@@ -86,6 +87,7 @@ export interface GatewayOptions extends TokenEpochs {
   readonly limits?: Partial<GatewayLimits>
   /** Set to false when the state machine is not the key-value store, and only it knows what its operations and queries mean. Default true. */
   readonly keyValue?: boolean
+  readonly etcdVersion?: string
   /** The TLS certificate. Without one, tokens travel in clear text. */
   readonly tls?: PortTls | null
   /**
@@ -383,6 +385,7 @@ export class Gateway {
   #createEtcd(failed: (error: unknown) => void): LazyEtcd {
     const connections = this.#connections
     return new LazyEtcd({
+      version: this.#options.etcdVersion ?? ETCD_VERSION,
       store: this.#store,
       service: this.#options.service,
       limits: this.#limits,

@@ -4,9 +4,6 @@ import type { Rpc, Unary } from './rpc.ts'
 import type { Requests } from './schema.ts'
 import { Status } from './status.ts'
 
-/** The etcd version that this node reports. Clients choose features by it: Kubernetes asks watches for their progress from 3.5.13 on. */
-export const ETCD_VERSION = { etcdserver: '3.5.16', etcdcluster: '3.5.0' }
-
 const ALARM_GET = 0
 const NO_SPACE = { name: 'NOSPACE', number: 1 }
 /** etcd's alarms by the kind of the node's alarm. `quota` is left out: it is raised before writes are refused, and would fail health checks. */
@@ -22,7 +19,7 @@ export const status: Unary<object> = (rpc) => {
   const node = (rpc.call.user ?? rpc.backend).service.status()
   const alarms = alarmsOf(node).map(({ name }) => `memberID:${node.memberId} alarm:${name}`)
   return respond(rpc, {
-    version: ETCD_VERSION.etcdserver,
+    version: rpc.backend.version,
     dbSize: node.state?.bytes,
     dbSizeInUse: node.state?.bytes,
     leader: node.leaderId,
@@ -56,7 +53,7 @@ function memberOf({ memberId, name, url, role }: MemberStatus): object {
   return { ID: memberId, name, peerURLs: urls, clientURLs: urls, isLearner: role === 'learner' }
 }
 
-function alarmsOf({ alarms, state }: NodeStatus): (typeof NO_SPACE)[] {
+export function alarmsOf({ alarms, state }: NodeStatus): (typeof NO_SPACE)[] {
   const found = alarms.flatMap(({ kind }) => ALARMS.get(kind) ?? [])
   if (state !== null && state.bytes >= state.bytesMax) found.push(NO_SPACE)
   return [...new Set(found)]

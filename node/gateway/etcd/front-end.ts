@@ -16,8 +16,9 @@ export class EtcdFrontEnd {
   readonly #parts: FrontParts
   readonly #connections = new Set<GrpcConnection>()
 
-  constructor({ store, service, logIn, ...others }: EtcdParts) {
-    this.#parts = { ...others, backend: { store, service, logIn, header: headersOf(service) } }
+  constructor({ store, service, logIn, version, ...others }: EtcdParts) {
+    const backend = { store, service, logIn, version, header: headersOf(service) }
+    this.#parts = { ...others, backend }
   }
 
   /** Serves gRPC on a socket whose next bytes are the HTTP/2 preface. */

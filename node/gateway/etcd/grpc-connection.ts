@@ -16,7 +16,7 @@ import { STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 
 /** HTTP/2 streams allowed beyond the limit of calls, so that the first excess calls get an error status. A client queues the rest. */
 const SPARE_STREAMS = 256
-/** The most open calls of Authenticate on a connection that has not shown valid credentials yet. */
+/** The most open calls of Authenticate and of health checks on a connection that has not shown valid credentials yet. */
 const STRANGERS_MAX = 64
 const TIMEOUT = 'grpc-timeout'
 const NOT_GRPC = encodeHeaders({ ':status': '415' })

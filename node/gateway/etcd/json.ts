@@ -1,4 +1,4 @@
-/** etcd's JSON gateway: `POST /v3/...`, `/version` and `/health`, from the handlers that serve gRPC. */
+/** etcd's JSON gateway: `POST /v3/...`, from the handlers that serve gRPC. Other paths go to probes.ts. */
 import type { Caller } from '../access/access.ts'
 import { corsHeaders } from '../http/wire/browsers.ts'
 import type { Exchange } from '../http/wire/exchange.ts'
@@ -6,38 +6,27 @@ import type { StreamSource } from '../http/wire/wire.ts'
 import type { Job, Write } from '../requests/long-reads.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { callerOf } from './callers.ts'
-import { ETCD_VERSION } from './cluster.ts'
 import { decodeJsonMessages, jsonOf, requestBytesMax } from './codec.ts'
 import { jsonParts } from './long-codec.ts'
 import { jsonMethod } from './methods.ts'
+import { answerProbe } from './probes.ts'
 import { type FrontParts, type Method, requireRole, type Streaming, StreamRpc } from './rpc.ts'
 import { NO_BYTES } from './schema.ts'
 import { NO_CREDENTIALS, Status, statusOf, TOO_MANY_REQUESTS } from './status.ts'
 
 const JSON_HEADERS = { 'content-type': 'application/json' }
-const IGNORED_BODY_BYTES_MAX = 1024
 
 /** Answers every exchange and never rejects. */
 export async function serveJson(parts: FrontParts, exchange: Exchange): Promise<void> {
   try {
     const { path } = exchange.target
-    if (path === '/version' || path === '/health') await answerProbe(parts, exchange)
+    if (!path.startsWith('/v3')) await answerProbe(parts.backend, exchange)
     else await serveMethod(parts, exchange, path.replace(/^\/\w+\//, ''))
   } catch (error) {
     const { code, message, httpStatus } = statusOf(error, parts.failed)
     const body = lineOf({ error: message, code, message })
     exchange.reply({ status: httpStatus, headers: JSON_HEADERS, body })
   }
-}
-
-/** Answers `/version` and `/health`, which are open to every caller, as `/readyz` is. */
-async function answerProbe({ backend }: FrontParts, exchange: Exchange): Promise<void> {
-  // Patroni sends a body with its GET, and an unread one would end the connection.
-  if (exchange.hasBody) await exchange.body('the body', IGNORED_BODY_BYTES_MAX)
-  if (exchange.target.path === '/version') return exchange.json(ETCD_VERSION)
-  const { ready, reason } = backend.service.readiness()
-  const body = lineOf({ health: String(ready), reason: ready ? '' : reason })
-  exchange.reply({ status: ready ? 200 : 503, headers: JSON_HEADERS, body })
 }
 
 async function serveMethod(parts: FrontParts, exchange: Exchange, path: string): Promise<void> {

@@ -1,9 +1,12 @@
 /** Loads the etcd front end at its first use, so that a node without etcd clients pays nothing for it. */
+import type { Target } from '../http/wire/request-target.ts'
 import type { EtcdFrontEnd, EtcdParts } from './front-end.ts'
 
-/** Returns whether a path belongs to etcd's JSON gateway. Patroni first tries `/v3beta`, the prefix of an older etcd. */
-export function belongsToEtcd(path: string): boolean {
-  return /^\/(v3(beta)?\/|version$|health$)/.test(path)
+/** Returns whether a request is for etcd's JSON gateway or probes. Patroni first tries `/v3beta`, the prefix of an older etcd. */
+export function belongsToEtcd({ path, query }: Target): boolean {
+  // Both APIs have `/readyz`. Without a parameter of etcd it keeps the body that released programs know.
+  if (path === '/readyz') return query.has('verbose') || query.has('exclude')
+  return /^\/(v3(beta)?\/|version$|health$|livez$|(livez|readyz)\/\w+$)/.test(path)
 }
 
 export class LazyEtcd {

@@ -5,6 +5,7 @@ import * as cluster from './cluster.ts'
 import * as kv from './kv.ts'
 import * as leases from './leases.ts'
 import * as locks from './locks.ts'
+import * as probes from './probes.ts'
 import type { Method, Streaming, Unary } from './rpc.ts'
 import { messageType, type Requests } from './schema.ts'
 import { Status } from './status.ts'
@@ -21,14 +22,19 @@ function unary<Name extends keyof Requests>(
   return { role, request: messageType(request), response: messageType(response), unary: handler }
 }
 
-function stream<Name extends keyof Requests>(
-  role: ClientRole,
+function serverStream<Name extends keyof Requests>(
+  role: ClientRole | null,
   request: Name,
   response: string,
   streaming: Streaming<Requests[Name]>,
 ): Method {
   return { role, request: messageType(request), response: messageType(response), streaming }
 }
+
+const stream: typeof serverStream = (...given) => ({
+  ...serverStream(...given),
+  isBidirectional: true,
+})
 
 function instead(advice: string): Method {
   return unary('read', 'Empty', 'Empty', () => {
@@ -59,7 +65,9 @@ export const ROWS: readonly Row[] = [
   ['v3electionpb.Election/Proclaim', 'election/proclaim', unary('write', 'ProclaimRequest', DONE, locks.proclaim)],
   ['v3electionpb.Election/Resign', 'election/resign', unary('write', 'ProclaimRequest', DONE, locks.resign)],
   ['v3electionpb.Election/Leader', 'election/leader', unary('read', 'LeaderRequest', 'LeaderResponse', locks.leader)],
-  ['v3electionpb.Election/Observe', 'election/observe', stream('read', 'LeaderRequest', 'LeaderResponse', locks.observe)],
+  ['v3electionpb.Election/Observe', 'election/observe', serverStream('read', 'LeaderRequest', 'LeaderResponse', locks.observe)],
+  ['grpc.health.v1.Health/Check', '', unary(null, 'HealthCheckRequest', 'HealthCheckResponse', probes.check)],
+  ['grpc.health.v1.Health/Watch', '', serverStream(null, 'HealthCheckRequest', 'HealthCheckResponse', probes.watch)],
   ['etcdserverpb.Cluster/MemberList', 'cluster/member/list', unary('read', 'Empty', 'MemberListResponse', cluster.memberList)],
   ['etcdserverpb.Maintenance/Status', 'maintenance/status', unary('read', 'Empty', 'StatusResponse', cluster.status)],
   ['etcdserverpb.Maintenance/Alarm', 'maintenance/alarm', unary('read', 'AlarmRequest', 'AlarmResponse', cluster.alarm)],
@@ -95,7 +103,9 @@ export const ROWS: readonly Row[] = [
 
 const BY_GRPC_PATH = new Map(ROWS.map(([path, , method]) => [`/${path}`, method]))
 const BY_JSON_PATH = new Map(
-  ROWS.flatMap(([, paths, method]) => paths.split(' ').map((path) => [path, method] as const)),
+  ROWS.flatMap(([, paths, method]) =>
+    (paths.match(/\S+/g) ?? []).map((path) => [path, method] as const),
+  ),
 )
 
 export function grpcMethod(path: string): Method {

@@ -20,6 +20,8 @@ const UNREAD_BYTES_MAX = 256 * 1024
 export interface Backend {
   readonly store: Store
   readonly service: Service
+  /** The version of etcd that the node reports. Clients choose features by it. */
+  readonly version: string
   /** The `header` of a response. */
   header(revision: number): object
   /** Returns the token for these credentials, or null if they are wrong. */
@@ -67,6 +69,8 @@ export type Method = {
   readonly role: ClientRole | null
   readonly request: Type
   readonly response: Type
+  /** Whether the client sends a stream too, and not a single request. */
+  readonly isBidirectional?: boolean
 } & (
   | { readonly unary: Unary<never>; readonly streaming?: undefined }
   | { readonly streaming: Streaming<never>; readonly unary?: undefined }

@@ -79,6 +79,8 @@ message StatusResponse {
 message AlarmRequest { enum Action { GET = 0; ACTIVATE = 1; DEACTIVATE = 2; } Action action = 1; }
 message Alarm { enum Kind { NONE = 0; NOSPACE = 1; CORRUPT = 2; } uint64 memberID = 1; Kind alarm = 2; }
 message AlarmResponse { Header header = 1; repeated Alarm alarms = 2; }
+message HealthCheckRequest { string service = 1; }
+message HealthCheckResponse { enum Kind { UNKNOWN = 0; SERVING = 1; NOT_SERVING = 2; SERVICE_UNKNOWN = 3; } Kind status = 1; }
 message AuthenticateRequest { string name = 1; string password = 2; }
 message AuthenticateResponse { Header header = 1; string token = 2; }
 message AuthStatusResponse { Header header = 1; bool enabled = 2; uint64 authRevision = 3; }
@@ -160,6 +162,7 @@ export interface Requests {
     readonly value: Bytes
   }
   LeaderRequest: Fields<'name', Bytes>
+  HealthCheckRequest: Fields<'service', string>
   AlarmRequest: Fields<'action', number>
   AuthenticateRequest: Fields<'name' | 'password', string>
   AuthUserAddRequest: Fields<'name' | 'password', string> &

@@ -165,7 +165,7 @@ function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void 
   exchange.target = parseTarget(request.url ?? '')
   const { path } = exchange.target
   const route = find(method, path)
-  if (route === null && parts.etcd !== null && belongsToEtcd(path)) {
+  if (!route?.role && parts.etcd !== null && belongsToEtcd(exchange.target)) {
     return parts.etcd.load().then((etcd) => etcd.serveJson(exchange))
   }
   exchange.operation = route?.operation ?? null

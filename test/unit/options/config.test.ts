@@ -104,6 +104,7 @@ test('every flag is an environment variable and a key of the file', () => {
     'history-size': '64MiB',
     'max-watches': '10',
     'max-clients': '10',
+    'etcd-version': '3.6.5',
     'machine-timeout': '2s',
     functions: '127.0.0.1:7790',
     'functions-idle': '5s',

@@ -38,7 +38,8 @@ export function parseTarget(url: string): Target {
     if (pair === '') continue
     const equals = pair.indexOf('=')
     const name = nameOf(equals === -1 ? pair : pair.slice(0, equals))
-    if (query.has(name))
+    // etcd's probes take `exclude` several times, and read its values from the URL themselves.
+    if (query.has(name) && name !== 'exclude')
       throw refuse('bad-request', `the parameter "${name}" must be given only once`)
     query.set(name, decodePercent(equals === -1 ? '' : pair.slice(equals + 1), 'form'))
   }

@@ -12,6 +12,7 @@ import {
 } from '../../node/storage/snapshots/snapshot-format.ts'
 import type { SnapshotOffer } from '../../node/storage/snapshots/snapshots.ts'
 import { promised } from '../../node/storage/storage.ts'
+import { backupBytesIn, TRAILER_BYTES } from '../../protocol/etcd/snapshot-trailer.ts'
 import { CommandError, type Invocation } from '../command.ts'
 import { withOutput } from '../output/output-file.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
@@ -39,7 +40,10 @@ export async function readBackup(
   path: string,
   name = path,
 ): Promise<BackupFile> {
-  const sizeBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
+  const fileBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
+  // The trailer of a file from `etcdctl snapshot save` is ignored, because the backup has checksums of its own.
+  const tail = nodeDisk.readPart(path, Math.max(0, fileBytes - TRAILER_BYTES), TRAILER_BYTES)
+  const sizeBytes = backupBytesIn(fileBytes, tail ?? NOTHING)
   const length = headerBytesOf(nodeDisk.readPart(path, 0, SNAPSHOT_HEADER_BYTES) ?? NOTHING, name)
   const header = decodeSnapshotHeader(nodeDisk.readPart(path, 0, length) ?? NOTHING)
   if (typeof header === 'string') throw damaged(`${name} is not a snapshot: ${header}`)
@@ -128,7 +132,7 @@ function eachChunk(
 ): Promise<void> {
   return withProgress(invocation, { label, unit: 'bytes', total: sizeBytes }, async (advance) => {
     for (let at = 0; at < sizeBytes; at += CHUNK_BYTES) {
-      const bytes = nodeDisk.readPart(path, at, CHUNK_BYTES) ?? NOTHING
+      const bytes = nodeDisk.readPart(path, at, Math.min(CHUNK_BYTES, sizeBytes - at)) ?? NOTHING
       await take(bytes)
       advance(bytes.length)
     }

@@ -5,6 +5,7 @@ import * as cluster from './cluster.ts'
 import * as kv from './kv.ts'
 import * as leases from './leases.ts'
 import * as locks from './locks.ts'
+import * as maintenance from './maintenance.ts'
 import * as probes from './probes.ts'
 import type { Method, Streaming, Unary } from './rpc.ts'
 import { messageType, type Requests } from './schema.ts'
@@ -43,7 +44,6 @@ function instead(advice: string): Method {
 }
 
 const DONE = 'HeaderResponse'
-const HASHES = instead('members compare their state by themselves; use `raft-p2p doctor`')
 const UNKNOWN = instead('see `raft-p2p --help`')
 
 // biome-ignore format: a table
@@ -70,6 +70,11 @@ export const ROWS: readonly Row[] = [
   ['grpc.health.v1.Health/Watch', '', serverStream(null, 'HealthCheckRequest', 'HealthCheckResponse', probes.watch)],
   ['etcdserverpb.Cluster/MemberList', 'cluster/member/list', unary('read', 'Empty', 'MemberListResponse', cluster.memberList)],
   ['etcdserverpb.Maintenance/Status', 'maintenance/status', unary('read', 'Empty', 'StatusResponse', cluster.status)],
+  ['etcdserverpb.Maintenance/Snapshot', 'maintenance/snapshot', serverStream('admin', 'Empty', 'SnapshotResponse', maintenance.snapshot)],
+  ['etcdserverpb.Maintenance/MoveLeader', 'maintenance/transfer-leadership', unary('admin', 'MoveLeaderRequest', DONE, maintenance.moveLeader)],
+  ['etcdserverpb.Maintenance/Defragment', 'maintenance/defragment', unary('write', 'Empty', DONE, maintenance.defragment)],
+  ['etcdserverpb.Maintenance/Hash', 'maintenance/hash', unary('read', 'HashKVRequest', 'HashKVResponse', maintenance.hashKv)],
+  ['etcdserverpb.Maintenance/HashKV', 'maintenance/hashkv', unary('read', 'HashKVRequest', 'HashKVResponse', maintenance.hashKv)],
   ['etcdserverpb.Maintenance/Alarm', 'maintenance/alarm', unary('read', 'AlarmRequest', 'AlarmResponse', cluster.alarm)],
   ['etcdserverpb.Auth/Authenticate', 'auth/authenticate', unary(null, 'AuthenticateRequest', 'AuthenticateResponse', auth.authenticate)],
   ['etcdserverpb.Auth/AuthEnable', 'auth/enable', unary('admin', 'Empty', DONE, auth.enable)],
@@ -93,11 +98,6 @@ export const ROWS: readonly Row[] = [
   ['etcdserverpb.Cluster/MemberRemove', 'cluster/member/remove', instead('use `raft-p2p members remove`')],
   ['etcdserverpb.Cluster/MemberUpdate', 'cluster/member/update', instead('restart the node with `raft-p2p join --advertise`')],
   ['etcdserverpb.Cluster/MemberPromote', 'cluster/member/promote', instead('use `raft-p2p members promote`')],
-  ['etcdserverpb.Maintenance/Snapshot', 'maintenance/snapshot', instead('use `raft-p2p snapshot save`')],
-  ['etcdserverpb.Maintenance/MoveLeader', 'maintenance/transfer-leadership', instead('use `raft-p2p leader transfer`')],
-  ['etcdserverpb.Maintenance/Defragment', 'maintenance/defragment', instead('nothing needs defragmenting; `raft-p2p status` shows the size')],
-  ['etcdserverpb.Maintenance/Hash', 'maintenance/hash', HASHES],
-  ['etcdserverpb.Maintenance/HashKV', 'maintenance/hashkv', HASHES],
   ['etcdserverpb.Maintenance/Downgrade', 'maintenance/downgrade', instead('use `raft-p2p snapshot restore` with a backup of the older version')],
 ]
 

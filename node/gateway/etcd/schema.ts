@@ -79,6 +79,11 @@ message StatusResponse {
 message AlarmRequest { enum Action { GET = 0; ACTIVATE = 1; DEACTIVATE = 2; } Action action = 1; }
 message Alarm { enum Kind { NONE = 0; NOSPACE = 1; CORRUPT = 2; } uint64 memberID = 1; Kind alarm = 2; }
 message AlarmResponse { Header header = 1; repeated Alarm alarms = 2; }
+message SnapshotResponse { uint64 remaining_bytes = 2; bytes blob = 3; }
+message MoveLeaderRequest { uint64 targetID = 1; }
+message HashKVRequest { int64 revision = 1; }
+message HashKVResponse { Header header = 1; uint32 hash = 2; int64 compact_revision = 3; int64 hash_revision = 4; }
+
 message HealthCheckRequest { string service = 1; }
 message HealthCheckResponse { enum Kind { UNKNOWN = 0; SERVING = 1; NOT_SERVING = 2; SERVICE_UNKNOWN = 3; } Kind status = 1; }
 message AuthenticateRequest { string name = 1; string password = 2; }
@@ -163,6 +168,8 @@ export interface Requests {
   }
   LeaderRequest: Fields<'name', Bytes>
   HealthCheckRequest: Fields<'service', string>
+  MoveLeaderRequest: Fields<'targetID', Long>
+  HashKVRequest: Fields<'revision', Long>
   AlarmRequest: Fields<'action', number>
   AuthenticateRequest: Fields<'name' | 'password', string>
   AuthUserAddRequest: Fields<'name' | 'password', string> &

@@ -2,7 +2,6 @@
 // long
 // packed
 /** etcdctl, unchanged, against three nodes; and against one node on each runtime, in clear text and under TLS. */
-import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
@@ -148,11 +147,6 @@ test('member list, endpoint status and health, alarm list', async () => {
 test('other commands name what to use instead', async () => {
   assert.match(await failure('member remove 1'), /Unimplemented.*raft-p2p members remove/)
   assert.match(await failure('user list'), /Unimplemented.*raft-p2p token/)
-  const save = `snapshot save ${join(temporaryDirectory(), 'file')}`
-  assert.match(
-    (await run(commandFor(cluster.urls.slice(0, 1), save))).stderr,
-    'raft-p2p snapshot save',
-  )
 })
 
 test('make-mirror copies a real etcd, and follows it', async () => {

@@ -84,12 +84,12 @@ export async function runAdminOperation(
   exchange.json(
     await (isUserOperation(name)
       ? runUserOperation(parts.store.users, exchange.call, name, args)
-      : ask(parts, exchange, name, args)),
+      : askAdmin(parts, exchange, name, args)),
   )
 }
 
 export async function showConfig(parts: AdminParts, exchange: Exchange): Promise<void> {
-  exchange.json(await ask(parts, exchange, 'config.get'))
+  exchange.json(await askAdmin(parts, exchange, 'config.get'))
 }
 
 /** Parses and checks the arguments of an admin operation. An empty body means no arguments. Throws a Refusal. */
@@ -118,14 +118,14 @@ export function parseArguments(name: AdminOperation, bytes: Uint8Array): Record<
 
 type Outcome = { readonly ok: true; readonly result: unknown } | { readonly error: Refusal }
 
-async function ask(
+export async function askAdmin(
   { service, limits }: AdminParts,
-  exchange: Exchange,
+  { call }: Pick<Exchange, 'call'>,
   name: AdminOperation | 'config.get',
   args: object = {},
 ): Promise<unknown> {
   const effect = name === 'config.get' ? 'read' : 'write'
-  const outcome = await exchange.call.ask<Outcome>(effect, (done) => {
+  const outcome = await call.ask<Outcome>(effect, (done) => {
     const timer = setTimeout(() => {
       const message = 'the leader did not answer in time'
       done({ error: new Refusal(errorBody('timeout', message, effect === 'write')) })

@@ -19,6 +19,17 @@ const SUCCESS = encodeHeaders({ 'grpc-status': '0' })
 /** The most characters of a status message. Percent-encoded, they still fit the 8 KiB that clients accept as trailers. */
 const STATUS_TEXT_MAX = 800
 const INCOMPLETE = new Status('internal', 'grpc: the stream ended inside a message')
+const DEADLINE_EXCEEDED = new Status('deadlineExceeded', 'context deadline exceeded')
+const UNITS_MS: Readonly<Record<string, number>> = {
+  H: 36e5,
+  M: 6e4,
+  S: 1e3,
+  m: 1,
+  u: 1e-3,
+  n: 1e-6,
+}
+/** A longer timer would fire at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** What the calls of one connection share. */
 export interface CallParts extends FrontParts {
@@ -45,6 +56,7 @@ export class GrpcCall implements StreamListener {
   /** Wakes the handler of a streaming call that waits for its next request. */
   #wake: (() => void) | null = null
   #hasResponded = false
+  #deadline: ReturnType<typeof setTimeout> | undefined
 
   constructor(stream: Http2Stream, method: Method, parts: CallParts) {
     this.stream = stream
@@ -60,6 +72,14 @@ export class GrpcCall implements StreamListener {
 
   get isRunning(): boolean {
     return this.#state === 'running'
+  }
+
+  /** Fails the call when the time in its `grpc-timeout` header has passed. That is a number and a unit, such as `500m`. */
+  setDeadline(timeout: string): void {
+    const [, amount, unit = ''] = /^(\d{1,8})(.)$/.exec(timeout) ?? []
+    const ms = Math.ceil(Number(amount) * Number(UNITS_MS[unit]))
+    if (Number.isNaN(ms)) this.fail(new Status('internal', `malformed grpc-timeout: ${timeout}`))
+    else if (ms <= TIMER_MS_MAX) this.#deadline = setTimeout(() => this.fail(DEADLINE_EXCEEDED), ms)
   }
 
   start(caller: Caller | null): void {
@@ -236,6 +256,7 @@ export class GrpcCall implements StreamListener {
   #stop(): void {
     if (this.isFinished) return
     this.#state = 'finished'
+    clearTimeout(this.#deadline)
     this.#call?.end()
     this.#rpc?.end()
     this.#wake?.()

@@ -102,6 +102,8 @@ export class GrpcConnection {
     const call = new GrpcCall(stream, method, this.#parts)
     stream.listener = call
     this.#calls.set(call, null)
+    const timeout = headers.get(TIMEOUT)
+    if (timeout !== undefined) call.setDeadline(timeout)
     const caller = method.role === null ? null : this.#callerOf(headers)
     if (!(caller instanceof Promise)) return this.#start(call, caller)
     caller.then(

@@ -46,6 +46,13 @@ function instead(advice: string): Method {
 const DONE = 'HeaderResponse'
 const UNKNOWN = instead('see `raft-p2p --help`')
 
+let reflect: Streaming<Requests['ReflectionRequest']> | undefined
+const REFLECTION = stream('read', 'ReflectionRequest', 'ReflectionResponse', async (...call) => {
+  const { reflectionOf } = await import('./reflection.ts')
+  reflect ??= reflectionOf(BY_GRPC_PATH)
+  await reflect(...call)
+})
+
 // biome-ignore format: a table
 export const ROWS: readonly Row[] = [
   ['etcdserverpb.KV/Range', 'kv/range', unary('read', 'RangeRequest', 'RangeResponse', kv.range)],
@@ -68,6 +75,8 @@ export const ROWS: readonly Row[] = [
   ['v3electionpb.Election/Observe', 'election/observe', serverStream('read', 'LeaderRequest', 'LeaderResponse', locks.observe)],
   ['grpc.health.v1.Health/Check', '', unary(null, 'HealthCheckRequest', 'HealthCheckResponse', probes.check)],
   ['grpc.health.v1.Health/Watch', '', serverStream(null, 'HealthCheckRequest', 'HealthCheckResponse', probes.watch)],
+  ['grpc.reflection.v1.ServerReflection/ServerReflectionInfo', '', REFLECTION],
+  ['grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo', '', REFLECTION],
   ['etcdserverpb.Cluster/MemberList', 'cluster/member/list', unary('read', 'Empty', 'MemberListResponse', cluster.memberList)],
   ['etcdserverpb.Maintenance/Status', 'maintenance/status', unary('read', 'Empty', 'StatusResponse', cluster.status)],
   ['etcdserverpb.Maintenance/Snapshot', 'maintenance/snapshot', serverStream('admin', 'Empty', 'SnapshotResponse', maintenance.snapshot)],

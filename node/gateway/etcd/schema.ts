@@ -86,6 +86,18 @@ message HashKVResponse { Header header = 1; uint32 hash = 2; int64 compact_revis
 
 message HealthCheckRequest { string service = 1; }
 message HealthCheckResponse { enum Kind { UNKNOWN = 0; SERVING = 1; NOT_SERVING = 2; SERVICE_UNKNOWN = 3; } Kind status = 1; }
+message ReflectionRequest {
+  oneof kind { string file_by_filename = 3; string file_containing_symbol = 4; string all_extension_numbers_of_type = 6; string list_services = 7; }
+}
+message ReflectionResponse {
+  message Files { repeated bytes file_descriptor_proto = 1; }
+  message Extensions { string base_type_name = 1; }
+  message Services { message Service { string name = 1; } repeated Service service = 1; }
+  message Failure { int32 error_code = 1; string error_message = 2; }
+  ReflectionRequest original_request = 2; Files file_descriptor_response = 4; Extensions all_extension_numbers_response = 5;
+  Services list_services_response = 6; Failure error_response = 7;
+}
+
 message AuthenticateRequest { string name = 1; string password = 2; }
 message AuthenticateResponse { Header header = 1; string token = 2; }
 message AuthStatusResponse { Header header = 1; bool enabled = 2; uint64 authRevision = 3; }
@@ -102,7 +114,7 @@ message AuthRoleGrantPermissionRequest { string name = 1; Permission perm = 2; }
 message AuthRoleGetResponse { Header header = 1; repeated Permission perm = 2; }
 `
 
-const { root } = protobuf.parse(SCHEMA)
+export const { root } = protobuf.parse(SCHEMA)
 
 export function messageType(name: string): Type {
   return root.lookupType(name)
@@ -170,6 +182,10 @@ export interface Requests {
   HealthCheckRequest: Fields<'service', string>
   MoveLeaderRequest: Fields<'targetID', Long>
   HashKVRequest: Fields<'revision', Long>
+  ReflectionRequest: { readonly kind?: string } & Fields<
+    'fileByFilename' | 'fileContainingSymbol' | 'allExtensionNumbersOfType',
+    string
+  >
   AlarmRequest: Fields<'action', number>
   AuthenticateRequest: Fields<'name' | 'password', string>
   AuthUserAddRequest: Fields<'name' | 'password', string> &

@@ -439,7 +439,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       },
       meter: this.#meter,
       report: (readings) =>
-        reportMetrics(this.#meter, { ...readings, clients: this.#gateway.clientCount }),
+        reportMetrics(
+          this.#meter,
+          { ...readings, clients: this.#gateway.clientCount },
+          options.etcdVersion,
+        ),
     })
   }
 

@@ -25,6 +25,12 @@ export class Exposition {
     this.#samples(name, samples)
   }
 
+  /** Writes a gauge whose name ends in `_total`. It gets no type, because promtool allows that suffix only for counters. */
+  untyped(name: string, help: string, samples: Samples): void {
+    this.#head(name, 'untyped', help)
+    this.#samples(name, samples)
+  }
+
   /** Writes a histogram, converted from milliseconds to seconds. */
   histogram(name: string, help: string, { counts, sumMs }: Histogram): void {
     this.#head(name, 'histogram', help)

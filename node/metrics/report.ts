@@ -24,10 +24,10 @@ export interface Readings {
 
 type NodeReadings = Readings & { readonly clients: number }
 
-export function reportMetrics(meter: Meter, readings: NodeReadings): string {
+export function reportMetrics(meter: Meter, readings: NodeReadings, etcdVersion: string): string {
   const out = new Exposition('raft_p2p_')
   for (const add of [addHealth, addRequests, addStorage, addNetwork]) add(out, meter, readings)
-  return out.text + reportProcess()
+  return out.text + reportAsEtcd(meter, readings, etcdVersion) + reportProcess()
 }
 
 function addHealth(out: Exposition, meter: Meter, { status, isReady }: NodeReadings): void {
@@ -155,6 +155,40 @@ function addNetwork(
     'Entries that the member lacks, as the leader sees it.',
     byPeer(({ lag }) => lag),
   )
+}
+
+/** Repeats the metrics that mean the same in etcd under etcd's names and labels, for its alerts and dashboards. */
+function reportAsEtcd(meter: Meter, readings: Readings, version: string): string {
+  const { status, revision, counts } = readings
+  const id = status.memberId?.toString(16) ?? ''
+  const peers = status.members
+    .filter(({ link }) => link !== 'self')
+    .map((one) => [{ Local: id, Remote: one.memberId.toString(16) }, one.link !== 'down'] as const)
+  // biome-ignore format: a table
+  const rows = [
+    ['gauge', 'server_version', [[{ server_version: version }, 1]]],
+    ['gauge', 'server_id', [[{ server_id: id }, 1]]],
+    ['gauge', 'server_has_leader', status.leaderId !== null],
+    ['gauge', 'server_is_leader', status.role === 'leader'],
+    ['gauge', 'server_is_learner', status.role === 'learner'],
+    ['counter', 'server_leader_changes_seen_total', meter.leaderChanges],
+    ['untyped', 'server_proposals_committed_total', status.commitIndex],
+    ['untyped', 'server_proposals_applied_total', status.appliedIndex],
+    ['gauge', 'server_proposals_pending', readings.pendingWrites],
+    ['counter', 'server_proposals_failed_total', meter.failedWrites],
+    ['gauge', 'server_quota_backend_bytes', status.state?.bytesMax],
+    ['gauge', 'mvcc_db_total_size_in_bytes', status.state?.bytes],
+    ['gauge', 'mvcc_db_total_size_in_use_in_bytes', status.state?.bytes],
+    ['gauge', 'debugging_mvcc_current_revision', revision],
+    ['untyped', 'debugging_mvcc_keys_total', counts?.keys],
+    ['untyped', 'debugging_mvcc_watcher_total', readings.watchers],
+    ['gauge', 'network_active_peers', peers],
+  ] as const
+  const out = new Exposition('etcd_')
+  const help = 'As in etcd.'
+  for (const [type, name, samples] of rows) out[type](name, help, samples ?? null)
+  out.histogram('disk_wal_fsync_duration_seconds', help, meter.fsync)
+  return out.text
 }
 
 /** Reports the process metrics under the standard names of the Prometheus client libraries. */

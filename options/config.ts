@@ -225,12 +225,12 @@ const OPTIONS = {
     help: 'size of the recent changes that the cluster keeps for watches',
     default: '16MiB',
   },
-  maxKeyBytes: { flag: 'max-key', ...size(1, 64 * KIB), help: 'largest key', default: '1KiB' },
+  maxKeyBytes: { flag: 'max-key', ...size(1, 64 * KIB), help: 'largest key', default: '4KiB' },
   maxValueBytes: {
     flag: 'max-value',
     ...size(1, VALUE_BYTES_CEILING),
     help: 'largest value',
-    default: '1MiB',
+    default: '1.5MiB',
   },
   maxSteps: {
     flag: 'max-steps',

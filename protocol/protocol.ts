@@ -61,8 +61,8 @@ export * from './watch-protocol.ts'
 export const PROTOCOL_VERSION = 1
 
 /** The default size limits of a key and a value. A node can be configured with other limits, and answers `too-large` when they are exceeded. */
-export const KEY_BYTES_MAX = 1024
-export const VALUE_BYTES_MAX = 1024 * 1024
+export const KEY_BYTES_MAX = 4096
+export const VALUE_BYTES_MAX = 1536 * 1024
 
 /** The WebSocket subprotocol; a browser that has a token offers a second one, `token.<base64url token>`. */
 export const SUBPROTOCOL = 'raft-p2p.v1'

@@ -33,6 +33,6 @@ export function requireSendable(request: CallRequest): void {
   if (bytes <= MESSAGE_BYTES_MAX) return
   const message =
     `a request may have at most ${MESSAGE_BYTES_MAX} bytes (8 MiB), but has ${bytes}; ` +
-    'by default a value may have at most 1 MiB, and a key 1 KiB'
+    'by default a value may have at most 1.5 MiB, and a key 4 KiB'
   throw new RaftError(errorBody('too-large', message))
 }

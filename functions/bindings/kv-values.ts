@@ -30,7 +30,7 @@ export async function bytesOfValue(value: unknown): Promise<Uint8Array> {
     chunks.push(chunk)
     sizeBytes += chunk.length
     if (sizeBytes <= VALUE_BYTES_MAX) continue
-    const limit = `--max-value: 1 MiB by default, ${VALUE_BYTES_MAX} bytes at most`
+    const limit = `--max-value: 1.5 MiB by default, ${VALUE_BYTES_MAX} bytes at most`
     throw failure('PUT', 413, `Value length of ${sizeBytes} exceeds the limit, ${limit}.`)
   }
   return Buffer.concat(chunks)

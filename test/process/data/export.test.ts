@@ -104,7 +104,7 @@ transfer('the last line of a key wins, and a refused put names its line', async 
   const lines = [
     ['a', '1'],
     ['a', '2'],
-    ['b'.repeat(2000), ''],
+    ['b'.repeat(5000), ''],
   ].map(([key, value]) => JSON.stringify({ key, value }))
   fs.writeFileSync(`${cwd}/own`, lines.join('\r\n'))
   const { code, stdout } = await shell('$R import own --json', target)

@@ -71,7 +71,7 @@ withProgram('curl', 'curl, on each runtime', async () => {
     assert.is(await curl('--continue-at', '10', '-T', file, key), '400', 'it sends Content-Range')
     assert.is(await curl('--http2', '--head', key), '200')
     assert.is(await curl('--request-target', key, url), '200')
-    assert.is(await curl(`${key}${'l'.repeat(17_000)}`), '431')
+    assert.is(await curl(`${key}${'l'.repeat(35_000)}`), '431')
     assert.is(await get(url, 'curl'), 'x'.repeat(100_000))
     assert.is(await curl('-X', 'DELETE', '-H', 'If-None-Match: "999"', key), '200')
   }

@@ -60,10 +60,10 @@ limits('the library refuses, and the calls around it are not disturbed', async (
       /128/,
     ],
     'a value': [() => db.put('a', huge), /8388608/],
-    'a smaller value': [() => db.put('a', huge.slice(-2 * MIB)), /1048576/],
+    'a smaller value': [() => db.put('a', huge.slice(-2 * MIB)), /1572864/],
     'a key': [() => db.get(huge), /8388608/],
     'a prefix': [() => db.watch(huge).next(), /8388608/],
-    'a shorter prefix': [() => db.watch(huge.slice(-70_000)).next(), /1024/],
+    'a shorter prefix': [() => db.watch(huge.slice(-70_000)).next(), /4096/],
     'nested arguments': [
       () => db.call('f', [JSON.parse(`${'['.repeat(65)}${']'.repeat(65)}`)]),
       /64/,
@@ -96,7 +96,7 @@ limits('HTTP refuses before it parses or inflates', async () => {
     ['/v1/token', `{"role":${'['.repeat(64)}${']'.repeat(64)}}`, /64 levels/],
     ['/v1/txn', `{"else":[${'{},'.repeat(690_000)}{}]}`, /50000 values/],
     ['/v1/txn', steps, /128/],
-    ['/v1/txn', bomb, /2097152/],
+    ['/v1/txn', bomb, /3145728/],
   ]
   for (const [path, body, limit] of requests) {
     const headers = { authorization, ...(body === bomb && { 'content-encoding': 'gzip' }) }

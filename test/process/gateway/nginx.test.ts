@@ -111,7 +111,7 @@ async function assertServes(socket: string): Promise<void> {
     [await upgradeThrough(socket, null), await upgradeThrough(socket, token)],
     [401, 101],
   )
-  const body = `{"else": [{"op": "put", "key": "a", "value": "${'x'.repeat(1024 * 1024)}"}]}`
+  const body = `{"else": [{"op": "put", "key": "a", "value": "${'x'.repeat(1536 * 1024)}"}]}`
   const headers = { authorization: `Bearer ${token}` }
   assert.is(await through(socket, '/v1/txn', { method: 'POST', headers, body }), 200)
   await assertStreams(socket)

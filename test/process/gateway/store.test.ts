@@ -45,7 +45,7 @@ store('the routes of keys', async () => {
   await node.call(GET, 404, { path: { key: 'absent' } })
   await node.call(PUT, 200, { ...key, body: 'two', headers: match })
   await node.call(PUT, 412, { ...key, body: 'three', headers: match })
-  await node.call(PUT, 413, { path: { key: 'k'.repeat(2000) }, body: '' })
+  await node.call(PUT, 413, { path: { key: 'k'.repeat(5000) }, body: '' })
   await node.call(PUT, 404, { ...key, body: '', query: { lease: '99' } })
   const once = { 'Idempotency-Key': 'order-7' }
   await node.call(PUT, 200, { ...key, body: 'once', headers: once })
@@ -156,7 +156,7 @@ store('the routes of locks and elections', async () => {
   ]) {
     await post('locks/acquire', 400, wrong, true)
   }
-  await post('locks/acquire', 413, { name: 'n'.repeat(2000) })
+  await post('locks/acquire', 413, { name: 'n'.repeat(5000) })
   await node.call('DELETE /v1/kv/{key}', 400, { path: { key: first.key } })
   const listed = Object(await node.call('GET /v1/locks', 200, { query: { name: 'a/b' } }))
   const holders = [{ token: first.token, lease: first.lease, value: 'me' }]

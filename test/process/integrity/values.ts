@@ -27,8 +27,8 @@ const LARGE_THRESHOLDS = [
   [128 * KIB, 256 * KIB],
   // A log entry.
   [512 * KIB],
-  // The largest value, a page of a list, and a client's frame.
-  [VALUE_BYTES_MAX],
+  // A page of a list and a client's frame, and the largest value.
+  [1024 * KIB, VALUE_BYTES_MAX],
 ]
 /** Most thresholds count a value together with its key and headers, which take less than this. */
 const OVERHEAD_BYTES_MAX = 200

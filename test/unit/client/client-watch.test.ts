@@ -208,7 +208,7 @@ hostile('a client has a limited number of watches, and ids are used once', async
 hostile('a target has the length of a key at most', async () => {
   const lab = await openLab()
   const client = await new TestClient(lab).open()
-  const cursor = { ...CURSOR, target: new Uint8Array(2000) }
+  const cursor = { ...CURSOR, target: new Uint8Array(5000) }
   const [id = 0] = client.send({ type: 'watch', cursor })
   assert.is((await client.errorOf(id)).code, 'too-large')
 })

@@ -170,8 +170,8 @@ kv('keys and values have limits', async () => {
   const lab = await openLab({ limits: { valueBytesMax: 100_000 } })
   const put = (key: string, body: Uint8Array, headers = {}) =>
     http(lab, `/v1/kv/${key}`, { method: 'PUT', body, headers })
-  assert.is((await put('k'.repeat(1024), new Uint8Array(100_000))).status, 200)
-  const long = await put('k'.repeat(1025), new Uint8Array(1))
+  assert.is((await put('k'.repeat(4096), new Uint8Array(100_000))).status, 200)
+  const long = await put('k'.repeat(4097), new Uint8Array(1))
   assert.equal([long.status, long.json.code], [413, 'too-large'])
   const large = await put('a', new Uint8Array(100_001))
   assert.equal([large.status, large.json.code, large.json.maybeApplied], [413, 'too-large', false])
@@ -179,7 +179,7 @@ kv('keys and values have limits', async () => {
   assert.is((await put('a', new Uint8Array(300_000), chunked)).status, 413)
   assert.is((await http(lab, '/v1/kv/a')).status, 404)
   assert.is((await put('', new Uint8Array(1))).status, 400)
-  assert.is((await http(lab, `/v1/kv?prefix=${'p'.repeat(1025)}`)).status, 413)
+  assert.is((await http(lab, `/v1/kv?prefix=${'p'.repeat(4097)}`)).status, 413)
 })
 
 kv('a client that asks first is spared from sending what would be refused', async () => {

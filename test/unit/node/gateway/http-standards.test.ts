@@ -156,8 +156,8 @@ standards('9112, 3.2: an absolute target replaces Host, and OPTIONS takes *', as
 
 standards('a request that does not parse gets a problem, with the limit', async () => {
   const lab = await openLab()
-  const long = await sendRaw(lab, `PUT /v1/kv/${'k'.repeat(17_000)} HTTP/1.1\r\n\r\n`)
-  assert.match(long, /^HTTP\/1.1 431 .*"too-large".*16384 bytes.*"maybeApplied":false/s)
+  const long = await sendRaw(lab, `PUT /v1/kv/${'k'.repeat(35_000)} HTTP/1.1\r\n\r\n`)
+  assert.match(long, /^HTTP\/1.1 431 .*"too-large".*34816 bytes.*"maybeApplied":false/s)
   assert.match(await sendRaw(lab, 'GET /v1/kv/café HTTP/1.1\r\n\r\n'), /400 .*percent-encoded/s)
   const write = 'PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n'
   assert.not.match(await sendRaw(lab, `${write}garbage\r\n\r\n`), /^HTTP\/1.1 400/)

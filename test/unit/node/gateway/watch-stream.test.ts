@@ -157,7 +157,7 @@ streams('ends when the token of its caller does, and that of no other one', asyn
 streams('refuses what cannot begin, with a status', async () => {
   const lab = await openLab()
   assert.is((await http(lab, '/v1/watch?from=x')).status, 400)
-  assert.is((await http(lab, `/v1/watch?prefix=${'a'.repeat(2000)}`)).status, 413)
+  assert.is((await http(lab, `/v1/watch?prefix=${'a'.repeat(5000)}`)).status, 413)
   lab.service.machine.configure({ historyBytes: 0 })
   for (let i = 0; i < 10; i++) await put(lab, 'a', 'x'.repeat(20_000))
   const refused = await http(lab, '/v1/watch?from=1')

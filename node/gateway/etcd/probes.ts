@@ -37,17 +37,22 @@ export async function answerProbe(
 
 /** Returns the `reason` of `/health`, which is empty for a healthy node. */
 function whyUnhealthy(service: Service, query: URLSearchParams): string {
-  const node = service.status()
-  const alarm = alarmsOf(node).find(({ name }) => !query.getAll('exclude').includes(name))
-  if (alarm !== undefined) return `ALARM ${alarm.name}`
+  const alarm = ownAlarms(service).find((name) => !query.getAll('exclude').includes(name))
+  if (alarm !== undefined) return `ALARM ${alarm}`
   const { ready, reason } = service.readiness()
   if (ready || query.get('serializable') === 'true') return ''
-  return node.leaderId === null ? 'RAFT NO LEADER' : reason
+  return service.status().leaderId === null ? 'RAFT NO LEADER' : reason
+}
+
+/** Returns the alarms that fail a probe. If n2's state diverges, the leader n1 raises CORRUPT too, but stays ready and must keep its clients. */
+function ownAlarms(service: Service): string[] {
+  const names = alarmsOf(service.status()).map(({ name }) => name)
+  return names.filter((name) => name !== 'CORRUPT' || !service.readiness().ready)
 }
 
 function readinessChecks(service: Service): Checks {
   const { ready, reason } = service.readiness()
-  const isCorrupt = alarmsOf(service.status()).some(({ name }) => name === 'CORRUPT')
+  const isCorrupt = ownAlarms(service).includes('CORRUPT')
   return {
     data_corruption: isCorrupt ? 'alarm activated: CORRUPT' : null,
     serializable_read: service.watched?.() === null ? reason : null,

@@ -3,7 +3,7 @@
 /** Two Vault servers in HA mode keep their data and their lock in three nodes. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, http, Running, temporaryDirectory } from '../harness.ts'
+import { cleanUp, eventually, http, Running, raft, temporaryDirectory } from '../harness.ts'
 import { areInstalled, fileWith, freePort, leading, startEndpoints } from './programs.ts'
 
 const judge = suite('Vault')
@@ -11,13 +11,21 @@ const test = areInstalled('vault') ? judge : judge.skip
 judge.after(cleanUp)
 let token = ''
 
-async function startVault(endpoints: readonly string[]) {
+async function startVault(endpoints: readonly string[], password: string) {
   const [address, cluster_address] = [
     `127.0.0.1:${await freePort()}`,
     `127.0.0.1:${await freePort()}`,
   ]
   const config = {
-    storage: { etcd: { address: `${endpoints}`, ha_enabled: 'true', lock_timeout: '10s' } },
+    storage: {
+      etcd: {
+        address: `${endpoints}`,
+        ha_enabled: 'true',
+        lock_timeout: '10s',
+        username: 'vault',
+        password,
+      },
+    },
     listener: { tcp: { address, cluster_address, tls_disable: true } },
     api_addr: `http://${address}`,
     cluster_addr: `https://${cluster_address}`,
@@ -49,7 +57,8 @@ async function startVault(endpoints: readonly string[]) {
 
 test('a leader kill causes no failover of Vault, and killing the active Vault causes one', async () => {
   const { nodes, urls } = await startEndpoints()
-  const [first, second] = [await startVault(urls), await startVault(urls)]
+  const password = (await raft(['token'], { env: nodes[0]?.options.env ?? {} })).stdout.trim()
+  const [first, second] = [await startVault(urls, password), await startVault(urls, password)]
   const { keys, root_token } = await first.ask('sys/init', {
     secret_shares: 1,
     secret_threshold: 1,

@@ -34,7 +34,7 @@ const stream: fc.Arbitrary<Stream> = fc.record({
   requestId: ids,
   creditBytes: fc.oneof(fc.nat(4000), fc.constantFrom(0, 1, 2 ** 31, 2 ** 32 - 1)),
   cursor: fc.record({
-    target: fc.constantFrom(KEY, KEY, new Uint8Array(0), new Uint8Array(2000)),
+    target: fc.constantFrom(KEY, KEY, new Uint8Array(0), new Uint8Array(5000)),
     isKey: fc.constant(false),
     from: fc.oneof(fc.nat(6), fc.constant(Number.MAX_SAFE_INTEGER)),
     skip: fc.constant(0),

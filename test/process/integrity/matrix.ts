@@ -190,7 +190,7 @@ async function checkHandOver(admin: Client, { http, dice }: Clients): Promise<vo
 
 /** Adds the tests of one runtime to the suite. */
 export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
-  const thresholdMax = 1024 * rounds('KiB as the largest threshold', { short: 16, long: 1024 })
+  const thresholdMax = 1024 * rounds('KiB as the largest threshold', { short: 16, long: 1536 })
   const all = DELIVERIES.flatMap((delivery) => ROLES.map((role) => ({ role, delivery })))
   const count = rounds('rounds of each cluster', { short: 1, long: all.length })
   let cluster: Cluster | undefined

@@ -7,7 +7,7 @@ import {
 } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
-import { connect as connectClient } from '../../client/client.ts'
+import { type Client, connect as connectClient } from '../../client/client.ts'
 import { Gateway, type GatewayOptions } from '../../node/gateway/gateway.ts'
 import { lazyDelegate } from '../../node/local/delegate.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
@@ -26,6 +26,7 @@ export interface Lab {
 }
 
 const gateways: Gateway[] = []
+const delegates: Client[] = []
 
 export async function openLab(
   options: Partial<GatewayOptions> = {},
@@ -35,9 +36,11 @@ export async function openLab(
   const logged: Lab['logged'] = []
   const gateway: Gateway = new Gateway({
     service,
-    delegate: lazyDelegate((user) =>
-      connectClient('ws://lab', { WebSocket: gateway.localWebSocket(user) }),
-    ),
+    delegate: lazyDelegate(async (user) => {
+      const client = await connectClient('ws://lab', { WebSocket: gateway.localWebSocket(user) })
+      delegates.push(client)
+      return client
+    }),
     tokens: TOKENS,
     requireToken: false,
     onPeerUpgrade: (_request, socket) => socket.destroy(),
@@ -50,6 +53,7 @@ export async function openLab(
 }
 
 export async function closeLabs(): Promise<void> {
+  for (const client of delegates.splice(0)) client.close()
   await Promise.all(gateways.splice(0).map((gateway) => gateway.close()))
 }
 

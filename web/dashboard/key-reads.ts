@@ -47,7 +47,7 @@ export async function* historyOf(
 ): AsyncGenerator<WatchEvent> {
   // The watch starts at the oldest revision in the history. A busy cluster may compact that revision first, so the fallbacks are the key's last
   // change, and then its present value.
-  for (const from of [await oldestRemembered(client, revision, signal), revision]) {
+  for (const from of [await oldestRemembered(client, key, revision, signal), revision]) {
     try {
       yield* client.watch({ key }, { from, signal })
     } catch (error) {
@@ -58,14 +58,19 @@ export async function* historyOf(
 }
 
 /**
- * Finds the oldest uncompacted revision by binary search up to `newest`, which must be an existing revision. Each probe watches all keys from one
- * revision, and returns at once, because every revision has a change.
+ * Finds by binary search the oldest revision from which all changes of the key are known. `newest` is its last change, so each probing watch
+ * returns at once.
  */
-async function oldestRemembered(client: Client, newest: number, signal: AbortSignal) {
+async function oldestRemembered(
+  client: Client,
+  key: Uint8Array,
+  newest: number,
+  signal: AbortSignal,
+) {
   let [low, high] = [1, newest]
   for (let from = 1; low < high; from = Math.floor((low + high) / 2)) {
     try {
-      await client.watch('', { from, signal }).next()
+      await client.watch({ key }, { from, signal }).next()
       high = from
     } catch (error) {
       if (!isCompacted(error)) throw error

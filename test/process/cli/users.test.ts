@@ -49,7 +49,7 @@ test('a token works at once on every node, and only within its grants', async ()
   )
   assert.is((await asUser('put billing/1 paid')).code, 0)
   assert.match((await asUser('export --prefix billing/')).stdout, 'paid')
-  for (const line of ['put config/x 1', 'export', 'watch other'])
+  for (const line of ['put config/x 1', 'export', 'watch zone'])
     assert.match((await asUser(line)).stderr, 'permission denied', line)
   assert.match((await asUser('user list')).stderr, 'admin')
   assert.is((await asUser('status')).code, 0)
@@ -117,7 +117,7 @@ test('a restored backup has the users', async () => {
     assert.is(code, 0, stderr)
   }
   const url = await new NodeProcess({ data, topic }).ready()
-  assert.equal([await statusAt(url, 'billing/1'), await statusAt(url, 'other')], [200, 401])
+  assert.equal([await statusAt(url, 'billing/1'), await statusAt(url, 'zone')], [200, 401])
 })
 
 test('a revocation ends the watches on every node, and outlives the leader', async () => {

@@ -1,6 +1,7 @@
 // timeout: 120 s
 // long
-/** The npm package etcd3, and Traefik, against three nodes. */
+/** The packages etcd3 of npm and Python, and Traefik, against three nodes. */
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -8,7 +9,7 @@ import { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError } from 'etcd3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, http, Running, raft, TOPIC } from '../harness.ts'
-import { areInstalled, freePort, leading, startEndpoints } from './programs.ts'
+import { areInstalled, freePort, leading, startEndpoints, succeed } from './programs.ts'
 
 const judge = suite('etcd3 and Traefik')
 let cluster: Awaited<ReturnType<typeof startEndpoints>>
@@ -40,6 +41,42 @@ judge('etcd3: keys, past revisions and software transactions', async () => {
   assert.is(await other.get('count').number(), 6)
   assert.is(await other.get('count').revision(header.revision).number(), 0)
 })
+
+const hasPython = spawnSync('/usr/bin/python3', ['-c', 'import etcd3']).status === 0
+if (!hasPython) console.log('SKIP python3-etcd3 is not installed here')
+
+;(hasPython ? judge : judge.skip)(
+  'python-etcd3 logs in with a password, and stays within its role',
+  async () => {
+    const { stdout } = await raft(['token', '--role', 'admin'], {
+      env: cluster.nodes[0]?.options.env ?? {},
+    })
+    const admin = clientOf(0, stdout.trim())
+    const role = await admin.role('python').create()
+    await role.grant({ permission: 'Readwrite', range: admin.range({ prefix: 'py/' }) })
+    await (await admin.user('python').create('secret')).addRole(role)
+    const program = `
+import etcd3, grpc, sys
+db = etcd3.client('127.0.0.1', int(sys.argv[1]), user='python', password='secret')
+events, cancel = db.watch_prefix('py/')
+lease = db.lease(60)
+db.put('py/a', 'one', lease=lease)
+print(db.replace('py/a', 'one', 'two'), next(events).value, next(events).value, lease.refresh()[0].TTL)
+cancel()
+try:
+    db.get('count')
+except grpc.RpcError as error:
+    print(error.code().name)
+`
+    const printed = await succeed([
+      '/usr/bin/python3',
+      '-c',
+      program,
+      new URL(cluster.urls[1] as string).port,
+    ])
+    assert.is(printed, "True b'one' b'two' 60\nPERMISSION_DENIED\n")
+  },
+)
 
 judge('etcd3: a read token reads, and does not write', async () => {
   const { stdout } = await raft([

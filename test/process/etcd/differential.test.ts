@@ -289,7 +289,10 @@ test('users with random grants', async () => {
     const { code, response } = await both(user, request, (server) => server.ask(request))
     revision = Number(response?.header.revision ?? revision)
     note(`${request.type} ${code}`)
-    if (request.type !== 'range' || dice.below(5) > 0) continue
+    if (request.type !== 'range' || dice.below(3) > 0) continue
+    // Both refuse to watch an empty range, but etcd looks at the grants first.
+    if (request.rangeEnd.some(Boolean) && Buffer.compare(request.rangeEnd, request.key) <= 0)
+      continue
     const watch = {
       create_request: { key: request.key, range_end: request.rangeEnd, filters: [0, 1] },
     }

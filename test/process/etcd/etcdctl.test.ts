@@ -146,7 +146,6 @@ test('member list, endpoint status and health, alarm list', async () => {
 
 test('other commands name what to use instead', async () => {
   assert.match(await failure('member remove 1'), /Unimplemented.*raft-p2p members remove/)
-  assert.match(await failure('user list'), /Unimplemented.*raft-p2p token/)
 })
 
 test('make-mirror copies a real etcd, and follows it', async () => {

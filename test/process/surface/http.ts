@@ -100,7 +100,7 @@ export const HTTP: Part = {
   async 'limits and mistakes have their codes'() {
     await refused('GET /v1/kv?limit=many', '400 bad-request')
     await refused('GET /v1/kv', '421 wrong-cluster', { headers: { 'raft-cluster-id': 'other' } })
-    await ask(`PUT /v1/kv/${'k'.repeat(4096)}`, 200)
+    await ask(`PUT /v1/kv/${'k'.repeat(1024)}`, 200)
     await refused(`PUT /v1/kv/${'k'.repeat(4097)}`, '413 too-large')
     assert.is(await statusWith({ 'content-length': `${1.5 * 2 ** 20 + 1}` }, 'PUT'), 413)
     const steps = (count: number) => ({

@@ -152,7 +152,7 @@ dashboard('a key is made from hex, and deleted after a question', async () => {
 
 dashboard('a history begins with the oldest change that the cluster remembers', async () => {
   await db.put('old', 'forgotten')
-  for (let count = 0; count < 12; count++) await db.put('large', new Uint8Array(1_000_000))
+  for (let count = 0; count < 160; count++) await db.put('large', new Uint8Array(1_000_000))
   for (const text of ['second', 'third']) await db.put('old', text)
   await openKey('old')
   await shows(page, 'History', /third\d+second$/)
@@ -203,7 +203,6 @@ dashboard('a user is added, gets a grant, loses it, and is revoked', async () =>
   await button('Grant').click()
   await shows(page, 'Users', /write billing\/.*read config\//)
   await isAccessible()
-  await page.screenshot({ path: '/tmp/t/users.png' })
   assert.equal(await Promise.all(['billing/a', 'config/a', 'a'].map(statusOf)), [404, 404, 401])
   await button(`Take away read config/: ${HOSTILE}`).click()
   await button('Take away').click()

@@ -105,6 +105,7 @@ test('every flag is an environment variable and a key of the file', () => {
     'max-watches': '10',
     'max-clients': '10',
     'etcd-version': '3.6.5',
+    'network-user': '10.0.0.0/8=app',
     'machine-timeout': '2s',
     functions: '127.0.0.1:7790',
     'functions-idle': '5s',

@@ -5,7 +5,9 @@ import { connect } from 'node:net'
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'
 import { damaged, damages } from '../../../../fuzz/decoders/mutations.ts'
+import { deleteRange, span } from '../../../../support/etcd-requests.ts'
 import { eventually, http, Wire } from '../../../../support/gateway-lab.ts'
 import { framed, type Message } from '../../../../support/grpc.ts'
 import { b, b64, closeEtcd, openEtcd } from './lab.ts'
@@ -201,7 +203,7 @@ bad('a request of HTTP/1.1 that begins like the preface is served', async () => 
   await wire.shows(/^HTTP\/1.1 200/)
 })
 
-bad('a range of many keys is read in pages of one revision, and is one response', async () => {
+bad('a range of many keys is read in slices of one revision, and is one response', async () => {
   const lab = await openEtcd({ limits: { stepsMax: 1000 } })
   const keys = Array.from({ length: 11_000 }, (_, at) => `k${100_000 + at}`)
   const value = Buffer.alloc(100)
@@ -217,19 +219,18 @@ bad('a range of many keys is read in pages of one revision, and is one response'
     [json.kvs.length, json.kvs.at(-1).key, json.more, json.count],
     [10_000, b64('k109999'), true, '11000'],
   )
-  const reads = lab.service.reads
-  const reading = lab.client.ask('KV/Range', all)
-  while (lab.service.reads < reads + 2) await new Promise(setImmediate)
-  await lab.connect().ask('KV/DeleteRange', { key: b('k110999') })
-  const { kvs, more, count, header } = await reading
+  const { machine } = lab.service
+  lab.service.beginLongRead = (query) => {
+    const read = machine.beginLongRead(query)
+    machine.apply(encodeEtcdRequest(deleteRange(span('k110999'))))
+    return read
+  }
+  const { kvs, more, count, header } = await lab.client.ask('KV/Range', all)
   assert.equal(
     kvs.map(({ key }: Message) => String(key)),
     keys,
   )
-  assert.equal(
-    [more, count, header.revision, lab.service.reads - reads],
-    [undefined, '11000', '12', 4],
-  )
+  assert.equal([more, count, header.revision, machine.revision], [undefined, '11000', '12', 13])
 })
 
 bad('the calls of a client end when its process does', async () => {

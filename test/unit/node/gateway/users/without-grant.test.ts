@@ -55,7 +55,7 @@ const METHODS: Record<string, typeof OPEN | object> = {
   UserGrantRole: { user: 'u', role: 'root' }, UserRevokeRole: {},
   RoleAdd: {}, RoleGet: { role: 'root' }, RoleList: {}, RoleDelete: {}, RoleGrantPermission: {}, RoleRevokePermission: {},
   MemberAdd: OPEN, MemberRemove: OPEN, MemberUpdate: OPEN, MemberPromote: OPEN, Downgrade: OPEN,
-  Snapshot: OPEN, MoveLeader: OPEN, Defragment: OPEN, Hash: OPEN, HashKV: OPEN,
+  Snapshot: {}, MoveLeader: {}, Defragment: OPEN, Hash: {}, HashKV: {},
 }
 
 const CLAIM = { queue: b(`lock/${S}/`), places: 1 }
@@ -126,8 +126,10 @@ for (const write of [[], ['own/']]) {
 
   test('methods of etcd', async () => {
     const nameOf = (path: string) => path.split('/')[1] as string
-    assert.equal(sorted(ROWS.map(([path]) => nameOf(path))), sorted(Object.keys(METHODS)))
-    for (const [path, jsonPaths] of ROWS.filter(([one]) => !isHers(one))) {
+    // The services of gRPC itself, health and reflection, never reach the store.
+    const rows = ROWS.filter(([path]) => !/^grpc\.(health|reflection)\./.test(path))
+    assert.equal(sorted(rows.map(([path]) => nameOf(path))), sorted(Object.keys(METHODS)))
+    for (const [path, jsonPaths] of rows.filter(([one]) => !isHers(one))) {
       const row = METHODS[nameOf(path)]
       const response = await fetch(`http://127.0.0.1:${lab.port}/v3/${jsonPaths.split(' ')[0]}`, {
         ...{

@@ -41,7 +41,7 @@ architecture('every class, method and function that it names exists', () => {
     const [owner = '', member] = name.split('.')
     const type = new RegExp(`\\b(class|interface) ${owner}\\b`)
     if (member !== undefined) {
-      const method = new RegExp(`^  (async )?${member}(<.*>)?\\(`, 'm')
+      const method = new RegExp(`^  (async |\\*)?${member}(<.*>)?\\(`, 'm')
       return sources.some(({ code }) => type.test(code) && method.test(code))
     }
     const made = new RegExp(`\\bfunction ${name}[(<]`)

@@ -1,4 +1,4 @@
-/** `user`: lists and changes named users. A new token goes to stdout alone, so that a script can capture it. */
+/** `user`: lists and changes named users. A new token is printed with no other text on stdout, so that a script can capture it. */
 import { escapeControls } from '../../base/text/escape.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { type GrantedKeys, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
@@ -55,7 +55,7 @@ function grantsOf({ args, flags }: Invocation, access: 'read' | 'write'): Grante
     | readonly string[]
     | undefined
   )[]
-  // An unset shell variable must not grant everything.
+  // An empty prefix, as from an unset shell variable, would grant all keys.
   if (prefixes.includes('') && args[0] !== 'revoke')
     throw new UsageError(
       `--${access} takes a prefix, not ""`,

@@ -50,7 +50,7 @@ export function rangeOfSpan({ key, rangeEnd }: Span): KeyRange {
   return { from: key, to: rangeEnd.length === 1 && rangeEnd[0] === 0 ? null : rangeEnd }
 }
 
-/** Whether it changes nothing, whichever branches run. */
+/** Whether the request changes nothing, whichever branches of a transaction run. */
 export function isReadOnly(request: EtcdRequest): boolean {
   const { type } = request
   if (type === 'txn') return request.success.every(isReadOnly) && request.failure.every(isReadOnly)

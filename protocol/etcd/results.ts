@@ -32,7 +32,7 @@ import { readInt64, readList, TXN_DEPTH_MAX, writeInt64 } from './requests.ts'
 export const KEY_VALUE_HEADER_BYTES = 4 * 8 + 4 + 4
 
 export interface Revisions extends Revised {
-  /** The revision of the last Compact, or 0. In an answer from the log it is at least the start of the replicated history, once that was cut. */
+  /** The revision of the last Compact, or 0. If the request went through the log and old history was dropped, at least the oldest revision kept. */
   readonly compactRevision: number
 }
 
@@ -44,9 +44,9 @@ export type EtcdResult =
 
 /**
  * `misrouted` means that a request sent as a query (answered by one node) needs the log, or that one sent as an operation (through the log) only
- * reads and has a large answer. The request must be sent again as the other kind.
+ * reads, and is more than plain gets with a small answer. The request must be sent again as the other kind.
  *
- * `long` means that a query is too large for one turn, and must run as a long read. It never leaves the node.
+ * `long` means that a query is too large for one turn, and must run as a long read. This failure never leaves the node.
  */
 export type EtcdFailure = EtcdReason | 'misrouted' | 'long'
 

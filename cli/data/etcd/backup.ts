@@ -13,7 +13,7 @@ import {
 import { LIMITS } from '../../../options/config.ts'
 import type { Settings } from '../../../options/settings.ts'
 
-/** A configuration must have a voter. `snapshot restore` replaces this one by the new node. */
+/** A configuration must have a voter. `snapshot restore` replaces this placeholder member with the restored node. */
 const PLACEHOLDER = {
   memberId: 1,
   nodeKey: '0'.repeat(64),

@@ -70,7 +70,7 @@ export const fromEtcd: Run = async (invocation) => {
   ])
 }
 
-/** A backup holds the replicated settings, so this command takes their flags in place of the first `join`. */
+/** A backup holds the replicated settings, so this command takes the flags for them that a new cluster would get from its first `join`. */
 function settingsOf(invocation: Invocation) {
   const flags = Object.fromEntries(
     REPLICATED_SETTINGS.map(flagOf).map((flag) => [flag, invocation.flags[flag]]),
@@ -131,7 +131,7 @@ function requireRoom(bytes: number, maxStateBytes: number): void {
   )
 }
 
-/** Returns one line for each kind of finding. The largest size comes first, because a raised limit must reach it. */
+/** Returns one line for each kind of finding. A line lists its largest item first, because the limit must be raised to that size. */
 function linesOf(findings: readonly Finding[]): string[] {
   return Object.entries(FINDINGS).flatMap(([kind, text]) => {
     const all = findings

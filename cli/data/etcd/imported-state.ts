@@ -20,7 +20,7 @@ import { wordFor } from '../../output/words.ts'
 /** The highest value that `--max-key` accepts. */
 const KEY_BYTES_CEILING = 64 * 1024
 
-/** The text that introduces the names of each kind of finding. */
+/** The message for each kind of finding. The names of the affected keys, users or roles are printed after it. */
 export const FINDINGS = {
   'unsupported-key': `a key may have at most ${KEY_BYTES_CEILING} bytes and a value ${VALUE_BYTES_CEILING}, so these keys cannot be carried`,
   'unsupported-account':
@@ -107,7 +107,7 @@ export class ImportedState {
     })
   }
 
-  /** `Keyspace.put` records each key as the newest change. The keys arrive in key order, so that history would be wrong. */
+  /** Resets to etcd's revision with an empty history. `Keyspace.put` records each key as the newest change, but keys do not arrive by revision. */
   #dropHistory(): void {
     this.#keyspace.revision = this.#revision
     this.#keyspace.history.restart(this.#revision)

@@ -1,4 +1,4 @@
-/** Reads the keys, leases, roles and users of an etcd. Only keys have revisions, so the others are read as they are now. */
+/** Reads the keys, leases, roles and users of an etcd. Only keys can be read at a fixed revision; the rest is read in its current state. */
 import type { Long } from 'protobufjs'
 import {
   type Bytes,
@@ -20,7 +20,7 @@ const PAGE_BYTES = 16 * 1024 * 1024
 const CONCURRENT_CALLS = 64
 const ZERO = Uint8Array.of(0)
 const ALL_KEYS = { key: ZERO, rangeEnd: ZERO }
-/** The access of each of etcd's permission types. */
+/** A grant's `access`, indexed by etcd's `permType`. */
 const ACCESS = ['read', 'write', 'readwrite'] as const
 
 interface RangeResponse {
@@ -110,7 +110,7 @@ async function readAccounts(etcd: EtcdConnection): Promise<UserChange[]> {
   return [...(await mapConcurrently(roles, readRole)), ...(await mapConcurrently(users, readUser))]
 }
 
-/** A role in etcd can have several permissions for one range, which add up. Here a range has one grant, so they are merged. */
+/** A role in etcd can have several permissions for one range, which add up. In raft-p2p a range has one grant, so they are merged. */
 function grantsOf(permissions: readonly Permission[]): Grant[] {
   const packed = (bytes: Bytes): string => Buffer.from(fieldBytes(bytes)).toString('latin1')
   const grants = new Map<string, Grant>()

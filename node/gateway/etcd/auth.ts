@@ -8,7 +8,7 @@ import { type Rpc, requireRole, type Unary } from './rpc.ts'
 import { type Bytes, fieldBytes, type Requests } from './schema.ts'
 import { etcdStatus, Status, WRONG_PASSWORD } from './status.ts'
 
-/** The access of each of etcd's permission types. */
+/** A grant's `access`, indexed by etcd's `permType`. */
 const ACCESS = ['read', 'write', 'readwrite'] as const
 
 const STATUSES: Readonly<Record<Exclude<ChangeRefusal, 'too-many'>, Status>> = {
@@ -58,7 +58,7 @@ export const userChangePassword: Unary<Requests['AuthUserChangePasswordRequest']
     ...(await passwordOf(rpc, request)),
   })
 
-/** As in etcd, a user may ask for itself. */
+/** As in etcd, a user may read its own account without the admin role. */
 export const userGet: Unary<Requests['AuthUserRequest']> = async (rpc, { name }) => {
   if (rpc.call.user?.name !== name) requireRole(rpc.role, 'admin')
   return respond(rpc, { roles: (await find(rpc, 'user', name)).roles })
@@ -79,7 +79,7 @@ export const userRevokeRole: Unary<Requests['AuthUserRequest']> = (rpc, { name, 
 export const roleAdd: Unary<Requests['AuthUserRequest']> = (rpc, { name }) =>
   change(rpc, { action: 'add', of: 'role', name })
 
-/** As in etcd, a user may ask for the roles that it has. */
+/** As in etcd, a user may read the permissions of its own roles without the admin role. */
 export const roleGet: Unary<Requests['AuthRoleRequest']> = async (rpc, { role }) => {
   const asker = (await rpc.backend.store.users.read(rpc.call)).find(
     'user',

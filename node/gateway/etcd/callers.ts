@@ -3,7 +3,7 @@ import { type Access, type Asking, type Caller, USER_REVOKED } from '../access/a
 import { Refusal } from '../requests/refusal.ts'
 import { INVALID_TOKEN, NO_CREDENTIALS, PERMISSION_DENIED } from './status.ts'
 
-/** Rejects with a Status or a Refusal. etcd's clients send their token bare, as `token` or `authorization`. */
+/** Rejects with a Status or a Refusal. etcd's clients send their token without "Bearer", in the header `token` or `authorization`. */
 export async function callerOf(access: Access, asking: Asking): Promise<Caller> {
   const { socket, httpVersion } = asking
   const { token, authorization, ...headers } = asking.headers

@@ -45,7 +45,7 @@ export class EtcdFrontEnd {
   }
 }
 
-/** Returns the builder of response headers. `service.status()` is costly, so it is asked for the cluster and member ids only until both exist. */
+/** Returns the builder of a response's `header` field. `service.status()` is costly, so the cluster and member ids are cached once both exist. */
 function headersOf(service: Service): Backend['header'] {
   let clusterId: { readonly low: number; readonly high: number; toString(): string } | null = null
   let memberId: number | null = null

@@ -28,7 +28,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   u: 1e-3,
   n: 1e-6,
 }
-/** A longer timer would fire at once. */
+/** The longest delay of `setTimeout`, which fires at once for a longer one. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** What the calls of one connection share. */
@@ -65,7 +65,7 @@ export class GrpcCall implements StreamListener {
     this.#messages = new MessageReader(requestBytesMax(method, parts.limits))
   }
 
-  /** Whether the call has its status, or its client has gone. */
+  /** Whether the call's final gRPC status has been queued, or its stream has closed. */
   get isFinished(): boolean {
     return this.#state === 'finished'
   }
@@ -100,7 +100,7 @@ export class GrpcCall implements StreamListener {
     this.#finish(encodeHeaders({ 'grpc-status': String(code), 'grpc-message': text.trim() }))
   }
 
-  /** Ends the call, because its credentials have expired. Only a unary request that runs, and waits for no lock, still finishes. */
+  /** Ends the call, because its credentials have expired. A unary call whose handler is already running may finish, unless it waits for a lock. */
   expire(reason: string): void {
     if (this.#call === null) this.fail(refuse('unauthorised', reason))
     else this.#call.expire(refuse('unauthorised', reason))

@@ -75,7 +75,7 @@ export class GrpcConnection {
     })
   }
 
-  /** Judges the callers again, after a change of the tokens or of the users. */
+  /** Called after the tokens or users have changed. Drops the cached authentication, and expires the calls whose credentials became invalid. */
   renewTokens(tokens: TokenEpochs): void {
     this.#known = null
     for (const call of this.#calls.keys()) {
@@ -84,7 +84,7 @@ export class GrpcConnection {
     }
   }
 
-  /** Tells the client to make its next calls elsewhere. The connection ends with its last call. */
+  /** Sends GOAWAY, so that the client starts no more calls on this connection. The connection ends with its last call. */
   drain(): void {
     this.#session.drain()
   }
@@ -155,7 +155,7 @@ export class GrpcConnection {
     judged.then(
       (caller) => Object.assign(known, { caller }),
       (error: unknown) => {
-        // A node that could not look up its users may succeed with the next call.
+        // Cache only a rejection of the credentials (a Status). Another failure, such as a failed lookup of the user, may be temporary.
         if (!(error instanceof Status)) this.#known = null
       },
     )

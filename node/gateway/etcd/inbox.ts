@@ -1,4 +1,4 @@
-/** The requests of gRPC streams: cuts the bytes of a stream into messages, and bounds what the streams of a connection hold together. */
+/** The requests of gRPC streams: cuts the bytes of a stream into messages, and bounds the memory that a connection's requests take in total. */
 import { PREFIX_BYTES } from './codec.ts'
 import { Status, TOO_MANY_REQUESTS } from './status.ts'
 

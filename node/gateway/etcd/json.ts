@@ -71,7 +71,7 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
   if (response !== null) exchange.reply({ status: 200, headers: JSON_HEADERS, body: response })
 }
 
-/** Sends a response in chunks. If it cannot be completed, the connection is cut, so that the client does not take a part for the whole. */
+/** Sends a response in chunks. If it cannot be completed, the connection is cut, so that the client notices the truncation. */
 async function sendLong(
   exchange: Exchange,
   method: Method,

@@ -4,7 +4,7 @@ import type { EtcdFrontEnd, EtcdParts } from './front-end.ts'
 
 /** Returns whether a request is for etcd's JSON gateway or probes. Patroni first tries `/v3beta`, the prefix of an older etcd. */
 export function belongsToEtcd({ path, query }: Target): boolean {
-  // Both APIs have `/readyz`. Without a parameter of etcd it keeps the body that released programs know.
+  // The node's own HTTP API has `/readyz` too, and released programs rely on its body. Only etcd's query parameters select etcd's version.
   if (path === '/readyz') return query.has('verbose') || query.has('exclude')
   return /^\/(v3(beta)?\/|version$|health$|livez$|(livez|readyz)\/\w+$)/.test(path)
 }

@@ -89,7 +89,7 @@ export const observe: Streaming<Requests['LeaderRequest']> = async (rpc, request
   }
 }
 
-/** Sends each value of the election's present leader, or of the next one. Returns when that leader's key is deleted, or events were compacted. */
+/** Sends each value of the election's present leader, or of the next one. Returns when that leader's key is deleted, or `eventsAfter` ends. */
 async function observeLeader(rpc: StreamRpc, oldest: RangeRequest): Promise<void> {
   const send = (kv: KeyValue, revision: number): Promise<void> => {
     rpc.send({ header: rpc.backend.header(revision), kv: keyValueOf(kv) })
@@ -159,7 +159,7 @@ async function acquire(
 /** Deletes the caller's key if all `guards` still exist. If this fails, the key ends with its lease. */
 async function withdraw(rpc: Rpc, key: Uint8Array, guards: readonly Claim[]): Promise<void> {
   const remove = (caller: Caller) => transact(caller, guards.map(stands), [deletionOf(key)])
-  // The node removes the key in its own name, because the wait may have ended with the user's grant.
+  // Delete as the node, not as the user: the wait may have failed because the user lost access to this key.
   await anyway(rpc, { user: undefined }, remove).catch(() => {})
 }
 
@@ -172,7 +172,7 @@ function anyway<T>(
   return backend.store.detached(as, (call) => work({ backend, call }))
 }
 
-/** Yields the events of a key or key range that come after `revision`. Ends at a revision that was compacted away or is very large. */
+/** Yields the events of a key or key range after `revision`. Ends at a revision that was compacted away, or whose events exceed one read. */
 async function* eventsAfter(
   { backend, call }: Caller,
   { key, rangeEnd }: Span,

@@ -25,7 +25,7 @@ export function* protobufParts(type: Type, message: object): Parts {
   invariant(left === 0, 'a long list yields the same elements at each reading')
 }
 
-/** A message inside another one that holds a LongList. */
+/** A submessage in a field that holds a LongList at some depth, and so cannot be encoded in one piece. */
 interface Nested {
   readonly field: Field
   readonly message: object

@@ -87,7 +87,7 @@ export const hashKv: Unary<Requests['HashKVRequest']> = async (rpc, request) => 
       limit /= 4
     }
   }
-  // The hash covers no history, so compaction never changes it. etcd reports -1 before its first compaction.
+  // The hash covers no history, so compaction never changes it. So `compactRevision` is always -1, as in etcd before its first compaction.
   const hash = hashed.hash.digest().readUInt32BE()
   return rpc.encode({ header: shown, hash, compactRevision: -1, hashRevision: revision })
 }

@@ -29,7 +29,7 @@ export async function answerProbe(
     const headers = { 'content-type': 'application/json' }
     return exchange.reply({ status: reason === '' ? 200 : 503, headers, body })
   }
-  // A node that answers is alive. A restart would not help one that waits for founders or loads its snapshot.
+  // `/livez` always passes: a restart would not help a node that is waiting for the cluster to form, or loading its snapshot.
   const checks = probe === 'livez' ? { serializable_read: null } : readinessChecks(service)
   const [status, body] = reportChecks(checks, only, query)
   exchange.reply({ status, headers: { 'content-type': 'text/plain; charset=utf-8' }, body })
@@ -44,7 +44,7 @@ function whyUnhealthy(service: Service, query: URLSearchParams): string {
   return service.status().leaderId === null ? 'RAFT NO LEADER' : reason
 }
 
-/** Returns the alarms that fail a probe. If n2's state diverges, the leader n1 raises CORRUPT too, but stays ready and must keep its clients. */
+/** Returns the alarms that fail a probe. CORRUPT counts only on a node that is not ready: if n2 diverges, the healthy leader n1 raises it too. */
 function ownAlarms(service: Service): string[] {
   const names = alarmsOf(service.status()).map(({ name }) => name)
   return names.filter((name) => name !== 'CORRUPT' || !service.readiness().ready)

@@ -13,7 +13,7 @@ import type { RequestShares } from '../requests/request-shares.ts'
 import type { Store } from '../requests/store.ts'
 import { PERMISSION_DENIED } from './status.ts'
 
-/** While a stream has this many unread bytes, its handler gets no further request, and `room` waits. */
+/** While the client has not read this many bytes of a stream's responses, the handler gets no further request, and `room` waits. */
 const UNREAD_BYTES_MAX = 256 * 1024
 
 /** What all handlers share. */
@@ -44,7 +44,7 @@ export interface FrontParts {
 export interface Rpc {
   readonly backend: Backend
   readonly call: Call
-  /** Null for a method that is open to every caller. */
+  /** The caller's role, or null for a method that is open to every caller. */
   readonly role: ClientRole | null
   /** Encodes a response of the method, as protobuf or as JSON. */
   encode(response: object): Uint8Array
@@ -90,7 +90,7 @@ interface StreamParts extends Omit<Rpc, 'call'> {
   readonly write: (bytes: Uint8Array, taken: () => void) => void
   /** Encodes a response that may hold LongLists. */
   readonly encodeLong: (response: object) => Parts
-  /** Writes the parts of such responses. */
+  /** Writes the parts that `encodeLong` yields. */
   readonly writeLong: Write
   /** Breaks the stream off in the middle of a response, where no status can follow. */
   readonly cut: () => void
@@ -113,7 +113,7 @@ export class StreamRpc implements Rpc {
   #resolveOver = (): void => {}
   #waiting: (() => void)[] = []
   #unreadBytes = 0
-  /** The writes that wait behind long responses, the running one first. */
+  /** The write queue while a long response is being sent: first the write in progress, then those that wait for it. */
   readonly #backlog: (() => Promise<void> | void)[] = []
   #isOver = false
 
@@ -174,7 +174,7 @@ export class StreamRpc implements Rpc {
     else this.#backlog.push(write)
   }
 
-  /** Sends responses that may hold LongLists, each made when the client has room. An undefined one offers a pause. Later sends follow them. */
+  /** Sends responses that may hold LongLists, as fast as the client reads. At an undefined element the event loop may run. Later sends queue behind. */
   sendLong(responses: Iterable<object | undefined>): void {
     const { encodeLong, writeLong } = this.#parts
     function* parts(): Parts {

@@ -16,7 +16,7 @@ const FILTER = { noPut: 0, noDelete: 1 }
 const EVENT_TYPE = { put: 0, delete: 1 }
 /** The interval of notifications for watches with `progress_notify`. Kubernetes' installers set etcd to this interval. */
 const PROGRESS_MS = 5000
-/** Watches with `fragment` get their events in responses of this size, unless one event is larger. gRPC clients accept 4 MiB by default. */
+/** Watches with `fragment` get their events in responses of at most this size, unless one event is larger. gRPC clients accept 4 MiB by default. */
 const FRAGMENT_BYTES = 1024 * 1024
 /** An upper bound on the encoded size of an event without its keys and values. */
 const EVENT_BYTES = 100
@@ -42,7 +42,7 @@ export const watch: Streaming<Requests['WatchRequest']> = async (rpc, requests) 
         watchers.cancel(bigintOf(request.cancelRequest.watchId))
       } else if (request.kind === 'progressRequest') watchers.askProgress()
     }
-    // The watches outlive the client's half of the stream.
+    // The watches keep running after the client has half-closed the stream.
     await rpc.over
   } finally {
     watchers.close()
@@ -112,7 +112,7 @@ class Watchers {
     return this.#rpc.backend.store.etcd.revision
   }
 
-  /** Opens a watch. An invalid request gets a refusal and gives null, and the stream goes on. Any other error is thrown, and ends the stream. */
+  /** Opens a watch. For an invalid or denied request it sends a `canceled` response and returns null. Any other error is thrown, and ends the stream. */
   async #open(request: Requests['WatchCreateRequest']): Promise<EtcdWatch | null> {
     const rpc = this.#rpc
     try {

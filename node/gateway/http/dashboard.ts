@@ -1,5 +1,5 @@
 /**
- * Serves the dashboard (docs/guide/dashboard.md). Every caller gets the same file, so neither the file
+ * Serves the dashboard (docs/guide/dashboard.md). It is served without authentication, so neither the file
  * nor a header may say anything about the cluster.
  */
 import { createHash } from 'node:crypto'

@@ -40,7 +40,7 @@ const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELE
 interface Route {
   /** The role that the route needs. Null opens it to every caller, for answers that reveal nothing. */
   readonly role: ClientRole | null
-  /** Set for the routes of the store. Programs use them, so they never get the client slots that a full node keeps for operators' commands. */
+  /** Set for the routes of the store. Even with the admin role, their requests cannot take the last client slots, which are kept for operators. */
   readonly isData?: boolean
   run(exchange: Exchange): Promise<void> | void
 }
@@ -70,7 +70,7 @@ const DOCUMENT_HEADERS = {
   'access-control-allow-origin': '*',
 }
 
-/** This path is answered even without a free client slot, because a full node is when metrics are needed. */
+/** This path is answered even without a free client slot, because metrics matter most when the node is at its client limit. */
 const METRICS_PATH = '/metrics'
 const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }
 
@@ -137,7 +137,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
 
   const find: FindRoute = (method, path) => {
     if (path.startsWith(KEY_PATH)) return routes.get(KEY_ROUTE)?.get(method) ?? null
-    // Only a key may be percent-encoded, so no other route has a "%". A "#" and what follows it are ignored in those routes.
+    // Only a key may be percent-encoded, so any other path with a "%" has no route. Outside keys, "#" and what follows it are ignored.
     if (path.includes('%')) return null
     return routes.get(path.split('#', 1)[0] ?? '')?.get(method) ?? null
   }
@@ -185,7 +185,7 @@ function serveCaller(
 ): void | Promise<void> {
   const { request } = exchange
   if (caller instanceof Refusal) throw caller
-  // While the caller was authenticated, the client may have gone, or the node may have answered that it is stopping.
+  // While authentication was pending, the client may have gone, or the node may have answered that it is stopping.
   if (exchange.answered) return
   exchange.identify(caller)
   exchange.header(corsHeaders(request))

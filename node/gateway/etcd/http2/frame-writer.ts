@@ -6,7 +6,7 @@ import { NO_TABLE } from './hpack.ts'
 
 /** No further DATA frame is made while this many bytes wait to be written to the socket. */
 const UNSENT_BYTES_MAX = 256 * 1024
-/** Other frames cannot be held back. When more than this many of their bytes are unsent, the node stops reading the client's frames. */
+/** Frames other than DATA cannot be held back. When more than this many of their bytes are unsent, the node stops reading the client's frames. */
 const UNSENT_CONTROL_BYTES_MAX = 64 * 1024
 
 /** Called with the size of each part of a body that has left the process, or was dropped. */
@@ -79,7 +79,7 @@ export class Http2Writer {
     process.nextTick(this.#flush)
   }
 
-  /** Ends the socket after the frames so far. */
+  /** Ends the socket after writing the queued frames. */
   end(): void {
     this.#isEnding = true
     this.schedule()

@@ -86,8 +86,8 @@ export class Http2Session {
   }
 
   /**
-   * Sends a ping. Returns false, and sends nothing, when the client has neither answered the previous one nor read on. A ping queues behind the
-   * data in the kernel's buffers, so a slow reader may see it only after minutes.
+   * Sends a ping. Returns false, and sends nothing, if since the previous ping the client has sent no ack or WINDOW_UPDATE and the socket has taken
+   * less than 64 KiB of data. Reading counts as liveness because a ping queues behind buffered data: a slow reader may see it only after minutes.
    */
   ping(): boolean {
     const { takenBytes } = this.#writer

@@ -7,7 +7,7 @@ import type { RequestHeaders } from './request-headers.ts'
 export interface StreamListener {
   /** `chunk` is a view into the socket's read buffer. Copy what must be kept. */
   received(chunk: Buffer): void
-  /** The client sends no more. */
+  /** Called when the client has half-closed the stream (END_STREAM). */
   ended(): void
   /** Called once: the response is complete, or the stream was reset, or the connection is gone. */
   closed(): void
@@ -42,7 +42,7 @@ export class Http2Stream implements Sender {
     this.#forget = forget
   }
 
-  /** The client sends no more. */
+  /** Whether the client has half-closed the stream (END_STREAM). */
   get isEnded(): boolean {
     return this.#isEnded
   }
@@ -72,7 +72,7 @@ export class Http2Stream implements Sender {
     this.#trailers = block
     if (this.#unsent.length > 0) return
     this.#writer.headers(this.id, block, true)
-    // The rest of the request is not wanted (RFC 9113, section 8.1).
+    // If the client is still sending its request, RST_STREAM with NO_ERROR tells it to stop (RFC 9113, section 8.1).
     if (this.#isEnded) this.close()
     else this.reset('none')
   }

@@ -364,7 +364,7 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
 export function openApiOf(routes: readonly RouteRow[], limits: GatewayLimits): Json {
   const operations = operationsWith(limits)
   const paths: Record<string, Record<string, Json>> = {}
-  // HEAD is GET without the body.
+  // HEAD routes are left out of the document, since each is its GET route without the body.
   for (const route of routes.filter(({ method }) => method !== 'HEAD')) {
     const operation = operations[`${route.method} ${route.path}`]
     if (operation === undefined) throw new Error(`${route.method} ${route.path} is not described`)
@@ -410,7 +410,7 @@ function operationJson({ method, path, role }: RouteRow, operation: Operation): 
   return {
     operationId: nameOf(method, path),
     summary,
-    // The empty requirement makes the token optional: a program of the node's own user, on its machine, needs none.
+    // The empty requirement makes the token optional: a program that runs on the node's host as the same OS user needs none.
     security: role === null ? [] : role === 'admin' ? [needsToken] : [needsToken, {}],
     parameters: role === null ? all : [...all, { $ref: '#/components/parameters/cluster' }],
     ...(body !== undefined && { requestBody: { required: !isBodyOptional, content: body } }),

@@ -12,7 +12,7 @@ export function etagOf(revision: number): string {
 type Tags = '*' | readonly number[]
 
 const ABSENT = 0
-/** Matches one entity tag of a list and the commas after it. Splitting at commas would fail: a tag may hold some, and elements may be empty. */
+/** Matches one entity tag of a list and the commas after it. Splitting would fail: a tag may contain commas, and elements may be empty. */
 const LISTED_TAG = /(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,[ \t,]*|$)/gy
 
 /** The condition of a write. Throws a Refusal for a malformed header. */

@@ -79,8 +79,8 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
 const SANDBOX = "sandbox; default-src 'none'"
 
 /**
- * Returns the Content-Type to serve. It is application/octet-stream when none is stored, for the form type, which `curl --data` gives every
- * value, and for multipart, whose parts could bring headers of their own without the sandbox.
+ * Returns the Content-Type to serve. It is application/octet-stream when the stored type is empty; or x-www-form-urlencoded, which
+ * `curl --data` sends by default; or multipart, whose parts could bring headers of their own without the sandbox.
  */
 function contentTypeOf(mediaType: string): string {
   const isKept =
@@ -107,7 +107,7 @@ export async function listKeys(store: Store, exchange: Exchange): Promise<void> 
   const { query } = exchange.target
   const prefix = query.get('prefix') ?? new Uint8Array(0)
   const after = query.get('after') ?? null
-  // The store checks these too, but this error must take precedence over those of the other parameters.
+  // The store checks `prefix` and `after` too. Checking them here gives their errors precedence over those of the other parameters.
   requireBound(prefix, store.limits)
   requireBound(after, store.limits)
   const print = printPage(exchange, keyListPieces)

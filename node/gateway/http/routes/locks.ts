@@ -127,7 +127,7 @@ export async function finishOnce(
   exchange.json({ token })
 }
 
-/** Calls `run` with the delegate, and with a signal that aborts when the client disconnects or the node closes. */
+/** Calls `run` with the delegate, and with a signal that aborts when the client disconnects, its credentials expire, or the node closes. */
 function delegated<T>(
   { call }: Exchange,
   find: FindDelegate,

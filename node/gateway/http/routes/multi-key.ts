@@ -28,7 +28,7 @@ export async function runTransaction(store: Store, exchange: Exchange): Promise<
 
 export async function deleteKeys(store: Store, exchange: Exchange): Promise<void> {
   const prefix = exchange.target.query.get('prefix')
-  // An empty variable in a script must not delete everything.
+  // An empty prefix, as from an unset variable in a script, would delete all keys.
   if (prefix === undefined || prefix.length === 0)
     throw invalidField('prefix', 'a non-empty string', prefix && '')
   const { revision, deleted, more } = await store.deleteRange(exchange.call, rangeOf(prefix))

@@ -6,7 +6,7 @@ import { HEADERS, type Operation } from '../openapi/openapi-parts.ts'
 export const EVENT_STREAM = 'text/event-stream'
 /** Without `x-accel-buffering`, nginx holds events back until its buffer is full. */
 export const EVENT_STREAM_HEADERS = { 'content-type': EVENT_STREAM, 'x-accel-buffering': 'no' }
-/** After this time a browser that has lost its stream asks again, with the id of the last event. */
+/** The `retry` field of server-sent events: how long a browser waits before it reconnects with the id of the last event. */
 export const RETRY_MS = 500
 
 const EXPOSED = Object.keys(HEADERS).join(', ')

@@ -1,5 +1,5 @@
 /**
- * One HTTP request and its answer. Unless the client goes first, it is answered exactly once: by its handler, by a refusal, or by
+ * One HTTP request and its answer. Unless the client disconnects first, it is answered exactly once: by its handler, by a refusal, or by
  * `interrupt` when the node closes. Knows nothing of keys or of Raft.
  */
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'

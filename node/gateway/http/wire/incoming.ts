@@ -1,4 +1,4 @@
-/** Adapts the runtime's HTTP parser to RFC 9110 and 9112: offers of other protocols, absolute targets, and requests that do not parse. */
+/** Adapts the runtime's HTTP parser to RFC 9110 and 9112: `Upgrade` headers, absolute-form targets, and requests that do not parse. */
 import { IncomingMessage } from 'node:http'
 import { type Refusal, refuse } from '../../requests/refusal.ts'
 import { splitAuthority } from './request-target.ts'

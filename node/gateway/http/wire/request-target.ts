@@ -1,5 +1,5 @@
 /**
- * Request targets. Keys are arbitrary bytes. A URL parser would decode them as UTF-8, or take `..` in a key for a path, so this
+ * Request targets. Keys are arbitrary bytes. A URL parser would decode them as UTF-8, or take `..` in a key for a dot segment, so this
  * file undoes percent-encoding itself.
  */
 import { invalidField, refuse } from '../../requests/refusal.ts'
@@ -13,7 +13,7 @@ export interface Target {
 
 export const NO_QUERY: Target['query'] = new Map()
 
-/** Splits an absolute target such as `http://host:7700/v1/kv`. Returns null for any other form, and for a user name, which could hide the host. */
+/** Splits an absolute target such as `http://host:7700/v1/kv`. Returns null for any other form, and for `user@host`, which could disguise the host. */
 export function splitAuthority(
   url: string,
 ): { readonly authority: string; readonly rest: string } | null {

@@ -28,8 +28,8 @@ export interface StreamSource {
   /** Calls `give` with the next part, now or later. Null means a failure, and cuts the connection. */
   next(give: (bytes: Uint8Array | null) => void): void
   /**
-   * Tells the stream to end, because the node closes or the caller's token has expired. It is also called before every `close`. A stream without
-   * this method continues: briefly when the node closes, and to its end when the token has expired.
+   * Tells the stream to end, because the node closes or the caller's token has expired. A started stream also gets it before `close`.
+   * A stream without this method continues: briefly when the node closes, and to its end when the token has expired.
    */
   interrupt?(error: ErrorBody): void
   /** Called once, when the answer has left or the client is gone. */
@@ -72,7 +72,7 @@ export class Wire {
   ): Uint8Array | Promise<Uint8Array> {
     const { request } = this
     if (!hasBody(request)) return NO_BODY
-    // A small body usually arrives with its head, and is taken without the events of a stream.
+    // Fast path: a small body usually arrives with the headers, and is read from the buffer without stream events.
     const { readableLength } = request
     const isWhole = readableLength === Number(request.headers['content-length'])
     if (isWhole && readableLength <= SMALL_BODY_BYTES) return request.read(readableLength)

@@ -86,7 +86,7 @@ export async function createNode(
   }
   const nodeLog = logOf(log, resolved)
   logReading(nodeLog, settled)
-  // local-node.ts needs native addons. They are loaded first, because a static import would fail without saying why.
+  // local-node.ts needs native addons. Load them before importing it, because a static import would fail without saying why if one cannot load.
   await loadNativeCode()
   const { startNode } = await import('./local-node.ts')
   return startNode(resolved, { log: nodeLog, machine: own, folders })

@@ -53,11 +53,11 @@ export interface Service {
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void
   /**
-   * Returns false in the middle of a large write, when neither a deferred query nor the changes may be read. `resume` is then called once, as soon
-   * as they may.
+   * Returns false while a large write is partly applied: neither a deferred query (`isDeferred`) nor `readChanges` may run then. After a false
+   * result, `resume` is called once, as soon as they may.
    */
   isReadable?(resume: () => void): boolean
-  /** Begins a query that was answered with `long`, on the present state. Returns null if that cannot be read. */
+  /** Begins a long read on the current state, for a query that answered `long` (too large for one turn). Returns null if the state cannot be read. */
   beginLongRead?(query: Uint8Array): LongRead | null
   /** Returns the changes of the cursor's keys from its revision on, as many as fit into one answer. */
   readChanges(cursor: WatchCursor, scope?: WatchScope): WatchRead | ErrorBody

@@ -18,7 +18,7 @@ export interface ConnectionLimits {
   /** The reserve: extra client slots beyond `clientsMax`, given out by Priority. */
   readonly reservedMax: number
   /**
-   * The limit on connections that have sent a request and were not admitted, such as links of members that have not authenticated yet.
+   * An eviction threshold for connections that have sent a request and were not admitted, such as links of members that have not authenticated yet.
    * Up to this number they are evicted after silent and idle connections, and beyond it before them.
    */
   readonly askedMax: number
@@ -50,7 +50,7 @@ interface Connection {
   /** The remote address and port, by which the connection is found again after its TLS handshake. */
   readonly endpoint: string
   stage: Stage
-  /** Whether the connection was handed to the transport, which then closes it. */
+  /** Whether the connection was handed to the transport, authenticated or not. At shutdown the transport closes it, not the gateway. */
   isPeer: boolean
   /** The connection's entry in the linked list `Waiting.#unsorted`. It is null once the connection is grouped by origin, or removed. */
   unsorted: Link<Connection> | null

@@ -75,10 +75,10 @@ export interface GatewayOptions extends TokenEpochs {
   /** Returns the delegate: a client inside the node that waits for locks, elections and `once` on behalf of HTTP callers. */
   readonly delegate: FindDelegate
   readonly traces?: Traces | undefined
-  /** Ask programs of the node's own user for a token too. */
+  /** Requires a token even from local programs that run as the node's OS user. */
   readonly requireToken: boolean
   readonly networkUsers?: readonly NetworkUser[]
-  /** Tells whether a local caller runs as the node's user. The default asks the kernel. */
+  /** Tells whether a local caller runs as the node's OS user. The default asks the kernel. */
   readonly isSameUser?: IsSameUser
   /** Looks up the processes that hold leases. The default asks the kernel. */
   readonly processes?: Processes
@@ -324,7 +324,7 @@ export class Gateway {
 
   async #close(): Promise<void> {
     const { closeMsMax } = this.#limits
-    // Peers' sockets count as connections of the server too, so its own callback is not waited for.
+    // Do not wait for the callback of `server.close`: it also waits for the peers' sockets, which the transport closes.
     this.#server.close()
     this.#leaseHolders?.close()
     this.#clients.close()
@@ -365,7 +365,7 @@ export class Gateway {
       http2: (socket) => void this.#acceptGrpc(socket),
       unparsed: (error, socket) => this.#unparsed(error, socket),
     })
-    // This is the raw TCP connection under TLS too, so one that never finishes its handshake is counted from the start.
+    // `connection` gives the raw TCP socket even under TLS, so a connection that never finishes its handshake is counted too.
     server.on('connection', (socket: Socket) => this.#connected(socket))
     server.on('secureConnection', (socket: Socket) => {
       this.#connections.secured(socket)

@@ -5,7 +5,7 @@ import type { User } from '../gateway/requests/users/user-service.ts'
 
 type Closable = LeaseClient & { close(): void }
 
-/** Returns a function that finds the delegate of a named user, or without one the delegate of all other callers. */
+/** Returns a function that gives each named user its own delegate, created on first use. Callers that are not named users share one. */
 export function lazyDelegate(
   connect: (user?: User) => Promise<Closable>,
 ): (user?: User) => Promise<Delegate> {

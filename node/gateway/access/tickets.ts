@@ -1,12 +1,12 @@
 /**
  * An EventSource cannot send a token, so it watches with a ticket: an expiry time on the wall clock, signed with the read token. So every node can
- * check it without any state, and it ends with the tokens of its epoch.
+ * check it without any state, and it becomes invalid when the tokens of its epoch do.
  *
  * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same URL, perhaps hours later. So the stream
  * appends a renewal, which is a later signed expiry time, to the id of its server-sent events. The browser sends the last id back in
  * Last-Event-ID. A renewal counts only together with its ticket.
  *
- * The ticket of a named user ends with that user's generation and name, which its signature covers.
+ * The ticket of a named user has that user's generation and name as a suffix, which the signature covers too.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { type Refusal, refuse } from '../requests/refusal.ts'
@@ -21,7 +21,10 @@ export const RENEWAL_MS = 600_000
 export const RENEWAL_MARK = '~'
 
 const SIGNATURE_CHARS = 22
-/** Splits a ticket into its signed expiry time and its suffix. The suffix is a ticket's `subject`; the subject of a renewal is its whole ticket. */
+/**
+ * Matches a ticket: `<expiry>.<signature>`, and for a named user the suffix `.<generation>.<base64url name>`. A signature covers the expiry time and
+ * a `subject`: for a ticket that suffix, and for a renewal the whole ticket that it renews.
+ */
 const TICKET = /^([^.]*\.[^.]*)(\.(\d{1,10})\.([\w-]+))?$/
 
 interface Signer {

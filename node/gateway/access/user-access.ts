@@ -1,6 +1,6 @@
 /**
- * Authenticates named users, on top of the rules of access.ts. The first of these that a request has decides: a token, a client certificate, being
- * the node's own user, and an address in a network of `--network-user`.
+ * Authenticates named users, on top of the rules of access.ts. A caller is identified by the first of these that applies: a token, a client
+ * certificate, running as the node's OS user, an address in a network of `--network-user`.
  */
 import { createHmac } from 'node:crypto'
 import { BlockList, isIP, type Socket } from 'node:net'
@@ -25,7 +25,10 @@ import {
   USER_REVOKED,
 } from './access.ts'
 
-/** A password is exchanged for a login token: this prefix, the user's name, a dot and a signature. Every node can check it without any state. */
+/**
+ * A password is exchanged for a login token: this prefix, the user's name in base64url, a dot and a signature. The token is not stored: any node can
+ * recompute it from the user's record.
+ */
 const LOGIN_PREFIX = 'login.'
 /** The most User objects that are kept for reuse. */
 const CACHED_MAX = 10_000
@@ -37,14 +40,17 @@ interface UserAccessParts {
   readonly store: Store
   readonly networkUsers: readonly NetworkUser[]
   readonly options: () => AccessOptions
-  /** Judges the callers that are no named user. */
+  /** Authenticates callers that are not named users (access.ts). */
   readonly roleAccess: Access
 }
 
 export class UserAccess {
   readonly #parts: UserAccessParts
   readonly #users = new Map<string, User>()
-  /** The read of the users that runs, and the one that will follow it. Strangers cause these reads, so they share them. */
+  /**
+   * The latest linearizable read of the users, and the queued one that has not started yet, if any. Unauthenticated callers can trigger these reads,
+   * so only one runs at a time, and all callers that arrive meanwhile share the next.
+   */
   #reading: Promise<unknown> = Promise.resolve()
   #nextReading: Promise<UserDirectory | Refusal> | null = null
 
@@ -68,7 +74,7 @@ export class UserAccess {
     return judged instanceof Promise ? judged.then(orByNetwork) : orByNetwork(judged)
   }
 
-  /** Returns the token for a name and password, or null if they are wrong. Any valid token serves as a password too, whatever the name. */
+  /** Returns a login token, or null for a wrong name or password. A valid role or user token given as the password is returned as is, for any name. */
   async logIn(name: string, password: string): Promise<string | null> {
     if (knowsToken(this.#parts.options(), password)) return password
     const users = await this.#readUsers()
@@ -83,7 +89,7 @@ export class UserAccess {
     return matches && user !== null ? this.#loginTokenOf(user) : null
   }
 
-  /** Returns the User of this name and generation, whether or not it is valid. */
+  /** Returns the User of this name and generation (the version of its credentials), without checking that it exists or is still valid. */
   userOf(name: string, generation: number): User {
     const key = `${generation} ${name}`
     if (this.#users.size >= CACHED_MAX) this.#users.clear()
@@ -92,7 +98,7 @@ export class UserAccess {
     return user
   }
 
-  /** Returns what `find` finds. If that is nothing, this node may merely lag, so it catches up and tries again before it refuses with `reason`. */
+  /** Returns the caller that `find` returns. On null this node may merely lag, so it catches up and tries again before it refuses with `reason`. */
   orCaughtUp(find: () => Caller | null, reason: string): Judged | Promise<Judged> {
     return (
       find() ??
@@ -112,7 +118,7 @@ export class UserAccess {
     return this.orCaughtUp(() => {
       const user = this.#holderOf(token)
       const caller = user && this.#callerOf(user.name, user.generation, origin)
-      // A stolen member's disk is enough to make a login token, so its connections must end with the secret.
+      // A login token can be forged from a member's stolen disk, so tie the caller to the epoch: its connections then end when that epoch does.
       const epoch = token.startsWith(LOGIN_PREFIX) ? this.#parts.options().epoch : undefined
       return caller && epoch !== undefined ? { ...caller, epoch } : caller
     }, 'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced')
@@ -125,7 +131,7 @@ export class UserAccess {
     return user?.passwordHash && isSameText(token, this.#loginTokenOf(user)) ? user : null
   }
 
-  /** The token is signed with the admin token, so that the stored hash alone cannot make one. It ends with either of them. */
+  /** Signs with the admin token, so that the password hash alone cannot forge a login token. A change of either one invalidates the login token. */
   #loginTokenOf({ name, generation, passwordHash }: Account): string {
     const signature = createHmac('sha256', this.#parts.options().tokens.admin).update(
       `login ${generation} ${passwordHash} ${name}`,
@@ -134,7 +140,7 @@ export class UserAccess {
   }
 
   #byCertificate(request: Asking, takesAny: boolean): Judged | Promise<Judged> | null {
-    // A browser sends its client certificate on behalf of any web page, so certificates count only for other programs.
+    // A browser sends its client certificate on behalf of any web page, so the certificate of a browser's request is ignored.
     const name = isOfBrowser(request) ? null : commonNameOf(request.socket)
     if (name === null) return null
     if (!isName(name)) return takesAny ? { role: 'write', origin: null } : null
@@ -152,7 +158,8 @@ export class UserAccess {
     )?.name
     if (name === undefined || isOfBrowser(request) || Object.keys(headers).some(isOfProxy))
       return null
-    // After DNS rebinding, a web page's GET shows only by its Host header. Every other request of a page has an Origin.
+    // Guard against DNS rebinding: a page's same-origin GET or HEAD has no Origin header, so only a foreign Host reveals it. Every other request of a
+    // page has an Origin, and was excluded above.
     const host = hostnameOf(headers.host ?? '') ?? ''
     const isOwn =
       isIP(host.replace(/^\[|\]$/g, '')) !== 0 ||
@@ -202,7 +209,7 @@ function isOfBrowser({ headers }: Asking): boolean {
 function commonNameOf(socket: Socket): string | null {
   const secure = socket as Partial<TLSSocket>
   if (secure.authorized !== true) return null
-  // Deno forgets in a resumed TLS session that the certificate was refused, so there such a session never counts.
+  // Deno forgets in a resumed TLS session that the certificate was refused, so on Deno a resumed session is treated as having no certificate.
   if ('Deno' in globalThis && secure.isSessionReused?.() !== false) return null
   // A resumed TLS session is `authorized` even with no certificate.
   const certificate = secure.getPeerCertificate?.()

@@ -17,7 +17,7 @@ export interface CallOptions {
   readonly address?: string | undefined
   /** Ends the connection of a client that does not take its answers. */
   readonly cutOff: () => void
-  /** The read-budget account that the calls of one connection share, if any. Its owner ends it. Such a call cannot use `inSlices`. */
+  /** A read-budget account shared by the calls of one connection. `Call.end` leaves it open, and a call that uses it cannot use `inSlices`. */
   readonly reader?: Reader
   /** The idempotency key as the client sent it. A write validates it, and runs once however often it is sent with this key. */
   readonly idempotencyKey?: string | undefined
@@ -28,11 +28,11 @@ export interface CallOptions {
 export class Call {
   /** The named user whose grants limit the call. It is undefined for a caller with a role on all keys, and before the caller is known. */
   user: User | undefined
-  /** Where the call comes from, for the log. */
+  /** The client's address, for log messages. */
   readonly address: string | undefined
   #expired: Refusal | null = null
   #isOpenEnded = false
-  /** The call's account in the read budget, which counts its unread bytes. The front end tells it which were queued and which have left. */
+  /** The call's account in the read budget. The front end reports to it the answer bytes that it queues, and those that have left the process. */
   readonly reader: Reader
   readonly idempotencyKey: string | undefined
   readonly #traced: CallOptions['traced']
@@ -76,7 +76,7 @@ export class Call {
     this.#isOpenEnded = true
   }
 
-  /** Records that the caller's credentials have expired. An ordinary call still finishes. */
+  /** Records that the caller's credentials have expired. This aborts only an open-ended call (`becomeOpenEnded`); any other still finishes. */
   expire(refusal: Refusal): void {
     this.#expired = refusal
     if (this.#isOpenEnded) this.abandon(refusal)
@@ -137,7 +137,7 @@ export class Call {
     }, maybeApplied)
   }
 
-  /** Runs a long read over several turns. `work` yields after each short slice, with the bytes that it has made (read-scheduler.ts). */
+  /** Runs `work` in the read budget, over several turns if needed. `work` yields the byte count of each short slice (read-scheduler.ts). */
   inSlices(work: Generator<number, void>): Promise<void> {
     return this.wait((resolve, reject, onAbandon) => {
       function* guarded(): Generator<number, void> {

@@ -13,7 +13,7 @@ import { type Refusal, refuse } from './refusal.ts'
 export const LONG_READ_LIMITS = {
   /** The running jobs of one connection. Further ones wait. */
   longReadsMax: 4,
-  /** The memory of all jobs. Above half of it, large jobs select their keys one after the other. Above all of it, jobs are aborted. */
+  /** The memory limit of all jobs together. Above half of it, only one large job at a time selects keys. Above the limit, jobs are aborted. */
   longReadBytesMax: 128 * 1024 * 1024,
   /** A job is aborted when its client has read nothing for this long. */
   longReadIdleMsMax: 60_000,
@@ -30,7 +30,7 @@ const UNREAD_BYTES_MAX = 256 * 1024
 const LARGE_JOB_BYTES = 4 * 1024 * 1024
 const MEASURE_EVERY_MS = 250
 
-/** The parts of an encoded answer. An undefined part only offers a pause. */
+/** The parts of an encoded answer. An undefined part sends nothing, and lets the job yield to the event loop if its slice is over. */
 export type Parts = Iterable<Uint8Array | undefined>
 
 /** Hands bytes to a connection, which calls `taken` with the size of each piece that has left the process. */
@@ -108,7 +108,7 @@ export class LongReads {
     })
   }
 
-  /** Enforces the limits. When memory is short, it aborts the jobs of clients that do not read first, and then the largest, but never the last. */
+  /** Enforces the idle and memory limits. Over the memory limit it aborts jobs of stalled clients first, then the largest, but always spares one. */
   #measure(): void {
     const { longReadBytesMax, longReadIdleMsMax, stuckMsMax } = this.#limits
     const jobs = [...this.#running].map((job) => ({

@@ -32,7 +32,7 @@ export const READ_LIMITS = {
   unreadBytesMax: 64 * 1024 * 1024,
   /** The room for those small answers, beyond `unreadBytesMax`. When it is used up too, all reads wait. */
   reserveBytes: 16 * 1024 * 1024,
-  /** The largest answer that counts as small, and the unread bytes from which a client gets none from the reserve. */
+  /** The reserve serves only answers up to this size, and only clients with fewer unread bytes than this. */
   smallBytesMax: 16 * 1024,
   /** Memory of the reads that wait. Beyond it, a client with more than an equal share is refused. */
   waitingBytesMax: 32 * 1024 * 1024,

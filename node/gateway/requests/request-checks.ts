@@ -207,7 +207,7 @@ function requireValue(value: Uint8Array, limits: SizeLimits): void {
   requireSize('a value', value, limits.valueBytesMax)
 }
 
-/** Checks the size of a prefix or a bound of a range. The limit is that of a key, but it may be empty. */
+/** Checks a prefix or a bound of a range against the size limit of a key. Unlike a key, it may be empty. */
 export function requireBound(bound: Uint8Array | null, limits: SizeLimits): void {
   requireSize('a key', bound, limits.keyBytesMax)
 }

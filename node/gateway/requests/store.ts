@@ -197,9 +197,9 @@ export class Store {
     return call.convert('write', body.length, () => print(result))
   }
 
-  /** The value is null when the key is absent. The item's bytes never change, but may keep a block of 16 KiB in memory. */
+  /** The value is null when the key is absent. The item's bytes never change, but holding them may keep a whole 16 KiB block in memory. */
   async get(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<KvItem | null>> {
-    // This is `#prepareRead` with one promise less, because it is the most frequent request.
+    // `#prepareRead` is inlined here to save a promise, because `get` is the most frequent request.
     const query = { type: 'get', key } as const
     requireSizes(query, this.limits)
     const answer = await this.#askRead(call, encodeBriefly(writeKvQuery, query), consistency)
@@ -219,7 +219,7 @@ export class Store {
     return { ...given, revision, value: listAt(revision, given.value).items[0] ?? null }
   }
 
-  /** The value is the time that a key has left: Infinity when it does not expire, null when it is absent. */
+  /** The value is the key's remaining TTL in ms: Infinity when the key does not expire, null when it is absent. */
   async ttl(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<number | null>> {
     const read = await this.#prepareRead(call, { type: 'ttl', key }, consistency)
     const given = await call.whenRoom('read', read, sizeOfRead)
@@ -313,7 +313,7 @@ export class Store {
     return Math.min(limit ?? this.limits.listItemsDefault, this.limits.listItemsMax)
   }
 
-  /** Waits until the query may be answered. The returned function reads the answer from the state of that moment. */
+  /** Waits until the query may be answered. The returned function runs the query on the state as it is when that function is called. */
   #prepareRead(
     call: Call,
     query: KvQuery,

@@ -38,8 +38,8 @@ export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void
 }
 
 /**
- * Answers once, in this turn or in a later one: with changes, with a cursor that has moved on, or with an error. The cursor's bytes are retained,
- * not copied. Returns a function that cancels.
+ * Calls `answer` once, synchronously or later: with changes, with a cursor that has moved on, or with an error. Changes that `push` accepts are sent
+ * without calling `answer`, and the watch continues. The cursor's bytes are retained, not copied. Returns a function that cancels.
  */
 export function answerWatch(
   { service, reader, timeoutMs, scope }: WatchParts,

@@ -66,7 +66,7 @@ export interface AdmittedClient {
   readonly role: ClientRole
   /** The epoch of the token or secret with which the client was admitted. */
   readonly epoch: number | undefined
-  /** Where the client comes from. Clients with the same origin may be one caller (session-openings.ts). */
+  /** The client's address (`originOf`), or a placeholder. Session eviction counts the openings of one origin together (session-openings.ts). */
   readonly origin: string
   /** Revokes the client's leases when its process exits. It is absent when the node cannot know that process. */
   readonly leaseHolder?: LeaseHolder | undefined
@@ -82,7 +82,7 @@ interface ClientParts {
   readonly ended: () => void
 }
 
-/** A request without an answer: given up when the client disconnects, refused when the node closes. */
+/** A request that is not answered yet. It is cancelled when the client disconnects, and refused when the node closes. */
 interface Pending extends Asked {
   readonly cancel: () => void
 }

@@ -24,7 +24,7 @@ export class Clients {
   #emptied = (): void => {}
   #tokens: TokenEpochs | null = null
   readonly #pinging: ReturnType<typeof setInterval>
-  /** The status and metrics as JSON, cached for one turn, so that each is computed once however many clients ask. */
+  /** The status and metrics as JSON, cached for one turn and shared by all clients except named users, whose view depends on their grants. */
   readonly #reports = new Map<Report, Uint8Array>()
 
   constructor(service: Service, limits: GatewayLimits, checks: Checks, reads: ReadScheduler) {

@@ -80,7 +80,10 @@ export class RequestBatches {
   #batches: Batch[] = []
   /** The number of unanswered requests in all batches. */
   #openInBatches = 0
-  /** How many wait for the service. Only these count towards the client's share: a read may wait indefinitely for its client to take answers. */
+  /**
+   * The number of requests that wait for the service. Only these count towards the client's share (request-shares.ts). Reads that wait for the read
+   * budget do not, because a client that leaves its answers unread can delay them indefinitely.
+   */
   #inService = 0
   /** The batch that is being collected from the current frame. */
   #batch: Batch | null = null

@@ -46,7 +46,7 @@ const RETRY_MS = 250
 /** Formats a result, inside the read budget unless it is the small result of a write. It may be called more than once. */
 type Print<Result, Printed> = (result: Result) => Printed
 
-/** Sends a long result in the slices of the job. Its lists are valid until the promise settles. */
+/** Streams a large result to the client, in the slices of `job`. The result's lists may be read only until the returned promise settles. */
 export type SendLong<Result, Printed> = (result: Long<Result>, job: Job) => Promise<Printed>
 
 export interface EtcdStoreParts {
@@ -124,8 +124,8 @@ export class EtcdStore {
   }
 
   /**
-   * Opens a watch. It begins with a linearizable read, so that a watch from the present misses no write that was answered before. A patient watch
-   * waits while this node has no leader, now and later. Any other fails then.
+   * Opens a watch. It begins with a linearizable read, so that a watch from the current revision misses no write that was answered before. While this
+   * node has no leader, at the opening or later, a watch with `isPatient` waits, and one without it fails.
    */
   async watch(call: Call, request: WatchCreateRequest, isPatient = false): Promise<EtcdWatch> {
     const { limits } = this.#parts
@@ -172,7 +172,8 @@ export class EtcdStore {
       let printed: Printed | typeof MISROUTED | typeof LONG
       if (isLogged) {
         const body = await write(call, encoded)
-        // The log was needed only to move an empty store to revision 1. Its answer counts the dropped changes of all keys as compacted.
+        // `revisions` goes through the log only to move an empty store to revision 1. Ask again as a query: the logged answer also reports history
+        // dropped for any key as compacted, even if the watched keys lost none.
         if (request.type === 'revisions') continue
         printed = await (sendLong === undefined || body.length <= BRIEF_BYTES_MAX
           ? call.convert('write', body.length, () => finish(body))
@@ -198,7 +199,7 @@ export class EtcdStore {
     )
   }
 
-  /** Runs a query as a long read. It sees a later state than the attempt that found it long, so it is linearizable if that one was. */
+  /** Reruns a query that answered `long` as a long read. Its state is no older than that attempt's, so a linearizable query stays linearizable. */
   #readLong<Result, Printed>(
     call: Call,
     query: Uint8Array,
@@ -221,7 +222,7 @@ export class EtcdStore {
     })
   }
 
-  /** Passes a successful result to `print`, and throws the Refusal for a failure that no other route can mend. */
+  /** Passes a successful result to `print`. Returns MISROUTED or LONG if the request must be rerun, and throws a Refusal for any other failure. */
   #finish<Result, Printed>(
     result: Revised | EtcdFailure,
     print: Print<Result, Printed>,
@@ -240,7 +241,7 @@ export class EtcdStore {
   }
 }
 
-/** A transaction without steps is linearizable, though etcd answers it locally. */
+/** Whether the request allows a stale read. A transaction without steps does not, although etcd answers such a transaction locally. */
 function isSerializable(request: EtcdRequest): boolean {
   if (request.type !== 'txn') return request.type === 'range' && request.serializable
   const steps = [...request.success, ...request.failure]

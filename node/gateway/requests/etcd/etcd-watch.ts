@@ -35,8 +35,8 @@ export type EtcdWatchAnswer =
   /** The events of complete revisions, up to `revision`. The list may be empty. */
   | { readonly events: readonly WatchEvent[]; readonly revision: number }
   /**
-   * The events of one revision that is too large for one read. The list may be empty. It reads them from the history, so use it only in the slices
-   * of a job (long-reads.ts). It throws a Refusal if the history drops them meanwhile.
+   * The events of one revision that is too large for one read. The list may be empty. It is lazy: iterating it reads the change history, so iterate
+   * only in the slices of a job (long-reads.ts). Iteration throws a Refusal if the history has dropped the events meanwhile.
    */
   | { readonly manyEvents: LongList<WatchEvent>; readonly revision: number }
   /** The watch has ended because its history was compacted. A new one can begin at this revision. */
@@ -96,8 +96,8 @@ export class EtcdWatch {
   }
 
   /**
-   * Answers once, and returns a function that cancels. The answer comes in a microtask: while the node is still waking the watches of a
-   * revision, the `progress` of the others would be ahead of their events.
+   * Calls `answer` once, and returns a function that cancels. The call is deferred to a microtask: while the node is waking the watches of a
+   * revision, a watch that is not woken yet would report that revision as its `progress` before delivering its events.
    */
   next(answer: (given: EtcdWatchAnswer) => void): () => void {
     const { service } = this.#parts

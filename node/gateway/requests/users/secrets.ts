@@ -1,15 +1,15 @@
-/** Makes and checks the tokens and passwords of named users. Only their hashes leave this file for the replicated state. */
+/** Makes and checks the tokens and passwords of named users. The replicated state stores only their hashes. */
 import { hash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { refuse } from '../refusal.ts'
 
-/** No role token has a dot, so this tells a user's token from those. */
+/** The prefix of a named user's token. The read, write and admin tokens contain no dot, so none of them starts with it. */
 export const USER_TOKEN_PREFIX = 'user.'
 
 /** A password hash is this name, the salt and the derived key, joined by colons. The name stands for scrypt with N = 2^14, r = 8 and p = 1. */
 const METHOD = 'scrypt-14'
 const SALT_BYTES = 16
 const KEY_BYTES = 32
-/** One hash takes about 50 ms of a thread, so the last of this many waits for some seconds. */
+/** The most passwords queued for hashing. One hash takes about 50 ms, so the last in a full queue waits several seconds. */
 const WAITING_MAX = 128
 
 export function hashOfToken(token: string): string {
@@ -45,7 +45,7 @@ export class Passwords {
     return `${METHOD}:${salt}:${(await key.finally(() => this.#waiting--)).toString('base64url')}`
   }
 
-  /** It takes as long without a stored hash, so that the time does not tell which users exist. */
+  /** Checks a password against its stored hash. The password is hashed even if `stored` is null, so that timing does not reveal which users exist. */
   async matches(password: string, stored: string | null): Promise<boolean> {
     return isSameText(await this.hash(password, stored?.split(':')[1]), stored ?? '')
   }

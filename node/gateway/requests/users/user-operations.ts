@@ -8,7 +8,7 @@ import { invalidField, refuse } from '../refusal.ts'
 import { newToken } from './secrets.ts'
 import type { UserStore } from './user-store.ts'
 
-/** The fields of each operation. `name` is required, and `read` and `write` are lists of GrantedKeys. */
+/** The arguments that each operation accepts. `name` is required where it is listed; `read` and `write` are lists of GrantedKeys. */
 export const USER_FIELDS = {
   'users.list': [],
   'users.show': ['name'],

@@ -52,14 +52,17 @@ export class User {
     this.service = this.restrict(node)
   }
 
-  /** What the user is now, as far as this node has applied. Null means that it is locked out. */
+  /** The user's privilege level (`Rights.rank`) in this node's applied state. Null means locked out: removed, revoked, or the credentials replaced. */
   get rank(): 'root' | 'writer' | 'user' | null {
     return this.#isUnchecked
       ? 'writer'
       : (this.#node.users?.()?.rightsOf(this.#principal)?.rank ?? null)
   }
 
-  /** Below the feature level of users, a client certificate has the write role, and no member could read an envelope. */
+  /**
+   * True for a caller with a client certificate while the cluster's feature level has no named users. Such a caller has the write role on all keys,
+   * and its requests get no envelope, which members cannot decode at that level.
+   */
   get #isUnchecked(): boolean {
     return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
   }
@@ -98,7 +101,8 @@ export class User {
         this.mayRead(scope?.range ?? rangeOfCursor(cursor))
           ? node.readChanges(cursor, scope)
           : PERMISSION_DENIED,
-      // A node that has not applied the claim may not have applied the grant either. It answers `waiting` then, whatever the queue holds.
+      // Skip the permission check while this node has not applied the claim (`token` is its revision), because the user's grant may be unapplied too.
+      // That reveals nothing: the answer is then `waiting`, whatever the queue holds.
       readClaim: (request) =>
         this.mayRead(rangeOf(request.queue)) || node.revision() < request.token
           ? node.readClaim(request)
@@ -148,7 +152,7 @@ export class User {
       bytes,
     )
     if (kind === 'operation') return enclosed
-    // Each user has idempotency keys of its own. With shared ones, a repeat of another's request would get that one's result unchecked.
+    // Scope the idempotency key to this user. Otherwise repeating another user's request would return its stored result with no permission check.
     const key = enclosed.subarray(
       COMMAND_HEADER_BYTES,
       COMMAND_HEADER_BYTES + IDEMPOTENCY_HASH_BYTES,
@@ -158,12 +162,12 @@ export class User {
   }
 }
 
-/** Byte 0 of an outcome is the session's status, and byte 1 the result's. */
+/** Turns a write that the state machine denied into PERMISSION_DENIED. Byte 0 of the body is the session's status, and byte 1 the result's. */
 function unlessDenied(answer: ServiceAnswer): ServiceAnswer {
   return answer.ok && answer.body[1] === DENIED ? { ok: false, error: PERMISSION_DENIED } : answer
 }
 
-/** Returns the status without what tells of the number, size or content of all keys, or of other users. */
+/** Returns the status without the fields that reveal other users, or the number, size or content of the store's keys. */
 function withoutCounts({ keys: _, networkUsers: __, ...status }: NodeStatus): NodeStatus {
   return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
 }

@@ -17,7 +17,7 @@ const NOTICE_MS = 7 * 24 * 3_600_000
 export interface CertificatePair {
   readonly cert: Buffer
   readonly key: Buffer
-  /** The CAs for client certificates. A certificate that names a user authenticates as that user; any other gives access to the etcd API only. */
+  /** The CAs for client certificates. A certificate that names a user authenticates as that user; any other counts only for the etcd API and metrics. */
   readonly clientCa?: Buffer
 }
 

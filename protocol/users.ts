@@ -17,7 +17,7 @@ import { ByteReader, ByteWriter } from './bytes.ts'
 import { writeAscii } from './kv/items.ts'
 
 export const USERS_LEVEL = 3
-/** The first byte of a change of users, which ASCII JSON follows, and of an envelope. No row of the operation table may have them. */
+/** The operation codes (first bytes) of a user change, whose body is ASCII JSON, and of an envelope. The operation table must not use these codes. */
 export const USER_CHANGE_CODE = 23
 export const ENVELOPE_CODE = 24
 /** The one-byte result of an operation that its user may not run. */
@@ -46,7 +46,7 @@ const isKey: Shape<string> = (value): value is string =>
   text(GRANT_KEY_BYTES_MAX)(value) && !/[\u0100-\uffff]/.test(value)
 
 export const isGrant = objectOf({
-  /** `write` without `read` comes only from etcd's API. */
+  /** `write` means write-only. Only etcd's API creates such grants. */
   access: oneOf(['read', 'write', 'readwrite']),
   /** A `prefix` covers the keys, locks, elections, `once` runs and schedules that begin with `key`. A `range` covers only keys. */
   kind: oneOf(['prefix', 'range']),
@@ -59,7 +59,7 @@ export type Grant = Checked<typeof isGrant>
 const isUserChange = objectOf({
   /**
    * `credentials` replaces the token or password that it names, and readmits a revoked user. `revoke` locks a user out, and keeps its grants.
-   * `grant` adds grants and roles, and `ungrant` removes them. Two grants of the same keys count as one, whatever their access.
+   * `grant` adds grants and roles, and `ungrant` removes them. Grants match by `kind`, `key` and `end`, so granting again replaces the access.
    */
   action: oneOf(['add', 'remove', 'grant', 'ungrant', 'credentials', 'revoke']),
   /** A role has only a name and grants. */
@@ -108,7 +108,7 @@ export interface UserInfo {
   readonly hasPassword: boolean
   /** The roles that it was given through etcd's API. */
   readonly roles: readonly string[]
-  /** Its own grants, and then those of its roles, each with that `role`. */
+  /** The user's own grants, followed by those of its roles. `role` names the role that a grant comes from. */
   readonly grants: readonly {
     readonly access: Grant['access']
     readonly keys: GrantedKeys
@@ -116,11 +116,11 @@ export interface UserInfo {
   }[]
 }
 
-/** Who a gateway has found a caller to be. The state machine looks up what that user may do when the request runs. */
+/** A caller's identity, as authenticated by a gateway. The state machine looks up that user's rights when the request runs. */
 export interface Principal {
   /** The user's name, percent-encoded. */
   readonly key: string
-  /** The user's `generation` when its token or password was checked, or one of the two values below. */
+  /** The user's `generation` (the version of its credentials) when its token or password was checked, or BY_NAME or BY_NAME_OR_WRITER. */
   readonly generation: number
 }
 

@@ -1,9 +1,9 @@
-/** Long work as a generator that yields after each short slice, so that its driver can serve others in between. Pure. */
+/** Time-slicing: long work is written as a generator that yields after each short slice, so that its caller can let the event loop run. Pure. */
 
-/** Where the work yields must never affect its result. */
+/** Work that yields between slices and returns a Result. The result must not depend on where it yields. */
 export type Sliced<Result = void> = Generator<void, Result, void>
 
-/** Reading this many items takes some 20 µs, and deleting them 0.3 ms. */
+/** The number of items per slice. Reading them takes about 20 µs, and deleting them 0.3 ms. */
 const SLICE_ITEMS = 64
 /** Copying or comparing this many bytes counts as handling one item. */
 const BYTES_PER_ITEM = 1024

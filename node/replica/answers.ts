@@ -73,7 +73,7 @@ export class Answers {
     this.finish(pending, { ok: false, error: errorBody(code, message, maybeApplied && !isQuery) })
   }
 
-  /** The leader refused the forwarded request. */
+  /** Fails a forwarded request that the leader refused, and tells the client whether it may have been applied anyway. */
   refused(pending: Pending, outcome: ForwardRefusal): void {
     // Every leader refuses a malformed or oversized command, so no copy of it can have been applied.
     const isUnfit = outcome === 'bad-request' || outcome === 'too-large'

@@ -20,7 +20,7 @@ interface ApplierParts {
 
 export class Applier {
   readonly #parts: ApplierParts
-  /** The remaining work of the entry after the applied index, once it has begun. */
+  /** The remaining slices of the partly applied entry (appliedIndex + 1), or null between entries. */
   #work: Sliced<Outcomes> | null = null
 
   constructor(parts: ApplierParts) {
@@ -49,7 +49,7 @@ export class Applier {
       if (step.done) {
         this.#work = null
         applied(raft.takeCommitted()[0] as Entry, step.value)
-        // Reads have waited for this entry. They must run before the next one begins, or a series of large entries would starve them.
+        // This entry took several turns, and reads have waited for it. Stop so that they can run, or a series of large entries would starve them.
         if (isResumed) return
       }
       if (--left <= 0 || log.appliedIndex === log.commitIndex || !hasTime()) return

@@ -60,7 +60,7 @@ const REACH_BYTES_MAX = 4096
 
 export class Autopilot {
   readonly #parts: AutopilotParts
-  /** The fields below belong to this term as leader; a new term resets them. */
+  /** The term in which this node leads, or null while it does not. A change of it resets the fields below. */
   #term: Term | null = null
   #dueTick = 0
   readonly #aliveSince = new Map<PeerId, number>()
@@ -207,7 +207,7 @@ export class Autopilot {
     const matchIndex = raft.tracker.progress.get(peer)?.matchIndex ?? 0
     const isAlive = aliveSince !== undefined
     const isTrusted = isAlive && !this.#parts.changes.unfit.has(peer)
-    // The member's key came back with another disk: as a node that waits for admission, or as a newer member.
+    // Whether the same node key has returned with a new storageId, either waiting for admission or as a newer, live member.
     const isSucceeded =
       applicants.some(({ nodeKey }) => nodeKey === member.nodeKey) ||
       others.some(

@@ -26,7 +26,7 @@ export interface HashReport extends StateHash {
 }
 
 export type Verdict =
-  /** No hashes differ, but too few are known. */
+  /** No hashes differ, but no quorum has reported the same hash yet. */
   | { readonly type: 'open' }
   /** A quorum agrees on one hash; `odd` members have another of the same version. */
   | { readonly type: 'agreed'; readonly agreed: HashReport; readonly odd: readonly PeerId[] }
@@ -182,7 +182,7 @@ export class StateComparison {
       this.#transferTicksLeft = options.transferTicks
   }
 
-  /** A new leader has no reports yet, and those that this node holds are of an older term. */
+  /** After a change of leader or term, drops the collected reports and verdicts, and makes `turn` report this node's hashes again. */
   #resetForNewLeader(): void {
     const { leader, term } = this.#parts.raft
     if (leader === this.#reportedTo.leader && term === this.#reportedTo.term) return

@@ -14,7 +14,7 @@ export interface Forward {
   left: number
   /** The total size of the writes in this forward. */
   readonly bytes: number
-  /** The tick at which it is sent again. */
+  /** The tick at which the forward counts as lost. Its reads and writes are then retried, and a membership change fails. */
   readonly againTick: number
 }
 
@@ -66,8 +66,8 @@ export class Forwards {
   }
 
   /**
-   * The requests that this answer is for: one write or change, or all reads that asked for an index together. Empty: the answer is late, or
-   * `from` never got this forward.
+   * Removes and returns the requests that a reply answers: one write or membership change, or all reads that shared a ReadIndex request. Returns
+   * none if they no longer wait for this reply, or if the forward was not sent to `from`.
    */
   take(id: number, position: number, from: PeerId): readonly Pending[] {
     const forward = this.#byId.get(id)
@@ -121,7 +121,7 @@ export class HeardForwards {
     return true
   }
 
-  /** The last link to the peer closed, so no copy can arrive. */
+  /** Forgets the peer's forward ids. Call it when the last link to the peer has closed, after which no duplicate can arrive. */
   forget(peer: PeerId): void {
     this.#highest.delete(peer)
   }

@@ -1,6 +1,6 @@
 /**
- * The *view* that the leader sends its followers periodically: its commit index, and each member's progress and liveness. It serves `status` and
- * readiness, and asks which silent voters the follower reaches. Consensus does not depend on it. Pure.
+ * The *view* that the leader sends its followers periodically: its commit index, and each member's progress and liveness. `status` and the readiness
+ * check use it. It also asks each follower which silent voters it can reach. Consensus does not depend on it. Pure.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'

@@ -57,11 +57,11 @@ export class Proposals<Requester> {
   /** Returns true when the same request is already gathered or in the log. The requester then waits for that copy. */
   join(bytes: Uint8Array, command: Command, requester: Requester): boolean {
     const known = this.#byKey.get(keyOf(command))
-    // A client repeats a request byte by byte. Other bytes under the same key come from another client, which must not get this answer.
+    // A retry is byte-identical. Different bytes with the same hash (`keyOf`) are another request, which must not get this one's answer.
     if (known === undefined || !equalBytes(known.bytes, bytes)) return false
     mark('proposals: a repeated request waits for its first entry')
     known.requesters.push(requester)
-    // A peer that repeats a request has given up its earlier copy, so the oldest requesters need no answer.
+    // Bound the list by dropping the oldest requester. It needs no answer, because a peer that retries has abandoned its earlier attempt.
     if (known.requesters.length > REQUESTERS_MAX) known.requesters.shift()
     return true
   }

@@ -75,7 +75,7 @@ export class EffectQueue {
     else frames.push(frame)
   }
 
-  /** All replies of a turn leave in one frame, if they are small. */
+  /** Queues a reply to a forwarded request. A turn's replies to one peer share a frame, up to REPLIES_BYTES_MAX. */
   reply(to: PeerId, reply: ForwardReply): void {
     let frame = this.#replies.get(to)
     if (frame === undefined || frame.bytes >= REPLIES_BYTES_MAX) {

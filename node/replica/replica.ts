@@ -55,7 +55,7 @@ import { WriteIntake } from './write-intake.ts'
 /** The applied state at one index, for a snapshot: captured in one turn, written slowly. */
 export interface Captured {
   readonly id: EntryId
-  /** As of `id`, never a later one, which may still be rolled back (rule 35). */
+  /** The configuration in force at `id`. A later configuration must not be used, because it may still be rolled back (rule 35). */
   readonly configuration: ConfigurationAt
   /** Returns the encoded state in chunks, so that other work can run between them. Call it only once. */
   pieces(): Iterable<Uint8Array>
@@ -66,7 +66,7 @@ export interface ReplicaOptions extends AppliedStateOptions {
   /** The state restored from `raft.snapshot`, or null if nothing is applied yet. */
   readonly applied?: AppliedState | null
   readonly tickMs: number
-  /** The monotonic clock, for log time alone. Without it each tick takes exactly `tickMs`. */
+  /** The monotonic clock, used only to estimate log time. If it is omitted, each tick counts as exactly `tickMs`. */
   readonly nowMs?: () => number
   readonly pendingRequestsMax: number
   readonly pendingRequestBytesMax: number
@@ -77,7 +77,7 @@ export interface ReplicaOptions extends AppliedStateOptions {
 
 const NOTHING = new Uint8Array(0)
 const NOT_PROPOSED = { proposals: [], same: false }
-/** A request that a peer could not take waits this long before it is sent again, so that two nodes do not spin. */
+/** The delay before a request that got `not-leader` or `closing` is retried, so that two nodes do not exchange it in a busy loop. */
 const RETRY_TICKS = 2
 
 export class Replica {
@@ -240,7 +240,7 @@ export class Replica {
     return this.#applier.isMidEntry
   }
 
-  /** The hash of the whole applied state: the machine's and the sessions'. */
+  /** The hash of the whole applied state: the machine, the sessions, the idempotency keys and log time. */
   get stateHash(): StateHash {
     invariant(!this.isMidEntry, 'a state is hashed only between two entries')
     return { index: this.#raft.log.appliedIndex, hash: this.#applied.hash() }
@@ -411,7 +411,7 @@ export class Replica {
     this.#answers.close()
   }
 
-  /** As follower: the messages and the save that the leader waits for, to perform before `drain` applies entries. Null if there are none. */
+  /** On a follower, returns the messages and the save that the leader is waiting for, or null. Perform them before `drain` spends time applying. */
   drainUrgent(): UrgentEffects | null {
     const urgent = this.#raft.urgent()
     if (urgent === null) return null
@@ -452,7 +452,7 @@ export class Replica {
   #dispatch(): void {
     let due = this.#requests.takeDue(this.#tick)
     if (due.some(({ request }) => isStaleRead(request))) {
-      // These reads arrived in the middle of an entry. They need no leader, only a complete state.
+      // Stale reads get here only if they arrived while an entry was partly applied. They need no leader, and wait only for that entry to finish.
       this.#reads.wait(
         0,
         due.filter(({ request }) => isStaleRead(request)),

@@ -49,7 +49,7 @@ export interface Pending {
   readonly request: ServiceRequest
   /** The decoded command of a write, so that it is decoded only once. Null for other requests. */
   readonly command: Command | null
-  /** The tick at which it is answered with an error. */
+  /** The tick at which the request times out. */
   readonly deadline: number
   /** Whether the request has no answer yet and the client still waits. */
   isOpen: boolean
@@ -114,14 +114,14 @@ export class RequestTable {
     if (closed >= CLOSED_MIN && closed >= this.#open) this.#sweep()
   }
 
-  /** Sends it again, from `notBefore` on. Ignored when the request is closed. */
+  /** Queues the request to be sent again, no earlier than the tick `notBefore`. Does nothing if the request is closed. */
   requeue(pending: Pending, notBefore: number): void {
     if (!pending.isOpen) return
     pending.notBefore = notBefore
     this.#queue.push(pending)
   }
 
-  /** There is a new leader: retry every queued request. */
+  /** Cancels the retry delay of every queued request. Call it when the leader or term changes. */
   retryNow(): void {
     for (const pending of this.#queue) pending.notBefore = 0
   }

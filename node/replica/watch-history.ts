@@ -33,7 +33,7 @@ import { packBytes } from '../state/sessions/kept-reply.ts'
 const ANSWER_BYTES = 256 * 1024
 /** Beyond this many changes in one turn, every waiter is woken to look for its own, instead of each change being matched against the waiters. */
 export const MATCHED_CHANGES_MAX = 20_000
-/** One read is given at most this much by the history, except to finish a revision. */
+/** A read stops at the next revision boundary once it has scanned this many bytes of events. */
 const SCAN_BYTES = 1024 * 1024
 /** An idle watch is woken after this time, so that its cursor stays recent and the client sees that the node is alive. */
 const WAIT_MS = 5000
@@ -59,7 +59,7 @@ export interface WatchRead {
 
 /** What an etcd watch needs beyond its cursor. */
 export interface WatchScope {
-  /** The keys that are wanted, all of which the cursor's target covers. The cursor's `skip` counts only their events. */
+  /** The watched keys, a subset of the cursor's target (its key or prefix). The cursor's `skip` counts only events in this range. */
   readonly range: KeyRange
   /** Whether the watch goes on waiting while this node has no leader. */
   readonly isPatient: boolean

@@ -33,9 +33,9 @@ interface UnfitCommand {
  * are not applied yet touch this many keys in total. A member takes about 0.1 s to apply that backlog, including the last command admitted.
  */
 const EXTRA_WORK_MAX = 20_000
-/** A command that touches no more than this many such keys, like the release of a lock, is not refused for the backlog of others. */
+/** A command whose extra work is at most this many keys, such as the release of a lock, is exempt from EXTRA_WORK_MAX. */
 const SMALL_WORK_MAX = 16
-/** Reads wait while an entry is applied, so a batch ends once it touches this many such keys, which takes about 10 ms. */
+/** Reads wait while an entry is applied, so a batch ends once its extra work reaches this many keys, which take about 10 ms. */
 const BATCH_WORK_MAX = 2000
 
 interface WriteIntakeParts {
@@ -104,8 +104,8 @@ export class WriteIntake {
   }
 
   /**
-   * Puts a time entry before the gathered writes, and returns false if that fails. A batch shares one for at most STAMP_AGE_MS_MAX: a lease starts
-   * at that time, which must not be long before it was asked for.
+   * Ensures that a recent time entry precedes the gathered writes, and returns false if none can be proposed. A batch reuses its time entry for at
+   * most STAMP_AGE_MS_MAX, because a lease's TTL counts from that entry, and must not start long before the lease was requested.
    */
   #stamp(): boolean {
     const { clock } = this.#parts

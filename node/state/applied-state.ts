@@ -54,7 +54,7 @@ export interface CapturedState {
 export type RestorerUse = 'state' | 'check'
 
 export interface StateRestorer {
-  /** The piece is not kept. Throws MalformedError. */
+  /** Reads the next piece, whose buffer the caller may reuse afterwards. Throws MalformedError. */
   write(piece: Uint8Array): void
   /** Throws MalformedError when a part is missing, or when the state has another hash than the meta says. */
   finish(): AppliedState
@@ -431,7 +431,7 @@ export class AppliedState {
         this.#machine.prefetch?.(commands.map((command) => command?.operation ?? NOTHING))
       }
       for (const command of commands) {
-        // The session table cannot wait for slices, so such an operation runs first, and the table is then given its result.
+        // `Sessions.apply` and `IdempotencyKeys.apply` cannot yield. So a sliced operation runs first, and their callback only returns its result.
         const slices = command && this.#slicesOf(command)
         const result = slices && (yield* slices)
         outcomes.push(this.#applyCommand(command, result === null ? this.#run : () => result))
@@ -440,7 +440,7 @@ export class AppliedState {
     }
   }
 
-  /** Returns the work of the command's operation, if the machine wants to slice it and it is no repeat or otherwise refused. */
+  /** Returns the command's operation as sliced work. Returns null if the machine does not slice it, or if it would not run (a retry or a refusal). */
   #slicesOf(command: Command): Sliced<Uint8Array> | null {
     const operation = operationOf(command)
     if (operation === null || this.#machine.mayPause?.(operation) !== true) return null

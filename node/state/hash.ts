@@ -1,6 +1,6 @@
 /**
  * An incremental hash of a set of items: the sum of the items' hashes, so that it depends on the set alone and not on the order of the writes that
- * led to it, and adding or removing one item costs one item. Pure.
+ * led to it, and adding or removing an item hashes only that item. Pure.
  *
  * It finds replicas that diverged by accident. It is not a cryptographic hash: a client can construct two states with one hash, so it must never
  * prove anything to an adversary. Any change of the mixing needs a new HASH_VERSION: otherwise members of mixed versions seem to diverge (rule
@@ -74,7 +74,7 @@ export function hashBytes(bytes: Uint8Array, from: number, to: number): Lanes {
   return mixer.finish()
 }
 
-/** The same as `hashBytes`, and three times as fast for a caller that has many items in one view. */
+/** Returns the same hash as `hashBytes`, three times as fast if the caller reuses one DataView for many items. */
 export function hashViewed(view: DataView, from: number, to: number): Lanes {
   const mixer = new Mixer()
   let at = from

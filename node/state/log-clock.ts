@@ -83,7 +83,7 @@ export class LogClock {
   #readMs: number
   /** The last term that this node led, and the estimated log time at which that leadership began. */
   #elected = { term: 0, atMs: 0 }
-  /** The time entry that this node proposed and has not applied yet. While there is one of this term, `tick` proposes no other. */
+  /** The last time entry that this node proposed, until it is applied. While it is pending in the current term, `tick` proposes no other. */
   #proposed: EntryId | null = null
 
   constructor(options: LogClockOptions) {

@@ -45,7 +45,7 @@ export interface LongRead {
 export interface LongAnswer {
   /** The encoded answer, in which every list is empty. */
   readonly body: Uint8Array
-  /** The real content of those lists, in their order. */
+  /** The content of the lists that are empty in `body`, in the same order. */
   readonly lists: readonly LongList<unknown>[]
 }
 
@@ -107,7 +107,7 @@ export interface StateMachine {
   advance?(timeMs: number): void
   /** True when the operation reads the log time: the leader then advances that time first. */
   needsLogTime?(operation: Uint8Array): boolean
-  /** Counts that are only reported, in the metrics. */
+  /** The numbers of keys and granted leases, for monitoring. A leader also reports an outage in a time entry only if `leases` is above 0. */
   readonly counts?: { readonly keys: number; readonly leases: number }
   /** The history of changes. A machine without one cannot be watched. */
   readonly changes?: ChangeHistory

@@ -245,7 +245,7 @@ export function spare(bytes: Uint8Array): void {
   if (spares !== undefined && spares.length < SPARES_MAX) spares.push(bytes)
 }
 
-/** Returns the pool for arrays of this size, or undefined if the size is 0 or above BLOCK_BYTES_MAX. */
+/** Returns the pool for arrays of this size, or undefined unless the size is a positive multiple of STEP_BYTES up to BLOCK_BYTES_MAX. */
 function sparesOf(roomBytes: number): Uint8Array[] | undefined {
   return roomBytes > 0 && roomBytes <= BLOCK_BYTES_MAX
     ? SPARES[roomBytes / STEP_BYTES - 1]

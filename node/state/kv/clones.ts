@@ -13,7 +13,7 @@ const BUFFER_BYTES_MAX = 64 * 1024 * 1024
 const STEP_BYTES = 1024 * 1024
 
 export class Clones {
-  /** The set is weak, so a clone that is never released is still collected. The original then merely goes on copying. */
+  /** The set is weak, so a clone that is never released is still garbage-collected. It stays counted, so the original keeps saving old bytes. */
   readonly #members = new WeakSet<object>()
   #count = 0
   #plainBytes = 0

@@ -30,7 +30,7 @@ export class Keyspace implements Source {
   readonly users: Users
   /** The revision of the last etcd Compact, or 0 if there was none. Invariant: it is at most `revision`. */
   compactedRevision: number
-  /** The feature level in force. It is stored with the applied state, not here. */
+  /** The feature level in force. AppliedState sets it and saves it in snapshots; the keyspace's own records do not include it. */
   level: number
   /** The size of the overwritten and deleted items that were copied into the history since the machine last reset this counter. */
   copiedBytes = 0
@@ -96,7 +96,7 @@ export class Keyspace implements Source {
     this.claims.remove(item)
   }
 
-  /** Deletes the key. Returns whether the caller's slice is over. */
+  /** Deletes the key. Returns true if the caller should yield. */
   deleteInSlice(key: Uint8Array, revision: number): boolean {
     const location = this.items.find(key)
     const isDue = this.pace.isDue(location.item?.bytes)

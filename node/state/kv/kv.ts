@@ -277,7 +277,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   growth(given: Uint8Array): number {
-    // An operation that its user may not run counts with its length, so that `quota` does not tell what foreign keys hold.
+    // A denied operation counts as adding its own length, so that a `quota` error reveals nothing about keys that the user may not read.
     const operation = this.#allowed(given)
     if (operation === null) return given.length
     const request = this.#etcdRequestIn(operation)

@@ -38,7 +38,7 @@ const LONG_TTL = 0xffff_ffff
 /** The size of a lease in a snapshot: its id, TTL and expiry time. */
 const RECORD_BYTES = 8 + 4 + 8
 
-/** Stands for the user of a lease from etcd, which records none. No real user has this id. */
+/** The user id of a lease that was imported from etcd, which records no owner. No real user has this id. */
 export const IMPORTED_LEASE_OWNER = 1
 
 interface Lease {
@@ -189,8 +189,8 @@ export class Leases {
   }
 
   /**
-   * Gives owners one TTL from `timeMs` to come back after an outage, in which they could not renew. That applies to the leases with less than twice
-   * the outage left, and only once between two renewals, so a lease without an owner ends however often outages repeat.
+   * After an outage, in which clients could not renew, restarts at `timeMs` the TTL of each granted lease with less than 2 * `outageMs` left. A
+   * lease is extended only once between two renewals, so an abandoned lease expires however often outages repeat.
    */
   *extend(timeMs: number, outageMs: number): Sliced {
     const pace = new Pace()
@@ -357,7 +357,7 @@ export class Leases {
     return writer.finish()
   }
 
-  /** Encodes what feature level 3 adds, for each lease that has any of it: u64 id, u8 whether it is extended, u32 user. */
+  /** Encodes the attributes of feature level 3, for each lease that is extended or has a user: u64 id, u8 whether it is extended, u32 user. */
   encodeAttributes(): Uint8Array {
     const writer = new ByteWriter()
     for (const [id, { isExtended, user }] of this.#inOrder()) {

@@ -253,7 +253,7 @@ export class PackedItems {
     this.countOnly(made)
   }
 
-  /** Adds an item to the size and the hash without storing it. A snapshot that is only checked calls nothing else. */
+  /** Adds an item to the count, size and hash without storing it. A snapshot check calls this instead of `append`. */
   countOnly({ start, end, lanes }: Encoded): void {
     this.#size++
     this.#contentBytes += end - start - ITEM_HEADER_BYTES
@@ -270,7 +270,7 @@ export class PackedItems {
     return this.sorted.entries({ from, to: null })
   }
 
-  /** Returns the items of the ranges as they are now. Unlike a clone, this costs nothing when keys outside their blocks change. */
+  /** Returns a point-in-time view of the ranges. Unlike with a clone, only writes to the blocks of these ranges cause copying. */
   freeze(ranges: readonly KeyRange[]): FrozenItems {
     const frozen = new Map<number, Block>()
     for (const range of ranges) {
@@ -412,7 +412,7 @@ export class PackedItems {
   #join(number: number, [rightLow, rightNumber]: [string, number]): boolean {
     const left = this.#blockOf(number)
     const right = this.#blockOf(rightNumber)
-    // Room is left, so that the next write does not split again.
+    // Merge only if the result is at most half full, so that the next write does not split it again.
     if (left.neededBytes + right.neededBytes > BLOCK_BYTES_MAX / 2) return false
     const joined = Block.of(this.#undo, left)
     joined.append(right)

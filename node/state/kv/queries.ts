@@ -22,7 +22,7 @@ import { PastView } from './reading/past-view.ts'
 export const LIST_BYTES_MAX = 1024 * 1024
 /** The answer to a get of a larger item is allocated on its own, and not in the shared buffer of `encodeBriefly`. */
 const BRIEF_BYTES_MAX = 1024
-/** A page at a past revision is cut to this many items if at least as many have changed since, because those must be sorted in one turn. */
+/** A page at a past revision is cut to this many items if more of the range's items have changed since, because those are sorted in one turn. */
 const REPLACED_MAX = 2048
 
 const NOTHING = new Uint8Array(0)

@@ -43,7 +43,10 @@ export function growthOfClaim({ queue, value }: ClaimOperation): number {
   return leaseBytes + ITEM_OVERHEAD_BYTES + keyBytes + value.length
 }
 
-/** Returns a claim's status. A held claim stays held until it is gone, so a lagging node may answer late, but never wrongly. */
+/**
+ * Returns a claim's status. A claim only moves from `waiting` towards `held` and `gone`, so a lagging node may report an outdated status, but never
+ * a premature one.
+ */
 export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimStatus {
   const { queue, lease, token } = request
   if (keyspace.revision < token) return 'waiting'

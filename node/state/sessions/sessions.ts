@@ -260,8 +260,8 @@ export class Sessions {
 
   /**
    * Evicts sessions fairly: the callers that opened the most lose theirs first. The slots that remain are assigned round-robin to the addresses.
-   * Each address assigns its slots round-robin to its connections, and a connection keeps its most recently used sessions. So a caller never loses
-   * a slot to one that has more, over however many connections.
+   * Each address assigns its slots round-robin to its connections, and a connection keeps its most recently used sessions. So an address never loses
+   * a slot to an address with more sessions, however many connections that one opens.
    */
   #makeRoom(): void {
     const lastUsedFirst = this.#inOrderOfUse().reverse()

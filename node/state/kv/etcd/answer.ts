@@ -24,7 +24,7 @@ export interface Allowance {
 
 /** The limits for each kind of request. `write` and `loggedRead` affect how log entries apply, so a change needs a feature level. */
 export const ALLOWANCES = {
-  /** A query that is answered in one turn. If it lists more, it fails as `long`, and is asked again as a long read. One item may be larger. */
+  /** A query that is answered in one turn. A larger answer fails as `long` and is retried as a long read, unless it has only one item. */
   brief: { bytes: 256 * 1024, items: Number.POSITIVE_INFINITY },
   /** A long read runs in slices, on a frozen part of one node's state. */
   long: { bytes: 128 * 1024 * 1024, items: 8_000_000 },
@@ -39,7 +39,7 @@ export const ALLOWANCES = {
 
 const NOTHING = new Uint8Array(0)
 
-/** Ends a request before it has changed anything. */
+/** Thrown to abort a request before it has changed anything. */
 export class Failed extends Error {
   readonly failure: EtcdFailure
 
@@ -57,10 +57,10 @@ export function answerOfFailure(error: unknown): Uint8Array {
 
 export class Answer {
   readonly writer: ByteWriter = beginEtcdResult()
-  /** The lists of a long read, in the order of the answer. In `writer` each is empty. */
+  /** A long read's lists of items, in the order of the answer. `writer` holds an empty list in place of each. */
   readonly longLists: LongList<KeyValue>[] = []
   readonly pace = new Pace()
-  /** The lists of items whose memory the request holds. */
+  /** The ItemLists that the request has in use. They count towards a long read's memory. */
   readonly held = new Set<ItemList>()
   readonly #source: Source
   #allowance: Allowance

@@ -54,7 +54,7 @@ export class LeaseIds {
     return new LeaseIds(this)
   }
 
-  /** Forgets the dropped aliases that no event from `oldestRevision` on names. It does so only once every SWEEP_EVERY ids. */
+  /** Forgets the dropped aliases whose leases occur in no event from `oldestRevision` on. It runs at most once per SWEEP_EVERY issued ids. */
   prune(oldestRevision: number): void {
     if (this.#last < this.#prunedAt + SWEEP_EVERY) return
     this.#prunedAt = this.#last

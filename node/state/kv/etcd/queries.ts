@@ -19,10 +19,10 @@ import { freeze } from '../reading/source.ts'
 import { ALLOWANCES, Answer, answerOfFailure } from './answer.ts'
 import { queryKv } from './transactions.ts'
 
-/** A query is long if it takes more slices than this, or lists more leases or keys of a lease. Either is about a millisecond of work. */
+/** A query fails as `long` beyond BRIEF_SLICES_MAX slices, or BRIEF_LIST_MAX leases or keys of a lease. Each is about a millisecond of work. */
 const BRIEF_SLICES_MAX = 32
 const BRIEF_LIST_MAX = 512
-/** The memory and the share of a chunk that are counted for each listed lease or key, besides the key's bytes. */
+/** The assumed size of a listed lease id, and the overhead of a listed key. It is used to estimate memory and to cut the answer into chunks. */
 const ELEMENT_BYTES = 32
 
 /** `logTimeMs` is this node's estimate of log time. With a `user`, a list of leases has only those of that user. */

@@ -31,14 +31,17 @@ export function itemsIn(view: Items, span: Span): Iterable<KvItem | null> {
   return item === null ? [] : [item]
 }
 
-/** Returns how many of the range's first items decide the answer to the request, or Infinity if any item may. */
+/** Returns how many items from the start of the range are enough to select the request's items, or Infinity if all may be needed. */
 export function leadingItemsOf(request: RangeRequest): number {
   if (request.countOnly) return 1
   const isCut = request.limit > 0 && !hasFilter(request) && !needsAll(request)
   return isCut ? request.limit + 1 : Number.POSITIVE_INFINITY
 }
 
-/** For a request for the last keys of a range, returns the end of the range that decides the answer. For any other it returns null. */
+/**
+ * For an unfiltered request in descending key order, returns the subrange with the last `limit` + 1 keys, which is all that must be scanned. Returns
+ * null for any other request, without a limit, or if the range has no more keys than that.
+ */
 export function tailOf({ sorted }: Source, request: RangeRequest): KeyRange | null {
   const { sortOrder, sortTarget, limit } = request
   const isReversed = sortTarget === SORT_TARGET.key && sortOrder === SORT_ORDER.descend
@@ -49,8 +52,8 @@ export function tailOf({ sorted }: Source, request: RangeRequest): KeyRange | nu
 }
 
 /**
- * Runs a Range request, and writes its result: whether the limit left items out, the count of keys in the range, and the items. It returns the
- * first of these too. With a `tail`, only that part of the range is searched for items.
+ * Runs a Range request, and writes its result: `more` (whether the limit left items out), the count of keys in the range, and the items. Returns
+ * `more`. With a `tail` (see `tailOf`), only that subrange is scanned for items.
  */
 export function* writeRange(
   answer: Answer,
@@ -96,7 +99,7 @@ function* select(
     else if (!isExhaustive && count > limit) break
     else if (into.hasOutgrown(countMax)) yield* into.sort(order, countMax)
   }
-  // A formula counts the sort against the work limit, so that members agree on it whichever way they sort.
+  // Charge the sort by an n log n formula and not by actual comparisons, so that all members charge the same whatever their sort algorithm.
   const rounds = 32 - Math.clz32(count)
   if (field !== 'key') answer.spend((rounds * (count + valueBytes / BYTES_PER_ITEM)) / 4)
   if (field !== 'key' || order.isDescending) yield* into.sort(order, countMax)

@@ -166,7 +166,8 @@ class Execution {
       if (this.#isLogged) yield* past.chargeAsLogged()
       yield* past.load(leadingItemsOf(request))
     }
-    // A request from the log takes no shortcut, because its feature level fixes how much work it is charged.
+    // A request from the log must not use `tailOf`: scanning less would change the work that it is charged, which must be equal in all versions at one
+    // feature level.
     const tail = this.#isLogged || past !== null ? null : tailOf(this.#source, request)
     writeHead(answer.writer, 'range', this.#revision)
     const more = yield* writeRange(answer, past ?? this.#view, request, tail)

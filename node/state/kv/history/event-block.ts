@@ -39,7 +39,7 @@ export class EventBlock {
     this.lastRevision = lastRevision
   }
 
-  /** Scans the block, which must not be empty, at the first call only. */
+  /** Returns the block's Outline, which the first call computes and caches. The block must not be empty. */
   outline(): Outline {
     if (this.#outline !== null) return this.#outline
     const events = new EventCursor(this.bytes)
@@ -145,7 +145,7 @@ export class EventCursor {
   }
 }
 
-/** Returns the blocks, of a list in the order of revisions, that have events at `revision` or later. */
+/** Returns the blocks that have events at `revision` or later. `blocks` must be sorted by revision. */
 export function blocksFrom(blocks: readonly EventBlock[], revision: number): EventBlock[] {
   let at = blocks.length
   while (at > 0 && (blocks[at - 1] as EventBlock).lastRevision >= revision) at--

@@ -218,7 +218,7 @@ export class History implements KnownEvents {
     const blocks = this.blocksFrom(from)
     let left = skip
     for (const block of blocks) {
-      // An outline pays only when it is used again. A watch that keeps up reads the last two blocks, once.
+      // `mayTouch` scans a block to build its outline, which pays off only if reused. Skip it for an up-to-date watch, which reads at most two blocks.
       if (blocks.length > 2 && !block.mayTouch(range)) continue
       if (left > 0 && block.lastRevision === from) {
         const { lowestKey, highestKey, firstRevision, count } = block.outline()
@@ -255,7 +255,7 @@ export class History implements KnownEvents {
     open?.moveTo(open.bytes.slice())
     return {
       oldestRevision: this.oldestRevision,
-      // Later deletions have higher revisions than the frozen state asks about.
+      // Shared without a copy: deletions that are added later have higher revisions than any that the frozen read looks up.
       deletions: this.deletions,
       blocksFrom: (from) => blocksFrom(blocks, from),
       keptBytes: () =>
@@ -271,7 +271,7 @@ export class History implements KnownEvents {
     const block = new EventBlock(this.#open.since(0), this.#lastRevision)
     block.owner = this.#owner
     block.deletedBytes = this.#openDeletedBytes
-    // A range delete can fill thousands of blocks. Outlining them now, in its slices, spares the first watch a long scan.
+    // A range delete can fill thousands of blocks. Computing their outlines here, while the delete runs in slices, spares the first watch a long scan.
     if (block.deletedBytes === block.bytes.length) block.outline()
     this.#openDeletedBytes = 0
     this.#blocks.push(block)

@@ -4,9 +4,9 @@
  *
  * With the default `history-size`, the retained puts may take:
  *
- *   32 MiB                 always, which lets a watch fall behind for a moment
- *   2.5 MiB more a second  of the oldest block's age, so writes of 1 MB/s are kept for a minute, while a flood of writes takes no extra memory
- *   128 MiB                at most, and at once while a client pages through a list
+ *   32 MiB                 as the base limit, which lets a watch fall behind for a moment
+ *   2.5 MiB more           per second that the oldest block has been retained, so 1 MB/s of writes is kept for a minute, and a flood adds little
+ *   128 MiB                at most; while a client pages through a list, this limit applies whatever the blocks' age
  *
  * Deletes are not counted, because the state has given up as much memory as their events take. So a watch can read a range delete of any size.
  */
@@ -18,13 +18,13 @@ const FULL_HISTORY_BYTES = 16 * MIB
 const BYTES_MIN = 32 * MIB
 const BYTES_PER_MS = (2.5 * MIB) / 1000
 const BYTES_MAX = 128 * MIB
-/** A block is dropped this long after it arrived here or was last read by a watch. A paged list counts as running for as long after each page. */
+/** A block expires this long after it was retained or last read by a watch. Each page of a list also raises the limit to BYTES_MAX for this long. */
 export const RETAINED_MS = 75_000
 
 export class Retention {
   /** The oldest block comes first. The replicated history continues after the last one. */
   readonly blocks: EventBlock[] = []
-  /** The sum of all ticks. */
+  /** This node's retention clock: the sum of the `elapsedMs` passed to `History.tick`. */
   nowMs = 0
   /** Invariant: it is the total size of the put events in `blocks`. */
   #putBytes = 0

@@ -29,9 +29,9 @@ export function pastItemAt(array: Uint8Array, start: number): PastItem {
 }
 
 export class ItemList {
-  /** Lowering it drops the last items. */
+  /** The number of items. A caller may lower it to truncate the list. */
   length = 0
-  /** The arrays that hold the items. An item that a transaction has yet to store is in no array, and stands here itself. */
+  /** The arrays that hold the items. A transaction's pending put is in no array yet, so its KvItem is stored here directly. */
   readonly #arrays: (Uint8Array | KvItem)[] = []
   #words = new Uint32Array(4 * WORDS)
   #isSorting = false

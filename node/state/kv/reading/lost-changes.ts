@@ -9,7 +9,7 @@ import type { KeyRange } from '../../../../protocol/protocol.ts'
 import { EventCursor } from '../history/event-block.ts'
 import type { Source } from './source.ts'
 
-/** Returns false only if this node has every event of the range from revision `first` on. */
+/** Returns true if this node may have dropped an event of the range at revision `first` or later. False positives are possible (deletions.ts). */
 export function* hasLostChanges(
   { history, sorted }: Source,
   range: KeyRange,

@@ -51,7 +51,10 @@ export class PastView implements Items {
     yield* replaced.sort(KEY_ORDER, countMax)
   }
 
-  /** Charges for every later event and for each changed key. Feature level 2 fixes this formula for a request from the log. */
+  /**
+   * Charges the work limit for every event after the view's revision, and counts the range's changed keys, which `entries` and `count` charge. For a
+   * request from the log this formula is part of feature level 2, so it must not change.
+   */
   *chargeAsLogged(): Sliced {
     const keys = new Set<string>()
     for (const { bytes } of this.#source.history.blocksFrom(this.#revision + 1)) {

@@ -1,7 +1,7 @@
 /**
- * The one place that decides whether a user may run an operation or query, whichever API it came through. It runs with the request, so on every
- * member a write after a revocation in the log is refused. Both branches of a transaction are checked, and no decision depends on a key that the
- * user may not read. Pure.
+ * The one place that decides whether a user may run an operation or query, whichever API it came through. A write is checked when it is applied, so
+ * every member refuses one that follows a revocation in the log. Both branches of a transaction are checked, and no decision depends on a key that
+ * the user may not read. Pure.
  */
 import { orNull } from '../../../../protocol/bytes.ts'
 import type { Span } from '../../../../protocol/etcd/messages.ts'
@@ -59,7 +59,8 @@ function allows(keyspace: Keyspace, rights: Rights, request: Operation | KvQuery
       // The answer lists only the user's own leases.
       return true
     case 'queues':
-      // A list of all locks or elections shows those that the user may read. For one name that would falsely say that nobody holds it.
+      // Listing a whole namespace, such as `lock/`, is allowed, and the answer is filtered to what the user may read. A longer prefix needs read
+      // access, because a filtered answer would make a held lock look free.
       return (
         request.prefix.indexOf(SLASH) === request.prefix.length - 1 ||
         read.covers(rangeOf(request.prefix))
@@ -135,13 +136,16 @@ function spans(keys: KeySet, span: Span): boolean {
   return span.rangeEnd.length === 0 ? keys.has(span.key) : keys.covers(rangeOfSpan(span))
 }
 
-/** Returns the lease with this etcd id, or 0. The id of a shared lease is returned even if no key has it, so that a refusal does not tell which. */
+/** Returns the lease with this etcd id, or 0. A shared lease's id is returned even without keys, so that a refusal does not reveal whether it exists. */
 function leaseOf({ leases, leaseIds }: Keyspace, id: bigint): number {
   const isShared = Number.isSafeInteger(Number(id)) && isSharedLease(Number(id))
   return leaseIds.find(id, leases) || (isShared ? Number(id) : 0)
 }
 
-/** A put may keep the shared lease, and so the deadline, that its key has. Any other shared lease would tell when foreign keys expire. */
+/**
+ * Whether a put may attach the key to the lease. A shared lease is allowed only if the key already has it: probing other shared leases would reveal
+ * when other users' keys expire.
+ */
 function mayAttach(keyspace: Keyspace, rights: Rights, key: Uint8Array, lease: number): boolean {
   if (lease === 0) return true
   return isSharedLease(lease)
@@ -149,7 +153,10 @@ function mayAttach(keyspace: Keyspace, rights: Rights, key: Uint8Array, lease: n
     : mayUse(keyspace, rights, lease)
 }
 
-/** A lease that does not exist passes, so that the request fails with its usual error. An imported one follows etcd's rule. */
+/**
+ * Whether the user may use the lease, which takes some write grant and ownership of the lease. An unknown lease counts as owned, so that the request
+ * fails with its usual error. For a lease imported from etcd, write access to all its keys replaces ownership, as in etcd.
+ */
 function mayUse({ leases }: Keyspace, { id, write }: Rights, lease: number): boolean {
   const user = leases.userOf(lease)
   if (write.isEmpty) return false

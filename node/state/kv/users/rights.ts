@@ -7,7 +7,7 @@ import { unpackBytes } from '../../sessions/kept-reply.ts'
 
 /** The client library keeps a lock, election, `once` run or schedule under one of these, followed by its percent-encoded name. */
 const NAME_SPACES = ['lock/', 'election/', 'once/', 'schedule/']
-/** No key is empty, so this range has them all. */
+/** The range of all keys. It can start at the zero byte, because no key is empty. */
 const ALL_KEYS: KeyRange = { from: Uint8Array.of(0), to: null }
 
 export class KeySet {
@@ -54,7 +54,7 @@ export class KeySet {
 export interface Rights {
   /** The id of the user, which owns the leases that it is granted. It is 0 for a caller that is no user. */
   readonly id: number
-  /** A `root` may do everything, and a `writer` everything but change users. A `user` is limited to the two sets and its own leases. */
+  /** A `root` may do everything, and a `writer` everything but change users. A `user` is limited to `read`, `write` and its own leases. */
   readonly rank: 'root' | 'writer' | 'user'
   readonly read: KeySet
   readonly write: KeySet

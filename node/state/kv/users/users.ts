@@ -39,9 +39,9 @@ const isAccount = objectOf({
   name: isName,
   /** The table's `serial` when the account was added. A later user of the same name has another id, and so does not own its leases. */
   id: integer(0),
-  /** The table's `serial` when earlier authentications of the user last became invalid. */
+  /** The table's `serial` when the user was added, or last revoked or given credentials. A token or password check of an older generation is void. */
   generation: integer(0),
-  /** A removed user leaves its name behind. Otherwise a client certificate of that name would get the write role on all keys. */
+  /** A removed user stays as a tombstone. Otherwise a client certificate of that name would get the write role on all keys (BY_NAME_OR_WRITER). */
   state: oneOf(['active', 'revoked', 'removed']),
   tokenHash: orNull(hex(64)),
   passwordHash: orNull(text(256)),
@@ -53,11 +53,11 @@ export type Account = Checked<typeof isAccount>
 export type UserDirectory = Pick<Users, 'serial' | 'find' | 'list' | 'userWithToken' | 'rightsOf'>
 
 export class Users {
-  /** It rises with each change. It starts at BY_NAME_OR_WRITER, so that every generation is above the special ones. */
+  /** A counter of changes, which supplies ids and generations. It starts at BY_NAME_OR_WRITER, so that no generation equals that value or BY_NAME. */
   serial: number
   /** The users and the roles, each by its percent-encoded name. */
   readonly #accounts: Readonly<Record<Account['of'], SortedMap<string, Account>>>
-  /** Invariant: it holds exactly the users that have a token, by its hash. */
+  /** Maps a token's hash to its user. Invariant: it holds exactly the users that have a token. */
   readonly #byToken: SortedMap<string, Account>
   readonly #hash: MultisetHash
   #bytes: number
@@ -97,7 +97,10 @@ export class Users {
     return this.#byToken.get(tokenHash) ?? null
   }
 
-  /** Returns what the caller may do now, or null if its user is unknown, revoked or removed, or has other credentials by now. */
+  /**
+   * Returns the caller's current rights, or null if its user is unknown, revoked or removed, or got new credentials after the caller authenticated.
+   * With BY_NAME_OR_WRITER an unknown user gets a writer's rights instead.
+   */
   rightsOf({ key, generation }: Principal): Rights | null {
     let known = this.#rights.get(key)
     if (known === undefined) {
@@ -235,7 +238,7 @@ function encoded(account: Account): Uint8Array {
   return encodeAsciiJson(isAccount.pick(account))
 }
 
-/** Returns a text that is equal for two grants exactly if they name their keys in the same way. */
+/** Returns a grant's identity: its `kind`, `key` and `end`, without its access. */
 function keysOf({ kind, key, end }: Grant): string {
   return `${kind}\u0100${key}\u0100${end}`
 }

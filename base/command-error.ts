@@ -64,7 +64,7 @@ const HINT_OF_CODE: Readonly<Record<string, string>> = {
   untrusted:
     "Pass the certificate authority, or the node's own certificate, with --tls-ca FILE; on the node's machine the command needs none",
   unauthorised:
-    'Print a token on a machine that runs a node: raft-p2p token, or raft-p2p token --role admin',
+    'Print a token on a machine that runs a node: raft-p2p token, or raft-p2p token --role admin. For a named user, check there: raft-p2p user list',
   'forbidden-origin': 'Call the node as 127.0.0.1, or with a token: raft-p2p token',
   closing: 'The node is stopping: try again when another node leads',
   overloaded: 'Try again in a moment',

@@ -33,7 +33,7 @@ export const GRANT_KEY_BYTES_MAX = 4097
 /** Thrown for a query that its user may not ask. The message is the same whatever the keys hold. */
 export class DeniedError extends Error {
   static readonly TEXT =
-    'permission denied: this user has no grant for these keys or does not own this lease; `raft-p2p user show` lists its grants'
+    'permission denied: each key, prefix and name must be within the grants of this user, and a lease must be its own; an administrator sees the grants with `raft-p2p user list`'
   override readonly name = 'DeniedError'
   override readonly message = DeniedError.TEXT
 }

@@ -150,7 +150,14 @@ async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked
 function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
   if (networkUsers.length === 0) return []
   const detail = `${name} admits callers without credentials by --network-user ${networkUsers.join(',')}. Every program in these networks has that user's grants`
-  return [check('access', 'warning', detail, step('See what they may do', 'raft-p2p user list'))]
+  return [
+    check(
+      'access',
+      'warning',
+      detail,
+      step('Check that the user exists, and what it may do', 'raft-p2p user list'),
+    ),
+  ]
 }
 
 function answered(status: NodeStatus): Asked {

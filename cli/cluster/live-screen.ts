@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import {
+  CommandError,
   EXIT,
   failureOf,
   type Invocation,
@@ -31,7 +32,15 @@ const ERASE_BELOW = '\x1b[J'
 const QUIT_KEYS = ['q', '\x03', '\x04']
 
 export const watchStatus: Run = (invocation) => repeat(invocation, statusScreen)
-export const top: Run = (invocation) => repeat(invocation, topScreen)
+export const top: Run = (invocation) =>
+  repeat(invocation, (status, look) => {
+    // A node that has applied entries has a state, unless it hides the state and the reports from a named user.
+    if (status.state !== null || status.appliedIndex === 0) return topScreen(status, look)
+    throw new CommandError(
+      'unauthorised',
+      'top needs read access to all keys, but this user has less',
+    )
+  })
 
 async function repeat(
   invocation: Invocation,

@@ -525,7 +525,7 @@ function failureOf(
   // On an open connection a node refuses with the close code 4000 + HTTP status, in the range that is reserved for applications.
   const code = REFUSALS[status ?? event.code - 4000]
   if (code === 'unauthorised' && status !== undefined) {
-    const message = `${url} refused this client: give connect the token that \`raft-p2p token\` prints`
+    const message = `${url} refused this client: its token is missing, wrong or revoked. \`raft-p2p token\` prints the token of a role, and \`raft-p2p user token\` a new one for a user`
     return { code, message, refused: true, tooBig: false }
   }
   // A node that uses TLS resets a plaintext connection.

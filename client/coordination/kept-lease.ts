@@ -53,6 +53,8 @@ export class KeptLease {
   #isAsking = false
   #isReliedOn = false
   #endedByClose = false
+  /** Why the last renewal was refused as `unauthorised`, or null if it was not. */
+  #refusal: string | null = null
 
   static async grant(db: LeaseClient, ttlMs: number, wait: Wait): Promise<KeptLease> {
     const { clock, signal } = wait
@@ -103,7 +105,11 @@ export class KeptLease {
   /** Whether the lease is still safe to use. It checks the clock too, because the signal may abort late in a process that was frozen. */
   isAlive(): boolean {
     if (this.#leftMs() <= 0) {
-      this.lose('may have ended: the cluster was out of reach, or this process was paused')
+      this.lose(
+        this.#refusal === null
+          ? 'may have ended: the cluster was out of reach, or this process was paused'
+          : `cannot be renewed: ${this.#refusal}`,
+      )
     }
     return !this.signal.aborted
   }
@@ -152,8 +158,11 @@ export class KeptLease {
     this.#isAsking = true
     try {
       await this.#renew(this.signal)
-    } catch {
+      this.#refusal = null
+    } catch (error) {
       // The next check retries the renewal.
+      this.#refusal =
+        error instanceof RaftError && error.code === 'unauthorised' ? error.message : null
     } finally {
       this.#isAsking = false
     }

@@ -27,7 +27,11 @@ export function lazyDelegate(
       throw error
     }
   }
-  return async (user) => {
+  return async (given) => {
+    // The gateway can make a second User object for the same credentials.
+    const isSame = (one: User | undefined): boolean =>
+      one?.name === given?.name && one?.generation === given?.generation
+    const user = made.has(given) ? given : ([...made.keys()].find(isSame) ?? given)
     const found = made.get(user) ?? make(user)
     made.set(user, found)
     return (await found).delegate

@@ -59,7 +59,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   timeout: 'No answer in time, or a lock was not free in time.',
   'too-large': 'A key, value, request or result is over its [limit](limits.md).',
   'topic-file': 'The topic file is missing or empty, or cannot be created.',
-  unauthorised: 'The token is missing or wrong, or its role is too low.',
+  unauthorised:
+    'The token is missing, wrong or revoked, or its role or grants do not allow the request.',
   unfinished: 'The function of `once` was started earlier, and did not finish.',
   unreachable: 'No node could be reached.',
   unsupported:

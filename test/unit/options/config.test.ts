@@ -144,6 +144,7 @@ const OPTION_OF: Record<string, string> = {
   'relay-rate': 'relayBytesPerSecond',
   'no-punch': 'punch',
   peer: 'peers',
+  'network-user': 'networkUsers',
   'machine-timeout': 'machineTimeoutMs',
   'functions-idle': 'functionsIdleMs',
   heartbeat: 'heartbeatMs',

@@ -19,7 +19,6 @@ import {
   TEXT,
 } from '../openapi/openapi-parts.ts'
 import type { Exchange } from '../wire/exchange.ts'
-import { wordOf } from '../wire/request-target.ts'
 import { jsonBody } from './multi-key.ts'
 
 export interface TicketParts {
@@ -65,9 +64,10 @@ export function ticketHolderOf(
 ): Caller | Refusal | Promise<Caller | Refusal> | null {
   const { target, operation } = exchange
   const { authorization, origin = null, 'last-event-id': last = '' } = exchange.request.headers
-  const ticket = wordOf(target, 'ticket')
-  if (ticket === null || authorization !== undefined || operation === null) return null
+  const given = target.query.get('ticket')
+  if (given === undefined || authorization !== undefined || operation === null) return null
   if (!declaredNames(operation, 'query').includes('ticket')) return null
+  const ticket = Buffer.from(given).toString('latin1')
   const holder = holderOfTicket(parts.tokens(), { ticket, lastEventId: String(last), origin })
   if (!(holder instanceof Refusal)) {
     const named = userInTicket(ticket)

@@ -11,7 +11,7 @@ interface Meaning {
 /** What each code means over HTTP. */
 export const MEANINGS: Readonly<Record<ErrorCode, Meaning>> = {
   'bad-request': { status: 400, title: 'The request is malformed' },
-  unauthorised: { status: 401, title: 'A token is needed' },
+  unauthorised: { status: 401, title: 'A token with access is needed' },
   'forbidden-origin': { status: 403, title: 'Refused for this Origin or Host' },
   'not-found': { status: 404, title: 'Not found' },
   unsupported: { status: 501, title: 'Not every member runs a version that can do this' },

@@ -29,7 +29,7 @@ import type { Service } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import type { Call } from '../call.ts'
 import type { Job, LongReads } from '../long-reads.ts'
-import { Refusal, refuse } from '../refusal.ts'
+import { errorBody, Refusal, refuse } from '../refusal.ts'
 import { PERMISSION_DENIED } from '../users/user-service.ts'
 import { refuseEtcd, requireKvRequest } from './etcd-checks.ts'
 import { EtcdWatch, rangeOfWatch } from './etcd-watch.ts'
@@ -177,9 +177,11 @@ export class EtcdStore {
         if (request.type === 'revisions') continue
         printed = await (sendLong === undefined || body.length <= BRIEF_BYTES_MAX
           ? call.convert('write', body.length, () => finish(body))
-          : longReads.run(call, async (job) =>
-              this.#finish(decodeLazily(body), (result: Long<Result>) => sendLong(result, job)),
-            ))
+          : longReads
+              .run(call, async (job) =>
+                this.#finish(decodeLazily(body), (result: Long<Result>) => sendLong(result, job)),
+              )
+              .catch(afterWrite))
       } else {
         const consistency = attempt === 0 ? this.#consistencyOf(request) : 'linearizable'
         const read = await prepareRead(call, encoded, consistency)
@@ -246,4 +248,12 @@ function isSerializable(request: EtcdRequest): boolean {
   if (request.type !== 'txn') return request.type === 'range' && request.serializable
   const steps = [...request.success, ...request.failure]
   return steps.length > 0 && steps.every((step) => step.type === 'range' && step.serializable)
+}
+
+/** Rethrows a failure to send the answer of an applied write. It must not read as a refusal, after which a client would write again. */
+function afterWrite(error: unknown): never {
+  if (!(error instanceof Refusal)) throw error
+  throw new Refusal(
+    errorBody('timeout', 'the write was applied, but its large answer was given up', true),
+  )
 }

@@ -66,6 +66,33 @@ test('a prefix covers the locks, elections, jobs and schedules of such names', a
   })
 })
 
+test('the longest name fits into a ticket and a login', async () => {
+  const [lab, name] = [await openUsers(), '€.'.repeat(64)]
+  await lab.add(name, { read: ['a'] })
+  await lab.admin.grpc.ask('Auth/UserChangePassword', { name, password: 'p' })
+  const { send } = await lab.callerWith(
+    (await lab.client.ask('Auth/Authenticate', { name, password: 'p' })).token,
+  )
+  const { ticket } = (await send('POST /v1/watch/ticket')).json
+  const { status, body } = await fetch(
+    `http://127.0.0.1:${lab.port}/v1/watch?prefix=a&ticket=${ticket}`,
+  )
+  await body?.cancel()
+  assert.is(status, 200)
+})
+
+test('a holder that is revoked learns why it loses its lock', async () => {
+  const lab = await openUsers()
+  const { signal } = await (await lab.add('u', { write: ['a'] })).db.elect('a', 'me', {
+    ttlMs: 3000,
+  })
+  await lab.manage('revoke', { name: 'u' })
+  assert.match(
+    await eventually('the loss', () => signal.reason?.message),
+    /cannot be renewed.*revoked/,
+  )
+})
+
 test('a lease belongs to its user, even among users of the same keys or the same name', async () => {
   const lab = await openUsers()
   const [one, two] = [

@@ -393,6 +393,11 @@ export function encodeCommand(command: Command): Uint8Array {
   return writer.finish()
 }
 
+/** Returns the kind of an encoded command, without decoding the rest. */
+export function kindOfCommand(bytes: Uint8Array): Command['kind'] | undefined {
+  return COMMAND_KINDS.get(bytes[1] ?? 0)
+}
+
 function writeCommand(writer: ByteWriter, command: Command): void {
   if (command.sessionKey.length !== SESSION_KEY_BYTES) {
     throw new MalformedError(

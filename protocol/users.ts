@@ -138,9 +138,12 @@ export function envelopeOf({ key, generation }: Principal): Uint8Array {
 
 /** Returns the operation or query inside an envelope. Bytes without an envelope are returned as they are. */
 export function contentOf(bytes: Uint8Array): Uint8Array {
-  return bytes[0] === ENVELOPE_CODE
-    ? bytes.subarray(1 + 2 + 4 + (((bytes[1] ?? 0) << 8) | (bytes[2] ?? 0)))
-    : bytes
+  return bytes[0] === ENVELOPE_CODE ? bytes.subarray(headBytesOf(bytes)) : bytes
+}
+
+/** Returns the length of an envelope's head, or 0 for bytes without an envelope. */
+export function headBytesOf(bytes: Uint8Array): number {
+  return bytes[0] === ENVELOPE_CODE ? 1 + 2 + 4 + (((bytes[1] ?? 0) << 8) | (bytes[2] ?? 0)) : 0
 }
 
 /** Reads the head of an envelope. Throws MalformedError. */

@@ -30,12 +30,14 @@ import {
   encodeRangePage,
   hasMultiKeyCode,
   type KeyRange,
+  type KvQuery,
   levelOfKvOperation,
   MALFORMED_RESULT,
   mayTakeLong,
   needsLogTime,
   OPERATIONS,
   QUERIES,
+  rowOfCode,
   type WatchPosition,
 } from '../../../protocol/protocol.ts'
 import {
@@ -45,6 +47,7 @@ import {
   DeniedError,
   decodeUserChange,
   ENVELOPE_CODE,
+  headBytesOf,
   USER_CHANGE_CODE,
   USERS_LEVEL,
 } from '../../../protocol/users.ts'
@@ -63,7 +66,7 @@ import { claimStatusOf, queuesOf } from './queues.ts'
 import { hasLostChanges } from './reading/lost-changes.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
-import { authorize } from './users/permissions.ts'
+import { authorize, authorizeDecoded } from './users/permissions.ts'
 import type { Rights } from './users/rights.ts'
 import type { UserDirectory } from './users/users.ts'
 
@@ -191,14 +194,19 @@ export class KvMachine implements StateMachine, ChangeHistory {
    */
   apply(given: Uint8Array): Uint8Array {
     if (this.mayPause(given)) return runWhole(this.applyInSlices(given))
-    const operation = this.#allowed(given)
-    return operation === null ? Uint8Array.of(DENIED) : this.#applyToKey(operation)
+    if (!this.#hasEnvelope(given)) return this.#applyToKey(given)
+    const decoded = orNull(() => decodeKvOperation(contentOf(given)))
+    const isAllowed = decoded !== null && authorizeDecoded(this.#keyspace, given, decoded) !== null
+    // Failures take the general path, so that they get the same result on both paths.
+    return isAllowed
+      ? encodeKvResult(runOnKey(this.#keyspace, decoded))
+      : runWhole(this.applyInSlices(given))
   }
 
   mayPause(given: Uint8Array): boolean {
-    const operation = contentOf(given)
+    const code = given[headBytesOf(given)]
     const isWide =
-      operation[0] === ETCD_CODE || operation[0] === USER_CHANGE_CODE || hasMultiKeyCode(operation)
+      code === ETCD_CODE || code === USER_CHANGE_CODE || rowOfCode(code)?.scope === 'wide'
     return isWide || this.#keyspace.copiedBytes > COPIED_BYTES_MAX
   }
 
@@ -234,9 +242,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   /** Returns the rights that narrow the answer to a query, or undefined if its caller sees everything. Throws DeniedError. */
-  #askerOf(query: Uint8Array): Rights | undefined {
+  #askerOf(query: Uint8Array, decoded?: KvQuery): Rights | undefined {
     if (query[0] !== ENVELOPE_CODE) return undefined
-    const rights = authorize(this.#keyspace, query, 'query')
+    const rights = decoded
+      ? authorizeDecoded(this.#keyspace, query, decoded)
+      : authorize(this.#keyspace, query, 'query')
     if (rights === null) throw new DeniedError()
     return rights.rank === 'user' ? rights : undefined
   }
@@ -288,7 +298,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   extraWork(given: Uint8Array): number {
     // Most writes are puts, which have no extra work and need not be decoded.
-    const code = contentOf(given)[0] ?? 0
+    const code = given[headBytesOf(given)] ?? 0
     const operation = code === ETCD_CODE || mayTakeLong(code) ? this.#allowed(given) : null
     if (operation === null) return 0
     const request = this.#etcdRequestIn(operation)
@@ -307,11 +317,16 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   /** Throws DeniedError for a query in the envelope of a user that may not ask it. */
   query(given: Uint8Array, logTimeMs = 0): Uint8Array {
-    const asker = this.#askerOf(given)
     const query = contentOf(given)
     if (query[0] === ETCD_CODE)
-      return queryEtcd(this.#keyspace, decodeEtcdRequest(query), logTimeMs, asker?.id)
+      return queryEtcd(
+        this.#keyspace,
+        decodeEtcdRequest(query),
+        logTimeMs,
+        this.#askerOf(given)?.id,
+      )
     const decoded = decodeKvQuery(query)
+    const asker = this.#askerOf(given, decoded)
     if (decoded.type === 'ttl') {
       const { item } = this.#keyspace.items.find(decoded.key)
       return encodeKvTtl(item && this.#keyspace.leases.remainingMs(item.lease, logTimeMs))

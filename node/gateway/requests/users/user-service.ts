@@ -6,12 +6,11 @@ import { createHash } from 'node:crypto'
 import { encodeBriefly } from '../../../../protocol/bytes.ts'
 import {
   COMMAND_HEADER_BYTES,
-  type Command,
-  decodeCommand,
   type ErrorBody,
   errorBody,
   KEYED_HEADER_BYTES,
   type KeyRange,
+  kindOfCommand,
   rangeOf,
   rangeOfCursor,
 } from '../../../../protocol/protocol.ts'
@@ -81,11 +80,11 @@ export class User {
   }
 
   /** Returns this user's view of `node`, which is the node's Service or a wrapper of it. */
-  restrict(node: Service): Service {
-    const own: Partial<Service> = {
+  restrict(node: Service): Required<Service> {
+    return {
       request: (request, answer) => this.#request(node, request, answer),
-      requestAll: ({ commands, decoded, timeoutMs }, answer) => {
-        const enclosed = commands.map((bytes, at) => this.#encloseCommand(bytes, decoded?.[at]))
+      requestAll: ({ commands, timeoutMs }, answer) => {
+        const enclosed = commands.map((bytes) => this.#encloseCommand(bytes))
         return node.requestAll({ commands: enclosed, timeoutMs }, (at, given) =>
           answer(at, unlessDenied(given)),
         )
@@ -112,8 +111,22 @@ export class User {
         if (!this.mayRead(ALL_KEYS)) throw new Refusal(PERMISSION_DENIED)
         return node.metrics()
       },
+      // The other methods tell of no key, or are called only after a check of the role or of `mayRead`.
+      isReadable: (resume) => node.isReadable?.(resume) ?? true,
+      awaitChange: (cursor, wake, isPatient) => node.awaitChange(cursor, wake, isPatient),
+      awaitClaim: (request, wake) => node.awaitClaim(request, wake),
+      watched: () => node.watched?.() ?? null,
+      users: () => node.users?.() ?? null,
+      onUsersChange: (changed) => node.onUsersChange?.(changed),
+      readiness: () => node.readiness(),
+      leader: () => node.leader(),
+      onLeaderChange: (changed) => node.onLeaderChange(changed),
+      lagMs: () => node.lagMs(),
+      revision: () => node.revision(),
+      timeMoves: () => node.timeMoves(),
+      backup: (answer) => node.backup(answer),
+      admin: (name, args) => node.admin(name, args),
     }
-    return new Proxy(node, { get: (_, name: keyof Service) => own[name] ?? node[name]?.bind(node) })
   }
 
   #request(
@@ -124,7 +137,7 @@ export class User {
     if (request.type === 'change')
       throw new Error('bug: a gateway sends no change of members as a request')
     if (request.type === 'command') {
-      const command = this.#encloseCommand(request.command, request.decoded)
+      const command = this.#encloseCommand(request.command)
       return node.request({ type: 'command', command, timeoutMs: request.timeoutMs }, (given) =>
         answer(unlessDenied(given)),
       )
@@ -144,7 +157,8 @@ export class User {
     })
   }
 
-  #encloseCommand(bytes: Uint8Array, { kind }: Command = decodeCommand(bytes)): Uint8Array {
+  #encloseCommand(bytes: Uint8Array): Uint8Array {
+    const kind = kindOfCommand(bytes)
     if (this.#isUnchecked || kind === 'openSession' || kind === 'closeSession') return bytes
     const at = COMMAND_HEADER_BYTES + (kind === 'keyed' ? KEYED_HEADER_BYTES : 0)
     const enclosed = encodeBriefly(

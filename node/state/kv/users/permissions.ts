@@ -19,7 +19,7 @@ import {
   type Operation,
   rangeOf,
 } from '../../../../protocol/protocol.ts'
-import { contentOf, principalIn, USER_CHANGE_CODE } from '../../../../protocol/users.ts'
+import { contentOf, USER_CHANGE_CODE } from '../../../../protocol/users.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { IMPORTED_LEASE_OWNER } from '../leases.ts'
 import type { KeySet, Rights } from './rights.ts'
@@ -33,7 +33,7 @@ export function authorize(
   as: 'operation' | 'query',
 ): Rights | null {
   return orNull(() => {
-    const rights = keyspace.users.rightsOf(principalIn(envelope))
+    const rights = keyspace.users.rightsIn(envelope)
     const content = contentOf(envelope)
     if (rights === null || rights.rank === 'root') return rights
     if (content[0] === USER_CHANGE_CODE) return null
@@ -43,6 +43,16 @@ export function authorize(
     const request = as === 'query' ? decodeKvQuery(content) : decodeOperation(content)
     return allows(keyspace, rights, request) ? rights : null
   })
+}
+
+/** As `authorize`, for a caller that has decoded the envelope's content already. */
+export function authorizeDecoded(
+  keyspace: Keyspace,
+  envelope: Uint8Array,
+  request: Operation | KvQuery,
+): Rights | null {
+  const rights = keyspace.users.rightsIn(envelope)
+  return rights?.rank !== 'user' || allows(keyspace, rights, request) ? rights : null
 }
 
 function allows(keyspace: Keyspace, rights: Rights, request: Operation | KvQuery): boolean {

@@ -10,15 +10,22 @@ import {
   orNull,
   text,
 } from '../../../../base/pure/shapes.ts'
-import { type ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
+import {
+  type ByteReader,
+  ByteWriter,
+  MalformedError,
+  startsWith,
+} from '../../../../protocol/bytes.ts'
 import {
   BY_NAME_OR_WRITER,
   type ChangeOutcome,
   GRANTS_MAX,
   type Grant,
+  headBytesOf,
   isGrant,
   isName,
   type Principal,
+  principalIn,
   ROLES_PER_USER_MAX,
   ROOT_ROLE,
   type UserChange,
@@ -63,6 +70,8 @@ export class Users {
   #bytes: number
   /** A cache of the rights of active users, by their percent-encoded names. Each change clears it. */
   readonly #rights = new Map<string, { readonly generation: number; readonly rights: Rights }>()
+  /** The head of the last envelope, with its rights. Requests come in runs from one connection, so most have the same head as the one before. */
+  #last: { readonly head: Uint8Array; readonly rights: Rights | null } | null = null
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: Users) {
@@ -115,6 +124,15 @@ export class Users {
       this.#rights.set(key, known)
     }
     return generation <= BY_NAME_OR_WRITER || generation === known.generation ? known.rights : null
+  }
+
+  /** As `rightsOf`, for the user that an envelope names. Throws MalformedError. */
+  rightsIn(envelope: Uint8Array): Rights | null {
+    if (this.#last === null || !startsWith(envelope, this.#last.head)) {
+      const rights = this.rightsOf(principalIn(envelope))
+      this.#last = { head: new Uint8Array(envelope.subarray(0, headBytesOf(envelope))), rights }
+    }
+    return this.#last.rights
   }
 
   /** Makes the whole change, or none of it. */
@@ -186,6 +204,7 @@ export class Users {
     const [accounts, key] = [this.#accounts[account.of], encodeURIComponent(account.name)]
     const before = accounts.get(key)
     this.#rights.clear()
+    this.#last = null
     if (before !== undefined) {
       this.#hash.remove(hashItem(HASH_TAG, encoded(before), 0))
       this.#bytes -= encoded(before).length

@@ -37,7 +37,6 @@ export class CatchUp {
   readonly #parts: CatchUpParts
   #commitIndexes: Index[] = []
   #samples: ReadonlyMap<PeerId, readonly Sample[]> = new Map()
-  #behind: readonly MemberBehind[] = []
 
   constructor(parts: CatchUpParts) {
     this.#parts = parts
@@ -57,11 +56,8 @@ export class CatchUp {
       const transfer = progress.state === 'snapshot' ? this.#parts.transferTo(peer) : null
       const now = sampleOf({ log, progress, transfer, link, nowMs }, earlier?.at(-1))
       all.set(peer, [...(earlier ?? []), now].slice(-SPEED_SAMPLES))
-      if (earlier?.[0] === undefined) {
-        // A speed takes two samples. A member that has only moved to another link keeps its last report, or it would look stuck.
-        behind.push(...this.#behind.filter(({ memberId }) => memberId === member.memberId))
-        continue
-      }
+      // A member that has just fallen behind or reconnected is not reported until its second sample.
+      if (earlier?.[0] === undefined) continue
       const snapshotBytes = transfer === null ? 0 : transfer.sizeBytes - transfer.sentBytes
       const isLineBusy = (link.queuedBytes ?? 0) > 0
       behind.push({
@@ -72,7 +68,6 @@ export class CatchUp {
       })
     }
     this.#samples = all
-    this.#behind = behind
     return behind
   }
 }

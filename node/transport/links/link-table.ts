@@ -224,6 +224,12 @@ export class LinkTable implements LinkEvents {
     this.#emit((events) => events.frame(shown, frame))
   }
 
+  /** The part is counted on the shown link, because after a move the peer may still be sending a large frame on the old one. */
+  part(link: PeerLink): void {
+    const shown = this.linkTo(link.hello.nodeKey) ?? link
+    shown.receivedParts++
+  }
+
   relayFrame(link: PeerLink, frame: RelayFrame): void {
     if (this.#peers.get(link.hello.nodeKey)?.includes(link)) this.#options.relayFrame(link, frame)
   }

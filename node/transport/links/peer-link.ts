@@ -86,6 +86,8 @@ export interface LinkEvents {
   helloAccepted(link: PeerLink): void
   helloChanged(link: PeerLink): void
   frame(link: PeerLink, frame: PeerFrame): void
+  /** Called for each part of a large frame. */
+  part(link: PeerLink): void
   relayFrame(link: PeerLink, frame: RelayFrame): void
   refused(link: PeerLink, reason: RefusalReason, detail: string): void
   oversized(link: PeerLink, frame: PeerFrame['type'], bytes: number): void
@@ -466,7 +468,7 @@ export class PeerLink implements Link {
         this.#onPong(frame.nonce)
         return this.#queue.pongCame(frame.nonce)
       case 'part': {
-        this.receivedParts++
+        this.#events.part(this)
         const batch = this.#parts.add(frame)
         return batch === null ? undefined : this.#onBatch(batch)
       }

@@ -328,7 +328,7 @@ export class Client implements OperationMethods {
     options: PutOptions = {},
   ): Promise<{ -readonly [Position in keyof Items]: { revision: number } }> {
     checkMethod('putMany', options)
-    // All items are validated before the first is sent, so an invalid key fails the whole call.
+    // Types and options are checked before anything is sent. A key that the node refuses, such as an empty one, fails only its own write.
     const puts = items.map(({ key, value, ttlMs }) => {
       if (ttlMs === undefined) return toPut(key, value, options)
       const own = { ...options, ttlMs }

@@ -8,6 +8,13 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
+/** Returns the error for a code that a decoder does not know. `what` names the field, such as `type of query`. */
+export function unknownCode(what: string, code?: number): MalformedError {
+  return new MalformedError(
+    `unknown ${what}${code === undefined ? '' : ` (${code})`}: upgrade the receiving node or client if the sender is newer, or else check the sender's encoding`,
+  )
+}
+
 /** Runs a decoder, and returns null instead of throwing MalformedError. */
 export function orNull<T>(decode: () => T): T | null {
   try {

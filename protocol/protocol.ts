@@ -34,7 +34,7 @@
  * SHA-256 of the request, then the operation. Its `sequence` is the number of moves (`time` entries that sessions react to) that the
  * accepting node had seen. If the command is applied two or more moves later, it is not run, because its key may have been forgotten by then.
  */
-import { ByteReader, ByteWriter, MalformedError, namesByCode } from './bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, namesByCode, unknownCode } from './bytes.ts'
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
 import {
   APPENDED_BYTES_MAX,
@@ -343,7 +343,7 @@ function readAnswer(reader: ByteReader) {
         )
       return { type, requestId, json: reader.rest() }
     case undefined:
-      throw new MalformedError(`unknown answer type ${code} in a node's WebSocket message`)
+      throw unknownCode('answer type', code)
   }
 }
 
@@ -423,8 +423,7 @@ export function commandFrom(reader: ByteReader): Command {
       `unknown command version ${version}: an encoded command must have version ${PROTOCOL_VERSION}`,
     )
   const kind = COMMAND_KINDS.get(reader.u8())
-  if (kind === undefined)
-    throw new MalformedError('unknown command kind in the second byte of an encoded command')
+  if (kind === undefined) throw unknownCode('command kind')
   const session = reader.u64()
   const sessionKey = reader.raw(SESSION_KEY_BYTES)
   const sequence = reader.u64()
@@ -501,7 +500,7 @@ export function encodeOutcome(outcome: Outcome): Uint8Array {
 export function decodeOutcome(bytes: Uint8Array): Outcome {
   const reader = new ByteReader(bytes)
   const status = OUTCOMES[reader.u8()]
-  if (status === undefined) throw new MalformedError('unknown outcome')
+  if (status === undefined) throw unknownCode('outcome of a command')
   return { status, body: reader.rest() }
 }
 

@@ -11,7 +11,7 @@
  *
  * The client grants new credit by its next request, once a consumer has taken everything. A `watch` is a stream without credit.
  */
-import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
+import { ByteReader, ByteWriter, unknownCode } from './bytes.ts'
 import { decodeKvEvent, type KvEvent } from './kv/events.ts'
 import { type KeyRange, keyAfter, rangeOf } from './kv/keys.ts'
 
@@ -105,7 +105,7 @@ export function readWatchCursor(reader: ByteReader): WatchCursor {
   const from = reader.u64()
   const skip = reader.u32()
   const flags = reader.u8()
-  if (flags > (IS_KEY | HAS_PREVIOUS | IS_BRIEF)) throw new MalformedError('unknown flags')
+  if (flags > (IS_KEY | HAS_PREVIOUS | IS_BRIEF)) throw unknownCode('flags of a watch', flags)
   return {
     target: reader.rest().slice(),
     isKey: (flags & IS_KEY) !== 0,

@@ -71,7 +71,7 @@ class InteractiveShell {
     this.#promptTimer = setInterval(() => this.#refreshPrompt(), PROMPT_POLL_MS)
   }
 
-  /** Asks for confirmation. The next line entered is the answer, even if it was pasted as a command. */
+  /** Asks for confirmation. The first line that arrives after the question is the answer. Lines that were queued before it stay commands. */
   async #confirm(what: readonly string[]): Promise<boolean> {
     for (const line of what) this.#options.output.write(`${escapeControls(line, 'layout')}\n`)
     // Makes #refreshPrompt draw the usual prompt again after the question.

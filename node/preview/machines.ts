@@ -62,14 +62,20 @@ function decodeOperation(bytes: Uint8Array): KvOperation {
   const key = reader.bytes()
   if (key.length === 0) throw new MalformedError("an operation in the preview's log has no key")
   if (type === OPERATION.put) return { type: 'put', key, value: reader.rest(), condition }
-  if (type !== OPERATION.delete) throw new MalformedError(`unknown operation ${type}`)
+  if (type !== OPERATION.delete)
+    throw new MalformedError(
+      `the preview's log is damaged, or belongs to another state machine: unknown operation ${type}`,
+    )
   reader.end()
   return { type: 'delete', key, condition }
 }
 
 function readCondition(reader: ByteReader): Condition {
   const type = CONDITIONS[reader.u8()]
-  if (type === undefined) throw new MalformedError('unknown condition')
+  if (type === undefined)
+    throw new MalformedError(
+      "the preview's log is damaged, or belongs to another state machine: unknown condition",
+    )
   if (type === 'value') return { type, value: reader.bytes() }
   return type === 'revision' ? { type, revision: reader.u64() } : { type }
 }
@@ -99,7 +105,10 @@ function restoreKeys(): Restorer {
       writer.u8(NEW.end).u64(reader.u64()).u64(lastRevision)
       writer.u64(HISTORY_BYTES_MAX).u64(lastRevision + 1)
       reader.end()
-    } else throw new MalformedError(`unknown record ${type}`)
+    } else
+      throw new MalformedError(
+        `the preview's snapshot is damaged, or belongs to another state machine: unknown record ${type}`,
+      )
     restorer.write(writer.finish())
   }
   return { write, finish: restorer.finish }

@@ -304,7 +304,10 @@ export function loadState(
       if (error !== null) return done(error)
       let loaded: Loaded | null = null
       attempt(() => {
-        if (snapshot === null) throw new MalformedError('its configuration is malformed')
+        if (snapshot === null)
+          throw new MalformedError(
+            'the members and settings in the snapshot are damaged; docs/operating/recover.md says how to replace damaged data',
+          )
         loaded = { snapshot, applied: restorer.finish() }
       })
       done(loaded ?? unreadable(info, problem ?? 'no reason'))

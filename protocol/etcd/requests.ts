@@ -8,6 +8,7 @@ import {
   encodeBriefly,
   MalformedError,
   namesByCode,
+  unknownCode,
 } from '../bytes.ts'
 import { type KeyRange, keyAfter } from '../kv/keys.ts'
 import { ETCD_CODE } from '../kv/operation-table.ts'
@@ -72,7 +73,7 @@ export function decodeEtcdRequest(bytes: Uint8Array): EtcdRequest {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== ETCD_CODE)
     throw new MalformedError(
-      `an etcd request in the node's own encoding must begin with the byte ${ETCD_CODE}`,
+      `a node has encoded an etcd request wrongly, so report this as a bug: it must begin with the byte ${ETCD_CODE}`,
     )
   const request = readRequest(reader)
   reader.end()
@@ -159,7 +160,7 @@ function readKvRequest(reader: ByteReader, type: string | undefined, depth: numb
       return { type, compare, success, failure: readList(reader, readStep) }
     }
     default:
-      throw new MalformedError('an encoded etcd request has an unknown type')
+      throw unknownCode('type of etcd request')
   }
 }
 
@@ -220,7 +221,7 @@ function readKey(reader: ByteReader): Uint8Array {
   const key = reader.bytes()
   if (key.length === 0)
     throw new MalformedError(
-      "an etcd request is damaged in the node's own encoding: a key must have at least one byte, but is empty",
+      'a node has encoded an etcd request wrongly, so report this as a bug: a key must have at least one byte, but is empty',
     )
   return key
 }
@@ -229,7 +230,7 @@ function readBelow(reader: ByteReader, count: number): number {
   const code = reader.u8()
   if (code >= count)
     throw new MalformedError(
-      `an etcd request is damaged in the node's own encoding: an enum value must be below ${count}, but is ${code}`,
+      `a node has encoded an etcd request wrongly, so report this as a bug: an enum value must be below ${count}, but is ${code}`,
     )
   return code
 }
@@ -256,7 +257,7 @@ function readInteger(reader: ByteReader): number {
   const value = reader.u64()
   if (value === 0)
     throw new MalformedError(
-      "an etcd request is damaged in the node's own encoding: an integer that is tagged as positive must not be 0",
+      'a node has encoded an etcd request wrongly, so report this as a bug: an integer that is tagged as positive must not be 0',
     )
   return value
 }

@@ -14,7 +14,7 @@
  */
 
 import { type LongList, longList } from '../../base/pure/long-list.ts'
-import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, unknownCode } from '../bytes.ts'
 import { only, RESULTS, readStatus } from '../kv/results.ts'
 import {
   ETCD_REASONS,
@@ -142,7 +142,7 @@ function decodeWith(bytes: Uint8Array, list: ReadList): Long<EtcdResult> | EtcdF
   const reader = new ByteReader(bytes)
   if (readStatus(reader, STATUSES).status === 'done') return only(reader, readResult(reader, list))
   const failure = FAILURES[reader.u8()]
-  if (failure === undefined) throw new MalformedError('unknown reason')
+  if (failure === undefined) throw unknownCode('reason of an etcd failure')
   return only(reader, failure)
 }
 
@@ -189,7 +189,7 @@ function readResponse(
       return { type, revision, succeeded: reader.flag(), responses: readList(reader, readStep) }
     }
     default:
-      throw new MalformedError('an encoded etcd result has an unknown type')
+      throw unknownCode('type of etcd result')
   }
 }
 

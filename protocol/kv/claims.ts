@@ -2,7 +2,7 @@
  * Claims: the keys by which callers queue for a lock, a semaphore or an election. A claim is a key `lock/NAME/ID` or `election/NAME/ID`
  * whose lease is ID. Its `createRevision` is its position in the queue and its fencing token. Pure.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, unknownCode } from '../bytes.ts'
 import { isSharedLease } from './expiry.ts'
 import { itemFrom, type KvItem, writeItem } from './items.ts'
 import { MALFORMED_RESULT, only, RESULTS, readStatus, UNCONDITIONAL } from './results.ts'
@@ -115,8 +115,7 @@ export function encodeClaimStatus(status: ClaimStatus): Uint8Array {
 
 export function decodeClaimStatus(bytes: Uint8Array): ClaimStatus {
   const status = bytes.length === 1 ? CLAIM_STATUSES[bytes[0] as number] : undefined
-  if (status === undefined)
-    throw new MalformedError("the node's answer to a lock's poll has an unknown claim status")
+  if (status === undefined) throw unknownCode('status of a claim')
   return status
 }
 

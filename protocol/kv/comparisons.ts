@@ -1,5 +1,5 @@
 /** The conditions of a transaction, with their encoding. Pure. */
-import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts'
+import { type ByteReader, type ByteWriter, unknownCode } from '../bytes.ts'
 import type { Part } from './keys.ts'
 
 export const COMPARE_TARGETS = ['value', 'revision', 'createRevision', 'version', 'lease'] as const
@@ -44,7 +44,7 @@ export function skipComparison(reader: ByteReader): void {
 export function readComparison(reader: ByteReader): Comparison {
   const target = COMPARE_TARGETS[reader.u8()]
   const relation = RELATIONS[reader.u8()]
-  if (target === undefined || relation === undefined) throw new MalformedError('unknown comparison')
+  if (target === undefined || relation === undefined) throw unknownCode('comparison')
   const key = reader.bytes()
   if (target === 'value') return { key, target, relation, operand: reader.bytes() }
   return { key, target, relation, operand: reader.u64() }

@@ -1,5 +1,5 @@
 /** The changes of keys, as the history keeps them and watches get them. Pure. */
-import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { ByteReader, ByteWriter, unknownCode } from '../bytes.ts'
 import { ITEM_HEADER_BYTES, itemFrom, type KvItem, writeItem } from './items.ts'
 import { only } from './results.ts'
 
@@ -39,7 +39,7 @@ export function decodeKvEvent(bytes: Uint8Array): KvEvent {
 
 export function eventTypeFrom(reader: ByteReader): KvEvent['type'] {
   const type = EVENT_TYPES[reader.u8()]
-  if (type === undefined) throw new MalformedError('unknown event')
+  if (type === undefined) throw unknownCode('event of a watch')
   return type
 }
 

@@ -3,7 +3,7 @@
  *
  *   u8 code, u8 condition and attribute flags, the condition's operand, the attributes, bytes = key, rest = value
  */
-import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, unknownCode } from '../bytes.ts'
 import { bytesOfNumber, wholeNumberOf } from './counters.ts'
 import { ttlMistake } from './expiry.ts'
 import { isMediaType, MEDIA_TYPE_BYTES_MAX, readAscii, writeAscii } from './items.ts'
@@ -116,7 +116,7 @@ export function decodeKvOperation(bytes: Uint8Array): KvOperation {
   const reader = new ByteReader(bytes)
   const code = reader.u8()
   const type = KV_TYPE_BY_CODE.get(code)
-  if (type === undefined) throw new MalformedError(`unknown operation ${code}`)
+  if (type === undefined) throw unknownCode('operation', code)
   const flags = reader.u8()
   const condition = readCondition(reader, flags & CONDITION_BITS)
   const attributes = flags > CONDITION_BITS ? readAttributes(reader, type, flags) : undefined
@@ -146,7 +146,7 @@ function readCondition(reader: ByteReader, code: number) {
     case 'revision':
       return { type, revision: reader.u64() }
     default:
-      throw new MalformedError('unknown condition')
+      throw unknownCode('condition of a write')
   }
 }
 

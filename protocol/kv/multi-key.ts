@@ -9,6 +9,7 @@ import {
   equalBytes,
   MalformedError,
   orNull,
+  unknownCode,
 } from '../bytes.ts'
 import { type ClaimOperation, checkedQueue, LEASE_DIGITS_MAX } from './claims.ts'
 import {
@@ -182,7 +183,7 @@ function readMultiKeyOperation(
       return { type, ttlMs, places, queue: checkedQueue(reader.bytes()), value: reader.rest() }
     }
     case undefined:
-      throw new MalformedError('unknown operation')
+      throw unknownCode('operation')
   }
 }
 

@@ -1,5 +1,5 @@
 /** What clients can ask of the key-value machine without changing it, and its answers, with their encodings. Pure. */
-import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, unknownCode } from '../bytes.ts'
 import { ITEM_HEADER_BYTES, itemFrom, type KvItem, writeItem } from './items.ts'
 import type { Part } from './keys.ts'
 import { QUERIES, QUERY_BY_CODE } from './operation-table.ts'
@@ -108,7 +108,7 @@ export function decodeKvQuery(bytes: Uint8Array) {
     const [revision, limit] = [reader.u64(), readLimit(reader)]
     return only(reader, { type, from, to, revision, limit, keysOnly: reader.flag() } as const)
   }
-  if (type === undefined) throw new MalformedError(`unknown query ${code}`)
+  if (type === undefined) throw unknownCode('query', code)
   const prefix = reader.bytes()
   /** Exclusive lower bound, or null. */
   const after = reader.flag() ? reader.bytes() : null

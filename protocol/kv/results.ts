@@ -1,5 +1,5 @@
 /** The status byte that begins the result of every operation, an index into RESULTS, and the limits that cause refusals. Pure. */
-import { type ByteReader, MalformedError } from '../bytes.ts'
+import { type ByteReader, unknownCode } from '../bytes.ts'
 
 /**
  * `failed`: the condition did not hold. The statuses listed after `done` are refusals: nothing changed, whatever the condition. `no-lease`: there is
@@ -52,7 +52,7 @@ export function readStatus(
   readonly reason: Refusable
 } {
   const status = RESULTS[reader.u8()]
-  if (status === undefined || !known.includes(status)) throw new MalformedError('unknown result')
+  if (status === undefined || !known.includes(status)) throw unknownCode('result of a write')
   return { status, reason: status === 'failed' || status === 'done' ? {} : { refused: status } }
 }
 

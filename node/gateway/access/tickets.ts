@@ -37,7 +37,7 @@ export function issueTicket(
   valid: TokenEpochs,
   epoch: number | undefined,
   endsMs: number,
-  user?: User,
+  user?: Pick<User, 'name' | 'generation'>,
 ): string {
   const signer = signersOf(valid).find((one) => one.epoch === (epoch ?? valid.epoch))
   if (signer === undefined) throw refuse('unauthorised', TOKEN_EXPIRED)

@@ -144,7 +144,7 @@ export class UserAccess {
     const name = isOfBrowser(request) ? null : commonNameOf(request.socket)
     if (name === null) return null
     if (!isName(name)) return takesAny ? { role: 'write', origin: null } : null
-    if (!takesAny && !this.#parts.service.users?.()?.find('user', name)) return null
+    if (!takesAny && this.userOf(name, BY_NAME_OR_WRITER).rank === 'writer') return null
     return this.orCaughtUp(
       () => this.#callerOf(name, takesAny ? BY_NAME_OR_WRITER : BY_NAME, null),
       USER_REVOKED,

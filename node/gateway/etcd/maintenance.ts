@@ -24,7 +24,7 @@ const LOCAL_RANGE = {
 /** Sends an ordinary backup as fast as the client reads it, and then the trailer that etcdctl expects. */
 export const snapshot: Streaming<object> = async (rpc) => {
   const backup = await rpc.call.ask<Backup | ErrorBody>('read', (answer) =>
-    rpc.backend.service.backup(answer),
+    (rpc.call.user ?? rpc.backend).service.backup(answer),
   )
   if ('code' in backup) throw new Refusal(backup)
   const { sizeBytes } = backup.info

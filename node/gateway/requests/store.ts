@@ -294,6 +294,8 @@ export class Store {
   /** Writes under the call's idempotency key if it has one, and otherwise in the node's shared session. Returns the state machine's result. */
   async #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
     const { requestTimeoutMs: timeoutMs } = this.limits
+    // A node that knows no users may merely lag. It catches up, or it would forward a user's write without an envelope.
+    if (call.user?.isUnchecked) await this.#prepareEncoded(call, new Uint8Array(0), 'linearizable')
     const name = call.idempotencyKey
     if (name !== undefined)
       return writeKeyed(this.#serviceOf(call), call, { name, operation, timeoutMs })

@@ -22,7 +22,7 @@ export type QuorumMonitorOptions = Pick<
 
 /** The delay of `no-quorum`, in election timeouts: time for a broken link to return, and for an election, which begins after one to two. */
 const PATIENCE = 2
-/** The same delay until this process first reaches a majority: the other machines may be starting too. */
+/** A longer delay applies until this process first reaches a majority: the other machines may be starting too. */
 const PATIENCE_AT_START = 5
 /** The delay of `no-leader`, in election timeouts. With enough voters, several elections in a row have failed by then. */
 const PATIENCE_WITHOUT_LEADER = 20

@@ -84,7 +84,7 @@ export class IdempotencyKeys {
     return this.#parts.reduce((sum, part) => sum + part.bytes, 0)
   }
 
-  /** The hash of every key with its request, reply and timestamp. It is zero when there are no keys. */
+  /** One hash over all keys with their requests, replies and timestamps. It is zero when there are no keys. */
   get lanes(): Lanes {
     const sum = new MultisetHash()
     for (const { hash, lastUsedMs, keys } of this.#parts) {

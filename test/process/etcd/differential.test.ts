@@ -290,9 +290,8 @@ test('users with random grants', async () => {
     revision = Number(response?.header.revision ?? revision)
     note(`${request.type} ${code}`)
     if (request.type !== 'range' || dice.below(3) > 0) continue
-    // Both refuse to watch an empty range, but etcd looks at the grants first.
-    if (request.rangeEnd.some(Boolean) && Buffer.compare(request.rangeEnd, request.key) <= 0)
-      continue
+    // Both refuse to watch an empty range, but etcd looks at the grants first. Of a watch without an end, etcd checks only the first key.
+    if (request.rangeEnd.length > 0 && Buffer.compare(request.rangeEnd, request.key) <= 0) continue
     const watch = {
       create_request: { key: request.key, range_end: request.rangeEnd, filters: [0, 1] },
     }

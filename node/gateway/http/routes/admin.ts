@@ -130,7 +130,8 @@ export async function askAdmin(
       const message = 'the leader did not answer in time'
       done({ error: new Refusal(errorBody('timeout', message, effect === 'write')) })
     }, limits.requestTimeoutMs)
-    service
+    const asked = call.user?.service ?? service
+    asked
       .admin(name, args)
       .then(
         (result) => done({ ok: true, result: result ?? null }),

@@ -1,6 +1,7 @@
 /** The route that issues tickets (access/tickets.ts), and the check of a request that shows one. */
 
 import { isInteger } from '../../../../base/pure/shapes.ts'
+import { BY_NAME } from '../../../../protocol/users.ts'
 import type { Service } from '../../../service.ts'
 import { type Caller, USER_REVOKED } from '../../access/access.ts'
 import type { TokenEpochs } from '../../access/client-tokens.ts'
@@ -48,11 +49,15 @@ export async function sendTicket(parts: TicketParts, exchange: Exchange): Promis
   if (!isInteger(validMs, minimum) || validMs > maximum) {
     throw invalidField('validMs', `an integer from ${minimum} to ${maximum}`, validMs)
   }
+  const { user } = exchange.call
+  // A caller that is known by its certificate or network has no generation. Its ticket gets the current one, so that a revocation ends it for good.
+  const account =
+    user?.generation === BY_NAME ? parts.service.users?.()?.find('user', user.name) : null
   const ticket = issueTicket(
     parts.tokens(),
     exchange.caller?.epoch,
     Date.now() + validMs,
-    exchange.call.user,
+    account ?? user,
   )
   exchange.json({ ticket, validMs })
 }

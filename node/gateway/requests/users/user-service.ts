@@ -1,6 +1,6 @@
 /**
  * The node's Service as one named user sees it. Operations and queries go into the user's envelope, and the state machine checks them
- * (node/state/kv/users/permissions.ts). Watches, lock waits and reports bypass the state machine, so they are checked here, by the same rights.
+ * (node/state/kv/users/permissions.ts). Watches, lock waits, reports and admin operations bypass the state machine, so they are checked here, by the same rights.
  */
 import { createHash } from 'node:crypto'
 import { encodeBriefly } from '../../../../protocol/bytes.ts'
@@ -22,12 +22,14 @@ import {
   type Principal,
 } from '../../../../protocol/users.ts'
 import type { NodeStatus, Service, ServiceAnswer, ServiceRequest } from '../../../service.ts'
+import { GATEWAY_LIMITS } from '../../limits.ts'
 import { Refusal } from '../refusal.ts'
 
 export const PERMISSION_DENIED: ErrorBody = errorBody('unauthorised', DeniedError.TEXT)
 export const ALL_KEYS: KeyRange = rangeOf(new Uint8Array(0))
 
 const IDEMPOTENCY_HASH_BYTES = 32
+const RECHECK_MS = 200
 
 export function isDenial({ code, message }: ErrorBody): boolean {
   return code === PERMISSION_DENIED.code && message === PERMISSION_DENIED.message
@@ -53,7 +55,7 @@ export class User {
 
   /** The user's privilege level (`Rights.rank`) in this node's applied state. Null means locked out: removed, revoked, or the credentials replaced. */
   get rank(): 'root' | 'writer' | 'user' | null {
-    return this.#isUnchecked
+    return this.isUnchecked
       ? 'writer'
       : (this.#node.users?.()?.rightsOf(this.#principal)?.rank ?? null)
   }
@@ -62,20 +64,20 @@ export class User {
    * True for a caller with a client certificate while the cluster's feature level has no named users. Such a caller has the write role on all keys,
    * and its requests get no envelope, which members cannot decode at that level.
    */
-  get #isUnchecked(): boolean {
+  get isUnchecked(): boolean {
     return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
   }
 
   mayRead(range: KeyRange): boolean {
     return (
-      this.#isUnchecked ||
+      this.isUnchecked ||
       this.#node.users?.()?.rightsOf(this.#principal)?.read.covers(range) === true
     )
   }
 
   /** Puts an operation or query into the user's envelope. */
   enclose(bytes: Uint8Array): Uint8Array {
-    if (this.#isUnchecked) return bytes
+    if (this.isUnchecked) return bytes
     return encodeBriefly((writer, content) => writer.raw(this.#envelope).raw(content), bytes)
   }
 
@@ -106,15 +108,39 @@ export class User {
         this.mayRead(rangeOf(request.queue)) || node.revision() < request.token
           ? node.readClaim(request)
           : PERMISSION_DENIED,
+      awaitClaim: (request, wake) => {
+        if (this.mayRead(rangeOf(request.queue))) return node.awaitClaim(request, wake)
+        // Waking with the queue would tell when a foreign lock changes.
+        const timer = setTimeout(wake, RECHECK_MS)
+        return () => clearTimeout(timer)
+      },
+      backup: (answer) => {
+        let cancel = (): void => {}
+        const cancelCheck = this.#confirmRoot((error) => {
+          if (error !== null) answer(error)
+          else cancel = node.backup(answer)
+        })
+        return () => {
+          cancelCheck()
+          cancel()
+        }
+      },
+      admin: async (name, args) => {
+        const error =
+          name === 'config.get'
+            ? null
+            : await new Promise<ErrorBody | null>((done) => this.#confirmRoot(done))
+        if (error !== null) throw new Refusal(error)
+        return node.admin(name, args)
+      },
       status: () => (this.mayRead(ALL_KEYS) ? node.status() : withoutCounts(node.status())),
       metrics: () => {
         if (!this.mayRead(ALL_KEYS)) throw new Refusal(PERMISSION_DENIED)
         return node.metrics()
       },
-      // The other methods tell of no key, or are called only after a check of the role or of `mayRead`.
+      // The other methods tell of no key, or are called only after `readChanges` has allowed the range.
       isReadable: (resume) => node.isReadable?.(resume) ?? true,
       awaitChange: (cursor, wake, isPatient) => node.awaitChange(cursor, wake, isPatient),
-      awaitClaim: (request, wake) => node.awaitClaim(request, wake),
       watched: () => node.watched?.() ?? null,
       users: () => node.users?.() ?? null,
       onUsersChange: (changed) => node.onUsersChange?.(changed),
@@ -124,9 +150,20 @@ export class User {
       lagMs: () => node.lagMs(),
       revision: () => node.revision(),
       timeMoves: () => node.timeMoves(),
-      backup: (answer) => node.backup(answer),
-      admin: (name, args) => node.admin(name, args),
     }
+  }
+
+  /** Checks the role root after catching up with the leader, because admin operations do not pass the state machine. Returns a function that cancels. */
+  #confirmRoot(done: (error: ErrorBody | null) => void): () => void {
+    const read = {
+      query: new Uint8Array(0),
+      timeoutMs: GATEWAY_LIMITS.requestTimeoutMs,
+      isDeferred: true,
+    }
+    return this.#node.request({ type: 'query', consistency: 'linearizable', ...read }, (answer) => {
+      if (answer.ok) done(this.rank === 'root' ? null : PERMISSION_DENIED)
+      else done(answer.error)
+    })
   }
 
   #request(
@@ -159,7 +196,7 @@ export class User {
 
   #encloseCommand(bytes: Uint8Array): Uint8Array {
     const kind = kindOfCommand(bytes)
-    if (this.#isUnchecked || kind === 'openSession' || kind === 'closeSession') return bytes
+    if (this.isUnchecked || kind === 'openSession' || kind === 'closeSession') return bytes
     const at = COMMAND_HEADER_BYTES + (kind === 'keyed' ? KEYED_HEADER_BYTES : 0)
     const enclosed = encodeBriefly(
       (writer, all) => writer.raw(all.subarray(0, at)).raw(this.#envelope).raw(all.subarray(at)),
@@ -171,7 +208,8 @@ export class User {
       COMMAND_HEADER_BYTES,
       COMMAND_HEADER_BYTES + IDEMPOTENCY_HASH_BYTES,
     )
-    key.set(createHash('sha256').update(`${this.#principal.key}\0`).update(key).digest())
+    const id = this.#node.users?.()?.rightsOf(this.#principal)?.id
+    key.set(createHash('sha256').update(`${this.#principal.key} ${id}\0`).update(key).digest())
     return enclosed
   }
 }

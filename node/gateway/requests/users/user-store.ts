@@ -15,6 +15,7 @@ import type { Account, Service, UserDirectory } from '../../../service.ts'
 import type { Call } from '../call.ts'
 import { errorBody, invalidField, Refusal, refuse } from '../refusal.ts'
 import { Passwords } from './secrets.ts'
+import { PERMISSION_DENIED } from './user-service.ts'
 
 export type ChangeRefusal = Exclude<ChangeOutcome, 'done'>
 
@@ -54,6 +55,7 @@ export class UserStore {
   /** Returns the users and roles, with every change that was acknowledged before. */
   async read(call: Call): Promise<UserDirectory> {
     await this.#parts.catchUp(call)
+    if (call.user?.rank === null) throw new Refusal(PERMISSION_DENIED)
     const users = this.#parts.service.users?.()
     if (!users)
       throw refuse(

@@ -25,6 +25,8 @@ import { IMPORTED_LEASE_OWNER } from '../leases.ts'
 import type { KeySet, Rights } from './rights.ts'
 
 const SLASH = 0x2f
+/** A renewal checks the keys of a lease only if it has at most this many, as that of a lock does. This bounds the cost of a renewal. */
+const RENEWAL_KEYS_MAX = 128
 
 /** Returns the rights of the envelope's user if they allow its content. It returns null if they do not, or the content is malformed. */
 export function authorize(
@@ -92,6 +94,7 @@ function allows(keyspace: Keyspace, rights: Rights, request: Operation | KvQuery
     case 'grantLease':
       return !write.isEmpty
     case 'keepLease':
+      return mayRenew(keyspace, rights, request.lease)
     case 'revokeLease':
       return mayUse(keyspace, rights, request.lease)
     case 'transaction':
@@ -125,8 +128,9 @@ function allowsEtcd(keyspace: Keyspace, rights: Rights, request: EtcdRequest): b
       return write.isAll
     case 'grant':
       return !write.isEmpty && !isSharedLease(leaseOf(keyspace, request.id))
-    case 'revoke':
     case 'keepAlive':
+      return mayRenew(keyspace, rights, leaseIds.find(request.id, leases))
+    case 'revoke':
       return mayUse(keyspace, rights, leaseIds.find(request.id, leases))
     case 'timeToLive': {
       const lease = leaseOf(keyspace, request.id)
@@ -173,4 +177,14 @@ function mayUse({ leases }: Keyspace, { id, write }: Rights, lease: number): boo
   return user === IMPORTED_LEASE_OWNER
     ? leases.everyKey(lease, (key) => write.has(key))
     : user === null || user === id
+}
+
+/** A user that has lost the grant for a lock must not keep that lock by renewing its lease. */
+function mayRenew(keyspace: Keyspace, rights: Rights, lease: number): boolean {
+  const { leases } = keyspace
+  return (
+    mayUse(keyspace, rights, lease) &&
+    (leases.keysOf(lease) > RENEWAL_KEYS_MAX ||
+      leases.everyKey(lease, (key) => rights.write.has(key)))
+  )
 }

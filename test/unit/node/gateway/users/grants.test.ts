@@ -129,6 +129,8 @@ test("an idempotency key does not repeat another user's answer", async () => {
     [(await count(one)).value, (await count(one)).value, (await count(two)).code],
     [1, 1, DENIED],
   )
+  await lab.manage('remove', { name: 'one' })
+  assert.is((await count(await lab.add('one'))).code, DENIED)
 })
 
 for (const [action, args] of [
@@ -227,6 +229,60 @@ test('a certificate has the grants of its common name, and does not regain all k
   }
 })
 
+test('a node that lags behind the first users does not write for a certificate unchecked', async () => {
+  const lab = await openUsers(
+    { tls: { ...LOCAL_CERTIFICATE, clientCa: AUTHORITY } },
+    { ca: AUTHORITY },
+  )
+  await lab.manage('add', { name: 'localhost', write: ['a'] })
+  const { service } = lab
+  Object.assign(service, {
+    holding: true,
+    users: () => (service.holding ? null : service.machine.users),
+  })
+  const put = lab.connect(LOCAL_CERTIFICATE).call('KV/Put', { key: b('b') })
+  await eventually('a request', () => service.held.length > 0)
+  service.release()
+  assert.is((await put).code, 7)
+})
+
+test('an administrator that is revoked during its request gets no token', async () => {
+  const lab = await openUsers()
+  const { token, send, db } = await lab.add('boss')
+  await lab.admin.grpc.ask('Auth/UserGrantRole', { user: 'boss', role: 'root' })
+  lab.service.onAdmin = () => ({ token: 'of the admin' })
+  assert.equal(
+    [
+      (await send('POST /v1/token')).status,
+      (await send('GET /v1/snapshot')).status,
+      await outcomeOf(db.put('any', '')),
+    ],
+    [200, 200, DONE],
+  )
+  const slow = new Wire(lab.port)
+  slow.send(
+    `POST /v1/token HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${token}\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n`,
+  )
+  await slow.shows(/100 Continue/)
+  await lab.manage('revoke', { name: 'boss' })
+  slow.send('{}')
+  await slow.shows(/HTTP\/1.1 401/)
+  slow.socket.destroy()
+})
+
+test('a lock cannot be kept without its grant', async () => {
+  const lab = await openUsers()
+  const { db, send } = await lab.add('u', { write: ['a', 'b'] })
+  const { lease } = (await send('POST /v1/locks/acquire', { name: 'a' })).json
+  await db.keepLease(lease)
+  await lab.manage('revoke', { name: 'u', write: ['a'] })
+  assert.equal(await outcomes(db.keepLease(lease), db.revokeLease(lease), db.keepLease(lease)), [
+    DENIED,
+    DONE,
+    'not-found',
+  ])
+})
+
 test('a listed network has its user, but not for web pages, proxies or a wrong token', async () => {
   const networkUsers = ['10.0.0.0/8=wide', '127.0.0.0/8=u'].map(
     (rule) => parseNetworkUser(rule) as NetworkUser,
@@ -247,6 +303,12 @@ test('a listed network has its user, but not for web pages, proxies or a wrong t
   ]) {
     assert.is(await statusOf('a', headers), 401, JSON.stringify(headers))
   }
+  const { ticket } = (await http(lab, '/v1/watch/ticket', { method: 'POST' })).json
+  for (const action of ['revoke', 'token']) await lab.manage(action, { name: 'u' })
+  assert.equal(
+    [await statusOf('a'), (await http(lab, `/v1/watch?key=a&ticket=${ticket}`)).status],
+    [200, 401],
+  )
   for (const rule of ['10.0.0.0/33=u', '10.0.0/8=u', '10.0.0.0/8', '10.0.0.0/8=', 'host=u'])
     assert.is(parseNetworkUser(rule), null, rule)
 })

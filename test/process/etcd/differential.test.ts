@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Dice } from '../../../node/testing/dice.ts'
-import type { KvRequest } from '../../../protocol/etcd/messages.ts'
+import type { KvRequest, Span } from '../../../protocol/etcd/messages.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../support/etcd-requests.ts'
 import type { Message } from '../../support/grpc.ts'
@@ -134,6 +134,17 @@ function isCheckedLooselyByEtcd(request: KvRequest): boolean {
     [...request.success, ...request.failure].some(
       (step) => step.type === 'txn' || (step.type === 'put' && step.prevKv),
     )
+  )
+}
+
+/** A range that ends before it begins has no keys. The two servers differ in whether they deny it or answer with nothing. */
+function hasEmptyRange(request: KvRequest | Span): boolean {
+  if ('compare' in request)
+    return [...request.compare, ...request.success, ...request.failure].some(hasEmptyRange)
+  return (
+    'rangeEnd' in request &&
+    request.rangeEnd.some(Boolean) &&
+    Buffer.compare(request.rangeEnd, request.key) <= 0
   )
 }
 
@@ -285,13 +296,13 @@ test('users with random grants', async () => {
     const user = dice.pick(users)
     if (dice.below(5) === 0) await administer(user, dice.pick(roles))
     const request = requests.kv()
-    if (mayCrashEtcd(request) || isCheckedLooselyByEtcd(request)) continue
+    if (mayCrashEtcd(request) || isCheckedLooselyByEtcd(request) || hasEmptyRange(request)) continue
     const { code, response } = await both(user, request, (server) => server.ask(request))
     revision = Number(response?.header.revision ?? revision)
     note(`${request.type} ${code}`)
     if (request.type !== 'range' || dice.below(3) > 0) continue
-    // Both refuse to watch an empty range, but etcd looks at the grants first. Of a watch without an end, etcd checks only the first key.
-    if (request.rangeEnd.length > 0 && Buffer.compare(request.rangeEnd, request.key) <= 0) continue
+    // Of a watch without an end, etcd checks only the first key.
+    if (request.rangeEnd.join() === '0') continue
     const watch = {
       create_request: { key: request.key, range_end: request.rangeEnd, filters: [0, 1] },
     }

@@ -469,8 +469,8 @@ export class Runtime implements Service, TransportEvents {
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody {
     const history = this.#history()
     if ('code' in history) return history
-    // The entry that is being applied may have yet to put the claim.
-    if (this.#replica?.isMidEntry && request.token > this.revision()) return 'waiting'
+    // The entry that is being applied may have yet to put the claim, or to end its lease.
+    if (this.#replica?.isMidEntry) return 'waiting'
     const status =
       history.claimStatusOf?.(request) ??
       errorBody(
@@ -481,7 +481,12 @@ export class Runtime implements Service, TransportEvents {
   }
 
   awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null {
-    return this.#claimWaiters.wait(request, wake)
+    // In the middle of an entry the claim's status is unknown, so the caller asks again right after that entry.
+    let isWanted = true
+    if (this.isReadable(() => isWanted && wake())) return this.#claimWaiters.wait(request, wake)
+    return () => {
+      isWanted = false
+    }
   }
 
   #history(): ChangeHistory | ErrorBody {

@@ -55,9 +55,17 @@ export class LongReads {
     this.#limits = limits
   }
 
-  /** Calls `work` in the first slice of a new job. The job's methods reject with a Refusal once it is aborted, or the call has ended. */
-  async run<Result>(call: Call, work: (job: Job) => Promise<Result>): Promise<Result> {
+  /**
+   * Calls `work` in the first slice of a new job. The job's methods reject with a Refusal once it is aborted, or the call has ended. `heldBytes` is the
+   * memory that `work` already holds, which counts even while the job waits to run.
+   */
+  async run<Result>(
+    call: Call,
+    work: (job: Job) => Promise<Result>,
+    heldBytes = 0,
+  ): Promise<Result> {
     const job: Job = new Job(() => this.#wantsTime(job))
+    job.heldBytes = heldBytes
     const siblings = this.#byConnection.get(call.reader) ?? []
     this.#byConnection.set(call.reader, siblings)
     if (siblings.push(job) <= this.#limits.longReadsMax) this.#running.add(job)
@@ -111,7 +119,9 @@ export class LongReads {
   /** Enforces the idle and memory limits. Over the memory limit it aborts jobs of stalled clients first, then the largest, but always spares one. */
   #measure(): void {
     const { longReadBytesMax, longReadIdleMsMax, stuckMsMax } = this.#limits
-    const jobs = [...this.#running].map((job) => ({
+    const all = [...this.#byConnection.values()].flat()
+    const waiting = all.filter((job) => job.heldBytes > 0 && !this.#running.has(job))
+    const jobs = [...this.#running, ...waiting].map((job) => ({
       job,
       bytes: job.bytes,
       isStuck: job.idleMs > stuckMsMax,
@@ -139,6 +149,7 @@ export class LongReads {
 export class Job {
   /** The frozen state that the job reads, if any. It is released when the job ends. */
   read: LongRead | null = null
+  heldBytes = 0
   isSelecting = false
   readonly #wantsTime: () => void
   #wake: (() => void) | null = null
@@ -154,7 +165,7 @@ export class Job {
   }
 
   get bytes(): number {
-    return this.#unreadBytes + (this.read?.bytes() ?? 0)
+    return this.heldBytes + this.#unreadBytes + (this.read?.bytes() ?? 0)
   }
 
   /** For how long the job has waited without its client reading anything. */

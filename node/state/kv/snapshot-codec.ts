@@ -100,7 +100,8 @@ export function pieceWriter(
     if (type === ITEMS) last = readItems(keyspace, piece, { last, isKept })
   }
   const finish = (): void => {
-    if (at < END) throw new MalformedError('the key-value state lacks its end record')
+    if (at < END)
+      throw new MalformedError('the snapshot is damaged: its key-value state lacks its end record')
   }
   return { write, finish }
 }

@@ -154,7 +154,7 @@ revoked(
       'alarm.raised',
       ({ kind }) => kind === 'not-invited',
     )
-    assert.match(String(told.detail), /used up/)
+    assert.match(String(told.detail), /used up/, String(told.detail))
     assert.is(await membersNow(), 3)
 
     const survivor = nodes[3 - leader - stolen] as NodeProcess

@@ -95,7 +95,7 @@ for (const [kind, args] of [
       const recovered = copyData(directory, temporaryDirectory())
       await checkServed(directory)
       // What 0.1.0 wrote has been raised to a later level since.
-      await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 2/)
+      await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 3/)
       await outputOf('present', ['recover', '--data', recovered, ...confirm])
       await checkServed(recovered)
       const restored = temporaryDirectory()
@@ -107,11 +107,11 @@ for (const [kind, args] of [
   test(`0.1.0 refuses what this build wrote, and changes nothing: ${kind}`, async () => {
     const { directory, backup, confirm } = await writtenBy('present', args)
     const before = digestOf(directory)
-    await checkRefused('0.1.0', joinOn(directory), /its format is 2, not 1/)
-    await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 2/)
+    await checkRefused('0.1.0', joinOn(directory), /its format is 3, not 1/)
+    await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 3/)
     const restored = temporaryDirectory()
     const restore = ['snapshot', 'restore', backup, '--data', restored]
-    await checkRefused('0.1.0', restore, /its format version is 2, this program knows 1/)
+    await checkRefused('0.1.0', restore, /its format version is 3, this program knows 1/)
     assert.is(digestOf(directory), before)
 
     // The message of 0.1.0 advises to bring back an earlier identity.json.
@@ -119,7 +119,7 @@ for (const [kind, args] of [
     await checkRefused('0.1.0', ['recover', '--data', earlier, ...confirm], /./)
 
     await outputOf('present', restore)
-    await checkRefused('0.1.0', joinOn(restored), /its format is 2, not 1/)
+    await checkRefused('0.1.0', joinOn(restored), /its format is 3, not 1/)
     await checkServed(restored)
     await checkServed(directory)
   })

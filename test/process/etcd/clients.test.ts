@@ -8,8 +8,26 @@ import type { AddressInfo } from 'node:net'
 import { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError } from 'etcd3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, http, Running, raft, TOPIC } from '../harness.ts'
-import { areInstalled, freePort, leading, startEndpoints, succeed } from './programs.ts'
+import { AUTHORITY } from '../../support/network/certificate.ts'
+import {
+  cleanUp,
+  eventually,
+  http,
+  NodeProcess,
+  Running,
+  raft,
+  TOPIC,
+  temporaryDirectory,
+} from '../harness.ts'
+import {
+  areInstalled,
+  fileWith,
+  freePort,
+  leading,
+  startEndpoints,
+  succeed,
+  tlsFlags,
+} from './programs.ts'
 
 const judge = suite('etcd3 and Traefik')
 let cluster: Awaited<ReturnType<typeof startEndpoints>>
@@ -48,16 +66,27 @@ if (!hasPython) console.log('SKIP python3-etcd3 is not installed here')
 ;(hasPython ? judge : judge.skip)(
   'python-etcd3 logs in with a password, and stays within its role',
   async () => {
-    const { stdout } = await raft(['token', '--role', 'admin'], {
-      env: cluster.nodes[0]?.options.env ?? {},
+    // This client sends a password only over TLS.
+    const data = temporaryDirectory()
+    const node = new NodeProcess({
+      data,
+      topic: `${TOPIC} python`,
+      args: ['--expect', '1', '--require-token', ...tlsFlags()],
     })
-    const admin = clientOf(0, stdout.trim())
+    const { port } = new URL(await (await leading([node])).url())
+    const { stdout } = await raft(['token', '--role', 'admin', '--data', data])
+    const admin = new Etcd3({
+      hosts: `https://localhost:${port}`,
+      credentials: { rootCertificate: Buffer.from(AUTHORITY) },
+      auth: { username: 'any', password: stdout.trim() },
+    })
+    clients.push(admin)
     const role = await admin.role('python').create()
     await role.grant({ permission: 'Readwrite', range: admin.range({ prefix: 'py/' }) })
     await (await admin.user('python').create('secret')).addRole(role)
     const program = `
 import etcd3, grpc, sys
-db = etcd3.client('127.0.0.1', int(sys.argv[1]), user='python', password='secret')
+db = etcd3.client('127.0.0.1', int(sys.argv[1]), ca_cert=sys.argv[2], user='python', password='secret')
 events, cancel = db.watch_prefix('py/')
 lease = db.lease(60)
 db.put('py/a', 'one', lease=lease)
@@ -68,12 +97,7 @@ try:
 except grpc.RpcError as error:
     print(error.code().name)
 `
-    const printed = await succeed([
-      '/usr/bin/python3',
-      '-c',
-      program,
-      new URL(cluster.urls[1] as string).port,
-    ])
+    const printed = await succeed(['/usr/bin/python3', '-c', program, port, fileWith(AUTHORITY)])
     assert.is(printed, "True b'one' b'two' 60\nPERMISSION_DENIED\n")
   },
 )

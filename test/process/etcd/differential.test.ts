@@ -265,6 +265,9 @@ test('users with random grants', async () => {
       token: (await server.auth('Authenticate', { name, password: name })).response.token,
     })
   await same(deleteRange(span('\0', '\0')))
+  // Past reads must not find the many keys of the test before, because etcd would sort their ties in another order.
+  await sameEvents()
+  await same({ type: 'compact', revision })
   for (const name of ['root', ...roles]) await auth('RoleAdd', { name })
   for (const name of ['root', ...users]) await auth('UserAdd', { name, password: name })
   await auth('UserGrantRole', { user: 'root', role: 'root' })

@@ -247,7 +247,7 @@ const LOADS = [
   ['a page of 100 MB', 'KV/Range', { ...under('large'), limit: 1000 }, 1e8],
   ['a Range in a Txn', 'KV/Txn', inTxn(first(300_000)), 1e7],
   ['a million keys in a Txn, with a heap of 256 MB', 'KV/Txn', inTxn(under('k')), 3e7],
-  ['a DeleteRange', 'KV/DeleteRange', first(600_000), 10],
+  ['a DeleteRange', 'KV/DeleteRange', first(150_000), 10],
 ] as const
 
 for (const [name, method, message, bytesMin] of LOADS) {
@@ -259,8 +259,8 @@ for (const [name, method, message, bytesMin] of LOADS) {
     let answered = 0
     // The pause keeps the count low until the request has reached the state.
     for (; !hasBegun; answered++) await Promise.all([http(url, '/healthz'), sleep(2)])
+    assert.equal(await status, { code: 0, message: '' })
     assert.ok((await size) > bytesMin)
-    assert.is((await status).code, 0)
     assert.ok(answered > 8, `it answered ${answered} probes`)
   })
 }

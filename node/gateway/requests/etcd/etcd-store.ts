@@ -178,8 +178,11 @@ export class EtcdStore {
         printed = await (sendLong === undefined || body.length <= BRIEF_BYTES_MAX
           ? call.convert('write', body.length, () => finish(body))
           : longReads
-              .run(call, async (job) =>
-                this.#finish(decodeLazily(body), (result: Long<Result>) => sendLong(result, job)),
+              .run(
+                call,
+                async (job) =>
+                  this.#finish(decodeLazily(body), (result: Long<Result>) => sendLong(result, job)),
+                body.length,
               )
               .catch(afterWrite))
       } else {

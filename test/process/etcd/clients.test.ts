@@ -158,8 +158,8 @@ judge('etcd3: locks and elections', async () => {
   await first.wait()
   const second = other.election('E').campaign('second')
   await eventually('the first leader', () => observer.leader() === 'first')
-  await first.resign()
-  await second.wait()
+  // `wait` misses an election that has already happened, so it is called first.
+  await Promise.all([second.wait(), first.resign()])
   await eventually('the second leader', () => observer.leader() === 'second')
   await observer.cancel()
   await second.resign()

@@ -269,11 +269,11 @@ reads('nobody sees half of a large delete', async ({ url }) => {
   const client = grpc(url)
   const count = async () =>
     Number(
-      (await client.ask('KV/Range', { ...under('k'), count_only: true, serializable: true }))
+      (await client.ask('KV/Range', { ...first(300_000), count_only: true, serializable: true }))
         .count ?? 0,
     )
   const before = await count()
-  const deleting = client.ask('KV/DeleteRange', under('k'))
+  const deleting = client.ask('KV/DeleteRange', first(300_000))
   let seen = before
   while (seen === before) seen = await count()
   assert.equal([seen, Number((await deleting).deleted)], [0, before])

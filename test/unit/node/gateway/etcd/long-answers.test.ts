@@ -131,6 +131,22 @@ test('small answers have a reserve while unread large ones fill the budget', asy
   assert.is((await waiting.next()).kvs[0].value.length, 1_000_000)
 })
 
+test('the unread answers of writes count towards the memory limit, also while they wait', async () => {
+  const { client, connect } = await openEtcd({
+    limits: { longReadBytesMax: 6_000_000, longReadsMax: 1 },
+  })
+  const put = { key: b('large'), value: Buffer.alloc(1_000_000) }
+  await client.ask('KV/Put', put)
+  const hog = connect()
+  const success = [{ request_put: { key: b('a') } }, { request_range: { key: put.key } }]
+  const streams = Array.from({ length: 12 }, () =>
+    hog.open('KV/Txn').send({ success }).raw.pause().end(),
+  )
+  let begun = 0
+  for (const stream of streams) stream.once('response', () => begun++)
+  await eventually('the surplus is given up', () => begun >= 6)
+})
+
 test('long lists of leases, of their keys, of deleted values and of events arrive whole', async () => {
   const { client, service, port } = await filled()
   assert.equal(

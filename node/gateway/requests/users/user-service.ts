@@ -22,7 +22,6 @@ import {
   type Principal,
 } from '../../../../protocol/users.ts'
 import type { NodeStatus, Service, ServiceAnswer, ServiceRequest } from '../../../service.ts'
-import { GATEWAY_LIMITS } from '../../limits.ts'
 import { Refusal } from '../refusal.ts'
 
 export const PERMISSION_DENIED: ErrorBody = errorBody('unauthorised', DeniedError.TEXT)
@@ -30,6 +29,7 @@ export const ALL_KEYS: KeyRange = rangeOf(new Uint8Array(0))
 
 const IDEMPOTENCY_HASH_BYTES = 32
 const RECHECK_MS = 200
+const CATCH_UP_MS_MAX = 5000
 
 export function isDenial({ code, message }: ErrorBody): boolean {
   return code === PERMISSION_DENIED.code && message === PERMISSION_DENIED.message
@@ -157,7 +157,7 @@ export class User {
   #confirmRoot(done: (error: ErrorBody | null) => void): () => void {
     const read = {
       query: new Uint8Array(0),
-      timeoutMs: GATEWAY_LIMITS.requestTimeoutMs,
+      timeoutMs: CATCH_UP_MS_MAX,
       isDeferred: true,
     }
     return this.#node.request({ type: 'query', consistency: 'linearizable', ...read }, (answer) => {

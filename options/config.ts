@@ -40,6 +40,8 @@ export interface FlagSpec {
 }
 
 const KIB = 1024
+/** The most that `--max-key` may be. */
+export const KEY_BYTES_CEILING = 64 * KIB
 /** The most that `--max-value` may be. */
 export const VALUE_BYTES_CEILING = 4 * KIB * KIB
 /** The default of `--etcd-version`. It is the oldest version that kubeadm 1.34 accepts. */
@@ -225,7 +227,12 @@ const OPTIONS = {
     help: 'size of the recent changes that the cluster keeps for watches',
     default: '16MiB',
   },
-  maxKeyBytes: { flag: 'max-key', ...size(1, 64 * KIB), help: 'largest key', default: '4KiB' },
+  maxKeyBytes: {
+    flag: 'max-key',
+    ...size(1, KEY_BYTES_CEILING),
+    help: 'largest key',
+    default: '4KiB',
+  },
   maxValueBytes: {
     flag: 'max-value',
     ...size(1, VALUE_BYTES_CEILING),

@@ -2,7 +2,7 @@
 import { Keyspace } from '../../../node/state/kv/keyspace.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { IMPORTED_LEASE_OWNER, LEASES_MAX } from '../../../node/state/kv/leases.ts'
-import { VALUE_BYTES_CEILING } from '../../../options/config.ts'
+import { KEY_BYTES_CEILING, VALUE_BYTES_CEILING } from '../../../options/config.ts'
 import type { KeyValue } from '../../../protocol/etcd/messages.ts'
 import { isClaim, KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../protocol/protocol.ts'
 import {
@@ -16,9 +16,6 @@ import {
 } from '../../../protocol/users.ts'
 import { CommandError } from '../../command.ts'
 import { wordFor } from '../../output/words.ts'
-
-/** The highest value that `--max-key` accepts. */
-const KEY_BYTES_CEILING = 64 * 1024
 
 /** The message for each kind of finding. The names of the affected keys, users or roles are printed after it. */
 export const FINDINGS = {

@@ -1,5 +1,6 @@
 /** Reads the keys, leases, roles and users of an etcd. Only keys can be read at a fixed revision; the rest is read in its current state. */
 import type { Long } from 'protobufjs'
+import { ACCESS, keysOfPermission } from '../../../node/gateway/etcd/permissions.ts'
 import {
   type Bytes,
   bigintOf,
@@ -20,8 +21,6 @@ const PAGE_BYTES = 16 * 1024 * 1024
 const CONCURRENT_CALLS = 64
 const ZERO = Uint8Array.of(0)
 const ALL_KEYS = { key: ZERO, rangeEnd: ZERO }
-/** A grant's `access`, indexed by etcd's `permType`. */
-const ACCESS = ['read', 'write', 'readwrite'] as const
 
 interface RangeResponse {
   readonly header: { readonly revision: Long }
@@ -112,10 +111,9 @@ async function readAccounts(etcd: EtcdConnection): Promise<UserChange[]> {
 
 /** A role in etcd can have several permissions for one range, which add up. In raft-p2p a range has one grant, so they are merged. */
 function grantsOf(permissions: readonly Permission[]): Grant[] {
-  const packed = (bytes: Bytes): string => Buffer.from(fieldBytes(bytes)).toString('latin1')
   const grants = new Map<string, Grant>()
   for (const { permType, key, rangeEnd } of permissions) {
-    const range = { kind: 'range', key: packed(key), end: packed(rangeEnd) } as const
+    const range = keysOfPermission({ key, rangeEnd })
     const [id, access] = [JSON.stringify(range), ACCESS[permType]]
     const before = grants.get(id)?.access ?? access
     grants.set(id, { ...range, access: before === access ? access : 'readwrite' })

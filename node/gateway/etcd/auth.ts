@@ -4,12 +4,10 @@ import type { Account } from '../../service.ts'
 import { Refusal } from '../requests/refusal.ts'
 import type { ChangeRefusal } from '../requests/users/user-store.ts'
 import { respond } from './cluster.ts'
+import { ACCESS, keysOfPermission } from './permissions.ts'
 import { type Rpc, requireRole, type Unary } from './rpc.ts'
-import { type Bytes, fieldBytes, type Requests } from './schema.ts'
+import type { Requests } from './schema.ts'
 import { etcdStatus, Status, WRONG_PASSWORD } from './status.ts'
-
-/** A grant's `access`, indexed by etcd's `permType`. */
-const ACCESS = ['read', 'write', 'readwrite'] as const
 
 const STATUSES: Readonly<Record<Exclude<ChangeRefusal, 'too-many'>, Status>> = {
   'user-exists': etcdStatus('failedPrecondition', 'user name already exists'),
@@ -108,7 +106,7 @@ export const roleGrantPermission: Unary<Requests['AuthRoleGrantPermissionRequest
 ) => {
   if (perm === null) throw etcdStatus('invalidArgument', 'permission not given')
   const access = ACCESS[perm.permType]
-  const keys = rangeOf(perm)
+  const keys = keysOfPermission(perm)
   const isEmpty = keys.end !== '' && keys.end !== '\0' && keys.end <= keys.key
   if (access === undefined || keys.key === '' || isEmpty) throw INVALID
   return change(rpc, { action: 'grant', of: 'role', name, grants: [{ access, ...keys }] })
@@ -119,16 +117,8 @@ export const roleRevokePermission: Unary<Requests['AuthRoleRequest']> = (rpc, re
     action: 'ungrant',
     of: 'role',
     name: request.role,
-    grants: [{ access: 'read', ...rangeOf(request) }],
+    grants: [{ access: 'read', ...keysOfPermission(request) }],
   })
-
-function rangeOf({
-  key,
-  rangeEnd,
-}: Readonly<Record<'key' | 'rangeEnd', Bytes>>): Omit<Grant, 'access'> {
-  const packed = (bytes: Bytes): string => Buffer.from(fieldBytes(bytes)).toString('latin1')
-  return { kind: 'range', key: packed(key), end: packed(rangeEnd) }
-}
 
 async function passwordOf(
   rpc: Rpc,

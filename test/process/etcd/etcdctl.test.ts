@@ -180,7 +180,7 @@ test('a watch misses nothing while each node is killed', async () => {
 
 for (const runtime of ['node', 'bun', 'deno'] as const) {
   for (const isTls of [false, true]) {
-    test(`on ${runtime}, ${isTls ? 'under TLS' : 'in clear text'}: tokens, a large value, a watch, and WebSockets beside`, async () => {
+    test(`on ${runtime}, ${isTls ? 'under TLS' : 'in clear text'}: tokens, users, a large value, a watch, and WebSockets beside`, async () => {
       await cleanUp()
       const [data, authority] = [temporaryDirectory(), fileWith(AUTHORITY)]
       const node = new NodeProcess({
@@ -213,6 +213,25 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
         assert.is(await succeed(as(showing(LOCAL_CERTIFICATE), 'get native')), 'native\n1\n')
         const stranger = showing({ cert: CERTIFICATE, key: CERTIFICATE_KEY })
         assert.match((await run(as(stranger, 'get native'))).stderr, 'user name is empty')
+      }
+      // The name is the common name of LOCAL_CERTIFICATE.
+      const own = (
+        await raft(['user', 'add', 'localhost', '--write', 'own/', '--data', data])
+      ).stdout.trim()
+      const admin = (await raft(['token', '--role', 'admin', '--data', data])).stdout.trim()
+      await succeed(
+        as(`--user=root:${admin} `, 'user passwd localhost --interactive=false'),
+        'secret\n',
+      )
+      const certificate = `--cert=${fileWith(LOCAL_CERTIFICATE.cert)} --key=${fileWith(LOCAL_CERTIFICATE.key)} `
+      for (const who of [
+        `--user=localhost:${own} `,
+        '--user=localhost:secret ',
+        ...(isTls ? [certificate] : []),
+      ]) {
+        await succeed(as(who, 'put own/a'), large)
+        assert.ok((await succeed(as(who, 'get own/a'))) === `own/a\n${large}\n`)
+        assert.match((await run(as(who, 'get native'))).stderr, 'permission denied', who)
       }
       const socket = new WebSocket(`${url.replace(/^http/, 'ws')}/v1/client`, {
         ca: AUTHORITY,

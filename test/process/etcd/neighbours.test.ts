@@ -247,7 +247,7 @@ const LOADS = [
   ['a page of 100 MB', 'KV/Range', { ...under('large'), limit: 1000 }, 1e8],
   ['a Range in a Txn', 'KV/Txn', inTxn(first(300_000)), 1e7],
   ['a million keys in a Txn, with a heap of 256 MB', 'KV/Txn', inTxn(under('k')), 3e7],
-  ['a DeleteRange', 'KV/DeleteRange', first(150_000), 10],
+  ['a DeleteRange', 'KV/DeleteRange', first(600_000), 10],
 ] as const
 
 for (const [name, method, message, bytesMin] of LOADS) {
@@ -269,11 +269,11 @@ reads('nobody sees half of a large delete', async ({ url }) => {
   const client = grpc(url)
   const count = async () =>
     Number(
-      (await client.ask('KV/Range', { ...first(300_000), count_only: true, serializable: true }))
+      (await client.ask('KV/Range', { ...under('k'), count_only: true, serializable: true }))
         .count ?? 0,
     )
   const before = await count()
-  const deleting = client.ask('KV/DeleteRange', first(300_000))
+  const deleting = client.ask('KV/DeleteRange', under('k'))
   let seen = before
   while (seen === before) seen = await count()
   assert.equal([seen, Number((await deleting).deleted)], [0, before])

@@ -33,7 +33,7 @@ import { packBytes } from '../state/sessions/kept-reply.ts'
 const ANSWER_BYTES = 256 * 1024
 /** Beyond this many changes in one turn, every waiter is woken to look for its own, instead of each change being matched against the waiters. */
 export const MATCHED_CHANGES_MAX = 20_000
-/** A read stops at the next revision boundary once it has scanned this many bytes of events. */
+/** A read stops at the next revision boundary once it has scanned this many bytes of events. Those that `changesIn` skips are not counted. */
 const SCAN_BYTES = 1024 * 1024
 /** An idle watch is woken after this time, so that its cursor stays recent and the client sees that the node is alive. */
 const WAIT_MS = 5000

@@ -1,5 +1,6 @@
 // timeout: 600 s
 // long
+// alone
 /** One client's load beside another's watches, leases and reads, on real nodes. `bench/neighbours.ts` measures the same loads. */
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'

@@ -156,8 +156,10 @@ judge('etcd3: locks and elections', async () => {
   const observer = await clientOf(2).election('E').observe()
   const first = one.election('E').campaign('first')
   await first.wait()
-  const second = other.election('E').campaign('second')
+  // The observer takes the last put of a response for the leader's. A watch that starts late gets
+  // several puts in one response, also from etcd, so the second campaign waits.
   await eventually('the first leader', () => observer.leader() === 'first')
+  const second = other.election('E').campaign('second')
   // `wait` misses an election that has already happened, so it is called first.
   await Promise.all([second.wait(), first.resign()])
   await eventually('the second leader', () => observer.leader() === 'second')

@@ -11,6 +11,7 @@ COPY diagnosis diagnosis
 COPY directory directory
 COPY discovery discovery
 COPY functions functions
+COPY objects objects
 COPY locate locate
 COPY node node
 COPY options options

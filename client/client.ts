@@ -143,6 +143,9 @@ export type {
   ReadOptions,
   TtlOptions,
 } from './call-options.ts'
+
+import { FILES_OPERATION } from '../protocol/objects.ts'
+
 export type { CallOptions, CallResult } from './connection/call.ts'
 export type { WebSocketConstructor } from './connection/connection.ts'
 export type { Elected, Held, LockOptions, Office } from './coordination/locks.ts'
@@ -735,6 +738,10 @@ export class Client implements OperationMethods {
    */
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
     checkMethod('admin', options)
+    if (name === FILES_OPERATION && args instanceof Uint8Array) {
+      const request = { type: 'admin', name: toBytes(name), json: args, ofNode: true } as const
+      return this.#dispatcher.call(request, options, ({ body }) => body)
+    }
     return this.#adminCall(name, args, options, readJson)
   }
 

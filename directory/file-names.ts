@@ -10,3 +10,5 @@ export const LOG_FOLDER = 'wal'
 export const RESEEDING_FOLDER = 'reseeding'
 export const RESEEDED_FOLDER = 'reseeded'
 export const SNAPSHOT_FOLDER = 'snapshots'
+/** The chunks of objects. They are never archived, so a node that joins again offers them to its cluster. No program's folder has a dot. */
+export const OBJECTS_FOLDER = 'objects.d'

@@ -25,7 +25,7 @@ import { reachableHosts, reachableUrls } from '../discovery/addresses.ts'
 import { discover, type NetworkDiscovery } from '../discovery/all.ts'
 import { UNKNOWN_NAT } from '../discovery/nat.ts'
 import { discoveryOptions } from '../locate/discovery-options.ts'
-import { LIMITS, type NodeOptions, overruledFlags } from '../options/config.ts'
+import { LIMITS, type NodeOptions, overruledFlags, UsageError } from '../options/config.ts'
 import { refuseGuessable } from '../options/guessable.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import type { Log } from '../options/log.ts'
@@ -50,6 +50,8 @@ import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
 import { Meter } from './metrics/meter.ts'
 import { RecentLoad } from './metrics/recent-load.ts'
 import { reportMetrics } from './metrics/report.ts'
+import { clusterViewOf } from './objects/node-host.ts'
+import { NodeObjects } from './objects/node-objects.ts'
 import { previewRefusal } from './preview/directory.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from './raft/types.ts'
 import { REMOVED } from './runtime/admission.ts'
@@ -88,6 +90,8 @@ export async function startNode(
     readonly folders?: readonly string[]
   },
 ): Promise<LocalNode> {
+  if (options.s3 && machine !== null)
+    throw new UsageError('--s3 needs the key-value store, but this node runs another state machine')
   if (parseTopic(options.topic).isPhrase) refuseGuessable(options)
   const cache = openStretchCache(nodeDisk, dataRoot())
   const derived = await deriveTopic(options.topic, { cache })
@@ -135,6 +139,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #streams: MemberStreams
   readonly #runtime: Runtime
   readonly #gateway: Gateway
+  /** Null when the state machine is not the key-value store. */
+  readonly #objects: NodeObjects | null
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
   readonly #guard = guardWith((error) => this.#halt(error))
@@ -198,6 +204,19 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       term: this.#runtime.term,
     }))
     this.#certificate = Certificate.of(options)
+    const view = () => clusterViewOf(this.#runtime, record, this.#transport.links)
+    this.#objects =
+      machine === null
+        ? new NodeObjects({
+            runtime: this.#runtime,
+            node: this,
+            options,
+            directory: directory.path,
+            topicKey: derived.s3Key,
+            view,
+            log,
+          })
+        : null
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
@@ -207,6 +226,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       limits: gatewayLimits(options),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
+      openFiles: this.#objects?.openFiles,
       etcdVersion: options.etcdVersion,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
@@ -290,6 +310,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   /** @internal Listens on the port, and starts the clock, the links and discovery. `startNode` calls it. */
   async start(): Promise<void> {
     this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
+    await this.#objects?.listen(this.#certificate?.pair ?? null).catch(async (error) => {
+      await this.#gateway.close()
+      throw error
+    })
     const { url } = this
     this.#writeEndpoint()
     this.#log('info', 'node.listening', {
@@ -322,6 +346,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const discovery = this.#discovery?.close(links)
     this.#gateway.drain()
     await this.beforeStop()
+    const objects = this.#objects?.close()
     this.#streams.close()
     await handOver(this.#runtime)
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
@@ -330,7 +355,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     // The endpoint file gives local commands this node's address and tokens. Remove it before the port is freed, or they could send a token to
     // another program that takes the port.
     removeEndpoint(nodeDisk, this.#directory.path)
-    await Promise.all([this.#gateway.close(), this.#transport.close().then(linksClosed), discovery])
+    await Promise.all([
+      this.#gateway.close(),
+      this.#transport.close().then(linksClosed),
+      discovery,
+      objects,
+    ])
     await this.#directory.lock.release()
     clearTimeout(deadline)
     this.#ended()
@@ -428,6 +458,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) =>
         runNodeOperation({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
+      objects: () => this.#objects,
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),
       surroundings: {
@@ -543,6 +574,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     let eager = true
     let compared = false
     const pace = setInterval(() => {
+      this.#objects?.tick()
       if (!compared) compared = this.#warnOfOverruled()
       const wanted = !this.#runtime.meshed
       if (wanted !== eager) this.#discovery?.eager(wanted)
@@ -553,6 +585,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     if (certificate === null) return
     const renewed = (): void => {
       this.#gateway.renewCertificate(certificate.pair)
+      this.#objects?.renewCertificate(certificate.pair)
       this.#writeEndpoint()
     }
     this.#timers.push(certificate.watch(this.#log, renewed))

@@ -46,10 +46,20 @@ export const KEY_BYTES_CEILING = 64 * KIB
 export const VALUE_BYTES_CEILING = 4 * KIB * KIB
 /** The default of `--etcd-version`. It is the oldest version that kubeadm 1.34 accepts. */
 export const ETCD_VERSION = '3.5.24'
+/** The default port of `--s3`. */
+export const S3_PORT = 7780
 const GIB = 1024 ** 3
 const HOUR_MS = 3_600_000
 
 // --- the options ----------------------------------------------------------------------------------------------
+
+/** The kind of a flag that turns a service on, and may give its address. */
+const SERVICE_ADDRESS = {
+  takes: '[HOST:PORT]',
+  wanted: 'HOST:PORT, or nothing',
+  read: (given: string) => SWITCH.read(given) ?? parseHostPort(given, '0.0.0.0'),
+  absent: null,
+} as const
 
 /** All options of a node but its topic, in the order of `--help`. Each is a flag, an environment variable and a key of the `--config` file. */
 const OPTIONS = {
@@ -283,12 +293,26 @@ const OPTIONS = {
     help: 'your own state machine counts as failed if one request takes longer than this',
     default: '5s',
   },
+  s3: {
+    flag: 's3',
+    ...SERVICE_ADDRESS,
+    help: `serve the S3 API here, or at the node's host and the first free port from ${S3_PORT}`,
+  },
+  repairBytesPerSecond: {
+    flag: 'repair-rate',
+    ...size(64 * KIB, 16 * GIB),
+    help: 'bytes of objects a second that this node repairs, moves and scrubs at most',
+    default: '32MiB',
+  },
+  scrubIntervalMs: {
+    flag: 'scrub-interval',
+    ...duration(1000, 365 * 24 * HOUR_MS),
+    help: 'time in which this node checks all its copies of objects once',
+    default: '7d',
+  },
   functions: {
     flag: 'functions',
-    takes: '[HOST:PORT]',
-    wanted: 'HOST:PORT, or nothing',
-    read: (given: string) => SWITCH.read(given) ?? parseHostPort(given, '0.0.0.0'),
-    absent: null,
+    ...SERVICE_ADDRESS,
     help: "run the deployed functions, and serve them here, or at the node's host and port 7790",
   },
   functionsTrustProxy: {

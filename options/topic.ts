@@ -32,6 +32,8 @@ export interface DerivedTopic {
   readonly discoveryKey: Uint8Array
   /** 32 bytes: the key that both ends of a link prove to know. The proof is bound to the link's handshake. */
   readonly linkCapability: Uint8Array
+  /** 32 bytes: the key from which the S3 secrets of users are derived. */
+  readonly s3Key: Uint8Array
   readonly isPhrase: boolean
   /**
    * The masked topic for logs and `status`, enough to recognise a known topic. Guesses of a phrase can be tested against it, at one scrypt run each.
@@ -65,6 +67,7 @@ export async function deriveTopic(
   return {
     discoveryKey,
     linkCapability: linkCapabilityOf(root),
+    s3Key: deriveKey(root, 's3'),
     isPhrase,
     masked: isPhrase
       ? `phrase-${b4a.toString(discoveryKey, 'hex').slice(0, 8)}`

@@ -81,8 +81,42 @@ export interface NodeStatus {
   readonly electionMs?: number | undefined
   /** The values of this node's `--network-user`. Absent if it has none. */
   readonly networkUsers?: readonly string[]
+  /** The objects and their copies. Absent until the first bucket is created. */
+  readonly objects?: ObjectsStatus
+  /** The address of this node's S3 API. Absent without `--s3`. */
+  readonly s3Url?: string
   /** The milliseconds since this node started. */
   readonly uptimeMs: number
+}
+
+/** The object store as one node sees it. A copy counts only if it is on a member that this node reaches. */
+export interface ObjectsStatus {
+  /** The number of buckets. */
+  readonly buckets: number
+  /** The number of objects in all buckets. */
+  readonly objects: number
+  /** The size of all objects. */
+  readonly bytes: number
+  /** The size of the small objects that are stored in the replicated state, and need no chunks. */
+  readonly inlineBytes: number
+  /** The number of chunks, including those of unfinished uploads, and of deleted objects until they are collected. */
+  readonly chunks: number
+  /** How many copies each chunk should have: three, or one on each member of a smaller cluster. */
+  readonly copiesWanted: number
+  /** The fewest copies that any chunk has. The data survives the loss of one member less than this. */
+  readonly fewestCopies: number
+  /** How many copies are missing, over all chunks. */
+  readonly missingCopies: number
+  /** The number of chunks without any copy. */
+  readonly unreadableChunks: number
+  /** True from a restore or recovery until an operator lets garbage collection resume. */
+  readonly isCollectionHeld: boolean
+  /** The size of each member's copies, and whether its disk has no room for more. */
+  readonly disks: readonly {
+    readonly memberId: number
+    readonly bytes: number
+    readonly isFull: boolean
+  }[]
 }
 
 /** Why no majority of the voters is reachable. Nodes are given by their names. */

@@ -14,6 +14,7 @@ export function grantText({ access, keys, role }: UserInfo['grants'][number]): s
 
 function keysText(keys: GrantedKeys): string {
   if (typeof keys === 'string') return keys === '' ? 'all keys' : quoted(keys)
+  if ('bucket' in keys) return keys.bucket === '*' ? 'all buckets' : `bucket ${quoted(keys.bucket)}`
   const { from, to } = keys
   if (to === null && from <= '\0') return 'all keys'
   return to === `${from}\0` ? `the key ${quoted(from)}` : `${quoted(from)}..${quoted(to ?? '')}`

@@ -48,10 +48,13 @@ const isKey: Shape<string> = (value): value is string =>
 export const isGrant = objectOf({
   /** `write` means write-only. Only etcd's API creates such grants. */
   access: oneOf(['read', 'write', 'readwrite']),
-  /** A `prefix` covers the keys, locks, elections, `once` runs and schedules that begin with `key`. A `range` covers only keys. */
-  kind: oneOf(['prefix', 'range']),
+  /**
+   * A `prefix` covers the keys, locks, elections, `once` runs and schedules that begin with `key`. A `range` covers only keys. A `bucket` covers the
+   * objects whose `BUCKET/KEY` begins with `key`.
+   */
+  kind: oneOf(['prefix', 'range', 'bucket']),
   key: isKey,
-  /** A range ends as in etcd: '' means only `key`, a zero byte means no end, and anything else is exclusive. A prefix has ''. */
+  /** A range ends as in etcd: '' means only `key`, a zero byte means no end, and anything else is exclusive. The other kinds have ''. */
   end: isKey,
 })
 export type Grant = Checked<typeof isGrant>
@@ -97,8 +100,14 @@ export function decodeUserChange(operation: Uint8Array): UserChange | null {
   return operation[0] === USER_CHANGE_CODE && isUserChange(change) ? change : null
 }
 
-/** Keys in the admin API: a prefix, or the range from `from` up to but without `to`, where null means no end. They are UTF-8 text. */
-export type GrantedKeys = string | { readonly from: string; readonly to: string | null }
+/**
+ * What a grant covers in the admin API: a prefix; the range from `from` up to but without `to`, where null means no end; or the objects of `NAME`,
+ * of `NAME/PREFIX`, or of all buckets whose names begin with `START*`. All are UTF-8 text.
+ */
+export type GrantedKeys =
+  | string
+  | { readonly from: string; readonly to: string | null }
+  | { readonly bucket: string }
 
 /** A user as the admin API shows it. */
 export interface UserInfo {

@@ -62,7 +62,7 @@ import { checkCluster, KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './requests/reques
 import { Store } from './requests/store.ts'
 import { describeChange, runUserOperation } from './requests/users/user-operations.ts'
 import type { User } from './requests/users/user-service.ts'
-import type { AdmittedClient } from './ws/client-connection.ts'
+import type { AdmittedClient, OpenFiles } from './ws/client-connection.ts'
 import { type ClientSocket, Clients } from './ws/clients.ts'
 import { localWebSocket } from './ws/local-socket.ts'
 import { answerProblem, refuseUpgrade } from './ws/refuse-upgrade.ts'
@@ -88,6 +88,7 @@ export interface GatewayOptions extends TokenEpochs {
   /** Set to false when the state machine is not the key-value store, and only it knows what its operations and queries mean. Default true. */
   readonly keyValue?: boolean
   readonly etcdVersion?: string
+  readonly openFiles?: OpenFiles | undefined
   /** The TLS certificate. Without one, tokens travel in clear text. */
   readonly tls?: PortTls | null
   /**
@@ -282,6 +283,7 @@ export class Gateway {
     const caller = { user: admitted.user, address: admitted.origin }
     this.#clients.accept(socket, {
       ...admitted,
+      openFiles: this.#options.openFiles,
       manageUsers: (operation, args) =>
         store.detached(caller, (call) => runUserOperation(store.users, call, operation, args)),
     })

@@ -59,6 +59,11 @@ export interface RuntimeParts {
   /** Called when `Runtime.clientAccess` has changed. */
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
+  /** Returns the node's object store, which adds to the status and may refuse the removal of a member. */
+  readonly objects?: () => {
+    status(): object
+    guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
+  } | null
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
   /** `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which measures nothing. */
   readonly meter?: Meter

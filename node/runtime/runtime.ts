@@ -507,6 +507,16 @@ export class Runtime implements Service, TransportEvents {
     return keyHistory
   }
 
+  /** Returns the object catalog as far as this node has applied it, or why it must not be read. */
+  catalog(): NonNullable<ChangeHistory['catalog']> | ErrorBody {
+    const history = this.#history()
+    if ('code' in history) return history
+    return (
+      history.catalog ??
+      errorBody('unsupported', 'objects need feature level 3: upgrade all members first')
+    )
+  }
+
   users(): UserDirectory | null {
     return this.#replica?.keyHistory?.users ?? null
   }
@@ -526,7 +536,10 @@ export class Runtime implements Service, TransportEvents {
   }
 
   status(): NodeStatus {
-    const status = buildStatus(this.#statusParts())
+    const status = Object.assign(
+      buildStatus(this.#statusParts()),
+      this.#parts.objects?.()?.status(),
+    )
     const { networkUsers = [] } = this.#parts
     if (networkUsers.length > 0) Object.assign(status, { networkUsers })
     return this.#reports === null ? status : Object.assign(status, { reports: this.#reports.list })
@@ -585,7 +598,8 @@ export class Runtime implements Service, TransportEvents {
   admin(name: string, args: unknown): Promise<unknown> {
     if (name === 'token')
       return this.#memberAdmin.untilRenewed().then(() => this.#parts.admin(name, args))
-    return this.#memberAdmin.run(name, args) ?? this.#parts.admin(name, args)
+    const run = () => this.#memberAdmin.run(name, args) ?? this.#parts.admin(name, args)
+    return this.#parts.objects?.()?.guard(name, args, run) ?? run()
   }
 
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {

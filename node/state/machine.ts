@@ -5,6 +5,7 @@
 
 import type { LongList } from '../../base/pure/long-list.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
+import type { Catalog } from '../../objects/catalog/catalog.ts'
 import type { ClaimRequest, ClaimStatus, KeyRange, WatchPosition } from '../../protocol/protocol.ts'
 import type { Change } from './kv/history/history.ts'
 import type { UserDirectory } from './kv/users/users.ts'
@@ -25,6 +26,8 @@ export interface ChangeHistory {
   tick?(elapsedMs: number): void
   /** @internal The named users, or null below the feature level that has them. */
   readonly users?: UserDirectory | null
+  /** @internal The catalog of objects, or null below the feature level that has them. */
+  readonly catalog?: Catalog | null
   /** @internal Only the key-value machine has claims. */
   claimStatusOf?(request: ClaimRequest): ClaimStatus
   /** @internal The id under which etcd clients know the lease of an item or an event. */

@@ -4,6 +4,7 @@
  *   u8 code, u8 condition and attribute flags, the condition's operand, the attributes, bytes = key, rest = value
  */
 import { ByteReader, ByteWriter, MalformedError, unknownCode } from '../bytes.ts'
+import { OBJECTS_CODE } from '../objects.ts'
 import { bytesOfNumber, wholeNumberOf } from './counters.ts'
 import { ttlMistake } from './expiry.ts'
 import { isMediaType, MEDIA_TYPE_BYTES_MAX, readAscii, writeAscii } from './items.ts'
@@ -208,5 +209,7 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
 export function growthOfOperation(operation: Uint8Array): Growth {
   const row = rowOfCode(operation[0])
   if (row?.scope === 'key' && ((operation[1] ?? 0) & (HAS_LEASE | HAS_TTL)) !== 0) return 'dense'
-  return row?.growth ?? (operation[0] === ETCD_CODE ? 'dense' : 'plain')
+  return (
+    row?.growth ?? (operation[0] === ETCD_CODE || operation[0] === OBJECTS_CODE ? 'dense' : 'plain')
+  )
 }

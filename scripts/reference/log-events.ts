@@ -31,6 +31,9 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'founding.waiting': 'This node waits for more nodes, or for a member of the cluster.',
   'founding.waiting-for-founder':
     'This node has pledged, and waits for the pledges of the named nodes.',
+  's3.listening': 'The node serves the S3 API at `url`.',
+  'objects.warning':
+    'A chunk could not be read or written, or background work on objects has failed. Each `what` is logged at most once a minute.',
   functions: 'A line of output from the host of deployed functions, or its failure to start.',
   'gateway.clear-text':
     'The port is open to other machines without TLS: tokens travel in clear text.',

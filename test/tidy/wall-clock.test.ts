@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'
 
 const PRODUCT =
-  /^(base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
 const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
 /** A time that is only printed or stored as text. */
 const STAMP = /\bnew Date\(\)\.to\w*String\(/g
@@ -20,6 +20,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],
   'node/metrics/report.ts': [1, 'process_start_time_seconds'],
+  'node/objects/node-host.ts': [1, 'S3 dates objects, signatures and expiry by the calendar'],
   'options/log.ts': [1, 'the time of a log line'],
   'directory/lock-holder.ts': [2, 'compares the start of a process with the time of a file'],
   'base/files/atomic-file.ts': [1, 'the age of a file that another process wrote'],

@@ -4,7 +4,8 @@
  */
 
 import { decodeJson, encodeJson } from '../../../base/json.ts'
-import { MalformedError } from '../../../protocol/bytes.ts'
+import { ByteReader, MalformedError } from '../../../protocol/bytes.ts'
+import { FILES_OPERATION } from '../../../protocol/objects.ts'
 import {
   type Answer,
   type ErrorBody,
@@ -59,7 +60,17 @@ const OVER_SHARE = encodeJson(
 /** What a node tells about itself. */
 export type Report = 'status' | 'metrics'
 
+/** Begins one client's session with the object store, which checks that client's rights. */
+export type OpenFiles = (
+  role: () => ClientRole,
+  user: User | undefined,
+) => {
+  request(message: Uint8Array): Promise<Uint8Array>
+  close(): void
+}
+
 export interface AdmittedClient {
+  readonly openFiles?: OpenFiles | undefined
   readonly user?: User | undefined
   /** Runs an operation on users in the name of this client. */
   readonly manageUsers?: (operation: UserOperation, args: unknown) => Promise<object>
@@ -106,6 +117,7 @@ export class ClientConnection {
   /** The ids of the claim polls. They are limited separately from watches. */
   readonly #claimPolls = new Set<number>()
   readonly #backup: ClientBackup
+  #files: ReturnType<OpenFiles> | undefined
   #ended = false
 
   constructor(socket: ClientSocket, admitted: AdmittedClient, parts: ClientParts) {
@@ -418,13 +430,17 @@ export class ClientConnection {
 
   #admin(request: Request & { type: 'admin' }): void {
     const { requestId } = request
+    const name = new TextDecoder().decode(request.name.subarray(0, OPERATION_NAME_BYTES_MAX))
     const tooLarge = refusalOf(() => {
       requireSize('the name of an admin operation', request.name, OPERATION_NAME_BYTES_MAX)
       requireSize('the JSON of an admin operation', request.json, ARGUMENT_BYTES_MAX)
-      requireBoundedJson(request.json, this.#parts.limits)
+      requireBoundedJson(
+        name === FILES_OPERATION ? new ByteReader(request.json).bytes() : request.json,
+        this.#parts.limits,
+      )
     })
     if (tooLarge !== null) return this.send(errorAnswer(requestId, tooLarge))
-    const name = new TextDecoder().decode(request.name)
+    if (name === FILES_OPERATION) return this.#askFiles(requestId, request.json)
     const error = refusalWithout(this.#role, roleFor(name))
     const args = request.json.length === 0 ? null : decodeJson(request.json)
     if (error !== null || args === undefined) {
@@ -455,6 +471,30 @@ export class ClientConnection {
     running.then(
       (result) => settle({ type: 'json', requestId, json: encodeJson(result ?? null) }),
       (failure) => settle(errorAnswer(requestId, errorBodyOf(failure))),
+    )
+  }
+
+  #askFiles(requestId: number, message: Uint8Array): void {
+    this.#files ??= this.#admitted.openFiles?.(() => this.#role, this.#admitted.user)
+    if (this.#files === undefined)
+      return this.send(
+        errorAnswer(
+          requestId,
+          errorBody(
+            'bad-request',
+            'files need the key-value store, but this cluster runs another state machine',
+          ),
+        ),
+      )
+    const pending: Pending = { requestId, isWrite: true, cancel: () => {} }
+    this.#pending.add(pending)
+    const settle = (answer: ServiceAnswer): void => {
+      if (this.#pending.delete(pending)) this.#answer({ requestId, isWrite: false }, answer)
+      this.#closeIfExpired()
+    }
+    this.#files.request(message).then(
+      (body) => settle({ ok: true, index: 0, body }),
+      (failure) => settle({ ok: false, error: errorBodyOf(failure) }),
     )
   }
 
@@ -516,6 +556,7 @@ export class ClientConnection {
     this.#batches.cancel()
     this.#forgetRequests()
     this.#backup.close()
+    this.#files?.close()
     if (this.#expiry === null) this.#leaseHolder?.closed()
     this.#parts.ended()
   }

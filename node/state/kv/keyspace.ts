@@ -1,11 +1,12 @@
 /**
- * The data of the key-value machine: items, leases, claims, users, history and revision. Operations change items only through `put` and `delete`, which
+ * The data of the key-value machine: items, leases, claims, users, objects, history and revision. Operations change items only through `put` and `delete`, which
  * keep all of these consistent. Pure.
  */
 
 import { Pace, type Sliced } from '../../../base/pure/slices.ts'
 import { isClaim, type KvItem, OPERATIONS } from '../../../protocol/protocol.ts'
 import { unpackBytes } from '../sessions/kept-reply.ts'
+import { CatalogTable } from './catalog-table.ts'
 import { Claims } from './claims.ts'
 import { LeaseIds } from './etcd/lease-ids.ts'
 import { History } from './history/history.ts'
@@ -28,6 +29,7 @@ export class Keyspace implements Source {
   readonly claims: Claims
   readonly leaseIds: LeaseIds
   readonly users: Users
+  readonly objects: CatalogTable
   /** The revision of the last etcd Compact, or 0 if there was none. Invariant: it is at most `revision`. */
   compactedRevision: number
   /** The feature level in force. AppliedState sets it and saves it in snapshots; the keyspace's own records do not include it. */
@@ -46,6 +48,7 @@ export class Keyspace implements Source {
     this.claims = new Claims(from?.claims)
     this.leaseIds = new LeaseIds(from?.leaseIds)
     this.users = new Users(from?.users)
+    this.objects = new CatalogTable(from?.objects)
     this.compactedRevision = from?.compactedRevision ?? 0
     this.level = from?.level ?? 1
   }

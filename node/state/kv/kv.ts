@@ -7,12 +7,16 @@
  */
 
 import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
+import { applyChange, holdCollection } from '../../../objects/catalog/apply.ts'
+import type { Catalog } from '../../../objects/catalog/catalog.ts'
+import { growthOfChange } from '../../../objects/catalog/changes.ts'
 import { ByteWriter, orNull } from '../../../protocol/bytes.ts'
 import {
   beginsLeaseTime,
   decodeEtcdRequest,
   type EtcdRequest,
 } from '../../../protocol/etcd/requests.ts'
+import { OBJECTS_CODE, OBJECTS_LEVEL } from '../../../protocol/objects.ts'
 import {
   type ClaimRequest,
   type ClaimStatus,
@@ -90,10 +94,15 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.items.size
   }
 
-  /** The size that `max-state` counts: keys, values, leases and the overhead of each. Equal states have equal sizes. */
+  /** The size that `max-state` counts: keys, values, leases, the object catalog and the overhead of each. Equal states have equal sizes. */
   get bytes(): number {
     const { contentBytes, size } = this.#keyspace.items
-    return contentBytes + size * ITEM_OVERHEAD_BYTES + this.#keyspace.leases.bytes
+    return (
+      contentBytes +
+      size * ITEM_OVERHEAD_BYTES +
+      this.#keyspace.leases.bytes +
+      this.#keyspace.objects.bytes
+    )
   }
 
   get counts(): { readonly keys: number; readonly leases: number } {
@@ -133,6 +142,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   get users(): UserDirectory | null {
     return this.#keyspace.level >= USERS_LEVEL ? this.#keyspace.users : null
+  }
+
+  get catalog(): Catalog | null {
+    return this.#keyspace.level >= OBJECTS_LEVEL ? this.#keyspace.objects.catalog : null
   }
 
   etcdLeaseId(lease: number): bigint {
@@ -206,7 +219,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
   mayPause(given: Uint8Array): boolean {
     const code = given[headBytesOf(given)]
     const isWide =
-      code === ETCD_CODE || code === USER_CHANGE_CODE || rowOfCode(code)?.scope === 'wide'
+      code === ETCD_CODE ||
+      code === USER_CHANGE_CODE ||
+      code === OBJECTS_CODE ||
+      rowOfCode(code)?.scope === 'wide'
     return isWide || this.#keyspace.copiedBytes > COPIED_BYTES_MAX
   }
 
@@ -221,6 +237,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
     const operation = rights === undefined ? given : contentOf(given)
     keyspace.leases.grantee = rights?.id ?? 0
     if (operation[0] === USER_CHANGE_CODE) return this.#changeUsers(operation)
+    if (operation[0] === OBJECTS_CODE && this.catalog !== null)
+      return yield* applyChange(this.catalog, operation, rights?.objects)
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return yield* applyEtcd(keyspace, request)
     if (!hasMultiKeyCode(operation)) return this.#applyToKey(operation)
@@ -284,12 +302,14 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.leases.skip(count, floor)
     // The history is dropped, because another copy of this state may have made other changes with the skipped revisions.
     this.#keyspace.history.restart(this.#keyspace.revision)
+    holdCollection(this.#keyspace.objects.catalog)
   }
 
   growth(given: Uint8Array): number {
     // A denied operation counts as adding its own length, so that a `quota` error reveals nothing about keys that the user may not read.
     const operation = this.#allowed(given)
     if (operation === null) return given.length
+    if (operation[0] === OBJECTS_CODE) return growthOfChange(operation)
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return growthOfEtcd(this.#keyspace, request)
     const decoded = orNull(() => decodeOperation(operation))
@@ -309,6 +329,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   levelOf(given: Uint8Array): number {
     const operation = contentOf(given)
+    if (operation[0] === OBJECTS_CODE) return OBJECTS_LEVEL
     const level = operation[0] === ETCD_CODE ? ETCD_LEVEL : levelOfKvOperation(operation)
     return operation !== given || operation[0] === USER_CHANGE_CODE
       ? Math.max(level, USERS_LEVEL)
@@ -355,6 +376,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     sum.add(leases.lanes)
     sum.add(leaseIds.lanes)
     sum.add(this.#keyspace.users.lanes)
+    sum.add(this.#keyspace.objects.items.hash)
     if (compactedRevision > 0) sum.add(hashItem(COMPACTED, NOTHING, compactedRevision))
     if (revision > 0) {
       const { firstRevision, bytesMax, hash } = history
@@ -372,6 +394,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   release(): void {
     this.#keyspace.items.release()
+    this.#keyspace.objects.items.release()
     this.#keyspace.history.release()
   }
 

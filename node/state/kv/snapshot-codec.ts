@@ -3,7 +3,8 @@
  *   0 the leases (leases.ts); 1 a block of the history (history.ts); 2 items in the order of their keys (writeItem);
  *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision;
  *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts);
- *   from feature level 3 on: 5 more attributes of leases (leases.ts); 6 deleted keys (history/deletions.ts); 7 users (users/users.ts)
+ *   from feature level 3 on: 5 more attributes of leases (leases.ts); 6 deleted keys (history/deletions.ts); 7 users (users/users.ts);
+ *   8 rows of the object catalog, encoded like items (catalog-table.ts)
  */
 
 import { viewOf } from '../../../base/pure/data-view.ts'
@@ -25,6 +26,7 @@ const ETCD = 4
 const LEASE_ATTRIBUTES = 5
 const DELETIONS = 6
 const USERS = 7
+const OBJECTS = 8
 
 const NOTHING = new Uint8Array(0)
 
@@ -44,15 +46,7 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
     room.set(block, 1)
     yield room.subarray(0, 1 + block.length)
   }
-  let items = new ByteWriter(room).u8(ITEMS)
-  for (const encoded of keyspace.items.encodedBlocks(isLastUse)) {
-    if (items.length > 1 && items.length + encoded.length > RECORD_BYTES) {
-      yield items.since(0)
-      items = new ByteWriter(items.room).u8(ITEMS)
-    }
-    items.raw(encoded)
-  }
-  if (items.length > 1) yield items.since(0)
+  yield* itemRecords(ITEMS, keyspace.items.encodedBlocks(isLastUse), room)
   const { bytesMax, firstRevision } = keyspace.history
   const end = new ByteWriter(1 + 4 * 8).u8(END).u64(keyspace.items.size).u64(keyspace.revision)
   yield end.u64(bytesMax).u64(firstRevision).finish()
@@ -67,6 +61,23 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
   }
   for (const record of keyspace.users.records())
     yield new ByteWriter().u8(USERS).raw(record).finish()
+  yield* itemRecords(OBJECTS, keyspace.objects.items.encodedBlocks(isLastUse), room)
+}
+
+function* itemRecords(
+  type: number,
+  blocks: Iterable<Uint8Array>,
+  room: Uint8Array,
+): Generator<Uint8Array> {
+  let items = new ByteWriter(room).u8(type)
+  for (const encoded of blocks) {
+    if (items.length > 1 && items.length + encoded.length > RECORD_BYTES) {
+      yield items.since(0)
+      items = new ByteWriter(items.room).u8(type)
+    }
+    items.raw(encoded)
+  }
+  if (items.length > 1) yield items.since(0)
 }
 
 /** Fills an empty keyspace from records. Without `isKept`, items and history are only counted and hashed. Both functions throw MalformedError. */
@@ -86,6 +97,7 @@ export function pieceWriter(
         `a key-value record of type ${type} cannot ${at < 0 ? 'come first' : `follow one of type ${at}`}`,
       )
     }
+    if (!isAgain) last = null
     at = type
     if (type === LEASES) keyspace.leases = Leases.decode(reader.rest())
     else if (type === HISTORY) keyspace.history.read(reader.rest(), isKept)
@@ -94,10 +106,9 @@ export function pieceWriter(
     else if (type === LEASE_ATTRIBUTES) keyspace.leases.readAttributes(reader)
     else if (type === DELETIONS) keyspace.history.deletions.read(reader)
     else if (type === USERS) keyspace.users.read(reader)
-    else if (type !== ITEMS || reader.remaining === 0) {
+    else if ((type !== ITEMS && type !== OBJECTS) || reader.remaining === 0) {
       throw new MalformedError(`a key-value record of type ${type} is unknown or empty`)
-    }
-    if (type === ITEMS) last = readItems(keyspace, piece, { last, isKept })
+    } else last = readItems(keyspace, piece, { last, isKept })
   }
   const finish = (): void => {
     if (at < END)
@@ -113,6 +124,7 @@ function readItems(
   { last, isKept }: { readonly last: Uint8Array | null; readonly isKept: boolean },
 ): Uint8Array {
   const view = viewOf(record)
+  const { items } = record[0] === OBJECTS ? keyspace.objects : keyspace
   const reader = new ByteReader(record, 1)
   let before = 0
   while (reader.remaining > 0) {
@@ -128,8 +140,8 @@ function readItems(
     if (lease > 0) attach(keyspace, itemFrom(new ByteReader(record, start)), isKept)
     const end = reader.at
     const made = { bytes: record, start, end, lanes: hashViewed(view, start, end) }
-    if (isKept) keyspace.items.append(made)
-    else keyspace.items.countOnly(made)
+    if (isKept) items.append(made)
+    else items.countOnly(made)
   }
   return keyOfEncoded(record, before)
 }

@@ -187,7 +187,14 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     } satisfies Record<
       Exclude<
         keyof NodeStatus,
-        'keys' | 'logTimeMs' | 'network' | 'networkUsers' | 'electionMs' | 'lostQuorum'
+        | 'keys'
+        | 'logTimeMs'
+        | 'network'
+        | 'networkUsers'
+        | 'electionMs'
+        | 'lostQuorum'
+        | 'objects'
+        | 's3Url'
       >,
       Json
     >,
@@ -198,8 +205,16 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       networkUsers: list(TEXT),
       electionMs: WHOLE,
       lostQuorum: ref('LostQuorum'),
+      objects: ref('Objects'),
+      s3Url: TEXT,
     },
   ),
+  Objects: object({
+    ...{ buckets: WHOLE, objects: WHOLE, bytes: WHOLE, inlineBytes: WHOLE, chunks: WHOLE },
+    ...{ copiesWanted: WHOLE, fewestCopies: WHOLE, missingCopies: WHOLE, unreadableChunks: WHOLE },
+    isCollectionHeld: FLAG,
+    disks: list(object({ memberId: COUNT, bytes: WHOLE, isFull: FLAG })),
+  } satisfies Record<keyof NonNullable<NodeStatus['objects']>, Json>),
   Change: object({
     configIndex: WHOLE,
     changes: { ...list(TEXT), description: 'one sentence each' },
@@ -241,7 +256,9 @@ const COMMON_ERRORS: readonly ErrorCode[] = [
   ...(['bad-request', 'unauthorised', 'forbidden-origin', 'wrong-cluster'] as const),
   ...(['overloaded', 'internal', 'no-leader', 'not-founded', 'closing', 'timeout'] as const),
 ]
-const GRANTED_KEYS = { oneOf: [TEXT, object({ from: TEXT, to: orNull(TEXT) })] }
+const GRANTED_KEYS = {
+  oneOf: [TEXT, object({ from: TEXT, to: orNull(TEXT) }), object({ bucket: TEXT })],
+}
 const FIELDS: Readonly<Record<Field, Json>> = {
   id: { type: ['string', 'integer'], description: 'a member: its id, name, or start of its key' },
   with: { type: ['string', 'integer'], description: 'the stand-by that votes instead' },
@@ -250,13 +267,14 @@ const FIELDS: Readonly<Record<Field, Json>> = {
   ifConfig: { ...COUNT, description: 'only if the configuration is still the one at this index' },
   settings: { type: 'object' },
   revoke: { ...FLAG, description: 'renew the secret, and give it to no client' },
+  loseData: { ...FLAG, description: 'even if the member has the last copy of an object' },
   once: { ...FLAG, description: 'for one machine only' },
   graceMs: { ...WHOLE, description: 'how long the old tokens stay valid' },
   validMs: { ...WHOLE, description: 'how long the invitation is valid' },
   role: oneOfWords('read', 'write', 'admin'),
   name: { ...TEXT, description: 'the name of a user' },
-  read: { ...list(GRANTED_KEYS), description: 'prefixes and ranges to read' },
-  write: { ...list(GRANTED_KEYS), description: 'prefixes and ranges to read and write' },
+  read: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read' },
+  write: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read and write' },
 }
 
 const USER = object({

@@ -39,7 +39,14 @@ const PERIOD: Check = ['a non-negative integer of milliseconds', integer(0)]
 const GRANTED: Check = ['a list of prefixes and ranges', Array.isArray]
 const FIELDS = {
   ...{ id: MEMBER, with: MEMBER, to: MEMBER },
-  ...{ dryRun: SWITCH, revoke: SWITCH, once: SWITCH, graceMs: PERIOD, validMs: PERIOD },
+  ...{
+    dryRun: SWITCH,
+    revoke: SWITCH,
+    loseData: SWITCH,
+    once: SWITCH,
+    graceMs: PERIOD,
+    validMs: PERIOD,
+  },
   name: ['a string', (value) => typeof value === 'string'],
   ...{ read: GRANTED, write: GRANTED },
   role: ['read, write or admin', oneOf(CLIENT_ROLES)],
@@ -54,9 +61,9 @@ export const REQUIRED: readonly Field[] = ['id', 'settings', 'name']
 /** The fields of each admin operation, by its name. `members.add` is at /v1/members/add; `config.set` is PUT /v1/config. */
 export const ADMIN_FIELDS = {
   'members.add': ['id', 'dryRun', 'ifConfig'],
-  'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs'],
+  'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs', 'loseData'],
   'members.promote': ['id', 'dryRun', 'ifConfig'],
-  'members.replace': ['id', 'with', 'dryRun', 'ifConfig'],
+  'members.replace': ['id', 'with', 'dryRun', 'ifConfig', 'loseData'],
   'leader.transfer': ['to'],
   leave: [],
   token: ['role'],

@@ -1,6 +1,7 @@
 /** The admin operations `users.*`, which the commands, the admin routes and the dashboard call. */
 import { isObject } from '../../../../base/pure/shapes.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
+import { isBucketName } from '../../../../protocol/objects.ts'
 import type { Grant, GrantedKeys, UserChange, UserInfo } from '../../../../protocol/users.ts'
 import type { Account, UserDirectory } from '../../../service.ts'
 import type { Call } from '../call.ts'
@@ -79,6 +80,8 @@ function grantsIn(list: unknown, field: 'read' | 'write'): Grant[] {
   const packed = (text: string): string => Buffer.from(text).toString('latin1')
   return list.map((keys: unknown, at): Grant => {
     if (typeof keys === 'string') return { access, kind: 'prefix', key: packed(keys), end: '' }
+    if (isObject(keys) && 'bucket' in keys)
+      return { access, kind: 'bucket', key: packed(pathPrefixOf(keys.bucket)), end: '' }
     const { from, to } = isObject(keys) ? keys : { from: null, to: null }
     if (
       typeof from === 'string' &&
@@ -88,10 +91,23 @@ function grantsIn(list: unknown, field: 'read' | 'write'): Grant[] {
     }
     throw invalidField(
       `${field}[${at}]`,
-      'a prefix, or { from, to } where "to" is after "from" or null',
+      'a prefix, { bucket }, or { from, to } where "to" is after "from" or null',
       keys,
     )
   })
+}
+
+/** Returns the text with which `BUCKET/KEY` begins for all objects of a grant. */
+function pathPrefixOf(bucket: unknown): string {
+  if (typeof bucket === 'string' && /^[a-z0-9.-]{0,63}\*$/.test(bucket)) return bucket.slice(0, -1)
+  // A star after a prefix would be taken literally, and so grant nothing that was meant.
+  if (typeof bucket === 'string' && isBucketName(bucket.split('/', 1)[0]) && !bucket.endsWith('*'))
+    return bucket.includes('/') ? bucket : `${bucket}/`
+  throw invalidField(
+    'bucket',
+    "a bucket's name, NAME/PREFIX without a star, or the start of names followed by *",
+    bucket,
+  )
 }
 
 function infoOf(users: UserDirectory, user: Account): UserInfo {
@@ -115,6 +131,13 @@ export function describeGrant({ access, kind, key, end }: Grant): {
   readonly keys: GrantedKeys
 } {
   const from = Buffer.from(key, 'latin1')
+  if (kind === 'bucket')
+    return {
+      access,
+      keys: {
+        bucket: key.includes('/') ? from.toString().replace(/^([^/]+)\/$/, '$1') : `${from}*`,
+      },
+    }
   if (kind === 'prefix') return { access, keys: from.toString() }
   const { to } = rangeOfSpan({ key: from, rangeEnd: Buffer.from(end, 'latin1') })
   return { access, keys: { from: from.toString(), to: to && Buffer.from(to).toString() } }

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { encodeBriefly } from '../../../../protocol/bytes.ts'
+import type { ObjectRights } from '../../../../protocol/objects.ts'
 import {
   COMMAND_HEADER_BYTES,
   type ErrorBody,
@@ -66,6 +67,11 @@ export class User {
    */
   get isUnchecked(): boolean {
     return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
+  }
+
+  /** Null means locked out, or that the cluster has no objects at its feature level. */
+  get objectRights(): ObjectRights | null {
+    return this.#node.users?.()?.rightsOf(this.#principal)?.objects ?? null
   }
 
   mayRead(range: KeyRange): boolean {
@@ -220,6 +226,11 @@ function unlessDenied(answer: ServiceAnswer): ServiceAnswer {
 }
 
 /** Returns the status without the fields that reveal other users, or the number, size or content of the store's keys. */
-function withoutCounts({ keys: _, networkUsers: __, ...status }: NodeStatus): NodeStatus {
+function withoutCounts({
+  keys: _,
+  networkUsers: __,
+  objects: ___,
+  ...status
+}: NodeStatus): NodeStatus {
   return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
 }

@@ -107,9 +107,7 @@ export class Deletions {
       return
     }
     if (type !== RECORD.spans) {
-      throw new MalformedError(
-        `the snapshot is damaged: a record of deleted keys must have type 0 or 1, but has ${type}`,
-      )
+      throw new MalformedError(`a record of deleted keys must have type 0 or 1, but has ${type}`)
     }
     this.#knownFrom = reader.u64()
     const spans: Span[] = []

@@ -1,5 +1,5 @@
 /**
- * The one place that decides whether a user may run an operation or query, whichever API it came through. A write is checked when it is applied, so
+ * The one place that decides whether a user may run an operation or query on keys, whichever API it came through. A write is checked when it is applied, so
  * every member refuses one that follows a revocation in the log. Both branches of a transaction are checked, and no decision depends on a key that
  * the user may not read. Pure.
  */
@@ -10,6 +10,7 @@ import {
   type EtcdRequest,
   rangeOfSpan,
 } from '../../../../protocol/etcd/requests.ts'
+import { OBJECTS_CODE } from '../../../../protocol/objects.ts'
 import {
   decodeKvQuery,
   decodeOperation,
@@ -39,7 +40,9 @@ export function authorize(
     const content = contentOf(envelope)
     if (rights === null || rights.rank === 'root') return rights
     if (content[0] === USER_CHANGE_CODE) return null
-    if (rights.rank === 'writer') return rights
+    // The catalog checks its own changes (objects/catalog/grants.ts).
+    if (rights.rank === 'writer' || (content[0] === OBJECTS_CODE && as === 'operation'))
+      return rights
     if (content[0] === ETCD_CODE)
       return allowsEtcd(keyspace, rights, decodeEtcdRequest(content)) ? rights : null
     const request = as === 'query' ? decodeKvQuery(content) : decodeOperation(content)

@@ -1,6 +1,7 @@
 /** The keys that one user may read and write: its own grants and those of its roles, merged into sorted ranges. Pure. */
 import { compareBytes } from '../../../../protocol/bytes.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
+import type { ObjectRights } from '../../../../protocol/objects.ts'
 import { type KeyRange, rangeOf, unionOf } from '../../../../protocol/protocol.ts'
 import type { Grant } from '../../../../protocol/users.ts'
 import { unpackBytes } from '../../sessions/kept-reply.ts'
@@ -58,6 +59,7 @@ export interface Rights {
   readonly rank: 'root' | 'writer' | 'user'
   readonly read: KeySet
   readonly write: KeySet
+  readonly objects: ObjectRights
 }
 
 export function rightsFrom(id: number, rank: Rights['rank'], grants: readonly Grant[]): Rights {
@@ -67,10 +69,21 @@ export function rightsFrom(id: number, rank: Rights['rank'], grants: readonly Gr
         ? grants.filter((one) => one.access !== access).flatMap(rangesOf)
         : [ALL_KEYS],
     )
-  return { id, rank, read: allBut('write'), write: allBut('read') }
+  const pathsBut = (access: Grant['access']): string[] =>
+    rank === 'user'
+      ? grants.filter((one) => one.kind === 'bucket' && one.access !== access).map(({ key }) => key)
+      : ['']
+  return {
+    id,
+    rank,
+    read: allBut('write'),
+    write: allBut('read'),
+    objects: { read: pathsBut('write'), write: pathsBut('read') },
+  }
 }
 
 function rangesOf({ kind, key, end }: Grant): KeyRange[] {
+  if (kind === 'bucket') return []
   if (kind === 'range') return [rangeOfSpan({ key: unpackBytes(key), rangeEnd: unpackBytes(end) })]
   // This is `encodeURIComponent` for bytes, which also works on a prefix that ends inside a character.
   const name = key.replace(

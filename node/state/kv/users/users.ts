@@ -232,8 +232,7 @@ export class Users {
     this.serial = reader.u64()
     if (reader.remaining === 0) return
     const account = decodeAsciiJson(reader.rest())
-    if (!isAccount(account))
-      throw new MalformedError('the snapshot is damaged: a user or role is malformed')
+    if (!isAccount(account)) throw new MalformedError('a user or role is malformed')
     this.#set(account)
   }
 }

@@ -1,0 +1,24 @@
+/** Sends the requests for buckets and files, for the command line and the dashboard. Programs use an S3 client instead. */
+import {
+  decodeMessage,
+  encodeMessage,
+  FILES_OPERATION,
+  type FileRequests,
+  type Message,
+} from '../protocol/objects.ts'
+import type { CallOptions, Client } from './client.ts'
+
+/** A transfer needs a client that stays with its node: `followLeader: false`. A request is never sent twice. */
+export async function askFiles<Type extends keyof FileRequests>(
+  client: Pick<Client, 'admin'>,
+  type: Type,
+  args: FileRequests[Type][0],
+  { body, ...options }: CallOptions & { readonly body?: Uint8Array } = {},
+): Promise<Message<FileRequests[Type][1]>> {
+  const answer = await client.admin(
+    FILES_OPERATION,
+    encodeMessage({ ...args, type }, body),
+    options,
+  )
+  return decodeMessage(answer as Uint8Array) as Message<FileRequests[Type][1]>
+}

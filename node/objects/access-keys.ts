@@ -1,0 +1,50 @@
+/**
+ * The S3 keys of named users. SigV4 needs the secret itself, and the state holds only hashes. So the secret is derived from the topic and the hashes
+ * of the user's credentials: a backup alone does not reveal it, nor does the topic, and it ends with the user's token.
+ */
+import { createHmac } from 'node:crypto'
+import querystring from 'node:querystring'
+import { ANONYMOUS, type Caller } from '../../objects/host.ts'
+import { User } from '../gateway/requests/users/user-service.ts'
+import type { Account, Service } from '../service.ts'
+
+export interface AccessKey {
+  readonly secret: string
+  readonly caller: Caller
+}
+
+export function callerOf(user: User): Caller {
+  return {
+    rights: () => user.objectRights ?? ANONYMOUS.rights(),
+    enclose: (operation) => user.enclose(operation),
+  }
+}
+
+export class AccessKeys {
+  readonly #service: Service
+  readonly #topicKey: Uint8Array
+  /** An account is replaced by each change, which ends its entry. */
+  readonly #known = new WeakMap<Account, AccessKey>()
+
+  constructor(service: Service, topicKey: Uint8Array) {
+    this.#service = service
+    this.#topicKey = topicKey
+  }
+
+  /** An access key is the percent-encoded name of its user. Returns null unless that user has a token or a password. */
+  find(accessKey: string): AccessKey | null {
+    const account = this.#service.users?.()?.find('user', querystring.unescape(accessKey))
+    if (account?.state !== 'active' || (account.tokenHash ?? account.passwordHash) === null)
+      return null
+    const { name, generation, tokenHash, passwordHash } = account
+    const key = this.#known.get(account) ?? {
+      secret: createHmac('sha256', this.#topicKey)
+        .update(JSON.stringify([name, tokenHash, passwordHash]))
+        .digest('hex')
+        .slice(0, 40),
+      caller: callerOf(new User(this.#service, name, generation)),
+    }
+    this.#known.set(account, key)
+    return key
+  }
+}

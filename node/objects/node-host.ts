@@ -1,0 +1,170 @@
+/** Gives the object store (objects/) this node's replicated state, links, disk and clocks. */
+import { randomBytes } from 'node:crypto'
+import type { Catalog } from '../../objects/catalog/catalog.ts'
+import { ID_DIGITS } from '../../objects/catalog/records.ts'
+import type { MemberCalls } from '../../objects/chunks/member-calls.ts'
+import { clusterError } from '../../objects/errors.ts'
+import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../objects/host.ts'
+import { LIMITS, type NodeOptions } from '../../options/config.ts'
+import type { Log } from '../../options/log.ts'
+import { errorBody } from '../../protocol/protocol.ts'
+import { SessionWriter } from '../gateway/requests/session-writer.ts'
+import { peerIdOf } from '../raft/types.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { maxStateOf } from '../state/state-limits.ts'
+import type { IdentityRecord } from '../storage/identity.ts'
+import type { Link } from '../transport/transport.ts'
+
+export const CHUNKS_PROTOCOL = 'raft-p2p/chunks'
+/** Inline objects may take `max-state` divided by this. */
+const INLINE_SHARE = 4
+const PENDING_WRITES_MAX = 4096
+const WARNING_REPEAT_MS = 60_000
+const CLOSING = errorBody('closing', 'the node is stopping; use another node')
+const CATCH_UP = {
+  type: 'query',
+  query: new Uint8Array(0),
+  consistency: 'linearizable',
+  timeoutMs: LIMITS.requestTimeoutMs,
+  isDeferred: true,
+} as const
+
+export interface NodeHostParts {
+  readonly runtime: Runtime
+  readonly options: NodeOptions
+  readonly disk: ChunkDisk
+  readonly calls: MemberCalls
+  readonly view: () => ClusterView
+  readonly log: Log
+}
+
+export class NodeHost implements Host {
+  readonly disk: ChunkDisk
+  readonly view: () => ClusterView
+  readonly #parts: NodeHostParts
+  readonly #writer: SessionWriter
+  readonly #warnedMs = new Map<string, number>()
+  /** The functions that end the current sleeps and waits. */
+  readonly #waits = new Set<() => void>()
+  #isClosed = false
+
+  constructor(parts: NodeHostParts) {
+    this.#parts = parts
+    this.disk = parts.disk
+    this.view = parts.view
+    this.#writer = new SessionWriter(parts.runtime, {
+      pendingMax: PENDING_WRITES_MAX,
+      openTimeoutMs: LIMITS.requestTimeoutMs,
+    })
+  }
+
+  settings(): HostSettings {
+    const { runtime, options } = this.#parts
+    const settings = runtime.settings ?? {}
+    return {
+      awayMs: Number(settings.replaceAfterMs ?? options.replaceAfterMs),
+      shareBytes: Math.floor(maxStateOf(settings) / INLINE_SHARE),
+      repairBytesPerSecond: options.repairBytesPerSecond,
+      scrubIntervalMs: options.scrubIntervalMs,
+    }
+  }
+
+  catchUp(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#parts.runtime.request(CATCH_UP, (answer) =>
+        answer.ok ? resolve() : reject(clusterError(answer.error)),
+      )
+    })
+  }
+
+  read<T>(look: (catalog: Catalog) => T): Promise<T> {
+    const { runtime } = this.#parts
+    return new Promise((resolve, reject) => {
+      // `look` runs inside the runtime's callback, because the next entry may have begun by the time that a promise continues.
+      const attempt = (): void => {
+        if (!this.#isClosed && !runtime.isReadable(attempt)) return void this.#waits.add(attempt)
+        this.#waits.delete(attempt)
+        try {
+          const catalog = this.#isClosed ? CLOSING : runtime.catalog()
+          if ('code' in catalog) reject(clusterError(catalog))
+          else resolve(look(catalog))
+        } catch (error) {
+          reject(error)
+        }
+      }
+      attempt()
+    })
+  }
+
+  write(operation: Uint8Array): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      this.#writer.write({ operation, timeoutMs: LIMITS.requestTimeoutMs }, (answer) =>
+        answer.ok ? resolve(answer.body) : reject(clusterError(answer.error)),
+      )
+    })
+  }
+
+  ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array> {
+    return this.#parts.calls.ask(member, CHUNKS_PROTOCOL, question)
+  }
+
+  randomId(): string {
+    return randomBytes(ID_DIGITS / 2).toString('hex')
+  }
+
+  nowMs(): number {
+    return performance.now()
+  }
+
+  wallClockMs(): number {
+    return Date.now()
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const wake = (): void => {
+        clearTimeout(timer)
+        this.#waits.delete(wake)
+        if (this.#isClosed) reject(clusterError(CLOSING))
+        else resolve()
+      }
+      const timer = setTimeout(wake, this.#isClosed ? 0 : ms)
+      this.#waits.add(wake)
+    })
+  }
+
+  /** Logs each `what` at most once a minute. */
+  warn(what: string, detail: string): void {
+    if (
+      this.#isClosed ||
+      this.nowMs() < (this.#warnedMs.get(what) ?? -WARNING_REPEAT_MS) + WARNING_REPEAT_MS
+    )
+      return
+    this.#warnedMs.set(what, this.nowMs())
+    this.#parts.log('warn', 'objects.warning', { what, detail })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#writer.close()
+    for (const end of this.#waits) end()
+  }
+}
+
+export function clusterViewOf(
+  runtime: Runtime,
+  own: IdentityRecord,
+  links: readonly Link[],
+): ClusterView {
+  const ownId = peerIdOf({ nodeKey: own.publicKey, storageId: own.storageId })
+  const reachable = [ownId, ...links.map(({ hello }) => peerIdOf(hello))]
+  const members = runtime.replica?.committed?.configuration.members ?? []
+  return {
+    self: members.find((one) => peerIdOf(one) === ownId)?.memberId ?? 0,
+    isLeader: runtime.replica?.raft.role === 'leader',
+    members: members.map((one) => ({
+      memberId: one.memberId,
+      isReachable: reachable.includes(peerIdOf(one)),
+    })),
+  }
+}

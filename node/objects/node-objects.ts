@@ -1,0 +1,174 @@
+/** The object store inside a node. Every member with the key-value store keeps chunks; `--s3` only opens the port. It is idle until the first bucket. */
+import { join } from 'node:path'
+import { isObject } from '../../base/pure/shapes.ts'
+import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
+import { reachableUrls } from '../../discovery/addresses.ts'
+import type { Catalog } from '../../objects/catalog/catalog.ts'
+import { ChunkFiles } from '../../objects/chunks/chunk-files.ts'
+import { MemberCalls, type StreamingNode } from '../../objects/chunks/member-calls.ts'
+import { reachableIds } from '../../objects/chunks/placement.ts'
+import { invalid, ObjectError } from '../../objects/errors.ts'
+import { healthOf } from '../../objects/health.ts'
+import { FileSession } from '../../objects/native/file-session.ts'
+import { ObjectStore } from '../../objects/store.ts'
+import { removeSafely } from '../../objects/upkeep/removal.ts'
+import { runUpkeep } from '../../objects/upkeep/upkeep.ts'
+import { S3_PORT } from '../../options/config.ts'
+import type { FileRequests } from '../../protocol/objects.ts'
+import type { PortTls } from '../gateway/port.ts'
+import type { OpenFiles } from '../gateway/ws/client-connection.ts'
+import { pick } from '../members/membership.ts'
+import type { NodeStatus } from '../service.ts'
+import { AccessKeys, callerOf } from './access-keys.ts'
+import { CHUNKS_PROTOCOL, NodeHost, type NodeHostParts } from './node-host.ts'
+import type { S3Port } from './s3-port.ts'
+
+const ENDPOINT_PROTOCOL = 'raft-p2p/s3-endpoint'
+const REMOVALS = ['leave', 'members.remove', 'members.replace']
+
+interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls'> {
+  readonly node: StreamingNode
+  readonly directory: string
+  /** The key, derived from the topic, from which S3 secrets are derived. */
+  readonly topicKey: Uint8Array
+}
+
+export class NodeObjects {
+  readonly #parts: NodeObjectsParts
+  readonly #calls: MemberCalls
+  readonly #host: NodeHost
+  readonly #store: ObjectStore
+  readonly #keys: AccessKeys
+  #port: S3Port | null = null
+  #url: string | undefined
+  #upkeep: Promise<void> | null = null
+
+  constructor(parts: NodeObjectsParts) {
+    this.#parts = parts
+    this.#calls = new MemberCalls(parts.node)
+    this.#host = new NodeHost({
+      ...parts,
+      calls: this.#calls,
+      disk: new ChunkFiles(join(parts.directory, OBJECTS_FOLDER)),
+    })
+    this.#store = new ObjectStore(this.#host)
+    this.#keys = new AccessKeys(parts.runtime, parts.topicKey)
+    this.#calls.handle(CHUNKS_PROTOCOL, (question) => this.#store.copies.answer(question))
+    this.#calls.handle(ENDPOINT_PROTOCOL, () => this.#url ?? '')
+  }
+
+  /** Opens the port of `--s3`, if that is given. Without an address, several nodes of one machine take consecutive ports. */
+  async listen(tls: PortTls | null): Promise<void> {
+    const { s3, listen, advertise } = this.#parts.options
+    if (!s3) return
+    const { S3Port } = await import('./s3-port.ts')
+    this.#port = new S3Port(
+      {
+        store: this.#store,
+        findKey: (accessKey) => this.#keys.find(accessKey),
+        failed: this.#failed,
+      },
+      tls,
+    )
+    const { host } = s3 === true ? listen : s3
+    const port = await this.#port.listen(
+      host,
+      s3 === true ? Array.from({ length: 10 }, (_, at) => S3_PORT + at) : [s3.port],
+    )
+    const [own = ''] = reachableUrls({
+      host,
+      port,
+      advertise: host === listen.host ? advertise : [],
+    })
+    this.#url = `${tls === null ? 'http' : 'https'}://${new URL(own).hostname}:${port}`
+    this.#parts.log('info', 's3.listening', { url: this.#url })
+  }
+
+  renewCertificate(tls: PortTls): void {
+    this.#port?.renewCertificate(tls)
+  }
+
+  /** Call it about once a second. It starts the background work once there is a bucket. */
+  tick(): void {
+    if (this.#upkeep === null && this.#catalog?.store) this.#upkeep = runUpkeep(this.#store)
+  }
+
+  status(): Pick<NodeStatus, 'objects' | 's3Url'> {
+    const catalog = this.#catalog
+    const objects = catalog?.store && healthOf(catalog, this.#host.view().members)
+    return { ...(objects && { objects }), ...(this.#url && { s3Url: this.#url }) }
+  }
+
+  readonly openFiles: OpenFiles = (role, user) => {
+    const session = new FileSession({
+      store: this.#store,
+      caller:
+        user === undefined
+          ? { rights: () => ({ read: [''], write: role() === 'read' ? [] : [''] }) }
+          : callerOf(user),
+      isAdmin: () => (user === undefined ? role() === 'admin' : user.rank === 'root'),
+      credentialsOf: (name) => this.#credentialsOf(name),
+    })
+    const refuse = (error: unknown): never => {
+      if (!(error instanceof ObjectError)) this.#failed(error)
+      throw inNativeForm(error)
+    }
+    return {
+      request: (message) => session.request(message).catch(refuse),
+      close: () => session.close(),
+    }
+  }
+
+  /** Runs an admin operation. One that removes a member runs only if no last copy goes with it, or with `loseData`. */
+  guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown> {
+    const { id, dryRun, loseData } = isObject(args) ? args : ({} as Record<string, unknown>)
+    if (!REMOVALS.includes(name) || loseData === true || !this.#catalog?.store) return run()
+    const guarded = async (): Promise<unknown> => {
+      await this.#host.catchUp()
+      const members = this.#parts.runtime.replica?.committed?.configuration.members ?? []
+      const meant = pick(members, `${name === 'leave' ? this.#host.view().self : id}`)
+      // The leader explains why an id names no member.
+      if (typeof meant === 'string') return run()
+      return removeSafely(this.#host, { member: meant.memberId, isDryRun: dryRun === true }, run)
+    }
+    return guarded().catch((error) => Promise.reject(inNativeForm(error)))
+  }
+
+  /** Resolves when the background work has ended, which may need the runtime to be closed. */
+  async close(): Promise<void> {
+    this.#port?.close()
+    this.#host.close()
+    await this.#upkeep
+  }
+
+  /** This node's catalog, even in the middle of a change. */
+  get #catalog(): Catalog | null {
+    return this.#parts.runtime.replica?.keyHistory?.catalog ?? null
+  }
+
+  readonly #failed = (error: unknown): void =>
+    this.#parts.log('error', 'request.failed', {
+      error: (error as Error | undefined)?.stack ?? String(error),
+    })
+
+  async #credentialsOf(user: string): Promise<FileRequests['credentials'][1]> {
+    const accessKey = encodeURIComponent(user)
+    const key = this.#keys.find(accessKey)
+    if (key === null)
+      throw invalid('"user"', 'a user with a token, which `raft-p2p user token` makes', user)
+    const { self, members } = this.#host.view()
+    const others = reachableIds(members).filter((one) => one !== self)
+    const urls = await Promise.all(
+      others.map((one) => this.#calls.ask(one, ENDPOINT_PROTOCOL, []).then(String, () => '')),
+    )
+    return {
+      accessKey,
+      secretKey: key.secret,
+      endpoints: [this.#url ?? '', ...urls].filter(Boolean),
+    }
+  }
+}
+
+function inNativeForm(error: unknown): unknown {
+  return error instanceof ObjectError ? Object.assign(new Error(error.message), error.body) : error
+}

@@ -1,0 +1,73 @@
+/** The rows of the object catalog (objects/catalog/). They are packed and cloned like the keys, but have no revisions and no history. Pure. */
+
+import { viewOf } from '../../../base/pure/data-view.ts'
+import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
+import { Catalog } from '../../../objects/catalog/catalog.ts'
+import type { Row, ScanStart, Table } from '../../../objects/catalog/table.ts'
+import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
+import { ITEM_HEADER_BYTES, keyAfter, rangeOf, writeItem } from '../../../protocol/protocol.ts'
+import { hashViewed } from '../hash.ts'
+import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
+import { PackedItems } from './packed-items.ts'
+
+/** What a row counts towards `max-state` besides its key and value. */
+const ROW_OVERHEAD_BYTES = 32
+
+export class CatalogTable implements Table {
+  readonly items: PackedItems
+  readonly catalog: Catalog = new Catalog(this)
+
+  /** Creates an empty table, or a copy-on-write clone of `from`. */
+  constructor(from?: CatalogTable) {
+    this.items = new PackedItems(from?.items)
+  }
+
+  get bytes(): number {
+    return this.items.contentBytes + this.items.size * ROW_OVERHEAD_BYTES
+  }
+
+  get(key: string): Uint8Array | null {
+    return this.items.find(encodeKey(key)).item?.value ?? null
+  }
+
+  *scan(prefix: string, start?: ScanStart): Generator<Row> {
+    const range = rangeOf(encodeKey(prefix))
+    const after = encodeKey(start?.after ?? '')
+    const next = start?.isPrefix ? rangeOf(after).to : keyAfter(after)
+    if (next === null) return
+    const from = compareBytes(next, range.from) > 0 ? next : range.from
+    for (const { key, value } of this.items.sorted.entries({ from, to: range.to })) {
+      yield { key: unpackUtf8(packBytes(key)), value }
+    }
+  }
+
+  set(name: string, value: Uint8Array): void {
+    const key = encodeKey(name)
+    const writer = new ByteWriter(ITEM_HEADER_BYTES + key.length + value.length)
+    // No key has the revision 0, so a row never has the hash of a key.
+    writeItem(writer, {
+      key,
+      value,
+      revision: 0,
+      createRevision: 0,
+      version: 0,
+      lease: 0,
+      mediaType: '',
+    })
+    const { room: bytes, length: end } = writer
+    this.items.set(this.items.find(key), {
+      bytes,
+      start: 0,
+      end,
+      lanes: hashViewed(viewOf(bytes), 0, end),
+    })
+  }
+
+  delete(key: string): void {
+    this.items.delete(this.items.find(encodeKey(key)))
+  }
+}
+
+function encodeKey(key: string): Uint8Array {
+  return unpackBytes(packUtf8(key))
+}

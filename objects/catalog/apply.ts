@@ -1,0 +1,121 @@
+/** Applies one operation from the log to the catalog, identically on every member. A refused change writes nothing. Pure. */
+import type { Sliced } from '../../base/pure/slices.ts'
+import { encodeMessage, type Message, type ObjectRights } from '../../protocol/objects.ts'
+import {
+  abandonBlobs,
+  beginBlob,
+  freeBlobs,
+  lastCopiesOn,
+  markMember,
+  setHolders,
+} from './blobs.ts'
+import type { Catalog } from './catalog.ts'
+import { type Change, decodeChange, encodeOutcomes, type Outcome } from './changes.ts'
+import { allowsChange } from './grants.ts'
+import { listUploads } from './listing.ts'
+import { deleteObjects, putObject, tagObject } from './objects.ts'
+import { BUCKETS_MAX, KEYS, type StoreRecord } from './records.ts'
+import { addTo, updateStore } from './rows.ts'
+import { changeUpload, removeUpload, writeUpload } from './uploads.ts'
+
+/** `rights` are those of the user in whose name the operation runs. Without them it may do everything. */
+export function* applyChange(
+  catalog: Catalog,
+  operation: Uint8Array,
+  rights?: ObjectRights,
+): Sliced<Uint8Array> {
+  const change = decodeChange(operation)
+  const outcome = change === null ? 'malformed' : yield* run(catalog, change, rights)
+  return encodeOutcomes(typeof outcome === 'string' ? [outcome] : outcome)
+}
+
+/** Stops garbage collection in a restored state, which may not know the newest chunks on the disks. */
+export function holdCollection(catalog: Catalog): void {
+  updateStore(catalog, { isHeld: true })
+}
+
+function* run(
+  catalog: Catalog,
+  { head: change, body }: Message<Change>,
+  rights?: ObjectRights,
+): Sliced<Outcome | Outcome[]> {
+  if (rights !== undefined && !allowsChange(rights, change)) return 'AccessDenied'
+  if (change.type === 'createBucket') return createBucket(catalog, change)
+  if (!catalog.has('bucket' in change ? KEYS.bucket(change.bucket) : KEYS.store))
+    return 'NoSuchBucket'
+  switch (change.type) {
+    case 'configureBucket':
+      catalog.table.set(
+        KEYS.bucket(change.bucket),
+        encodeMessage({ ...catalog.bucket(change.bucket), ...change.settings }),
+      )
+      addTo(catalog, KEYS.bucketChanges, 1)
+      return 'done'
+    case 'deleteBucket':
+      return yield* deleteBucket(catalog, change.bucket)
+    case 'putInline':
+    case 'putBlob':
+    case 'copy':
+      return yield* putObject(catalog, change, body)
+    case 'tag':
+      return tagObject(catalog, change)
+    case 'delete':
+      return yield* deleteObjects(catalog, change, rights)
+    case 'createUpload':
+      writeUpload(catalog, change, { ...change.summary, attributes: change.attributes })
+      return 'done'
+    case 'putPart':
+    case 'completeUpload':
+    case 'abortUpload':
+      return yield* changeUpload(catalog, change)
+    case 'beginBlob':
+      return beginBlob(catalog, change)
+    case 'abandonBlobs':
+      return abandonBlobs(catalog, change)
+    case 'freeBlobs':
+      return yield* freeBlobs(catalog, change)
+    case 'setHolders':
+      return setHolders(catalog, change)
+    case 'mark':
+      return markMember(catalog, change)
+    case 'leave':
+      if (lastCopiesOn(catalog, change) > 0) return 'last-copy'
+      return markMember(catalog, { member: change.member, mark: 'leaving', isSet: true })
+    case 'resumeCollection':
+      updateStore(catalog, { isHeld: false })
+      return 'done'
+  }
+}
+
+function createBucket(
+  catalog: Catalog,
+  { bucket, store, createdMs, settings }: Change<'createBucket'>,
+): Outcome {
+  if (catalog.has(KEYS.bucket(bucket))) return 'BucketAlreadyOwnedByYou'
+  if (catalog.counter(KEYS.buckets).count >= BUCKETS_MAX) return 'TooManyBuckets'
+  const first: StoreRecord = { id: store, isHeld: false, away: [], full: [], leaving: [] }
+  if (!catalog.has(KEYS.store)) catalog.table.set(KEYS.store, encodeMessage(first))
+  catalog.table.set(KEYS.bucket(bucket), encodeMessage({ ...settings, createdMs }))
+  addTo(catalog, KEYS.buckets, 1)
+  return 'done'
+}
+
+/** As in S3, unfinished uploads end with their bucket. */
+function* deleteBucket(catalog: Catalog, bucket: string): Sliced<Outcome> {
+  if (catalog.has(KEYS.usage(bucket))) return 'BucketNotEmpty'
+  for (;;) {
+    const [first] = listUploads(catalog, {
+      bucket,
+      prefix: '',
+      delimiter: '',
+      after: '',
+      limit: 1,
+    }).entries
+    if (first === undefined) break
+    yield* removeUpload(catalog, { bucket, key: first.key, upload: first.id })
+    yield
+  }
+  catalog.table.delete(KEYS.bucket(bucket))
+  addTo(catalog, KEYS.buckets, -1)
+  return 'done'
+}

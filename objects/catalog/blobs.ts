@@ -1,0 +1,127 @@
+/**
+ * Applies the changes of blobs and their chunks. Pure. A blob passes through these states, and never goes back:
+ *
+ *   state        rows                     begins with
+ *   pending      pending                  `beginBlob`, before any chunk is written
+ *   referenced   chunks                   the PUT of an object or part
+ *   garbage      chunks, garbage          the end of its last reference
+ *   unknown      none                     `freeBlobs`, or `abandonBlobs` for a pending blob
+ *
+ * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that is not pending is refused.
+ */
+import { Pace, type Sliced } from '../../base/pure/slices.ts'
+import { encodeMessage } from '../../protocol/objects.ts'
+import type { Catalog } from './catalog.ts'
+import type { Change, NewBlob, Outcome } from './changes.ts'
+import { CHUNK_BYTES, type Chunk, chunkName, encodeChunk, KEYS } from './records.ts'
+import { addTo, updateStore } from './rows.ts'
+
+/** One change frees at most this many chunks, so that other writes do not wait long. The rest stays garbage. */
+const FREED_CHUNKS_MAX = 2048
+
+export function beginBlob(catalog: Catalog, { blob, writer }: Change<'beginBlob'>): Outcome {
+  if (catalog.chunks(blob, '', 1).length > 0 || catalog.has(KEYS.garbage(blob))) return 'malformed'
+  catalog.table.set(KEYS.pending(blob), encodeMessage(writer))
+  return 'done'
+}
+
+export function abandonBlobs(catalog: Catalog, { blobs }: Change<'abandonBlobs'>): Outcome {
+  for (const blob of blobs) catalog.table.delete(KEYS.pending(blob))
+  addTo(catalog, KEYS.chunkChanges, 1)
+  return 'done'
+}
+
+/** Gives a pending blob its first reference. Any outcome but `done` changes nothing. */
+export function* commitBlob(
+  catalog: Catalog,
+  { id, chunks }: NewBlob,
+  size: number,
+): Sliced<Outcome> {
+  if (chunks.length !== Math.ceil(size / CHUNK_BYTES)) return 'malformed'
+  if (!catalog.has(KEYS.pending(id))) return 'outdated'
+  const leaving = catalog.store?.leaving ?? []
+  if (chunks.some(({ holders }) => holders.every((one) => leaving.includes(one)))) return 'outdated'
+  catalog.table.delete(KEYS.pending(id))
+  const pace = new Pace()
+  for (const [index, { crc, holders }] of chunks.entries()) {
+    addChunk(catalog, {
+      name: chunkName(id, index),
+      size: Math.min(CHUNK_BYTES, size - index * CHUNK_BYTES),
+      crc,
+      version: 0,
+      holders,
+    })
+    if (pace.isDue()) yield
+  }
+  addTo(catalog, KEYS.chunkChanges, 1)
+  return 'done'
+}
+
+/** Ends one reference to a blob. */
+export function releaseBlob(catalog: Catalog, blob: string): void {
+  if (catalog.has(KEYS.shared(blob))) addTo(catalog, KEYS.shared(blob), -1)
+  else catalog.table.set(KEYS.garbage(blob), new Uint8Array(0))
+}
+
+export function* freeBlobs(catalog: Catalog, { blobs }: Change<'freeBlobs'>): Sliced<Outcome> {
+  const pace = new Pace()
+  let left = FREED_CHUNKS_MAX
+  for (const blob of blobs.filter((one) => catalog.has(KEYS.garbage(one)))) {
+    for (const chunk of catalog.chunks(blob, '', left)) {
+      removeChunk(catalog, chunk)
+      left--
+      if (pace.isDue()) yield
+    }
+    if (left === 0) break
+    catalog.table.delete(KEYS.garbage(blob))
+  }
+  addTo(catalog, KEYS.chunkChanges, 1)
+  return 'done'
+}
+
+export function setHolders(
+  catalog: Catalog,
+  { chunk: name, version, holders }: Change<'setHolders'>,
+): Outcome {
+  const chunk = catalog.chunk(name)
+  if (chunk?.version !== version) return 'outdated'
+  removeChunk(catalog, chunk)
+  addChunk(catalog, { ...chunk, version: version + 1, holders })
+  addTo(catalog, KEYS.chunkChanges, 1)
+  return 'done'
+}
+
+export function markMember(
+  catalog: Catalog,
+  { member, mark, isSet }: Omit<Change<'mark'>, 'type'>,
+): Outcome {
+  const others = catalog.store?.[mark].filter((one) => one !== member) ?? []
+  updateStore(catalog, { [mark]: isSet ? [...others, member] : others })
+  return 'done'
+}
+
+/** Counts the chunks that the member holds, and no reachable member that stays. */
+export function lastCopiesOn(
+  catalog: Catalog,
+  { member, reachable }: Omit<Change<'leave'>, 'type'>,
+): number {
+  const leaving = [member, ...(catalog.store?.leaving ?? [])]
+  const staying = reachable.filter((one) => !leaving.includes(one))
+  return catalog
+    .holderSets()
+    .filter(
+      ({ holders }) => holders.includes(member) && !holders.some((one) => staying.includes(one)),
+    )
+    .reduce((sum, { count }) => sum + count, 0)
+}
+
+function addChunk(catalog: Catalog, chunk: Chunk): void {
+  const holders = [...new Set(chunk.holders)].sort((a, b) => a - b)
+  catalog.table.set(KEYS.chunk(chunk.name), encodeChunk({ ...chunk, holders }))
+  addTo(catalog, KEYS.holders(holders), 1, chunk.size)
+}
+
+function removeChunk(catalog: Catalog, { name, holders, size }: Chunk): void {
+  catalog.table.delete(KEYS.chunk(name))
+  addTo(catalog, KEYS.holders(holders), -1, -size)
+}

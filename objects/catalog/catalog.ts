@@ -1,0 +1,157 @@
+/** Reads the catalog: the replicated metadata of buckets, objects, uploads and chunks. Pure. */
+import { type BucketInfo, decodeMessage, type Message } from '../../protocol/objects.ts'
+import {
+  type Attributes,
+  type Bucket,
+  blobOf,
+  type Chunk,
+  type Counter,
+  decodeChunk,
+  decodeCounter,
+  decodeExtents,
+  type Extent,
+  KEYS,
+  type ObjectSummary,
+  type Part,
+  type StoreRecord,
+  type UploadSummary,
+} from './records.ts'
+import type { Row, Table } from './table.ts'
+
+export interface StoredObject extends ObjectSummary {
+  readonly attributes: Attributes
+  /** The data of an inline object. Any other object has `extents`. */
+  readonly inline: Uint8Array
+  readonly extents: readonly Extent[]
+}
+
+export interface Upload extends UploadSummary {
+  readonly attributes: Attributes
+}
+
+/** The chunks that exactly these members hold. */
+export interface HolderSet extends Counter {
+  readonly holders: readonly number[]
+}
+
+const NOTHING = new Uint8Array(0)
+
+export function headOf<Head>(value: Uint8Array): Head {
+  return decodeMessage(value).head as Head
+}
+
+/** Results are copies, and stay valid when the catalog changes. */
+export class Catalog {
+  readonly table: Table
+
+  constructor(table: Table) {
+    this.table = table
+  }
+
+  /** It is null until the first bucket is created. */
+  get store(): StoreRecord | null {
+    return this.#head(KEYS.store)
+  }
+
+  has(key: string): boolean {
+    return this.table.get(key) !== null
+  }
+
+  counter(key: string): Counter {
+    return decodeCounter(this.table.get(key))
+  }
+
+  bucket(name: string): Bucket | null {
+    return this.#head(KEYS.bucket(name))
+  }
+
+  buckets(): BucketInfo[] {
+    return Array.from(this.table.scan(KEYS.bucket('')), ({ key, value }) => {
+      const { createdMs, isPublic = false } = headOf<Bucket>(value)
+      const { count, bytes } = this.counter(KEYS.usage(key.slice(1)))
+      return { name: key.slice(1), createdMs, isPublic, objects: count, bytes }
+    })
+  }
+
+  summary(bucket: string, key: string): ObjectSummary | null {
+    return this.#head(KEYS.object(bucket, key))
+  }
+
+  object(bucket: string, key: string): StoredObject | null {
+    const value = this.table.get(KEYS.object(bucket, key))
+    if (value === null) return null
+    const { head, body: rest } = decodeMessage(value) as Message<ObjectSummary>
+    const { head: attributes, body } = decodeMessage(rest) as Message<Attributes>
+    return Object.assign(head, {
+      attributes,
+      inline: head.isInline ? new Uint8Array(body) : NOTHING,
+      extents: head.isInline ? [] : decodeExtents(body),
+    })
+  }
+
+  upload(bucket: string, key: string, id: string): Upload | null {
+    const value = this.table.get(KEYS.upload(bucket, key, id))
+    if (value === null) return null
+    const { head, body } = decodeMessage(value) as Message<UploadSummary>
+    return { ...head, attributes: headOf(body) }
+  }
+
+  part(upload: string, number: number): Part | null {
+    return this.#head(KEYS.part(upload, number))
+  }
+
+  parts(upload: string, after: number, limit: number): Part[] {
+    return this.#page(KEYS.parts(upload), KEYS.part(upload, after), limit).map(({ value }) =>
+      headOf(value),
+    )
+  }
+
+  chunk(name: string): Chunk | null {
+    const value = this.table.get(KEYS.chunk(name))
+    return value && decodeChunk(name, value)
+  }
+
+  /** Returns a page of the chunks whose names begin with `prefix`. */
+  chunks(prefix: string, after: string, limit: number): Chunk[] {
+    return this.#page(KEYS.chunk(prefix), KEYS.chunk(after), limit).map(({ key, value }) =>
+      decodeChunk(key.slice(1), value),
+    )
+  }
+
+  /** Whether a file of this name is in use or may come into use. Once this turns false for a chunk, it stays false. */
+  knowsChunk(name: string): boolean {
+    return this.has(KEYS.chunk(name)) || this.has(KEYS.pending(blobOf(name)))
+  }
+
+  pendingBlobs(): { readonly blob: string; readonly writer: number }[] {
+    return Array.from(this.table.scan(KEYS.pending('')), ({ key, value }) => ({
+      blob: key.slice(1),
+      writer: headOf<number>(value),
+    }))
+  }
+
+  garbage(after: string, limit: number): string[] {
+    return this.#page(KEYS.garbage(''), KEYS.garbage(after), limit).map(({ key }) => key.slice(1))
+  }
+
+  holderSets(): HolderSet[] {
+    return Array.from(this.table.scan(KEYS.holders([])), ({ key, value }) => ({
+      holders: key.match(/\d+/g)?.map(Number) ?? [],
+      ...decodeCounter(value),
+    }))
+  }
+
+  #head<Head>(key: string): Head | null {
+    const value = this.table.get(key)
+    return value && headOf<Head>(value)
+  }
+
+  #page(prefix: string, after: string, limit: number): Row[] {
+    const rows: Row[] = []
+    for (const row of this.table.scan(prefix, { after })) {
+      if (rows.length === limit) break
+      rows.push(row)
+    }
+    return rows
+  }
+}

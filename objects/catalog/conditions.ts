@@ -1,0 +1,35 @@
+/** The conditions of a write, which the state machine checks in the same step as it writes. Pure. */
+import { type Checked, integer, listOf, objectOf, optional, text } from '../../base/pure/shapes.ts'
+import type { ObjectSummary } from './records.ts'
+
+/** Accepts ETags without quotes, and '*'. */
+const isEtags = listOf(text(1024), 100)
+
+export const isCondition = objectOf({
+  match: optional(isEtags),
+  noneMatch: optional(isEtags),
+  size: optional(integer(0)),
+  modifiedMs: optional(integer(0)),
+  version: optional(integer(0)),
+})
+export type Condition = Checked<typeof isCondition>
+
+export function matchesEtag(etags: readonly string[], etag: string): boolean {
+  return etags.includes('*') || etags.includes(etag)
+}
+
+/** Returns why the condition does not hold for the object, or null if it holds. */
+export function failureOf(
+  condition: Condition,
+  object: ObjectSummary | null,
+): 'NoSuchKey' | 'PreconditionFailed' | null {
+  const { match, noneMatch = [] } = condition
+  if (object === null) return match === undefined ? null : 'NoSuchKey'
+  const holds =
+    matchesEtag(match ?? ['*'], object.etag) &&
+    !matchesEtag(noneMatch, object.etag) &&
+    (['size', 'modifiedMs', 'version'] as const).every(
+      (name) => (condition[name] ?? object[name]) === object[name],
+    )
+  return holds ? null : 'PreconditionFailed'
+}

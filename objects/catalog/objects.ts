@@ -1,0 +1,152 @@
+/** Applies the changes of objects. Each checks everything before it writes anything. Pure. */
+import { Pace, type Sliced } from '../../base/pure/slices.ts'
+import { equalBytes } from '../../protocol/bytes.ts'
+import { encodeMessage, type ObjectRights } from '../../protocol/objects.ts'
+import { commitBlob, releaseBlob } from './blobs.ts'
+import type { Catalog, StoredObject } from './catalog.ts'
+import type { Change, Outcome } from './changes.ts'
+import { failureOf } from './conditions.ts'
+import { covers } from './grants.ts'
+import { encodeExtents, INLINE_BYTES_MAX, isContent, KEYS } from './records.ts'
+import { addTo } from './rows.ts'
+
+export interface ObjectPath {
+  readonly bucket: string
+  readonly key: string
+}
+
+type NewObject = Omit<StoredObject, 'version'>
+
+export function* putObject(
+  catalog: Catalog,
+  change: Change<'putInline' | 'putBlob' | 'copy'>,
+  inline: Uint8Array,
+): Sliced<Outcome> {
+  const { bucket, key, content, attributes, source } = change
+  const copied = source && catalog.object(source.bucket, source.key)
+  if (copied?.version !== source?.version) return 'outdated'
+  const failure = failureOf(change.condition, catalog.summary(bucket, key))
+  if (failure !== null) return failure
+  let extents: StoredObject['extents'] = []
+  if (change.type === 'putInline') {
+    if (inline.length !== content.size || inline.length > INLINE_BYTES_MAX) return 'malformed'
+    if (!fitsShare(catalog, change)) return 'share-full'
+  } else if (change.type === 'putBlob') {
+    const outcome = yield* commitBlob(catalog, change.blob, content.size)
+    if (outcome !== 'done') return outcome
+    extents = [{ blob: change.blob.id, size: content.size }]
+  } else {
+    extents = change.extents
+    const isSame =
+      copied?.isInline === false &&
+      copied.size === content.size &&
+      equalBytes(encodeExtents(copied.extents), encodeExtents(extents))
+    if (!isSame) return 'malformed'
+    const pace = new Pace()
+    for (const { blob } of extents) {
+      addTo(catalog, KEYS.shared(blob), 1)
+      if (pace.isDue()) yield
+    }
+  }
+  yield* replaceObject(catalog, change, {
+    ...content,
+    attributes,
+    isInline: change.type === 'putInline',
+    inline,
+    extents,
+  })
+  return 'done'
+}
+
+/** Whether an object may be stored inline: all inline objects stay within their share, or at least do not grow. */
+export function fitsShare(
+  catalog: Catalog,
+  {
+    bucket,
+    key,
+    content,
+    shareBytes,
+  }: ObjectPath & Pick<Change<'putInline'>, 'content' | 'shareBytes'>,
+): boolean {
+  const roomBytes = Math.max(0, shareBytes - catalog.counter(KEYS.inline).bytes)
+  if (content.size <= roomBytes) return true
+  const before = catalog.summary(bucket, key)
+  return before?.isInline === true && content.size <= roomBytes + before.size
+}
+
+export function tagObject(catalog: Catalog, change: Change<'tag'>): Outcome {
+  const object = catalog.object(change.bucket, change.key)
+  if (object === null) return 'NoSuchKey'
+  writeRow(catalog, change, { ...object, attributes: { ...object.attributes, tags: change.tags } })
+  return 'done'
+}
+
+/** As in S3, deleting an absent object succeeds whatever the condition. */
+export function* deleteObjects(
+  catalog: Catalog,
+  { bucket, objects }: Change<'delete'>,
+  rights?: ObjectRights,
+): Sliced<Outcome[]> {
+  const outcomes: Outcome[] = []
+  const pace = new Pace()
+  for (const { key, condition } of objects) {
+    const before = catalog.summary(bucket, key)
+    const failure =
+      rights && !covers(rights.write, bucket, key)
+        ? 'AccessDenied'
+        : before && failureOf(condition, before)
+    if (failure === null) yield* replaceObject(catalog, { bucket, key }, null, pace)
+    outcomes.push(failure ?? 'done')
+    if (pace.isDue()) yield
+  }
+  return outcomes
+}
+
+/** Stores the object, or with null deletes it. The caller has counted the references of the new extents. */
+export function* replaceObject(
+  catalog: Catalog,
+  path: ObjectPath,
+  after: NewObject | null,
+  pace = new Pace(),
+): Sliced {
+  const before = catalog.object(path.bucket, path.key)
+  for (const { blob } of before?.extents ?? []) {
+    releaseBlob(catalog, blob)
+    if (pace.isDue()) yield
+  }
+  if (after === null) catalog.table.delete(KEYS.object(path.bucket, path.key))
+  else writeRow(catalog, path, after)
+  recount(catalog, KEYS.usage(path.bucket), before, after)
+  recount(catalog, KEYS.usage(''), before, after)
+  recount(catalog, KEYS.inline, before?.isInline ? before : null, after?.isInline ? after : null)
+}
+
+function recount(
+  catalog: Catalog,
+  key: string,
+  before: NewObject | null,
+  after: NewObject | null,
+): void {
+  if (before?.size === after?.size) return
+  addTo(
+    catalog,
+    key,
+    Number(after !== null) - Number(before !== null),
+    (after?.size ?? 0) - (before?.size ?? 0),
+  )
+}
+
+function writeRow(catalog: Catalog, { bucket, key }: ObjectPath, object: NewObject): void {
+  const { isInline, upload } = object
+  const summary = {
+    ...isContent.pick(object),
+    version: addTo(catalog, KEYS.versions, 1),
+    isInline,
+    upload,
+  }
+  const rest = encodeMessage(
+    object.attributes,
+    isInline ? object.inline : encodeExtents(object.extents),
+  )
+  catalog.table.set(KEYS.object(bucket, key), encodeMessage(summary, rest))
+}

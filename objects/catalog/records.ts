@@ -1,0 +1,235 @@
+/**
+ * The records of the catalog, and their keys and encodings (docs/internals/objects.md). They are stored data of feature level 3. Pure.
+ *
+ * A *blob* is the data of one PUT or one part. It has a random id, never changes, and is stored in *chunks* of CHUNK_BYTES.
+ */
+import { fromHex, toHex } from '../../base/pure/hex.ts'
+import {
+  type Checked,
+  flag,
+  hex,
+  integer,
+  listOf,
+  objectOf,
+  optional,
+  type Shape,
+  text,
+} from '../../base/pure/shapes.ts'
+import { packUtf8 } from '../../base/pure/utf8.ts'
+import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
+
+export const CHUNK_BYTES = 2 * 1024 * 1024
+/** The chunks of one blob are listed in one log entry, which this limit keeps below 3 MiB. */
+export const BLOB_CHUNKS_MAX = 65_536
+export const INLINE_BYTES_MAX = 16 * 1024
+export const OBJECT_KEY_BYTES_MAX = 1024
+export const PARTS_MAX = 10_000
+export const BUCKETS_MAX = 1000
+export const RULES_MAX = 100
+export const TAGS_MAX = 10
+export const ID_DIGITS = 24
+
+export const KEYS = {
+  /** The StoreRecord. */
+  store: 's',
+  bucket: (name: string) => `b${name}`,
+  /** A Message of the ObjectSummary, whose body is a Message of the Attributes, whose body is the inline data or the extents. */
+  object: (bucket: string, key: string) => `o${bucket}/${key}`,
+  uploads: (bucket: string, prefix: string) => `u${bucket}/${prefix}`,
+  /** A Message of the UploadSummary, whose body is a Message of the Attributes. */
+  upload: (bucket: string, key: string, id: string) => `u${bucket}/${key}\0${id}`,
+  parts: (upload: string) => `q${upload}`,
+  part: (upload: string, number: number) => `q${upload}${`${number}`.padStart(5, '0')}`,
+  /** A blob that is being written. The value is the id of the writing member. */
+  pending: (blob: string) => `p${blob}`,
+  /** A Counter of the references to a blob beyond the first. */
+  shared: (blob: string) => `r${blob}`,
+  /** A blob without references, which a download may still be reading. */
+  garbage: (blob: string) => `g${blob}`,
+  chunk: (name: string) => `c${name}`,
+  /** A Counter of the chunks that exactly these members hold. */
+  holders: (members: readonly number[]) => `h${members}`,
+  /** A Counter of a bucket's objects, or with '' of all objects. */
+  usage: (bucket: string) => `n${bucket}`,
+  /** The remaining rows are Counters too. The last three only rise. */
+  buckets: 'k',
+  inline: 'i',
+  versions: 'v',
+  chunkChanges: 'w',
+  bucketChanges: 'x',
+} as const
+
+export const isId = hex(ID_DIGITS)
+
+/** Accepts a key, or a prefix of keys. */
+export const isObjectKey: Shape<string> = (value): value is string =>
+  text(OBJECT_KEY_BYTES_MAX)(value) &&
+  !/\p{Surrogate}/u.test(value) &&
+  packUtf8(value).length <= OBJECT_KEY_BYTES_MAX
+
+export type Pair = readonly [name: string, value: string]
+const isTexts = listOf(text(16_384), 1024)
+const isPair: Shape<Pair> = (value): value is Pair => isTexts(value) && value.length === 2
+export const isPairs = listOf(isPair, 2048)
+
+/** `value` is in base64. A checksum of the parts' checksums ends in a hyphen and the number of parts. */
+const isChecksum = objectOf({ algorithm: text(16), value: text(128) })
+export type Checksum = Checked<typeof isChecksum>
+
+export const isAttributes = objectOf({
+  /** The headers that a GET returns, user metadata included. Their names are in lower case. */
+  headers: isPairs,
+  tags: optional(isPairs),
+  /** Whether anybody may read the object. */
+  isPublic: optional(flag),
+})
+export type Attributes = Checked<typeof isAttributes>
+
+export const isContent = objectOf({
+  size: integer(0),
+  /** The ETag, without quotes. */
+  etag: text(64),
+  checksum: optional(isChecksum),
+  modifiedMs: integer(0),
+})
+export type Content = Checked<typeof isContent>
+
+export interface ObjectSummary extends Content {
+  /** A number that changes with each change of the object, and is never reused. */
+  readonly version: number
+  readonly isInline: boolean
+  /** The multipart upload that made the object. It lets a repeated completion succeed. */
+  readonly upload?: string | undefined
+}
+
+export const isUploadSummary = objectOf({
+  createdMs: integer(0),
+  /** When the upload was created or last got a part. */
+  activeMs: integer(0),
+  checksum: optional(objectOf({ algorithm: text(16), isComposite: flag })),
+})
+export type UploadSummary = Checked<typeof isUploadSummary>
+
+export interface Part extends Content {
+  readonly number: number
+  readonly blob: string
+}
+
+const isCorsRule = objectOf({
+  id: optional(text(255)),
+  origins: isTexts,
+  methods: isTexts,
+  headers: isTexts,
+  exposed: isTexts,
+  maxAgeSeconds: optional(integer(0)),
+})
+export type CorsRule = Checked<typeof isCorsRule>
+
+const isLifecycleRule = objectOf({
+  prefix: isObjectKey,
+  tags: isPairs,
+  largerThan: optional(integer(0)),
+  smallerThan: optional(integer(0)),
+  days: optional(integer(1)),
+  dateMs: optional(integer(0)),
+  uploadDays: optional(integer(1)),
+})
+export type LifecycleRule = Checked<typeof isLifecycleRule>
+
+export const isBucketSettings = objectOf({
+  /** Whether anybody may read all objects. */
+  isPublic: optional(flag),
+  /** Whether anybody may list the objects. */
+  isListable: optional(flag),
+  tags: optional(isPairs),
+  cors: optional(listOf(isCorsRule, RULES_MAX)),
+  /** The enabled rules, and the XML of all rules for clients that read them back. */
+  lifecycle: optional(
+    objectOf({ rules: listOf(isLifecycleRule, RULES_MAX), xml: text(128 * 1024) }),
+  ),
+})
+export type BucketSettings = Checked<typeof isBucketSettings>
+export type Bucket = BucketSettings & { readonly createdMs: number }
+
+/** `away`: long out of reach, so others take its copies. `full`: it has no room. `leaving`: it is being removed, or was. */
+export const MARKS = ['away', 'full', 'leaving'] as const
+export type Mark = (typeof MARKS)[number]
+
+/** It exists from the first bucket on. For each mark it lists the members that have it. */
+export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
+  /** Names the folder of the chunks. A restored cluster keeps it, and any other cluster has another, so none deletes foreign chunks. */
+  readonly id: string
+  /** True from a restore until the operator agrees: no node deletes a chunk. */
+  readonly isHeld: boolean
+}
+
+export interface Counter {
+  readonly count: number
+  readonly bytes: number
+}
+
+export function decodeCounter(value: Uint8Array | null): Counter {
+  if (value === null) return { count: 0, bytes: 0 }
+  const reader = new ByteReader(value)
+  return { count: reader.u64(), bytes: reader.u64() }
+}
+
+/** One whole blob within an object. */
+export const isExtent = objectOf({ blob: isId, size: integer(0) })
+export type Extent = Checked<typeof isExtent>
+
+export function encodeExtents(extents: readonly Extent[]): Uint8Array {
+  const writer = new ByteWriter()
+  for (const { blob, size } of extents) writer.raw(fromHex(blob)).u64(size)
+  return writer.finish()
+}
+
+export function decodeExtents(bytes: Uint8Array): Extent[] {
+  const extents: Extent[] = []
+  for (const reader = new ByteReader(bytes); reader.remaining > 0; ) {
+    extents.push({ blob: toHex(reader.raw(ID_DIGITS / 2)), size: reader.u64() })
+  }
+  return extents
+}
+
+export interface Chunk {
+  readonly name: string
+  readonly size: number
+  /** The CRC-32 of its bytes. */
+  readonly crc: number
+  /** Counts the changes of `holders`, so that a change which was decided on an older record is refused. */
+  readonly version: number
+  /** The members that have a synced copy, in ascending order. Some may have been removed since. */
+  readonly holders: readonly number[]
+}
+
+export function chunkName(blob: string, index: number): string {
+  return `${blob}-${index.toString(16).padStart(4, '0')}`
+}
+
+export function isChunkName(name: unknown): name is string {
+  return typeof name === 'string' && /^[0-9a-f]{24}-[0-9a-f]{4}$/.test(name)
+}
+
+export function blobOf(chunk: string): string {
+  return chunk.slice(0, ID_DIGITS)
+}
+
+export function encodeChunk({ size, crc, version, holders }: Chunk): Uint8Array {
+  const writer = new ByteWriter().u32(size).u32(crc).u64(version)
+  for (const holder of holders) writer.u32(holder)
+  return writer.finish()
+}
+
+export function decodeChunk(name: string, value: Uint8Array): Chunk {
+  const reader = new ByteReader(value)
+  const chunk = {
+    name,
+    size: reader.u32(),
+    crc: reader.u32(),
+    version: reader.u64(),
+    holders: [] as number[],
+  }
+  while (reader.remaining > 0) chunk.holders.push(reader.u32())
+  return chunk
+}

@@ -1,0 +1,106 @@
+/** Applies the changes of multipart uploads. Each part holds one reference to its blob, which completion passes to the object. Pure. */
+import { Pace, type Sliced } from '../../base/pure/slices.ts'
+import { encodeMessage } from '../../protocol/objects.ts'
+import { commitBlob, releaseBlob } from './blobs.ts'
+import type { Catalog, Upload } from './catalog.ts'
+import type { Change, Outcome } from './changes.ts'
+import { failureOf } from './conditions.ts'
+import { type ObjectPath, replaceObject } from './objects.ts'
+import { KEYS, type Part } from './records.ts'
+
+export interface UploadPath extends ObjectPath {
+  readonly upload: string
+}
+
+const SLICE_PARTS = 64
+
+export function writeUpload(
+  catalog: Catalog,
+  { bucket, key, upload }: UploadPath,
+  { attributes, ...summary }: Upload,
+): void {
+  catalog.table.set(
+    KEYS.upload(bucket, key, upload),
+    encodeMessage(summary, encodeMessage(attributes)),
+  )
+}
+
+export function* changeUpload(
+  catalog: Catalog,
+  change: Change<'putPart' | 'completeUpload' | 'abortUpload'>,
+): Sliced<Outcome> {
+  const upload = catalog.upload(change.bucket, change.key, change.upload)
+  if (upload === null) return 'NoSuchUpload'
+  if (change.type === 'putPart') return yield* putPart(catalog, change, upload)
+  if (change.type === 'completeUpload') return yield* complete(catalog, change, upload)
+  if ((change.activeMs ?? upload.activeMs) !== upload.activeMs) return 'outdated'
+  yield* removeUpload(catalog, change)
+  return 'done'
+}
+
+function* putPart(catalog: Catalog, change: Change<'putPart'>, upload: Upload): Sliced<Outcome> {
+  const { number, content, blob } = change
+  const outcome = yield* commitBlob(catalog, blob, content.size)
+  if (outcome !== 'done') return outcome
+  const before = catalog.part(change.upload, number)
+  if (before !== null) releaseBlob(catalog, before.blob)
+  catalog.table.set(
+    KEYS.part(change.upload, number),
+    encodeMessage({ ...content, number, blob: blob.id } satisfies Part),
+  )
+  writeUpload(catalog, change, {
+    ...upload,
+    activeMs: Math.max(upload.activeMs, content.modifiedMs),
+  })
+  return 'done'
+}
+
+function* complete(
+  catalog: Catalog,
+  change: Change<'completeUpload'>,
+  { attributes }: Upload,
+): Sliced<Outcome> {
+  const { bucket, key, upload, extents, content } = change
+  const sizes = new Map((yield* partsOf(catalog, upload)).map(({ blob, size }) => [blob, size]))
+  const kept = new Set(extents.map(({ blob }) => blob))
+  if (kept.size < extents.length || extents.some(({ blob, size }) => sizes.get(blob) !== size))
+    return 'InvalidPart'
+  if (extents.reduce((sum, { size }) => sum + size, 0) !== content.size) return 'malformed'
+  const failure = failureOf(change.condition, catalog.summary(bucket, key))
+  if (failure !== null) return failure
+  yield* removeUpload(catalog, change, kept)
+  yield* replaceObject(catalog, change, {
+    ...content,
+    attributes,
+    upload,
+    isInline: false,
+    inline: new Uint8Array(0),
+    extents,
+  })
+  return 'done'
+}
+
+/** Removes an upload and its parts, and releases all their blobs but the `kept` ones. */
+export function* removeUpload(
+  catalog: Catalog,
+  { bucket, key, upload }: UploadPath,
+  kept = new Set<string>(),
+): Sliced {
+  const pace = new Pace()
+  for (const { number, blob } of yield* partsOf(catalog, upload)) {
+    catalog.table.delete(KEYS.part(upload, number))
+    if (!kept.has(blob)) releaseBlob(catalog, blob)
+    if (pace.isDue()) yield
+  }
+  catalog.table.delete(KEYS.upload(bucket, key, upload))
+}
+
+function* partsOf(catalog: Catalog, upload: string): Sliced<Part[]> {
+  const parts: Part[] = []
+  for (;;) {
+    const page = catalog.parts(upload, parts.at(-1)?.number ?? 0, SLICE_PARTS)
+    parts.push(...page)
+    if (page.length < SLICE_PARTS) return parts
+    yield
+  }
+}

@@ -1,0 +1,167 @@
+/** Streams blobs to and from their chunks in bounded memory. A transfer always has one chunk, and works ahead while the node has room. */
+import { crc32 } from 'node:zlib'
+import type { NewBlob } from '../catalog/changes.ts'
+import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
+import { found, ObjectError, requireDone } from '../errors.ts'
+import { type Host, propose } from '../host.ts'
+import type { ByteRange, Copies } from './copies.ts'
+import { type Spread, Spreader } from './spreader.ts'
+
+export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+
+/** The most uploads and downloads of chunked objects that a node runs at a time. */
+export const TRANSFERS_MAX = 256
+/** How many chunks one transfer may work ahead, and all transfers together. */
+const AHEAD_MAX = 3
+const ALL_AHEAD_MAX = 8
+/** An upload waits this long for its last copies. A copy that comes later costs a log entry of its own. */
+const LATE_COPY_MS = 20
+/** A read is repeated after these pauses, because a copy may have moved or a link may be back. */
+const RETRY_MS = [100, 1000, 3000]
+
+export class Transfers {
+  /** The blobs that this node is writing. Its other pending blobs are left over from a failure or an earlier start. */
+  readonly writing = new Set<string>()
+  readonly #host: Host
+  readonly #copies: Copies
+  readonly #spreader: Spreader
+  #count = 0
+
+  constructor(host: Host, copies: Copies) {
+    this.#host = host
+    this.#copies = copies
+    this.#spreader = new Spreader(host, copies)
+  }
+
+  /** Writes a new blob, which stays pending until `commit` has ended. This node must have applied the creation of a bucket. */
+  async write<T>(source: Bytes, commit: (blob: NewBlob) => Promise<T>): Promise<T> {
+    const host = this.#host
+    const id = host.randomId()
+    this.writing.add(id)
+    try {
+      requireDone(await propose(host, { type: 'beginBlob', blob: id, writer: host.view().self }))
+      const chunks: (Spread & { readonly crc: number })[] = []
+      const written = this.#pipelined(inChunks(source), async (bytes, index) => {
+        if (index >= BLOB_CHUNKS_MAX)
+          throw new ObjectError(
+            'EntityTooLarge',
+            'one upload may have at most 128 GiB; use the multipart upload of an S3 client',
+          )
+        const store = found(await host.read((catalog) => catalog.store), 'NoSuchBucket')
+        const file = {
+          store: store.id,
+          name: chunkName(id, index),
+          size: bytes.length,
+          crc: crc32(bytes),
+        }
+        return { crc: file.crc, ...(await this.#spreader.spread(store, file, bytes)) }
+      })
+      for await (const chunk of written) chunks.push(chunk)
+      await Promise.race([
+        Promise.all(chunks.map(({ settled }) => settled)),
+        host.sleep(LATE_COPY_MS),
+      ])
+      return await commit({ id, chunks: chunks.map(({ crc, holders }) => ({ crc, holders })) })
+    } finally {
+      this.writing.delete(id)
+    }
+  }
+
+  /** Yields a range of the concatenated extents. The caller must have pinned their blobs. */
+  read(extents: readonly Extent[], range: ByteRange): AsyncGenerator<Uint8Array> {
+    return this.#pipelined(chunkRanges(extents, range), async (wanted) => {
+      for (let attempt = 0; ; attempt++) {
+        const { store, chunk } = await this.#host.read((catalog) => ({
+          store: catalog.store,
+          chunk: catalog.chunk(wanted.name),
+        }))
+        if (store === null || chunk === null)
+          throw new ObjectError(
+            'ServiceUnavailable',
+            'the object was replaced or deleted while this node was cut off; read it again',
+          )
+        try {
+          return await this.#copies.fetch({ ...chunk, store: store.id }, wanted)
+        } catch (error) {
+          const pauseMs = RETRY_MS[attempt]
+          if (pauseMs === undefined) throw error
+          await this.#host.sleep(pauseMs)
+        }
+      }
+    })
+  }
+
+  /** Yields the results of `work` in the order of the inputs. */
+  async *#pipelined<In, Out>(
+    inputs: AsyncIterable<In> | Iterable<In>,
+    work: (input: In, index: number) => Promise<Out>,
+  ): AsyncGenerator<Out> {
+    if (this.#count >= TRANSFERS_MAX)
+      throw new ObjectError(
+        'SlowDown',
+        `a node runs at most ${TRANSFERS_MAX} transfers at a time; try again, or use another node`,
+      )
+    this.#count++
+    try {
+      const running: Promise<Out>[] = []
+      let index = 0
+      for await (const input of inputs) {
+        const result = work(input, index++)
+        // A failure is reported when its turn comes, or not at all if the transfer ends before.
+        result.catch(() => {})
+        running.push(result)
+        while (running.length > Math.min(AHEAD_MAX, ALL_AHEAD_MAX / this.#count))
+          yield await (running.shift() as Promise<Out>)
+      }
+      while (running.length > 0) yield await (running.shift() as Promise<Out>)
+    } finally {
+      this.#count--
+    }
+  }
+}
+
+/** Copies the pieces into a buffer, because tiny pieces would waste memory. The buffer begins small, for small blobs. */
+async function* inChunks(source: Bytes): AsyncGenerator<Uint8Array> {
+  let chunk = Buffer.allocUnsafe(64 * 1024)
+  let length = 0
+  for await (const piece of source) {
+    for (let at = 0; at < piece.length; ) {
+      if (length === chunk.length) {
+        const larger = Buffer.allocUnsafe(CHUNK_BYTES)
+        larger.set(chunk)
+        chunk = larger
+      }
+      const taken = piece.subarray(at, at + chunk.length - length)
+      chunk.set(taken, length)
+      at += taken.length
+      length += taken.length
+      if (length < CHUNK_BYTES) continue
+      yield chunk
+      chunk = Buffer.alloc(0)
+      length = 0
+    }
+  }
+  if (length > 0) yield chunk.subarray(0, length)
+}
+
+/** Yields each chunk that overlaps a range of the concatenated extents, with the overlap. */
+export function* chunkRanges(
+  extents: readonly Extent[],
+  range: ByteRange,
+): Generator<ByteRange & { readonly name: string }> {
+  let offset = 0
+  for (const { blob, size } of extents) {
+    const end = Math.min(size, range.end - offset)
+    for (let at = Math.max(0, range.start - offset); at < end; ) {
+      const index = Math.floor(at / CHUNK_BYTES)
+      const base = index * CHUNK_BYTES
+      yield {
+        name: chunkName(blob, index),
+        start: at - base,
+        end: Math.min(CHUNK_BYTES, end - base),
+      }
+      at = base + CHUNK_BYTES
+    }
+    offset += size
+  }
+}

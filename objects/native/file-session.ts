@@ -1,0 +1,235 @@
+/** Answers the requests that `raft-p2p files` and `raft-p2p bucket` send over one connection of the native protocol. */
+import { flag, hex, integer, isObject, listOf, orNull, type Shape } from '../../base/pure/shapes.ts'
+import {
+  BUCKET_NAME_RULE,
+  decodeMessage,
+  encodeMessage,
+  type FileInfo,
+  type FileRequests,
+  isBucketName,
+} from '../../protocol/objects.ts'
+import { isMediaType } from '../../protocol/protocol.ts'
+import { BATCH_MAX } from '../catalog/changes.ts'
+import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
+import { type Content, isObjectKey, OBJECT_KEY_BYTES_MAX } from '../catalog/records.ts'
+import { Semaphore } from '../chunks/semaphore.ts'
+import { found, invalid, ObjectError } from '../errors.ts'
+import { type Caller, propose } from '../host.ts'
+import type { ObjectStore } from '../store.ts'
+import { checkPage, copiesOf } from './copies-report.ts'
+import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
+
+type RequestType = keyof FileRequests
+type FileRequest = {
+  [Type in RequestType]: { readonly type: Type } & FileRequests[Type][0]
+}[RequestType]
+
+const QUEUED_MAX = 32
+
+const isKey: Shape<string> = (value): value is string => isObjectKey(value) && value !== ''
+const TEXT = [`text of at most ${OBJECT_KEY_BYTES_MAX} bytes`, isObjectKey] as const
+const FIELDS = {
+  bucket: [BUCKET_NAME_RULE, isBucketName],
+  key: [`text of 1 to ${OBJECT_KEY_BYTES_MAX} bytes`, isKey],
+  keys: [
+    `a list of at most ${BATCH_MAX} keys of 1 to ${OBJECT_KEY_BYTES_MAX} bytes`,
+    listOf(isKey, BATCH_MAX),
+  ],
+  prefix: TEXT,
+  delimiter: TEXT,
+  after: TEXT,
+  user: TEXT,
+  isPublic: ['true or false', flag],
+  size: ['a number of bytes, or null', orNull(integer(0))],
+  mediaType: [
+    'a media type such as text/plain',
+    (value: unknown) => typeof value === 'string' && isMediaType(value),
+  ],
+  md5: ['an MD5 in hex', hex(32)],
+} as const
+
+export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof FIELDS)[]>> = {
+  buckets: [],
+  createBucket: ['bucket', 'isPublic'],
+  setPublic: ['bucket', 'isPublic'],
+  deleteBucket: ['bucket'],
+  list: ['bucket', 'prefix', 'delimiter', 'after'],
+  remove: ['bucket', 'keys'],
+  where: ['bucket', 'key'],
+  create: ['bucket', 'key', 'size', 'mediaType'],
+  write: [],
+  commit: ['md5'],
+  open: ['bucket', 'key'],
+  read: [],
+  credentials: ['user'],
+  check: ['bucket', 'after'],
+  resumeCollection: [],
+}
+
+export interface SessionParts {
+  readonly store: ObjectStore
+  readonly caller: Caller
+  /** Whether the client is an administrator in this node's applied state. */
+  readonly isAdmin: () => boolean
+  readonly credentialsOf: (user: string) => Promise<FileRequests['credentials'][1]>
+}
+
+export class FileSession {
+  readonly #parts: SessionParts
+  readonly #order = new Semaphore(1)
+  #queued = 0
+  #transfer: PiecewiseUpload | PiecewiseDownload | null = null
+
+  constructor(parts: SessionParts) {
+    this.#parts = parts
+  }
+
+  /** Takes and returns a Message. Any failure ends the transfer, so that no piece can be skipped. */
+  async request(message: Uint8Array): Promise<Uint8Array> {
+    if (this.#queued >= QUEUED_MAX) {
+      this.#begin(null)
+      throw new ObjectError(
+        'SlowDown',
+        `a connection may have at most ${QUEUED_MAX} open requests for files; wait for their answers`,
+      )
+    }
+    // The caller's bytes are a view of a buffer that may be reused.
+    const { head, body } = decodeMessage(new Uint8Array(message))
+    this.#queued++
+    return this.#order.run(async () => {
+      try {
+        const answer = await this.#run(checked(head), body)
+        return answer instanceof Uint8Array
+          ? encodeMessage(null, answer)
+          : encodeMessage(answer ?? null)
+      } catch (error) {
+        this.#begin(null)
+        throw error
+      } finally {
+        this.#queued--
+      }
+    })
+  }
+
+  close(): void {
+    void this.#order.run(async () => this.#begin(null))
+  }
+
+  #begin(transfer: PiecewiseUpload | PiecewiseDownload | null): void {
+    this.#transfer?.close()
+    this.#transfer = transfer
+  }
+
+  #current<Transfer>(kind: new (...args: never[]) => Transfer): Transfer {
+    if (this.#transfer instanceof kind) return this.#transfer
+    throw new ObjectError(
+      'InvalidRequest',
+      'the transfer has ended, after a failure or a lost connection; begin it again',
+    )
+  }
+
+  async #run(request: FileRequest, body: Uint8Array): Promise<unknown> {
+    const { store, caller } = this.#parts
+    switch (request.type) {
+      case 'buckets':
+        return store.buckets(caller)
+      case 'createBucket':
+        return store.createBucket(caller, request.bucket, { isPublic: request.isPublic })
+      case 'setPublic':
+        return store.change(caller, {
+          type: 'configureBucket',
+          bucket: request.bucket,
+          settings: request.isPublic ? { isPublic: true } : { isPublic: false, isListable: false },
+        })
+      case 'deleteBucket':
+        return store.change(caller, { type: 'deleteBucket', bucket: request.bucket })
+      case 'list': {
+        const { entries, prefixes, next } = await store.list(caller, {
+          ...request,
+          limit: PAGE_ENTRIES_MAX,
+        })
+        return {
+          files: entries.map((one) => infoOf(one.key, one)),
+          prefixes,
+          next: next?.key ?? null,
+        }
+      }
+      case 'remove':
+        return store.change(caller, {
+          type: 'delete',
+          bucket: request.bucket,
+          objects: request.keys.map((key) => ({ key, condition: {} })),
+        })
+      case 'where': {
+        const object = await store.read(caller, 'read', request, (catalog) =>
+          found(catalog.object(request.bucket, request.key), 'NoSuchKey'),
+        )
+        return {
+          ...infoOf(request.key, object),
+          isInline: object.isInline,
+          copies: await copiesOf(store.host, object.extents),
+        }
+      }
+      case 'create': {
+        const { bucket, key, mediaType } = request
+        await store.read(caller, 'write', request, () => {})
+        const attributes = {
+          headers: mediaType === '' ? [] : [['content-type', mediaType] as const],
+        }
+        return this.#begin(
+          new PiecewiseUpload(request, (payload) =>
+            store.put(caller, { bucket, key, attributes, condition: {} }, payload),
+          ),
+        )
+      }
+      case 'write':
+        return this.#current(PiecewiseUpload).write(body)
+      case 'commit': {
+        const upload = this.#current(PiecewiseUpload)
+        const content = await upload.commit(request.md5)
+        this.#begin(null)
+        return infoOf(upload.key, content)
+      }
+      case 'open': {
+        const open = await store.open(caller, request)
+        this.#begin(new PiecewiseDownload(open))
+        return infoOf(request.key, open.object)
+      }
+      case 'read':
+        return this.#current(PiecewiseDownload).read()
+      default:
+        return this.#runAsAdmin(request)
+    }
+  }
+
+  async #runAsAdmin(
+    request: FileRequest & { readonly type: 'credentials' | 'check' | 'resumeCollection' },
+  ): Promise<unknown> {
+    const { store, caller, isAdmin, credentialsOf } = this.#parts
+    await store.host.catchUp()
+    if (!isAdmin())
+      throw new ObjectError(
+        'AccessDenied',
+        'this needs the admin role; connect with the topic or the admin token',
+      )
+    if (request.type === 'credentials') return credentialsOf(request.user)
+    if (request.type === 'check') return checkPage(store, caller, request)
+    return void (await propose(store.host, { type: 'resumeCollection' }))
+  }
+}
+
+function checked(head: unknown): FileRequest {
+  const request = isObject(head) ? head : {}
+  const types = Object.keys(REQUEST_FIELDS) as RequestType[]
+  const type = types.find((one) => one === request.type)
+  if (type === undefined) throw invalid('"type"', `one of ${types.join(', ')}`, request.type)
+  for (const name of REQUEST_FIELDS[type]) {
+    const [required, fits] = FIELDS[name]
+    if (!fits(request[name])) throw invalid(`"${name}"`, required, request[name])
+  }
+  return request as FileRequest
+}
+
+function infoOf(key: string, { size, etag, modifiedMs }: Content): FileInfo {
+  return { key, size, etag, modifiedMs }
+}

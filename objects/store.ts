@@ -1,0 +1,250 @@
+/** The object store as its front ends see it. Every read and write is linearizable and checked against the caller's grants. It knows no HTTP. */
+import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
+import type { Catalog, StoredObject } from './catalog/catalog.ts'
+import {
+  type Change,
+  decodeOutcomes,
+  encodeChange,
+  isChange,
+  type Outcome,
+  type Source,
+} from './catalog/changes.ts'
+import { type Condition, failureOf } from './catalog/conditions.ts'
+import { allowsChange, covers, touches } from './catalog/grants.ts'
+import { type ListRequest, listObjects, type Page } from './catalog/listing.ts'
+import type { ObjectPath } from './catalog/objects.ts'
+import { fitsShare } from './catalog/objects.ts'
+import {
+  type Attributes,
+  type BucketSettings,
+  type Content,
+  INLINE_BYTES_MAX,
+  isContent,
+  KEYS,
+  type ObjectSummary,
+} from './catalog/records.ts'
+import { type ByteRange, Copies } from './chunks/copies.ts'
+import { type Bytes, Transfers } from './chunks/transfers.ts'
+import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
+import type { Caller, Host } from './host.ts'
+
+/** The data of a PUT or a part. */
+export interface Payload {
+  /** The size, if it is known before the data is read. */
+  readonly size: number | null
+  /** The iteration throws if the data is short or wrong, at the latest before it ends. */
+  readonly bytes: Bytes
+  /** Describes the data once it is read. */
+  digest(): Omit<Content, 'modifiedMs'>
+}
+
+export interface PutRequest extends ObjectPath {
+  readonly attributes: Attributes
+  readonly condition: Condition
+  readonly source?: Source
+}
+
+/** An object whose data stays readable until `close`, even if it is replaced or deleted. */
+export interface OpenObject {
+  readonly object: StoredObject
+  read(range?: ByteRange): Bytes
+  /** Call it once. */
+  close(): void
+}
+
+export class ObjectStore {
+  readonly host: Host
+  readonly copies: Copies
+  readonly transfers: Transfers
+
+  constructor(host: Host) {
+    this.host = host
+    this.copies = new Copies(host)
+    this.transfers = new Transfers(host, this.copies)
+  }
+
+  /** The time for a new object. It has whole seconds, because HTTP dates do. */
+  timestamp(): number {
+    return Math.floor(this.host.wallClockMs() / 1000) * 1000
+  }
+
+  /** Runs `look` on the current catalog, if the bucket exists and the caller has this access to all keys that begin with `key`. */
+  async read<T>(
+    caller: Caller,
+    access: 'read' | 'write',
+    path: ObjectPath,
+    look: (catalog: Catalog) => T,
+  ): Promise<T> {
+    return this.#readIf(
+      path.bucket,
+      () => covers(caller.rights()[access], path.bucket, path.key),
+      look,
+    )
+  }
+
+  /** Throws unless the bucket exists and the caller may read some of it. */
+  requireBucket(caller: Caller, bucket: string): Promise<void> {
+    return this.#readIf(
+      bucket,
+      (catalog) =>
+        touches(caller.rights().read, bucket) || catalog.bucket(bucket)?.isListable === true,
+      () => {},
+    )
+  }
+
+  async buckets(caller: Caller): Promise<BucketInfo[]> {
+    await this.host.catchUp()
+    const { read } = caller.rights()
+    const visible = (await this.host.read((catalog) => catalog.buckets())).filter(({ name }) =>
+      touches(read, name),
+    )
+    // The counts would tell of objects outside a grant on a prefix.
+    return visible.map((one) =>
+      covers(read, one.name, '') ? one : { ...one, objects: null, bytes: null },
+    )
+  }
+
+  async createBucket(caller: Caller, bucket: string, settings: BucketSettings): Promise<void> {
+    if (!isBucketName(bucket))
+      throw invalid('the name of a bucket', BUCKET_NAME_RULE, bucket, 'InvalidBucketName')
+    // Tools such as rclone create the bucket before they upload, and go on only if it exists. So a user with a grant on a prefix is told that.
+    if ((await this.buckets(caller)).some(({ name }) => name === bucket))
+      throw errorOfOutcome('BucketAlreadyOwnedByYou')
+    await this.change(caller, {
+      type: 'createBucket',
+      bucket,
+      settings,
+      store: this.host.randomId(),
+      createdMs: this.timestamp(),
+    })
+  }
+
+  list(caller: Caller, request: ListRequest): Promise<Page<ObjectSummary>> {
+    const { bucket, prefix } = request
+    const isAllowed = (catalog: Catalog): boolean =>
+      covers(caller.rights().read, bucket, prefix) || catalog.bucket(bucket)?.isListable === true
+    return this.#readIf(bucket, isAllowed, (catalog) => listObjects(catalog, request))
+  }
+
+  open(caller: Caller, { bucket, key }: ObjectPath): Promise<OpenObject> {
+    const isAllowed = (catalog: Catalog): boolean =>
+      covers(caller.rights().read, bucket, key) ||
+      catalog.bucket(bucket)?.isPublic === true ||
+      catalog.object(bucket, key)?.attributes.isPublic === true
+    return this.#readIf(bucket, isAllowed, (catalog) => {
+      const object = found(catalog.object(bucket, key), 'NoSuchKey')
+      const read = (range = { start: 0, end: object.size }): Bytes =>
+        object.isInline
+          ? [object.inline.subarray(range.start, range.end)]
+          : this.#readWhile(isAllowed, object, range)
+      return { object, read, close: this.copies.pin(object.extents.map(({ blob }) => blob)) }
+    })
+  }
+
+  /** Stores an object. A small one goes into the log, unless such objects have filled their share of the state. */
+  async put(caller: Caller, request: PutRequest, payload: Payload): Promise<Content> {
+    const contentOf = (): Content => ({ ...payload.digest(), modifiedMs: this.timestamp() })
+    let { bytes } = payload
+    if (payload.size !== null && payload.size <= INLINE_BYTES_MAX) {
+      const inline = await gather(bytes)
+      const content = contentOf()
+      if (await this.#putInline(caller, { ...request, content }, inline)) return content
+      bytes = [inline]
+    }
+    // This check only spares a hopeless upload. The state machine decides.
+    const failure = await this.read(caller, 'write', request, (catalog) =>
+      failureOf(request.condition, catalog.summary(request.bucket, request.key)),
+    )
+    requireDone(failure ?? 'done')
+    return this.transfers.write(bytes, async (blob) => {
+      const content = contentOf()
+      await this.change(caller, { type: 'putBlob', ...request, content, blob })
+      return content
+    })
+  }
+
+  /** Copies an object without moving its chunks. `request.source` must name the version of `object`. */
+  async copy(
+    caller: Caller,
+    request: Required<PutRequest>,
+    object: StoredObject,
+  ): Promise<Content> {
+    const content = { ...isContent.pick(object), modifiedMs: this.timestamp() }
+    if (object.isInline)
+      return this.put(caller, request, {
+        size: object.size,
+        bytes: [object.inline],
+        digest: () => content,
+      })
+    await this.change(caller, { type: 'copy', ...request, content, extents: object.extents })
+    return content
+  }
+
+  /** Makes a change, or throws why it was refused. */
+  async change(caller: Caller, change: Change): Promise<void> {
+    for (const outcome of await this.attempt(caller, change)) requireDone(outcome)
+  }
+
+  /** Returns the outcomes of a change. A change that is refused as a whole has one. */
+  async attempt(caller: Caller, change: Change, inline?: Uint8Array): Promise<Outcome[]> {
+    if (!allowsChange(caller.rights(), change)) {
+      // This node may not have applied a new grant yet.
+      await this.host.catchUp()
+      if (!allowsChange(caller.rights(), change)) throw errorOfOutcome('AccessDenied')
+    }
+    if ('bucket' in change && !isBucketName(change.bucket)) throw errorOfOutcome('NoSuchBucket')
+    if (!isChange(change)) throw errorOfOutcome('malformed')
+    const operation = encodeChange(change, inline)
+    return decodeOutcomes(await this.host.write(caller.enclose?.(operation) ?? operation))
+  }
+
+  /** Returns false if the share of inline objects is full. */
+  async #putInline(
+    caller: Caller,
+    request: PutRequest & { readonly content: Content },
+    inline: Uint8Array,
+  ): Promise<boolean> {
+    const { shareBytes } = this.host.settings()
+    if (!(await this.host.read((catalog) => fitsShare(catalog, { ...request, shareBytes }))))
+      return false
+    const [outcome = 'malformed'] = await this.attempt(
+      caller,
+      { type: 'putInline', ...request, shareBytes },
+      inline,
+    )
+    if (outcome !== 'share-full') requireDone(outcome)
+    return outcome === 'done'
+  }
+
+  async #readIf<T>(
+    bucket: string,
+    isAllowed: (catalog: Catalog) => boolean,
+    look: (catalog: Catalog) => T,
+  ): Promise<T> {
+    await this.host.catchUp()
+    return this.host.read((catalog) => {
+      if (!isAllowed(catalog)) throw errorOfOutcome('AccessDenied')
+      if (!catalog.has(KEYS.bucket(bucket))) throw errorOfOutcome('NoSuchBucket')
+      return look(catalog)
+    })
+  }
+
+  /** Ends a download when its caller loses the grant. */
+  async *#readWhile(
+    isAllowed: (catalog: Catalog) => boolean,
+    object: StoredObject,
+    range: ByteRange,
+  ): AsyncGenerator<Uint8Array> {
+    for await (const bytes of this.transfers.read(object.extents, range)) {
+      if (!object.attributes.isPublic && !(await this.host.read(isAllowed)))
+        throw errorOfOutcome('AccessDenied')
+      yield bytes
+    }
+  }
+}
+
+export async function gather(bytes: Bytes): Promise<Buffer> {
+  const pieces: Uint8Array[] = []
+  for await (const piece of bytes) pieces.push(piece)
+  return Buffer.concat(pieces)
+}

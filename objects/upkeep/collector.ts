@@ -1,0 +1,42 @@
+/** Makes the catalog forget blobs that nothing can use any more. Repair then deletes their files. */
+import { BATCH_MAX } from '../catalog/changes.ts'
+import type { StoreRecord } from '../catalog/records.ts'
+import type { Copies } from '../chunks/copies.ts'
+import { type Host, propose } from '../host.ts'
+
+/** Ends the pending blobs that this node no longer writes. The leader also ends those of former members. */
+export async function abandonLeftovers(host: Host, writing: ReadonlySet<string>): Promise<void> {
+  const blobs = await host.read((catalog) => {
+    const { self, isLeader, members } = host.view()
+    return catalog
+      .pendingBlobs()
+      .filter(({ blob, writer }) =>
+        writer === self
+          ? !writing.has(blob)
+          : isLeader && !members.some(({ memberId }) => memberId === writer),
+      )
+      .map(({ blob }) => blob)
+  })
+  if (blobs.length > 0)
+    await propose(host, { type: 'abandonBlobs', blobs: blobs.slice(0, BATCH_MAX) })
+}
+
+/** On the leader, frees the garbage blobs that no member is reading. It waits for a member that is out of reach until that is marked as away. */
+export async function freeGarbage(host: Host, copies: Copies): Promise<void> {
+  for (let after = ''; host.view().isLeader; ) {
+    const { garbage, store } = await host.read((catalog) => ({
+      garbage: catalog.garbage(after, BATCH_MAX),
+      store: catalog.store as StoreRecord,
+    }))
+    const asked = host
+      .view()
+      .members.filter(({ memberId, isReachable }) => isReachable || !store.away.includes(memberId))
+    if (garbage.length === 0 || asked.some(({ isReachable }) => !isReachable)) return
+    const pinned = new Set(
+      (await Promise.all(asked.map(({ memberId }) => copies.pinnedOn(memberId, garbage)))).flat(),
+    )
+    const blobs = garbage.filter((blob) => !pinned.has(blob))
+    if (blobs.length > 0) await propose(host, { type: 'freeBlobs', blobs })
+    after = garbage.at(-1) as string
+  }
+}

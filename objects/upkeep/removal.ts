@@ -1,0 +1,40 @@
+/** Keeps an operator from removing the member that has the last reachable copy of a chunk. */
+import { lastCopiesOn } from '../catalog/blobs.ts'
+import { reachableIds } from '../chunks/placement.ts'
+import { ObjectError } from '../errors.ts'
+import { type Host, propose } from '../host.ts'
+
+/** How long a removal waits for repair. It is half of the time that a client waits by default. */
+const WAIT_MS = 5000
+const POLL_MS = 250
+
+/** Runs `remove` once every chunk of the member has a copy elsewhere. The mark in the catalog keeps two removals from relying on each other. */
+export async function removeSafely<T>(
+  host: Host,
+  { member, isDryRun }: { readonly member: number; readonly isDryRun: boolean },
+  remove: () => Promise<T>,
+): Promise<T> {
+  for (const endMs = host.nowMs() + WAIT_MS; ; await host.sleep(POLL_MS)) {
+    await host.catchUp()
+    const change = { type: 'leave', member, reachable: reachableIds(host.view().members) } as const
+    const count = await host.read((catalog) => lastCopiesOn(catalog, change))
+    if (count === 0 && isDryRun) return remove()
+    if (count === 0 && (await propose(host, change)) === 'done') break
+    if (count === 0 || host.nowMs() < endMs) continue
+    const remedy = change.reachable.includes(member)
+      ? 'Start the members that are down, or wait for repair (`raft-p2p status` shows the missing copies), and try again'
+      : 'Start it again, so that they are copied'
+    throw new ObjectError(
+      'InvalidRequest',
+      `member ${member} has the only reachable copy of ${count} chunks of objects, so it was not removed. ${remedy}. To give those objects up, use \`members remove --lose-data\``,
+    )
+  }
+  try {
+    return await remove()
+  } catch (error) {
+    // If the removal may still be applied, or this write fails, the leader clears the mark later (member-marks.ts).
+    if ((error as { maybeApplied?: boolean }).maybeApplied === false)
+      await propose(host, { type: 'mark', member, mark: 'leaving', isSet: false }).catch(() => {})
+    throw error
+  }
+}

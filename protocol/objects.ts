@@ -1,0 +1,135 @@
+/** What clients and nodes agree on about buckets and objects, apart from the S3 API itself. Pure. */
+import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
+import { ByteReader, ByteWriter, orNull } from './bytes.ts'
+
+export const OBJECTS_LEVEL = 3
+/** The operation code of a change of the object catalog. Only a node makes such operations, and it refuses them from clients. */
+export const OBJECTS_CODE = 25
+/** The name of the admin operation that carries the requests of `raft-p2p files` and `raft-p2p bucket`, each as a message. */
+export const FILES_OPERATION = 'files'
+/** The most bytes of a file in one such request or answer. */
+export const FILE_PIECE_BYTES = 256 * 1024
+
+/** A JSON value followed by raw bytes. It is encoded as u32 length of the JSON, the JSON in ASCII, the bytes. */
+export interface Message<Head = unknown> {
+  readonly head: Head
+  readonly body: Uint8Array
+}
+
+export function encodeMessage(head: unknown, body: Uint8Array = new Uint8Array(0)): Uint8Array {
+  const json = encodeAsciiJson(head)
+  return new ByteWriter(4 + json.length + body.length).bytes(json).raw(body).finish()
+}
+
+/** The head of a malformed message is undefined. The body is a view of `bytes`. */
+export function decodeMessage(bytes: Uint8Array): Message {
+  const reader = new ByteReader(bytes)
+  const json = orNull(() => reader.bytes())
+  return { head: json === null ? undefined : decodeAsciiJson(json), body: reader.rest() }
+}
+
+export const BUCKET_NAME_RULE =
+  '3 to 63 lower-case letters, digits, hyphens and single dots, with a letter or digit at each end and around each dot, and no IP address'
+
+export function isBucketName(name: unknown): name is string {
+  return (
+    typeof name === 'string' &&
+    /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) &&
+    !/\.[.-]|-\.|^\d+(\.\d+){3}$/.test(name)
+  )
+}
+
+/** The objects that a caller may read and write, as prefixes of `bucket/key` in packed UTF-8. */
+export type ObjectRights = Readonly<Record<'read' | 'write', readonly string[]>>
+
+export interface BucketInfo {
+  readonly name: string
+  readonly createdMs: number
+  /** Whether anybody may read its objects without credentials. */
+  readonly isPublic: boolean
+  /** These two are null for a caller that may read only a part of the bucket. */
+  readonly objects: number | null
+  readonly bytes: number | null
+}
+
+interface Path {
+  readonly bucket: string
+  readonly key: string
+}
+
+export interface FileInfo {
+  readonly key: string
+  readonly size: number
+  /** The MD5 in hex, unless the object was uploaded in parts: then it contains a hyphen. */
+  readonly etag: string
+  readonly modifiedMs: number
+}
+
+/** An object of which some chunks have no reachable copy. */
+export interface DamagedFile extends Path {
+  readonly missingChunks: number
+  /** The members that are out of reach and have copies of them. */
+  readonly holders: readonly number[]
+}
+
+/**
+ * The requests of FILES_OPERATION by their `type`, each with its arguments and its answer. A connection's requests run in their order, and it has
+ * one transfer at a time: `create`, `write` and `commit`, or `open` and `read`. The next transfer, or the end of the connection, ends the last.
+ */
+export interface FileRequests {
+  buckets: [object, readonly BucketInfo[]]
+  createBucket: [{ readonly bucket: string; readonly isPublic: boolean }, null]
+  setPublic: [{ readonly bucket: string; readonly isPublic: boolean }, null]
+  deleteBucket: [{ readonly bucket: string }, null]
+  /** `next` is the `after` of the next page. */
+  list: [
+    {
+      readonly bucket: string
+      readonly prefix: string
+      readonly delimiter: string
+      readonly after: string
+    },
+    {
+      readonly files: readonly FileInfo[]
+      readonly prefixes: readonly string[]
+      readonly next: string | null
+    },
+  ]
+  /** It takes at most 1,000 keys, and an absent one is no error. */
+  remove: [{ readonly bucket: string; readonly keys: readonly string[] }, null]
+  /** `copies` counts the chunks by the members that hold them. An inline object has no chunks: it is in the state of every member. */
+  where: [
+    Path,
+    FileInfo & {
+      readonly isInline: boolean
+      readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]
+    },
+  ]
+  /** `size` is null if it is not known yet. */
+  create: [Path & { readonly size: number | null; readonly mediaType: string }, null]
+  /** The body of the request is the next piece. */
+  write: [object, null]
+  commit: [{ readonly md5: string }, FileInfo]
+  open: [Path, FileInfo]
+  /** The body of the answer is the next piece, and is empty at the end. */
+  read: [object, null]
+  /** This and the following need the admin role. `endpoints` are the S3 addresses of the reachable members. */
+  credentials: [
+    { readonly user: string },
+    {
+      readonly accessKey: string
+      readonly secretKey: string
+      readonly endpoints: readonly string[]
+    },
+  ]
+  /** Checks one page of a bucket. */
+  check: [
+    { readonly bucket: string; readonly after: string },
+    {
+      readonly checked: number
+      readonly damaged: readonly DamagedFile[]
+      readonly next: string | null
+    },
+  ]
+  resumeCollection: [object, null]
+}

@@ -11,8 +11,13 @@ export class MalformedError extends Error {
 /** Returns the error for a code that a decoder does not know. `what` names the field, such as `type of query`. */
 export function unknownCode(what: string, code?: number): MalformedError {
   return new MalformedError(
-    `unknown ${what}${code === undefined ? '' : ` (${code})`}: upgrade the receiving node or client if the sender is newer, or else check the sender's encoding`,
+    `unknown ${what}${code === undefined ? '' : ` (${code})`}, possibly from a newer version`,
   )
+}
+
+/** Returns the message for a binary request that a decoder has refused. The decoder's own text names only the faulty field. */
+export function invalidRequestText({ message }: MalformedError): string {
+  return `the client's request is invalid: ${message}. Correct the request, or use a client that matches the cluster's version and state machine`
 }
 
 /** Runs a decoder, and returns null instead of throwing MalformedError. */
@@ -210,7 +215,7 @@ export function encodeBriefly<T>(
 
 function outOfRange(value: number, bits: number): RangeError {
   return new RangeError(
-    `the value must be an unsigned integer of at most ${2 ** bits - 1}, but is ${value}`,
+    `a numeric argument, such as a revision, lease or limit, must be an unsigned integer of at most ${2 ** bits - 1}, but is ${value}`,
   )
 }
 

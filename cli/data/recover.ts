@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
 import { importDirectory } from '../../node/preview/import.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -122,7 +123,18 @@ async function importedStateOf(
   clusterId: string,
 ): Promise<OldState> {
   const machine = await machineFor(invocation, null, 'any-version')
-  return importDirectory(nodeDisk, { path, storageId, clusterId }, { machine, ...LIMITS })
+  try {
+    return await importDirectory(nodeDisk, { path, storageId, clusterId }, { machine, ...LIMITS })
+  } catch (error) {
+    const isDamaged =
+      error instanceof StorageError &&
+      ['corrupt-log', 'corrupt-snapshot', 'storage-lost'].includes(error.code)
+    if (!isDamaged) throw error
+    // The default hint for these codes suggests --salvage, which cannot read the preview's data.
+    const hint =
+      'Run recover on another node of the old cluster, or restore a backup with: raft-p2p snapshot restore <file> --data <new directory>'
+    throw new CommandError(error.code, error.message, hint)
+  }
 }
 
 function summary(clusterId: string, old: OldState): string {

@@ -213,7 +213,7 @@ export class Call {
 
   /** Returns the error for an answer that cannot be decoded, because the cluster runs another state machine or version. */
   #unreadable({ message: detail }: MalformedError): RaftError {
-    const message = `the answer cannot be decoded, so the cluster may run another state machine or version: ${detail}`
+    const message = `the node's answer cannot be decoded: ${detail}. Check that the cluster runs the state machine that this call is for, and the same version of raft-p2p as this client`
     const maybeApplied = this.request.type === 'write'
     return new RaftError({ code: 'internal', message, retriable: false, maybeApplied })
   }

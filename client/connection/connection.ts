@@ -303,7 +303,8 @@ export class Connection {
       answers = readAnswers(bytesIn(data))
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
-      this.#end(notReached(`${this.url} does not speak this protocol: ${error.message}`))
+      const message = `${this.url} does not speak this protocol: ${error.message}. Check that it is the address of a raft-p2p node of this client's version`
+      this.#end(notReached(message))
       return
     }
     for (const answer of answers) {

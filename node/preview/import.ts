@@ -148,7 +148,7 @@ function applyEntry(
     if (kind === 'command') deduplication.command(payload, index, run)
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error
-    const what = `Entry ${index} of the log is not a valid command of the preview: ${error.message}.`
+    const what = `Entry ${index} of the preview's log is damaged: ${error.message}.`
     throw new StorageError('corrupt-log', what)
   }
 }

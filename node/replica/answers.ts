@@ -1,7 +1,7 @@
 /** Sends the result to the client or peer that made the request. Pure. */
 
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
-import { MalformedError } from '../../protocol/bytes.ts'
+import { invalidRequestText, MalformedError } from '../../protocol/bytes.ts'
 import { type ErrorCode, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
 import { DeniedError } from '../../protocol/users.ts'
 import type { ForwardReply } from '../frames.ts'
@@ -46,7 +46,7 @@ export function answerOf(
   try {
     return { ok: true, index: state.index, body: state.query(query, logTimeMs) }
   } catch (error) {
-    if (error instanceof MalformedError) return failed('bad-request', error.message)
+    if (error instanceof MalformedError) return failed('bad-request', invalidRequestText(error))
     if (error instanceof DeniedError) return failed('unauthorised', error.message)
     throw error
   }

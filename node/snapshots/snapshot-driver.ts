@@ -59,6 +59,13 @@ export interface Restored {
 
 /** The alarm for a snapshot that cannot be read back, or a state that cannot be serialised. */
 const UNREADABLE = 'snapshot-unreadable'
+/** Advice for damage that does not stop the node. For damage that does, see damage-remedy.ts. */
+const ADVICE = {
+  atStart: 'This node tries an older snapshot or its log instead. Check its disk.',
+  fetched:
+    "This node fetches a snapshot again. If this repeats, check its disk and the sender's, and that both run the same version and state machine.",
+  sent: 'This node takes a new snapshot if it needs one. Check its disk.',
+}
 /** At this multiple of `snapshotEntries` a snapshot is due however small the entries are, because each entry has a fixed memory overhead. */
 const ENTRIES_MAX_TIMES = 4
 /** The retry delay doubles this many times: from 10 s to 21 minutes with the default `snapshotRetryMs`. */
@@ -129,7 +136,11 @@ export class SnapshotDriver {
       retryTicks: ticks(limits.snapshotRetryMs),
       began: () => this.#removeUnneeded(),
       loaded: (loaded, info) => this.#loaded(loaded, info),
-      failed: (error) => this.#failed(error, 'snapshot.not-installed'),
+      failed: (error) => {
+        const isDamaged = error.code === 'corrupt-snapshot'
+        const message = isDamaged ? withAdvice(error, ADVICE.fetched) : error.message
+        this.#failed({ code: error.code, message }, 'snapshot.not-installed')
+      },
     })
   }
 
@@ -155,8 +166,8 @@ export class SnapshotDriver {
     const parts = {
       ...{ storage, clusterId, recovered: logStorage.recovered },
       restorer: () => restorer('state'),
-      damaged: ({ index }: SnapshotInfo, { message: reason }: StorageError) =>
-        note('warn', 'snapshot.unreadable', { index, reason }),
+      damaged: ({ index }: SnapshotInfo, error: StorageError) =>
+        note('warn', 'snapshot.unreadable', { index, reason: withAdvice(error, ADVICE.atStart) }),
     }
     this.#cancelRestoring = loadNewest(parts, (result) => {
       if (result === null) return done({ snapshot: null, applied: null })
@@ -220,9 +231,9 @@ export class SnapshotDriver {
   }
 
   /** Called when a follower needs an entry that cannot be read from this disk. Once the log is compacted beyond it, the follower gets a snapshot. */
-  replaceUnreadable(index: Index, { message: reason }: StorageError): void {
+  replaceUnreadable(index: Index, error: StorageError): void {
     if (this.#replica === null || this.#isClosed || index <= this.#unreadableIndex) return
-    this.#parts.note('warn', 'log.unreadable', { index, reason })
+    this.#parts.note('warn', 'log.unreadable', { index, reason: withAdvice(error, ADVICE.sent) })
     this.#unreadableIndex = index
     this.#compact(this.#replica)
   }
@@ -421,8 +432,7 @@ export class SnapshotDriver {
     this.#removeUnneeded()
   }
 
-  #failed(error: StorageError, event: string): void {
-    const { code, message } = error
+  #failed({ code, message }: Pick<StorageError, 'code' | 'message'>, event: string): void {
     // An I/O error ends the node: after a failed fsync the content of other files is unknown too.
     if (code === 'io') return this.#parts.fatal(code, message)
     this.#restTicks = Math.ceil(this.#parts.limits.snapshotRetryMs / this.#parts.tickMs)
@@ -435,6 +445,13 @@ export class SnapshotDriver {
   #broken(info: SnapshotInfo, error: StorageError): void {
     mark('snapshots: a snapshot cannot be read for sending')
     this.#needsAnother ||= info.checksum === this.#newest?.checksum
-    this.#parts.note('warn', 'snapshot.unreadable', { index: info.index, reason: error.message })
+    this.#parts.note('warn', 'snapshot.unreadable', {
+      index: info.index,
+      reason: withAdvice(error, ADVICE.sent),
+    })
   }
+}
+
+function withAdvice({ message }: StorageError, advice: string): string {
+  return `${message.replace(/\.$/, '')}. ${advice}`
 }

@@ -305,9 +305,7 @@ export function loadState(
       let loaded: Loaded | null = null
       attempt(() => {
         if (snapshot === null)
-          throw new MalformedError(
-            'the members and settings in the snapshot are damaged; docs/operating/recover.md says how to replace damaged data',
-          )
+          throw new MalformedError('its members and settings cannot be decoded')
         loaded = { snapshot, applied: restorer.finish() }
       })
       done(loaded ?? unreadable(info, problem ?? 'no reason'))
@@ -358,7 +356,7 @@ export function loadNewest(
 function unreadable(info: SnapshotInfo, why: string): StorageError {
   return new StorageError(
     'corrupt-snapshot',
-    `The snapshot at index ${info.index} in this node's data directory cannot be read: ${why}`,
+    `The snapshot at index ${info.index} in this node's data directory is damaged, or does not fit its state machine: ${why}`,
   )
 }
 

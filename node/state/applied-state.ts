@@ -388,9 +388,7 @@ export class AppliedState {
       write: (piece) => {
         const part = piece[0] ?? META
         if (part < at || (part === META) !== (meta === null)) {
-          throw new MalformedError(
-            `the snapshot is damaged: a piece of part ${part} is out of order`,
-          )
+          throw new MalformedError(`a piece of part ${part} is out of order`)
         }
         at = part
         const rest = part === MACHINE && machine.borrows ? piece.subarray(1) : piece.slice(1)
@@ -400,7 +398,7 @@ export class AppliedState {
         else if (joiner !== undefined) joiner.write(rest)
         else
           throw new MalformedError(
-            `the snapshot is damaged: the part of a piece must be 0 to ${joiners.length}, but is ${part}`,
+            `the part of a piece must be 0 to ${joiners.length}, but is ${part}`,
           )
       },
       finish: () => {
@@ -548,12 +546,12 @@ function joined(
   const { sessions, keys, machine } = parts
   if (sessions.count !== meta.sessions) {
     throw new MalformedError(
-      `the snapshot is damaged: its metadata lists ${meta.sessions} sessions, but it holds ${sessions.count}`,
+      `its metadata lists ${meta.sessions} sessions, but it holds ${sessions.count}`,
     )
   }
   if (keys.count !== meta.keys) {
     throw new MalformedError(
-      `the snapshot is damaged: its metadata lists ${meta.keys} idempotency keys, but it holds ${keys.count}`,
+      `its metadata lists ${meta.keys} idempotency keys, but it holds ${keys.count}`,
     )
   }
   const { index, maxStateBytes, featureLevel = 1 } = meta

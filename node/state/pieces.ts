@@ -74,7 +74,7 @@ export class PieceJoiner {
   write(piece: Uint8Array): void {
     if (piece.length > PIECE_BYTES_MAX) {
       throw new MalformedError(
-        `the snapshot is damaged: a piece must have at most ${PIECE_BYTES_MAX} bytes, but has ${piece.length}`,
+        `a piece must have at most ${PIECE_BYTES_MAX} bytes, but has ${piece.length}`,
       )
     }
     const reader = new ByteReader(piece)
@@ -89,9 +89,7 @@ export class PieceJoiner {
     switch (type) {
       case WHOLE:
         if (reader.remaining === 0)
-          throw new MalformedError(
-            'the snapshot is damaged: a piece must hold a record, but is empty',
-          )
+          throw new MalformedError('a piece must hold a record, but is empty')
         while (reader.remaining > 0) this.#record(reader.bytes())
         return
       case FIRST:
@@ -99,9 +97,7 @@ export class PieceJoiner {
       case MORE:
         return this.#append(reader.rest())
       default:
-        throw new MalformedError(
-          `the snapshot is damaged: the kind of a piece must be ${WHOLE} to ${MORE}, but is ${type}`,
-        )
+        throw new MalformedError(`the kind of a piece must be ${WHOLE} to ${MORE}, but is ${type}`)
     }
   }
 
@@ -113,7 +109,7 @@ export class PieceJoiner {
   #begin(bytes: number, first: Uint8Array): void {
     if (bytes + FIRST_HEADER_BYTES <= PIECE_BYTES_MAX || bytes > RECORD_BYTES_MAX) {
       throw new MalformedError(
-        `the snapshot is damaged: a large record must exceed one piece and have at most ${RECORD_BYTES_MAX} bytes, but claims ${bytes}`,
+        `a large record must exceed one piece and have at most ${RECORD_BYTES_MAX} bytes, but claims ${bytes}`,
       )
     }
     this.#large = { bytes, parts: [], missing: bytes }
@@ -124,7 +120,7 @@ export class PieceJoiner {
     const large = this.#large
     if (large === null || bytes.length > large.missing || bytes.length === 0) {
       throw new MalformedError(
-        `the snapshot is damaged: a piece must add 1 to ${large?.missing ?? 0} bytes to the large record, but adds ${bytes.length}`,
+        `a piece must add 1 to ${large?.missing ?? 0} bytes to the large record, but adds ${bytes.length}`,
       )
     }
     large.parts.push(bytes.slice())

@@ -3,7 +3,7 @@
  * The state machine must never be the first to see that a command is malformed or too large.
  */
 import { createHash } from 'node:crypto'
-import { equalBytes, MalformedError } from '../../../protocol/bytes.ts'
+import { equalBytes, invalidRequestText, MalformedError } from '../../../protocol/bytes.ts'
 import {
   type Command,
   decodeCommand,
@@ -71,7 +71,7 @@ export function checkCommand(
     requireHash(command)
     return command
   } catch (error) {
-    return asRefusal(error).body
+    return errorBodyOf(error)
   }
 }
 
@@ -105,7 +105,7 @@ export function refusalOf(check: () => void): ErrorBody | null {
     check()
     return null
   } catch (error) {
-    return asRefusal(error).body
+    return errorBodyOf(error)
   }
 }
 
@@ -116,6 +116,12 @@ export function wellFormed<T>(make: () => T): T {
   } catch (error) {
     throw asRefusal(error)
   }
+}
+
+/** As `asRefusal`, for a request that the client itself has encoded. */
+function errorBodyOf(error: unknown): ErrorBody {
+  if (error instanceof MalformedError) return refuse('bad-request', invalidRequestText(error)).body
+  return asRefusal(error).body
 }
 
 /** Converts an error that the client caused into a Refusal, and rethrows any other. */

@@ -4,7 +4,7 @@
  */
 
 import { decodeJson, encodeJson } from '../../../base/json.ts'
-import { ByteReader, MalformedError } from '../../../protocol/bytes.ts'
+import { ByteReader, invalidRequestText, MalformedError } from '../../../protocol/bytes.ts'
 import { FILES_OPERATION } from '../../../protocol/objects.ts'
 import {
   type Answer,
@@ -216,7 +216,7 @@ export class ClientConnection {
       requests = readRequests(new Uint8Array(frame.buffer, frame.byteOffset, frame.length))
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
-      this.#closeMalformed(error.message)
+      this.#closeMalformed(invalidRequestText(error))
       return
     }
     for (const request of requests) {
@@ -447,7 +447,11 @@ export class ClientConnection {
       this.send(
         errorAnswer(
           requestId,
-          error ?? errorBody('bad-request', 'the arguments are not valid JSON'),
+          error ??
+            errorBody(
+              'bad-request',
+              'the arguments of an admin operation must be JSON or empty, but are not valid JSON',
+            ),
         ),
       )
       return

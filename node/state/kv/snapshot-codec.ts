@@ -111,8 +111,7 @@ export function pieceWriter(
     } else last = readItems(keyspace, piece, { last, isKept })
   }
   const finish = (): void => {
-    if (at < END)
-      throw new MalformedError('the snapshot is damaged: its key-value state lacks its end record')
+    if (at < END) throw new MalformedError('its key-value state lacks its end record')
   }
   return { write, finish }
 }
@@ -180,6 +179,6 @@ function readEnd(keyspace: Keyspace, reader: ByteReader): void {
   keyspace.history.deletions = new Deletions(revision + 1)
   reader.end()
   if (count !== items) {
-    throw new MalformedError(`the snapshot is damaged: it lists ${count} items, but holds ${items}`)
+    throw new MalformedError(`it lists ${count} items, but holds ${items}`)
   }
 }

@@ -460,9 +460,7 @@ export class Sessions {
       while (reader.remaining > 0) {
         const type = reader.u8()
         if (isFirst !== (type === LAST_ID)) {
-          throw new MalformedError(
-            'the snapshot is damaged: the last session id must come first, and only once',
-          )
+          throw new MalformedError('the last session id must come first, and only once')
         }
         isFirst = false
         if (type === LAST_ID) sessions.#lastId = reader.u64()

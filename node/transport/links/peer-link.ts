@@ -175,7 +175,7 @@ export class PeerLink implements Link {
     this.#cancelTimer = clock.later(handshakeMs, () =>
       this.refuse(
         'handshake-timeout',
-        `the handshake did not finish within ${handshakeMs} ms (stage: ${this.#stage})`,
+        `the handshake did not finish within ${handshakeMs} ms (stage: ${this.#stage}): if the other side is one of your nodes, check its load and the network to it`,
       ),
     )
     this.#channel.start({
@@ -314,7 +314,11 @@ export class PeerLink implements Link {
     if (this.#stage === 'closed' || this.#stage === 'leaving') return
     const isProved = PROVED.has(this.#stage)
     if (isProved) this.#sendControl({ type: 'goodbye', reason })
-    this.#closeSoon(reason, detail)
+    const explained =
+      reason === 'malformed'
+        ? `the other side does not follow the peer protocol: ${detail}. If it is one of your nodes or clients, run the same version of raft-p2p on both sides; otherwise ignore or block it`
+        : detail
+    this.#closeSoon(reason, explained)
     // Before the topic proof, a malformed message or a timeout closes the connection at once, so that a stranger costs no more time.
     if (!isProved && (reason === 'malformed' || reason === 'handshake-timeout')) this.close()
   }
@@ -338,7 +342,7 @@ export class PeerLink implements Link {
     if (this.expectedKey !== null && nodeKey !== this.expectedKey) {
       return this.refuse(
         'wrong-key',
-        `another node answers there: ${nodeKey.slice(0, 8)}, but the address was dialled for ${this.expectedKey.slice(0, 8)}`,
+        `another node answers there: ${nodeKey.slice(0, 8)}, but the address was dialled for ${this.expectedKey.slice(0, 8)}. If this persists, check that the expected node runs and advertises its own address`,
       )
     }
     this.#stage = 'proof'

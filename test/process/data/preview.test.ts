@@ -160,4 +160,12 @@ preview('a node that never joined starts as it is', async () => {
   await started(previewDirectory('never-joined'), PREVIEW_TOPIC, '--expect', '1').ready()
 })
 
+preview('the hint for damaged data does not suggest --salvage, which would refuse it', async () => {
+  const data = previewDirectory('seeded')
+  truncateSync(join(data, 'wal/0000000026.wal'), 6000)
+  const { stderr } = await raft(['recover', '--data', data])
+  assert.match(stderr, 'Run recover on another node')
+  assert.not.match(stderr, '--salvage')
+})
+
 preview.run()

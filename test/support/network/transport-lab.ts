@@ -59,6 +59,7 @@ export class TestPeer<T extends Transport = Transport> {
   readonly nodeKey: string
   readonly options: TransportOptions
   readonly transport: T
+  lastRefusalDetail = ''
   readonly told: Told[] = []
   readonly frames: { readonly link: Link; readonly frame: PeerFrame }[] = []
   /** Set while a callback runs; another one may not start then. */
@@ -103,8 +104,11 @@ export class TestPeer<T extends Transport = Transport> {
       linkDown: (link, reason, last) =>
         once(() => this.told.push({ type: 'down', link, reason, last })),
       helloChanged: (link) => once(() => this.told.push({ type: 'hello', link })),
-      refused: ({ reason, clusterId }) =>
-        once(() => this.told.push({ type: 'refused', reason, clusterId })),
+      refused: ({ reason, clusterId, detail }) =>
+        once(() => {
+          this.told.push({ type: 'refused', reason, clusterId })
+          this.lastRefusalDetail = detail
+        }),
       oversized: ({ frame, bytes }) =>
         once(() => this.told.push({ type: 'oversized', frame, bytes })),
       frame: (link, frame) =>

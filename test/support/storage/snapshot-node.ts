@@ -106,6 +106,8 @@ export function follower(options: FollowerOptions = {}) {
   const machine = options.machine ?? new KvMachine()
   const own = { ...limits, ...options.limits }
   const alarms = new Map<string, string>()
+  /** The last `reason` that was logged for each event. */
+  const reasons = new Map<string, string>()
   const compacted: number[] = []
   /** What this node has sent of its own files. */
   const chunks: Uint8Array[] = []
@@ -135,7 +137,9 @@ export function follower(options: FollowerOptions = {}) {
       }
     },
     wake: () => {},
-    note: () => {},
+    note: (_level, event, fields) => {
+      if (fields && 'reason' in fields) reasons.set(event, String(fields.reason))
+    },
     fatal: (code) => assert.unreachable(code),
   })
   const settings = { self, machine, electionMs: 1000, heartbeatMs: 100, seed: 1, autopilot: null }
@@ -145,7 +149,7 @@ export function follower(options: FollowerOptions = {}) {
   )
   driver.attach(replica)
 
-  return { later, storage, info, leader, driver, replica, alarms, compacted, chunks }
+  return { later, storage, info, leader, driver, replica, alarms, reasons, compacted, chunks }
 }
 
 /** A node that has a snapshot at 20, and a log that begins there. */

@@ -236,8 +236,10 @@ export class Http2Session {
   }
 
   #fail(error: unknown): void {
-    if (error instanceof ConnectionError) this.#goAway(error.code, error.message)
-    else {
+    if (error instanceof ConnectionError) {
+      const message = `the node cannot accept this HTTP/2 traffic: ${error.message}. Check the client's gRPC library, and any proxy in between`
+      this.#goAway(error.code, message)
+    } else {
       this.#events.failed(error)
       this.#goAway('internal', '')
     }

@@ -362,7 +362,9 @@ ws('a malformed frame ends the client, and nothing of it is run', async () => {
     const client = await new TestClient(lab).open()
     client.socket.send(frame)
     assert.is(await client.closed(), 1002)
-    assert.is((await client.errorOf(0)).code, 'bad-request')
+    const { code, message } = await client.errorOf(0)
+    assert.is(code, 'bad-request')
+    assert.match(message, /^the client's request is invalid: .+ Correct the request/)
   }
   const mixed = await new TestClient(lab).open()
   const good = get('a')

@@ -82,6 +82,7 @@ hostile('a length alone, for which Noise would set memory aside', async () => {
   socket.send(Buffer.from([255, 255, 255]))
   await eventually('cut off', isClosed)
   assert.is(peer.refusals('malformed'), 1)
+  assert.match(peer.lastRefusalDetail, /does not follow the peer protocol: .+ same version/)
 })
 
 hostile('a WebSocket message larger than any honest one', async () => {

@@ -256,4 +256,9 @@ http2('a draining connection finishes its streams, refuses new ones, and ends', 
   )
 })
 
+http2('GOAWAY names the fault and what to check', async () => {
+  const peer = await new Peer().send(frame(PING, 0, 0, '00'))
+  assert.match(String(peer.of(GOAWAY)[0]), /HTTP\/2 traffic: .+ size .+ gRPC library/)
+})
+
 http2.run()

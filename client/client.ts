@@ -214,7 +214,7 @@ export async function connect(
     throw new RaftError({ code: 'unauthorised', message, retriable: false, maybeApplied: false })
   }
   if (options.signal?.aborted === true) {
-    const message = 'connecting was aborted'
+    const message = 'connecting was aborted by the "signal" that was given to connect'
     const cause: unknown = options.signal.reason
     throw new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false, cause })
   }
@@ -965,5 +965,10 @@ function asItIs(answer: CallResult): CallResult {
 function readJson({ body }: CallResult): unknown {
   const value = decodeJson(body)
   if (value !== undefined) return value
-  throw new RaftError(errorBody('internal', "the node's answer is not valid JSON"))
+  throw new RaftError(
+    errorBody(
+      'internal',
+      "the node's answer is not valid JSON: check that the node and this client have the same version of raft-p2p",
+    ),
+  )
 }

@@ -158,10 +158,14 @@ async function makeCandidate(disk: HostDisk, dataPath: string): Promise<Candidat
   // The error code does not help here, because libuv reports a missing directory as EACCES.
   if (disk.stat(`${dataPath}/${folder}`) === null) return null
   disk.remove(`${dataPath}/${folder}`)
-  throw new StorageError('io', `Could not make the lock in ${dataPath}: ${failure.message}`, {
-    path: `${dataPath}/${folder}`,
-    cause: failure,
-  })
+  throw new StorageError(
+    'io',
+    `Could not make the lock in ${dataPath}: ${failure.message}. The directory must be writable, on a file system that supports Unix sockets.`,
+    {
+      path: `${dataPath}/${folder}`,
+      cause: failure,
+    },
+  )
 }
 
 function listenIn(disk: HostDisk, path: string): Promise<LockSocket> {

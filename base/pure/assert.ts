@@ -8,5 +8,7 @@ export function invariant(condition: boolean, what: string): asserts condition {
 }
 
 export function unreachable(value: never): never {
-  throw new InvariantError(`unreachable: ${JSON.stringify(value)}`)
+  throw new InvariantError(
+    `unreachable: ${JSON.stringify(value)}. This is a bug in raft-p2p: report it`,
+  )
 }

@@ -83,7 +83,8 @@ export class DemoCluster {
   /** Kills the node with SIGKILL and waits for its exit. */
   async kill(name: string): Promise<void> {
     const node = this.#find(name)
-    if (node.state === 'killed') throw new CommandError('state', `${name} is not running`)
+    if (node.state === 'killed')
+      throw new CommandError('state', `only a live node can be killed, but ${name} is not running`)
     node.state = 'killed'
     node.child.kill('SIGKILL')
     await node.exited
@@ -92,7 +93,11 @@ export class DemoCluster {
   /** Freezes the node with SIGSTOP, which looks like a hung machine to the others. */
   pause(name: string): void {
     const node = this.#find(name)
-    if (node.state !== 'running') throw new CommandError('state', `${name} is ${node.state}`)
+    if (node.state !== 'running')
+      throw new CommandError(
+        'state',
+        `only a running node can be paused, but ${name} is ${node.state}`,
+      )
     node.child.kill('SIGSTOP')
     node.state = 'paused'
     this.#notePaused()
@@ -100,7 +105,8 @@ export class DemoCluster {
 
   resume(name: string): void {
     const node = this.#find(name)
-    if (node.state !== 'paused') throw new CommandError('state', `${name} is not paused`)
+    if (node.state !== 'paused')
+      throw new CommandError('state', `${name} is not paused, so there is nothing to resume`)
     node.child.kill('SIGCONT')
     node.state = 'running'
     this.#notePaused()

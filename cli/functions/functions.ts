@@ -113,7 +113,7 @@ async function setVariable(invocation: Invocation, access: Access, name: string)
     if (secret !== null) secrets[key] = storedSecret(secret)
     else if (word === 'set') settings[key] = value
     else if ((oldSetting ?? oldSecret) === undefined) {
-      throw new CommandError('not-found', `${name} has no ${key}`)
+      throw new CommandError('not-found', `the function ${name} has no setting or secret ${key}`)
     }
     if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
       throw new UsageError(

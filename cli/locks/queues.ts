@@ -58,7 +58,11 @@ async function breakLock(
   const [claimant, ...others] = found
   if (claimant === undefined) {
     const what = token === null ? 'holder' : `caller with the token ${token}`
-    throw new CommandError('not-found', `${shown} has no ${what}`)
+    throw new CommandError(
+      'not-found',
+      `${shown} has no ${what}`,
+      'See the holders and their tokens with: raft-p2p lock list',
+    )
   }
   if (others.length > 0) {
     const tokens = found.slice(0, 10).map((one) => one.token)

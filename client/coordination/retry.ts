@@ -50,6 +50,6 @@ export function isUnsupported(error: unknown): boolean {
 }
 
 export function aborted({ reason: cause }: AbortSignal): RaftError {
-  const message = 'the call was aborted'
+  const message = 'the call was aborted by its signal, or by closing the client'
   return new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false, cause })
 }

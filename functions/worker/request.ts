@@ -120,10 +120,13 @@ function merged(input: WorkerRequest | URL | string, init: WorkerRequestInit): P
   const base = input instanceof WorkerRequest ? input : undefined
   const url = base?.url ?? new URL(`${input}`).href
   const method = (init.method ?? base?.method ?? 'GET').toUpperCase()
-  if (!TOKEN.test(method)) throw new TypeError(`Invalid HTTP method string: ${method}`)
+  if (!TOKEN.test(method))
+    throw new TypeError(`Invalid HTTP method string: ${method}. It must be one word, such as GET.`)
   const redirect = init.redirect ?? base?.redirect ?? 'follow'
   if (!['follow', 'manual', 'error'].includes(redirect)) {
-    throw new TypeError(`Invalid redirect value: ${redirect}`)
+    throw new TypeError(
+      `Invalid redirect value: ${redirect}. It must be "follow", "manual" or "error".`,
+    )
   }
   const headers = new WorkerHeaders(init.headers ?? base?.headers)
   const hasNoBody = method === 'GET' || method === 'HEAD'

@@ -38,7 +38,9 @@ export class WorkerResponse extends Body {
       throw new TypeError(`A Response with the status ${status} cannot have a body.`)
     }
     if (init?.statusText && /[^\t -~\x80-\uffff]/.test(init.statusText)) {
-      throw new TypeError('Invalid statusText')
+      throw new TypeError(
+        'Invalid statusText: it must not contain line breaks or other control characters',
+      )
     }
     super(mayHaveBody ? contentOf(body, headers) : null)
     this.status = status
@@ -59,7 +61,10 @@ export class WorkerResponse extends Body {
   }
 
   static redirect(url: string | URL, status = 302): WorkerResponse {
-    if (!REDIRECTS.includes(status)) throw new RangeError(`${status} is not a redirect status.`)
+    if (!REDIRECTS.includes(status))
+      throw new RangeError(
+        `${status} is not a redirect status. Use one of ${REDIRECTS.join(', ')}.`,
+      )
     return new WorkerResponse(null, { status, headers: { location: new URL(url).href } })
   }
 

@@ -74,7 +74,9 @@ export class PairedSocket extends EventTarget {
     this.#assertAccepted()
     if (this.#state !== OPEN) return
     if (code !== undefined && !isSendable(code)) {
-      throw new TypeError(`Invalid WebSocket close code: ${code}.`)
+      throw new TypeError(
+        `Invalid WebSocket close code: ${code}. It must be 1000 to 1003, 1007 to 1014, or 3000 to 4999.`,
+      )
     }
     if (Buffer.byteLength(reason) > REASON_BYTES_MAX) {
       throw new TypeError(

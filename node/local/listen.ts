@@ -21,7 +21,11 @@ export async function listenOnPort(
       return (await gateway.listen({ host: listen.host, port })).port
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
-      if (code !== 'EADDRINUSE') throw new StartError('io', `Cannot listen: ${message}`)
+      if (code !== 'EADDRINUSE')
+        throw new StartError(
+          'io',
+          `Cannot listen: ${message}. Give --listen an address of this machine, and a port that this user may open.`,
+        )
     }
   }
   throw new StartError(

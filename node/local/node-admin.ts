@@ -17,11 +17,16 @@ export async function runNodeOperation(
     return { role, epoch, token: tokens[role] }
   }
   if (name !== 'stop') {
-    throw Object.assign(new Error(`unknown admin operation: ${name}`), {
-      code: 'bad-request',
-      retriable: false,
-      maybeApplied: false,
-    })
+    throw Object.assign(
+      new Error(
+        `unknown admin operation: ${name}. Check its spelling, or upgrade this node if the client is newer`,
+      ),
+      {
+        code: 'bad-request',
+        retriable: false,
+        maybeApplied: false,
+      },
+    )
   }
   // The delay lets the answer be sent first.
   setTimeout(() => void node.stop(), 50)

@@ -192,7 +192,7 @@ export class Reconfiguration {
   end(): ChangeOutcome[] {
     if (this.#pending !== null) {
       const { ticket } = this.#pending
-      const result = refuse('not-leader', 'this node is not the leader any more')
+      const result = refuse('not-leader', 'this node is not the leader any more: try again')
       this.#outcomes.push({ ticket, result })
       this.#pending = null
     }

@@ -481,7 +481,10 @@ export class SimDisk implements Disk {
 
   #file(path: string): StoredFile {
     const file = this.#files.get(path)
-    if (file === undefined) throw new StorageError('io', `no file ${path}`, { path })
+    if (file === undefined)
+      throw new StorageError('io', `no file ${path} on the simulated disk: create it first`, {
+        path,
+      })
     return file
   }
 }
@@ -499,5 +502,9 @@ function sizeOf(buffers: readonly Uint8Array[]): number {
 function failure(what: 'full' | 'io', path: string): StorageError {
   return what === 'full'
     ? new StorageError('disk-full', `No room on the disk for ${path}.`, { path })
-    : new StorageError('io', `fdatasync of ${path} failed.`, { path })
+    : new StorageError(
+        'io',
+        `fdatasync of ${path} failed. The simulation injected this fault: start the node again.`,
+        { path },
+      )
 }

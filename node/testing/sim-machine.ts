@@ -445,7 +445,12 @@ export class SimProcess implements EndpointOwner {
         if (code !== 'left' && code !== 'removed') return this.machine.kill('killed')
         this.later(STOP_US, () => this.machine.kill('killed'))
       },
-      admin: () => Promise.reject(new Error('a simulated node has no local admin operations')),
+      admin: () =>
+        Promise.reject(
+          new Error(
+            'a simulated node has no local admin operations, such as token and stop: use a real node for them',
+          ),
+        ),
       shown: { version: 'simulated', runtime: 'simulated', topic: 'simulated' },
     })
   }

@@ -183,7 +183,9 @@ function readResponse(
       return { type, revision, deleted: reader.u64(), prevKvs: list(reader, readKeyValue) }
     case 'txn': {
       if (depth > TXN_DEPTH_MAX)
-        throw new MalformedError('the transactions in an encoded etcd result are nested too deeply')
+        throw new MalformedError(
+          'the transactions in an encoded etcd result are nested too deeply: a node has encoded it wrongly, so report this as a bug',
+        )
       const readStep = (): Long<KvResponse> =>
         readResponse(reader, KINDS[reader.u8() - 1], reader.u64(), depth + 1, list)
       return { type, revision, succeeded: reader.flag(), responses: readList(reader, readStep) }

@@ -38,7 +38,7 @@ export function openTls({ ca, fingerprints = [] }: TlsTrust): OpenTls {
     socket.setTimeout(HANDSHAKE_MS_MAX, () =>
       socket.destroy(
         new Error(
-          `no TLS handshake in time: the server has not finished it within ${HANDSHAKE_MS_MAX} ms`,
+          `no TLS handshake in time: the server has not finished it within ${HANDSHAKE_MS_MAX} ms. Check the address, and that the node runs with --tls-cert`,
         ),
       ),
     )

@@ -47,7 +47,11 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   /** Returns false for backpressure: wait for `drain`. */
   write(chunk: Buffer): boolean {
     if (this.#destroyed || this.#socket.readyState !== 1) {
-      this.destroy(new Error('cannot send: the WebSocket of this link is already closed'))
+      this.destroy(
+        new Error(
+          'cannot send: the WebSocket of this link is already closed. If this repeats, check the other side and the network to it',
+        ),
+      )
       return true
     }
     if (this.#frames === null) this.#sendByWs(chunk)

@@ -35,7 +35,11 @@ export const snapshot: Streaming<object> = async (rpc) => {
       const blob = await new Promise<Uint8Array | null>((done) =>
         backup.read(at, BACKUP_PART_BYTES, done),
       )
-      if (!blob?.length) throw new Status('internal', 'the node cannot read its snapshot file')
+      if (!blob?.length)
+        throw new Status(
+          'internal',
+          'the node cannot read its snapshot file: check its disk, and take the backup from another node',
+        )
       at += blob.length
       hash.update(blob)
       rpc.send({ remainingBytes: sizeBytes + padding.length - at, blob })

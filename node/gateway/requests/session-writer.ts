@@ -118,7 +118,10 @@ export class SessionWriter {
       // The write was never sent, so it was not applied.
       this.#finish(write, {
         ok: false,
-        error: errorBody('no-leader', 'no leader opened a session in time; nothing was written'),
+        error: errorBody(
+          'no-leader',
+          'no leader opened a session in time; nothing was written. Check that a majority of the voters is up, then try again',
+        ),
       })
     }, this.#remainingMs(write))
     write.cancel = () => {

@@ -169,11 +169,15 @@ export class LinkTable implements LinkEvents {
       link.reportDial('self')
       return this.close(link, 'closed-by-us')
     }
-    if (this.#isCopy) return link.refuse('clone', 'this node runs on a copy of a data directory')
+    if (this.#isCopy)
+      return link.refuse(
+        'clone',
+        'this node runs on a copy of a data directory: stop it, and give it an identity of its own with `raft-p2p rejoin`',
+      )
     if (nodeKey === this.#options.nodeKey && bootCounter !== COPY_BOOT_COUNTER) {
       return link.refuse(
         'clone',
-        `a second process${at(link)} showed the key of this node, so it runs on a copy of this data directory`,
+        `a second process${at(link)} showed the key of this node, so it runs on a copy of this data directory: stop the copy`,
       )
     }
     if (this.checkCluster(link) && this.#checkLevel(link) && this.#checkBoot(link)) {

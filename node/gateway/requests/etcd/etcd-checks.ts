@@ -107,7 +107,10 @@ function requireTxn(
   for (const one of compare) {
     requireSpan(one, limits)
     if (!isUpTo(one.result, COMPARE_RESULT.notEqual) || !isUpTo(one.target, COMPARE_TARGET.lease)) {
-      throw refuse('bad-request', 'a comparison has an unknown result or target')
+      throw refuse(
+        'bad-request',
+        `a comparison must have a "result" of 0 to ${COMPARE_RESULT.notEqual} and a "target" of 0 to ${COMPARE_TARGET.lease}, but has ${one.result} and ${one.target}`,
+      )
     }
   }
   let count = compare.length

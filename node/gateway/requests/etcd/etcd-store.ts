@@ -257,6 +257,10 @@ function isSerializable(request: EtcdRequest): boolean {
 function afterWrite(error: unknown): never {
   if (!(error instanceof Refusal)) throw error
   throw new Refusal(
-    errorBody('timeout', 'the write was applied, but its large answer was given up', true),
+    errorBody(
+      'timeout',
+      'the write was applied, but its large answer could not be sent: do not repeat the write, and read the keys in smaller ranges',
+      true,
+    ),
   )
 }

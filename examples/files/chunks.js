@@ -1,32 +1,29 @@
 /** The chunks on this machine's disk: one file each, named by its hash. Only a wrong hash or `remove` deletes one. */
-import { createHash, randomUUID } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { readdirSync, rmSync, statSync } from 'node:fs'
-import { readFile, rm, statfs } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { ChunkFiles } from 'raft-p2p/chunks'
 import { warn } from './problem.js'
-import { replaceFile } from './replace-file.js'
 
 const ID = /^[0-9a-f]{64}$/
 
-/** Chunks leave this much of the disk to the node, which needs room in its log even to remove a file. */
-const RESERVE_SHARE = 0.05
 const RESERVE_BYTES_MAX = 256 * 1024 * 1024
 
 export class Chunks {
   /** @type {(id: string) => void} Called when a chunk comes, goes or cannot be read. */
   onChunk = () => {}
-  #folder
+  #files
   /** The same folder in each archive of the node, from before a `rejoin`. They are only read. */
   #archives
   /** @type {Map<string, { bytes: number, usedMs: number, isReadable: boolean }>} */
   #all = new Map()
   /** @type {Map<string, Promise<unknown>>} The last operation on each chunk that has one under way. */
   #busy = new Map()
-  #writingBytes = 0
 
   /** @param {string} folder In the node's data directory. */
   constructor(folder) {
-    this.#folder = folder
+    this.#files = new ChunkFiles(folder, RESERVE_BYTES_MAX)
     this.#archives = readdirSync(dirname(folder))
       .filter((name) => /^archive-\d+$/.test(name))
       .map((name) => join(dirname(folder), name, basename(folder)))
@@ -69,12 +66,8 @@ export class Chunks {
   }
 
   /** What chunks may still take of the disk; below 0 within the reserve. */
-  async roomBytes() {
-    const disk = await statfs(this.#folder).catch(() => null)
-    // Some file systems do not tell.
-    if (!(disk?.blocks > 0)) return Number.POSITIVE_INFINITY
-    const reserve = Math.min(RESERVE_BYTES_MAX, RESERVE_SHARE * disk.blocks * disk.bsize)
-    return disk.bavail * disk.bsize - reserve
+  roomBytes() {
+    return this.#files.roomBytes()
   }
 
   /**
@@ -85,19 +78,10 @@ export class Chunks {
     return this.#inTurn(id, async () => {
       // The copy that is here may have rotted since it was written.
       if (this.use(id) && (await this.#read(id).catch(() => null)) !== null) return id
-      const roomBytes = (await this.roomBytes()) - this.#writingBytes
-      this.#writingBytes += bytes.length
-      try {
-        if (bytes.length > roomBytes) throw new Error('ENOSPC: the disk has no room for chunks')
-        const temporary = join(this.#folder, `part-${randomUUID()}`)
-        const path = join(this.#folder, id)
-        await replaceFile({ path, temporary }, (file) => file.writeFile(bytes))
-      } catch (error) {
+      await this.#files.write(id, bytes).catch((error) => {
         warn('a chunk cannot be written', error.message)
         throw error
-      } finally {
-        this.#writingBytes -= bytes.length
-      }
+      })
       this.#note(id, bytes.length)
       return id
     })
@@ -134,7 +118,7 @@ export class Chunks {
   /** It looks at the disk even for an unknown chunk, which an operator may have put back. */
   async #read(id) {
     const known = this.#all.get(id)
-    const bytes = await readFile(join(this.#folder, id)).catch((error) => {
+    const bytes = await this.#files.read(id).catch((error) => {
       if (known === undefined) throw new Error(`chunk ${id} is not here`)
       warn('a chunk cannot be read', error.message)
       if (error.code === 'ENOENT') this.#all.delete(id)
@@ -156,7 +140,7 @@ export class Chunks {
     // First, so that no machine is told to rely on it meanwhile.
     this.#all.delete(id)
     try {
-      await rm(join(this.#folder, id), { force: true })
+      await this.#files.remove(id)
     } catch (error) {
       warn('a chunk cannot be deleted', error.message)
       if (known !== undefined) this.#all.set(id, { ...known, isReadable: false })

@@ -1,7 +1,8 @@
 /** The copies of chunks on all machines: where they belong, and how they are written, fetched and counted. */
+import { isDiskFull } from 'raft-p2p/chunks'
 import { ranking } from './catalog.js'
 import { hashOf } from './chunks.js'
-import { isDiskFull, problem } from './problem.js'
+import { problem } from './problem.js'
 
 const RENEW_MS_MAX = 15_000
 

@@ -16,14 +16,6 @@ export function problem(status, message, headers) {
 }
 
 /**
- * An error from another machine has only its message.
- * @param {Error} error
- */
-export function isDiskFull({ message }) {
-  return /\b(ENOSPC|EDQUOT|No space left)\b/.test(message)
-}
-
-/**
  * Prints each `what` at most once a minute.
  * @param {string} what
  * @param {string} detail

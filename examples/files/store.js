@@ -5,6 +5,7 @@
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { createNode } from 'raft-p2p'
+import { inChunks } from 'raft-p2p/chunks'
 import { stampOf } from './catalog.js'
 import { Chunks } from './chunks.js'
 import { Copies } from './copies.js'
@@ -251,22 +252,4 @@ function dateAfter(previous) {
   return previous !== null && secondOf(previous.at) >= secondOf(at)
     ? { at, sharesDate: true }
     : { at }
-}
-
-async function* inChunks(source, chunkBytes) {
-  let parts = []
-  let size = 0
-  for await (const piece of source) {
-    for (let at = 0; at < piece.length; ) {
-      const part = piece.subarray(at, at + chunkBytes - size)
-      parts.push(part)
-      size += part.length
-      at += part.length
-      if (size < chunkBytes) continue
-      yield Buffer.concat(parts)
-      parts = []
-      size = 0
-    }
-  }
-  if (size > 0) yield Buffer.concat(parts)
 }

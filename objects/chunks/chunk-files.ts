@@ -2,7 +2,6 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import type { ChunkDisk } from '../host.ts'
 import { Semaphore } from './semaphore.ts'
 
 /** Chunks leave this much of the disk to the node, which needs room in its log even to delete an object. */
@@ -10,14 +9,15 @@ const RESERVE_SHARE = 0.05
 const RESERVE_BYTES_MAX = 1024 ** 3
 const TEMPORARY = 'part-'
 
-/** An error from another member has only its message. */
+/** Whether a write has failed for lack of room. It looks at the message, because an error from another member has no code. */
 export function isDiskFull({ message }: Error): boolean {
   return /\b(ENOSPC|EDQUOT|No space left)\b/.test(message)
 }
 
 /** A folder of chunk files. Paths are relative to it, and subfolders are made as needed. */
-export class ChunkFiles implements ChunkDisk {
+export class ChunkFiles {
   readonly #root: string
+  readonly #reserveBytesMax: number
   /** Together these leave one of the runtime's four I/O threads free for the log. */
   readonly #writes = new Semaphore(2)
   readonly #reads = new Semaphore(1)
@@ -25,8 +25,11 @@ export class ChunkFiles implements ChunkDisk {
   readonly #folders = new Set<string>()
   readonly #ownTemporary = `${TEMPORARY}${randomUUID()}-`
   #writeCount = 0
+  #writingBytes = 0
 
-  constructor(root: string) {
+  /** Chunks leave 5% of the disk free for the node's log, but no more than `reserveBytesMax`. */
+  constructor(root: string, reserveBytesMax = RESERVE_BYTES_MAX) {
+    this.#reserveBytesMax = reserveBytesMax
     this.#root = resolve(root)
   }
 
@@ -39,17 +42,18 @@ export class ChunkFiles implements ChunkDisk {
     if (disk === null || !(disk.blocks > 0)) return Number.POSITIVE_INFINITY
     return (
       disk.bavail * disk.bsize -
-      Math.min(RESERVE_BYTES_MAX, RESERVE_SHARE * disk.blocks * disk.bsize)
+      Math.min(this.#reserveBytesMax, RESERVE_SHARE * disk.blocks * disk.bsize)
     )
   }
 
   /** Replaces the file, and resolves when it is synced. */
   write(path: string, bytes: Uint8Array): Promise<void> {
     return this.#writes.run(async () => {
-      if (bytes.length > (await this.roomBytes()))
+      if (bytes.length > (await this.roomBytes()) - this.#writingBytes)
         throw new Error('ENOSPC: the disk has no room for chunks; free some space')
       const target = join(this.#root, path)
       const temporary = join(dirname(target), `${this.#ownTemporary}${this.#writeCount++}`)
+      this.#writingBytes += bytes.length
       try {
         await this.#makeFolder(dirname(target))
         const file = await open(temporary, 'wx', 0o600)
@@ -64,6 +68,8 @@ export class ChunkFiles implements ChunkDisk {
         this.#folders.clear()
         await rm(temporary, { force: true })
         throw error
+      } finally {
+        this.#writingBytes -= bytes.length
       }
     })
   }

@@ -5,6 +5,7 @@ import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog
 import { found, ObjectError, requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 import type { ByteRange, Copies } from './copies.ts'
+import { inChunks } from './in-chunks.ts'
 import { type Spread, Spreader } from './spreader.ts'
 
 export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
@@ -41,7 +42,7 @@ export class Transfers {
     try {
       requireDone(await propose(host, { type: 'beginBlob', blob: id, writer: host.view().self }))
       const chunks: (Spread & { readonly crc: number })[] = []
-      const written = this.#pipelined(inChunks(source), async (bytes, index) => {
+      const written = this.#pipelined(inChunks(source, CHUNK_BYTES), async (bytes, index) => {
         if (index >= BLOB_CHUNKS_MAX)
           throw new ObjectError(
             'EntityTooLarge',
@@ -118,30 +119,6 @@ export class Transfers {
       this.#count--
     }
   }
-}
-
-/** Copies the pieces into a buffer, because tiny pieces would waste memory. The buffer begins small, for small blobs. */
-async function* inChunks(source: Bytes): AsyncGenerator<Uint8Array> {
-  let chunk = Buffer.allocUnsafe(64 * 1024)
-  let length = 0
-  for await (const piece of source) {
-    for (let at = 0; at < piece.length; ) {
-      if (length === chunk.length) {
-        const larger = Buffer.allocUnsafe(CHUNK_BYTES)
-        larger.set(chunk)
-        chunk = larger
-      }
-      const taken = piece.subarray(at, at + chunk.length - length)
-      chunk.set(taken, length)
-      at += taken.length
-      length += taken.length
-      if (length < CHUNK_BYTES) continue
-      yield chunk
-      chunk = Buffer.alloc(0)
-      length = 0
-    }
-  }
-  if (length > 0) yield chunk.subarray(0, length)
 }
 
 /** Yields each chunk that overlaps a range of the concatenated extents, with the overlap. */

@@ -27,6 +27,10 @@ const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what
   'client/cron.ts': { heading: 'raft-p2p/cron', what: 'The adapter for node-cron.' },
   'client/keyv.ts': { heading: 'raft-p2p/keyv', what: 'The adapter for Keyv.' },
   'client/unstorage.ts': { heading: 'raft-p2p/unstorage', what: 'The adapter for unstorage.' },
+  'objects/chunks/chunks.ts': {
+    heading: 'raft-p2p/chunks',
+    what: 'Files and requests for bulk data beside a state machine of your own.',
+  },
 }
 
 /** `connect` first, then the other functions, classes, constants and types. */

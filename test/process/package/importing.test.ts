@@ -11,7 +11,7 @@ import { cleanUp, NodeProcess, ROOT, raft, temporaryDirectory } from '../harness
 import { install, registryAnswers, succeed } from '../installed.ts'
 
 const TOOLS = ['jest@30.5.2', 'typescript@5.9.3', '@types/node@20.19.43', 'keyv@5.6.0']
-const ENTRIES = ['', '/client', '/cron', '/keyv', '/unstorage', '/testing']
+const ENTRIES = ['', '/client', '/cron', '/keyv', '/unstorage', '/chunks', '/testing']
 const NO_REQUIRE_OF_ES_MODULES = '--no-experimental-require-module'
 
 const folder = temporaryDirectory()

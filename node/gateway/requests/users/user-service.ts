@@ -139,7 +139,11 @@ export class User {
         if (error !== null) throw new Refusal(error)
         return node.admin(name, args)
       },
-      status: () => (this.mayRead(ALL_KEYS) ? node.status() : withoutCounts(node.status())),
+      status: () => {
+        const { objects, ...status } = node.status()
+        const visible = this.mayRead(ALL_KEYS) ? status : withoutCounts(status)
+        return objects && this.objectRights?.read.includes('') ? { ...visible, objects } : visible
+      },
       metrics: () => {
         if (!this.mayRead(ALL_KEYS)) throw new Refusal(PERMISSION_DENIED)
         return node.metrics()
@@ -226,11 +230,6 @@ function unlessDenied(answer: ServiceAnswer): ServiceAnswer {
 }
 
 /** Returns the status without the fields that reveal other users, or the number, size or content of the store's keys. */
-function withoutCounts({
-  keys: _,
-  networkUsers: __,
-  objects: ___,
-  ...status
-}: NodeStatus): NodeStatus {
+function withoutCounts({ keys: _, networkUsers: __, ...status }: NodeStatus): NodeStatus {
   return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
 }

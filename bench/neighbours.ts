@@ -168,7 +168,10 @@ async function measure(name: Name, members: readonly Member[], load: string, row
 }
 
 async function startMembers(name: Name): Promise<readonly Member[]> {
-  const nodeEnv = { NODE_OPTIONS: `--import ${new URL('stall-probe.mjs', import.meta.url)}` }
+  const nodeEnv = {
+    NODE_OPTIONS: `--import ${new URL('stall-probe.mjs', import.meta.url)}`,
+    RAFT_P2P_S3: '127.0.0.1:0',
+  }
   const cluster = await start(name, { nodes: 3, profiles: null, base: null, nodeEnv })
   if (typeof cluster === 'string') throw new Error(cluster)
   // This ends only the throughput benchmark's load generator.
@@ -192,6 +195,7 @@ async function runContender(name: Name): Promise<Rows> {
   const filled = new Set<string>()
   let members: readonly Member[] | null = null
   for (const load of [ALONE, ...loadNames]) {
+    if (name === 'etcd' && loads[load]?.needsS3) continue
     const row: Row = {
       ...{ outcome: '', failures: [], errors: [], seconds: NaN, p99Ms: NaN },
       ...{ elections: NaN, stallMs: NaN, stallCpuMs: NaN, rssRiseMb: NaN },

@@ -24,6 +24,7 @@ import {
   type ObjectSummary,
 } from './catalog/records.ts'
 import { type ByteRange, Copies } from './chunks/copies.ts'
+import { Semaphore } from './chunks/semaphore.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
 import type { Caller, Host } from './host.ts'
@@ -56,6 +57,7 @@ export class ObjectStore {
   readonly host: Host
   readonly copies: Copies
   readonly transfers: Transfers
+  readonly #costly = new Semaphore(1)
 
   constructor(host: Host) {
     this.host = host
@@ -66,6 +68,11 @@ export class ObjectStore {
   /** The time for a new object. It has whole seconds, because HTTP dates do. */
   timestamp(): number {
     return Math.floor(this.host.wallClockMs() / 1000) * 1000
+  }
+
+  /** Await it before a step that takes milliseconds, such as a page of a listing. Each gets a turn of its own, so that many at once stall nobody. */
+  ownTurn(): Promise<void> {
+    return this.#costly.run(() => this.host.sleep(0))
   }
 
   /** Runs `look` on the current catalog, if the bucket exists and the caller has this access to all keys that begin with `key`. */

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/process/harness.ts'
 import type { GrpcClient } from '../../test/support/grpc.ts'
 import { type KeyRange, Watch, withClient, within } from './calls.ts'
+import { moveLargeObject, putAndListSmallObjects } from './objects.ts'
 
 /** Both are within etcd's default limits for a transaction. */
 const BATCH_PUTS_MAX = 128
@@ -30,6 +31,8 @@ export interface Load {
   readonly needs: KeySet
   /** It deletes its data, and so cannot repeat. */
   readonly runsOnce?: true
+  /** It uses the S3 API, and so does not run against etcd. */
+  readonly needsS3?: true
   /** Returns what it received or did. Throws if the answer is a refusal, or incomplete. */
   run(client: GrpcClient, url: string): Promise<string>
 }
@@ -177,6 +180,8 @@ export function workload(keys: number): { small: KeySet; loads: Readonly<Record<
     'slow-json': read(large, jsonRead(first(548, large), 100)),
     'large-page': read(large, grpcRead('KV/Range', { ...rangeOf(large), limit: large.count }, large)),
     'large-puts': { kind: 'write', needs: small, run: (client) => putLarge(client, scaled(10)) },
+    's3-large': { kind: 'write', needs: small, needsS3: true, run: (_, url) => moveLargeObject(url, scaled(256)) },
+    's3-small': { kind: 'write', needs: small, needsS3: true, run: (_, url) => putAndListSmallObjects(url) },
     'delete-prefix': { kind: 'write', needs: watched, runsOnce: true, run: (client) => deleteWatched(client, watched) },
     // It comes last, because the other loads need the keys that it deletes.
     'delete-range': { kind: 'write', needs: small, runsOnce: true, run: (client) => deleteAll(client, many) },

@@ -1,0 +1,136 @@
+/**
+ * The object store on three nodes. `npx tsx bench/objects.ts [garage] [large] [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
+ *
+ *   garage   small and large objects, in turns with Garage
+ *   large    each node's peak memory for one object of `--megabytes`
+ *   many     a cluster with `--objects` objects, in turns with one that has 1,000
+ */
+import { randomBytes, randomInt } from 'node:crypto'
+import { parseArgs } from 'node:util'
+import { cleanUp } from '../test/process/harness.ts'
+import { startS3Cluster } from '../test/process/objects/s3-cluster.ts'
+import { median } from './figures.ts'
+import { memoryMb, quiet } from './machine.ts'
+import { rateOf, roundTrip, type Target } from './objects/clients.ts'
+import { startGarage } from './objects/garage.ts'
+
+const READ_OBJECTS = 200
+/** Each turn waits this long at most for the background work of the turn before. */
+const QUIET_MS_MAX = 5000
+
+process.env.RAFT_P2P_DHT = 'private'
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '2' },
+    megabytes: { type: 'string', default: '5000' },
+    objects: { type: 'string', default: '1000000' },
+  },
+})
+const seconds = Number(values.seconds)
+
+async function withBucket<T extends Target>(starting: Promise<T>): Promise<T> {
+  const target = await starting
+  await rateOf(target, { callers: 1, count: 1 }, (send) => send('PUT', '/bench'))
+  return target
+}
+
+/** Prints each side's median, and the median and range of the rounds' ratios. The first round only warms up. */
+async function inTurns<T>(
+  sides: readonly [T, T],
+  measure: (side: T) => Promise<Record<string, number>>,
+): Promise<void> {
+  const results: [Record<string, number>[], Record<string, number>[]] = [[], []]
+  for (let round = 0; round <= Number(values.rounds); round++) {
+    for (const side of round % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
+      await quiet(QUIET_MS_MAX)
+      const figures = await measure(sides[side])
+      if (round > 0) results[side].push(figures)
+    }
+  }
+  for (const name of Object.keys(results[0][0] ?? {})) {
+    const [first = [], second = []] = results.map((rounds) =>
+      rounds.map((figures) => figures[name] as number),
+    )
+    const ratios = first.map((figure, at) => figure / (second[at] as number))
+    const [middle, low, high] = [median(ratios), Math.min(...ratios), Math.max(...ratios)].map(
+      (ratio) => ratio.toFixed(2),
+    )
+    console.log(
+      `${name}: ${median(first).toFixed(0)} against ${median(second).toFixed(0)}, ratio ${middle} (${low} to ${high})`,
+    )
+  }
+}
+
+const peaksOf = (nodes: readonly { pid: number }[]): string =>
+  nodes.map(({ pid }) => memoryMb(pid, 'peak').toFixed(0)).join(', ')
+
+async function garage(): Promise<void> {
+  const sides = [await withBucket(startS3Cluster(3)), await withBucket(startGarage())] as const
+  await inTurns<Target>(sides, async (side) => {
+    const { up, down } = await roundTrip(side, '/bench/large', 256, () => quiet(QUIET_MS_MAX))
+    return { 'upload, MB/s': up, 'download, MB/s': down }
+  })
+  const bodies = Array.from({ length: READ_OBJECTS }, () => randomBytes(4096))
+  for (const side of sides)
+    await rateOf(side, { count: READ_OBJECTS }, (send, at) =>
+      send('PUT', `/bench/read-${at}`, bodies[at]),
+    )
+  await inTurns<Target>(sides, async (side) => ({
+    '4 KiB GET/s': await rateOf(side, { seconds }, async (send) => {
+      const at = randomInt(READ_OBJECTS)
+      if (!bodies[at]?.equals(await send('GET', `/bench/read-${at}`)))
+        throw new Error(`object ${at} has other bytes than were written`)
+    }),
+  }))
+  // The larger size is above the limit of inline objects, and so shows what a small PUT costs once their share is full.
+  for (const kib of [4, 20]) {
+    await inTurns<Target>(sides, async (side) => ({
+      [`${kib} KiB PUT/s`]: await rateOf(side, { seconds }, (send) =>
+        send('PUT', `/bench/${kib}-${randomInt(20_000)}`, randomBytes(kib * 1024)),
+      ),
+    }))
+  }
+  console.log(`peak MB: ${sides.map(({ nodes }) => peaksOf(nodes)).join(' against ')}`)
+}
+
+async function large(): Promise<void> {
+  const cluster = await withBucket(startS3Cluster(3))
+  await roundTrip(cluster, '/bench/large', Number(values.megabytes))
+  console.log(
+    `peak MB of the nodes for an object of ${values.megabytes} MB: ${peaksOf(cluster.nodes)}`,
+  )
+}
+
+async function many(): Promise<void> {
+  const keyOf = (at: number): string => `photos/2026/${`${at}`.padStart(9, '0')}.jpg`
+  const body = randomBytes(100)
+  const filled = async (count: number) => {
+    const cluster = await withBucket(startS3Cluster(3))
+    await rateOf(cluster, { count, callers: 192 }, (send, at) =>
+      send('PUT', `/bench/${keyOf(at)}`, body),
+    )
+    return { ...cluster, count }
+  }
+  const sides = [await filled(Number(values.objects)), await filled(1000)] as const
+  await inTurns(sides, async (side) => ({
+    'PUT/s': await rateOf(side, { seconds }, (send) =>
+      send('PUT', `/bench/${keyOf(randomInt(side.count))}`, body),
+    ),
+    'pages of 1,000/s': await rateOf(side, { seconds, callers: 3 }, (send) =>
+      send('GET', `/bench?list-type=2&start-after=${keyOf(randomInt(side.count - 999))}`),
+    ),
+  }))
+  const { state, objects } = (await sides[0].nodes[0]?.status()) ?? {}
+  console.log(
+    `${objects?.objects} objects take ${state?.bytes} of ${state?.bytesMax} bytes of state; peak MB: ${peaksOf(sides[0].nodes)}`,
+  )
+}
+
+const PARTS = new Map(Object.entries({ garage, large, many }))
+for (const name of positionals.length > 0 ? positionals : PARTS.keys()) {
+  const part = PARTS.get(name)
+  if (part === undefined) throw new Error(`"${name}" is not one of ${[...PARTS.keys()].join(', ')}`)
+  await part().finally(cleanUp)
+}

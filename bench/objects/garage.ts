@@ -1,0 +1,62 @@
+/** Starts three Garage nodes on loopback, with three copies and fsync. `garage` is taken from the PATH. */
+import { randomBytes } from 'node:crypto'
+import { fileWith, freePort, run, succeed } from '../../test/process/etcd/programs.ts'
+import { eventually, Running, temporaryDirectory } from '../../test/process/harness.ts'
+import type { Target } from './clients.ts'
+
+export async function startGarage(): Promise<Target & { readonly nodes: readonly Running[] }> {
+  const hex = (bytes: number): string => randomBytes(bytes).toString('hex')
+  const secret = hex(32)
+  const startOne = async () => {
+    const [rpc, s3] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`]
+    const settings = {
+      metadata_dir: temporaryDirectory(),
+      data_dir: temporaryDirectory(),
+      db_engine: 'lmdb',
+      replication_factor: 3,
+      metadata_fsync: true,
+      data_fsync: true,
+      rpc_bind_addr: rpc,
+      rpc_public_addr: rpc,
+      rpc_secret: secret,
+      's3_api.s3_region': 'us-east-1',
+      's3_api.api_bind_addr': s3,
+    }
+    const garage = [
+      'garage',
+      '-c',
+      fileWith(
+        Object.entries(settings)
+          .map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`)
+          .join(''),
+      ),
+    ]
+    const running = new Running({ command: [...garage, 'server'], env: { RUST_LOG: 'error' } })
+    await eventually(
+      () => running.tail(),
+      async () => (await run([...garage, 'status'])).code === 0,
+    )
+    return {
+      garage,
+      running,
+      endpoint: `http://${s3}`,
+      id: (await succeed([...garage, 'node', 'id', '-q'])).trim(),
+    }
+  }
+  const nodes = await Promise.all([startOne(), startOne(), startOne()])
+  const garage = (...args: string[]): Promise<string> => succeed([...nodes[0].garage, ...args])
+  for (const [at, { id }] of nodes.entries()) {
+    if (at > 0) await garage('node', 'connect', id)
+    await garage('layout', 'assign', '-z', `zone-${at}`, '-c', '10G', id.slice(0, 16))
+  }
+  await succeed([...nodes[1].garage, 'node', 'connect', nodes[2].id])
+  await garage('layout', 'apply', '--version', '1')
+  const credentials = { accessKeyId: `GK${hex(12)}`, secretAccessKey: hex(32) }
+  await garage('key', 'import', '--yes', credentials.accessKeyId, credentials.secretAccessKey)
+  await garage('key', 'allow', '--create-bucket', credentials.accessKeyId)
+  return {
+    credentials,
+    endpoints: nodes.map(({ endpoint }) => endpoint),
+    nodes: nodes.map(({ running }) => running),
+  }
+}

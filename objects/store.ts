@@ -57,7 +57,7 @@ export class ObjectStore {
   readonly host: Host
   readonly copies: Copies
   readonly transfers: Transfers
-  readonly #costly = new Semaphore(1)
+  readonly #listings = new Semaphore(1)
 
   constructor(host: Host) {
     this.host = host
@@ -68,11 +68,6 @@ export class ObjectStore {
   /** The time for a new object. It has whole seconds, because HTTP dates do. */
   timestamp(): number {
     return Math.floor(this.host.wallClockMs() / 1000) * 1000
-  }
-
-  /** Await it before a step that takes milliseconds, such as a page of a listing. Each gets a turn of its own, so that many at once stall nobody. */
-  ownTurn(): Promise<void> {
-    return this.#costly.run(() => this.host.sleep(0))
   }
 
   /** Runs `look` on the current catalog, if the bucket exists and the caller has this access to all keys that begin with `key`. */
@@ -126,11 +121,14 @@ export class ObjectStore {
     })
   }
 
-  list(caller: Caller, request: ListRequest): Promise<Page<ObjectSummary>> {
+  async list(caller: Caller, request: ListRequest): Promise<Page<ObjectSummary>> {
     const { bucket, prefix } = request
     const isAllowed = (catalog: Catalog): boolean =>
       covers(caller.rights().read, bucket, prefix) || catalog.bucket(bucket)?.isListable === true
-    return this.#readIf(bucket, isAllowed, (catalog) => listObjects(catalog, request))
+    await this.host.catchUp()
+    // A page takes milliseconds to read and print. Each gets its own event-loop turn, so that many at once do not delay heartbeats.
+    await this.#listings.run(() => this.host.sleep(0))
+    return this.#readApplied(bucket, isAllowed, (catalog) => listObjects(catalog, request))
   }
 
   open(caller: Caller, { bucket, key }: ObjectPath): Promise<OpenObject> {
@@ -229,6 +227,14 @@ export class ObjectStore {
     look: (catalog: Catalog) => T,
   ): Promise<T> {
     await this.host.catchUp()
+    return this.#readApplied(bucket, isAllowed, look)
+  }
+
+  #readApplied<T>(
+    bucket: string,
+    isAllowed: (catalog: Catalog) => boolean,
+    look: (catalog: Catalog) => T,
+  ): Promise<T> {
     return this.host.read((catalog) => {
       if (!isAllowed(catalog)) throw errorOfOutcome('AccessDenied')
       if (!catalog.has(KEYS.bucket(bucket))) throw errorOfOutcome('NoSuchBucket')

@@ -35,6 +35,7 @@ import {
   toTransaction,
   writtenBy,
 } from '../protocol/kv/transaction.ts'
+import { FILES_OPERATION } from '../protocol/objects.ts'
 import {
   CLAIM_KINDS,
   type ClaimOperation,
@@ -143,9 +144,6 @@ export type {
   ReadOptions,
   TtlOptions,
 } from './call-options.ts'
-
-import { FILES_OPERATION } from '../protocol/objects.ts'
-
 export type { CallOptions, CallResult } from './connection/call.ts'
 export type { WebSocketConstructor } from './connection/connection.ts'
 export type { Elected, Held, LockOptions, Office } from './coordination/locks.ts'
@@ -686,14 +684,15 @@ export class Client implements OperationMethods {
       throw new TypeError(
         'the operation given to command() must have at least one byte, but is empty',
       )
-    const copy = operation.slice()
+    // The bytes are sent later, and `slice` of a Buffer would not copy them.
+    const copy = new Uint8Array(operation)
     return this.#dispatcher.call({ type: 'write', operation: copy }, options, asItIs)
   }
 
   /** Runs a read-only query, encoded for the cluster's state machine. */
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<CallResult> {
     checkMethod('query', options)
-    return this.#query(query, options, asItIs)
+    return this.#query(new Uint8Array(query), options, asItIs)
   }
 
   /**

@@ -100,7 +100,7 @@ export function watchKeys(
     if (initial && start.from > 0)
       throw new TypeError('a watch may have `initial` or `from`, but not both')
     const isKey = typeof target === 'object' && 'key' in target
-    const bytes = toBytes(isKey ? target.key : target).slice()
+    const bytes = new Uint8Array(toBytes(isKey ? target.key : target))
     const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
     await source.begin(start)
     options.onStart?.()

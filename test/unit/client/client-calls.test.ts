@@ -8,7 +8,11 @@ import {
   PutManyError,
   RaftError,
 } from '../../../client/node.ts'
-import { encodeMultiKeyOperation } from '../../../protocol/protocol.ts'
+import {
+  encodeKvOperation,
+  encodeKvQuery,
+  encodeMultiKeyOperation,
+} from '../../../protocol/protocol.ts'
 import { patience } from '../../support/patience.ts'
 import { failure, plain, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
 
@@ -458,6 +462,24 @@ calls('command and query carry the bytes of any state machine', () =>
     assert.is(index, cluster.index)
     assert.is(body.length, 1)
     assert.is((await failure(db.getItem('k').then(() => db.query(body)))).code, 'bad-request')
+  }),
+)
+
+calls('a caller may reuse its Buffer as soon as command or query has returned', () =>
+  using({}, async ({ db }) => {
+    const [key, value] = [Buffer.from('k'), Buffer.from('v')]
+    const put = Buffer.from(
+      encodeKvOperation({ type: 'put', key, value, condition: { type: 'none' } }),
+    )
+    const written = db.command(put)
+    put.fill('x', put.length - 1)
+    await written
+    assert.is(await db.get('k'), 'v')
+    const get = Buffer.from(encodeKvQuery({ type: 'get', key }))
+    const expected = await db.query(get)
+    const read = db.query(get)
+    get.fill('x', get.length - 1)
+    assert.equal((await read).body, expected.body)
   }),
 )
 

@@ -76,6 +76,15 @@ watching('from a revision on, in order; without one only what comes later', asyn
   assert.equal(await take(db, 1, { key: 'a/2' }, { from: 1 }), ['4 put a/2=y'])
 })
 
+watching('a watch keeps its prefix when the caller reuses the Buffer', async () => {
+  const db = await open(await openLab())
+  const prefix = Buffer.from('a/')
+  const seen = take(db, 1, prefix, { onStart: () => void prefix.fill('b', 0, 1), from: 1 })
+  await db.put('b/1', 'x')
+  await db.put('a/1', 'y')
+  assert.equal(await seen, ['2 put a/1=y'])
+})
+
 watching(
   '`initial` begins with the present values, also when they fill several pages',
   async () => {

@@ -10,5 +10,8 @@ export const LOG_FOLDER = 'wal'
 export const RESEEDING_FOLDER = 'reseeding'
 export const RESEEDED_FOLDER = 'reseeded'
 export const SNAPSHOT_FOLDER = 'snapshots'
-/** The chunks of objects. They are never archived, so a node that joins again offers them to its cluster. No program's folder has a dot. */
+/**
+ * The folder of the objects' chunks. It is never archived, so a node that joins again offers the chunks to its cluster. The dot in its name prevents
+ * a clash with the folders that an embedding program keeps in the data directory, whose names may not have one.
+ */
 export const OBJECTS_FOLDER = 'objects.d'

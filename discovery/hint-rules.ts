@@ -45,7 +45,7 @@ export function isOnlyHere(urls: readonly string[]): boolean {
   return urls.length > 0 && urls.every(namesHere)
 }
 
-/** The operator's seeds may be any URL. Other hints may have no path, and only those from this machine may name loopback or link-local hosts. */
+/** The operator's seeds, and the addresses that their DNS names resolve to, may be any URL. Other hints may have no path, and only those from this machine may name loopback or link-local hosts. */
 export function mayHint({ source, url, isFromHere }: Hint): boolean {
   if (source === 'seeds' || source === 'dns') return true
   if (!URL.canParse(url) || !/^\/?$/.test(new URL(url).pathname)) return false

@@ -385,7 +385,8 @@ export function openApiOf(routes: readonly RouteRow[], limits: GatewayLimits): J
   // HEAD routes are left out of the document, since each is its GET route without the body.
   for (const route of routes.filter(({ method }) => method !== 'HEAD')) {
     const operation = operations[`${route.method} ${route.path}`]
-    if (operation === undefined) throw new Error(`${route.method} ${route.path} is not described`)
+    if (operation === undefined)
+      throw new Error(`bug: ${route.method} ${route.path} has no OpenAPI description`)
     const method = route.method.toLowerCase()
     paths[route.path] = { ...paths[route.path], [method]: operationJson(route, operation) }
   }

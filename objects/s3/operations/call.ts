@@ -1,3 +1,4 @@
+/** What every S3 operation gets and returns, and the steps that several of them share. */
 import type { Caller } from '../../host.ts'
 import { gather, type ObjectStore, type OpenObject } from '../../store.ts'
 import { payloadOf, type RequestBody } from '../payload.ts'

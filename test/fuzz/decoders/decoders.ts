@@ -11,6 +11,7 @@ import { DISK_DECODERS } from './decoders-disk.ts'
 import { ETCD_DECODERS } from './decoders-etcd.ts'
 import { GATEWAY_DECODERS } from './decoders-gateway.ts'
 import { LINK_DECODERS } from './decoders-links.ts'
+import { OBJECT_DECODERS } from './decoders-objects.ts'
 import { OPTION_DECODERS } from './decoders-options.ts'
 import { PEER_DECODERS } from './decoders-peer.ts'
 import { SNAPSHOT_DECODERS } from './decoders-snapshots.ts'
@@ -34,6 +35,7 @@ export const DECODERS: readonly AnyRow[] = [
   ...STATE_DECODERS,
   ...ETCD_DECODERS,
   ...USER_DECODERS,
+  ...OBJECT_DECODERS,
   ...TEXT_DECODERS,
   ...TRANSFER_DECODERS,
 ]
@@ -84,6 +86,17 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'cli/own-command.ts': 'the address of its own file',
   'node/gateway/http/dashboard.ts': 'the address of its own page',
   'node/metrics/find-traces.ts#findTraces': 'looks up a global of its own process',
+  'objects/s3/aws-chunked.ts#decodeAwsChunked': 'a stream: objects/s3/aws-chunked.test.ts',
+  'objects/s3/aws-chunked.ts': 'a stream: objects/s3/aws-chunked.test.ts',
+  'objects/s3/operations/call.ts#readXml': 'reads through Element, which has a row',
+  'objects/s3/operations/buckets.ts#readBucket': 'looks a bucket up',
+  'objects/s3/operations/attributes.ts#isPublicRead': 'compares a header with a text',
+  'objects/s3/operations/get.ts#isModified': 'compares dates, and ETags, which have a row',
+  'objects/s3/checksums.ts#parseAlgorithm': 'looks a name up',
+  'objects/catalog/records.ts#decodeCounter': 'two numbers that the state machine has written',
+  'objects/chunks/chunk-files.ts#isDiskFull': 'compares the message of an error with a pattern',
+  'objects/chunks/placement.ts': "reads the digits of a chunk's name, which was checked before",
+  'node/objects/node-objects.ts': "reads the host out of this node's own address",
   // They look something up, or ask the system; nothing is decoded.
   'base/files/atomic-file.ts#isTemporaryName': 'compares one text with a pattern',
   'base/files/owner.ts#isShared': 'looks at the mode of a directory',

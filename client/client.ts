@@ -87,7 +87,7 @@ import type {
 import { Closing } from './closing.ts'
 import { Addresses, type AddressSource } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
-import { CLEAN_UP } from './connection/call.ts'
+import { CLEAN_UP, SINGLE } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
 import { type ConsistentList, consistentList } from './consistent-list.ts'
@@ -738,7 +738,7 @@ export class Client implements OperationMethods {
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
     checkMethod('admin', options)
     if (name === FILES_OPERATION && args instanceof Uint8Array) {
-      const request = { type: 'admin', name: toBytes(name), json: args, ofNode: true } as const
+      const request = { type: 'admin', name: toBytes(name), json: args, ofNode: true, isSingle: SINGLE in options } as const
       return this.#dispatcher.call(request, options, ({ body }) => body)
     }
     return this.#adminCall(name, args, options, readJson)

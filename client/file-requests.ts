@@ -7,8 +7,12 @@ import {
   type Message,
 } from '../protocol/objects.ts'
 import type { CallOptions, Client } from './client.ts'
+import { SINGLE } from './connection/call.ts'
 
-/** A transfer needs a client that stays with its node: `followLeader: false`. A request is never sent twice. */
+/** A second attempt at one of these would hide why the transfer has failed, or would skip a piece. */
+const STEPS: readonly (keyof FileRequests)[] = ['write', 'commit', 'read']
+
+/** A transfer needs a client that stays with its node: `followLeader: false`. A request that may have run is never sent twice. */
 export async function askFiles<Type extends keyof FileRequests>(
   client: Pick<Client, 'admin'>,
   type: Type,
@@ -18,7 +22,7 @@ export async function askFiles<Type extends keyof FileRequests>(
   const answer = await client.admin(
     FILES_OPERATION,
     encodeMessage({ ...args, type }, body),
-    options,
+    { ...options, ...(STEPS.includes(type) && { [SINGLE]: true }) },
   )
   return decodeMessage(answer as Uint8Array) as Message<FileRequests[Type][1]>
 }

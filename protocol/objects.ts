@@ -110,7 +110,8 @@ export interface FileRequests {
   /** The body of the request is the next piece. */
   write: [object, null]
   commit: [{ readonly md5: string }, FileInfo]
-  open: [Path, FileInfo]
+  /** `start` is the offset of the first byte to read, for a download that continues. */
+  open: [Path & { readonly start?: number }, FileInfo]
   /** The body of the answer is the next piece, and is empty at the end. */
   read: [object, null]
   /** This and the following need the admin role. `endpoints` are the S3 addresses of the reachable members. */

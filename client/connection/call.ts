@@ -40,6 +40,8 @@ export type CallRequest =
       readonly json: Uint8Array
       /** The operation applies to the node that was asked, so it must not be sent to another one. */
       readonly ofNode: boolean
+      /** The operation is not sent again, even after a transient refusal. */
+      readonly isSingle?: boolean
     }
   /** The client makes this request itself, to open the session that writes need. */
   | { readonly type: 'openSession'; readonly key: Uint8Array }
@@ -53,6 +55,9 @@ export interface CallResult {
 
 /** The key of an internal call option. A call with this option may still run while the client closes (closing.ts). */
 export const CLEAN_UP = Symbol('clean-up')
+
+/** The key of an internal option of a request for files. It sets `isSingle`. */
+export const SINGLE = Symbol('single')
 
 export interface CallOptions {
   /** Cancels the call, which then fails with `aborted`. */
@@ -161,7 +166,7 @@ export class Call {
 
   /** Whether the call may be sent again. An admin operation that may have run must not be, because no session deduplicates it. */
   get repeatable(): boolean {
-    return this.request.type !== 'admin' || !this.maybeApplied
+    return this.request.type !== 'admin' || !(this.maybeApplied || this.request.isSingle)
   }
 
   mayGoTo(url: string): boolean {

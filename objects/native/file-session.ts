@@ -45,6 +45,7 @@ const FIELDS = {
     'a media type such as text/plain',
     (value: unknown) => typeof value === 'string' && isMediaType(value),
   ],
+  start: ['a number of bytes', (value: unknown) => value === undefined || integer(0)(value)],
   md5: ['an MD5 in hex', hex(32)],
 } as const
 
@@ -59,7 +60,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   create: ['bucket', 'key', 'size', 'mediaType'],
   write: [],
   commit: ['md5'],
-  open: ['bucket', 'key'],
+  open: ['bucket', 'key', 'start'],
   read: [],
   credentials: ['user'],
   check: ['bucket', 'after'],
@@ -123,7 +124,7 @@ export class FileSession {
   #current<Transfer>(kind: new (...args: never[]) => Transfer): Transfer {
     if (this.#transfer instanceof kind) return this.#transfer
     throw new ObjectError(
-      'InvalidRequest',
+      'ServiceUnavailable',
       'the transfer has ended, after a failure or a lost connection; begin it again',
     )
   }
@@ -192,7 +193,7 @@ export class FileSession {
       }
       case 'open': {
         const open = await store.open(caller, request)
-        this.#begin(new PiecewiseDownload(open))
+        this.#begin(new PiecewiseDownload(open, request.start))
         return infoOf(request.key, open.object)
       }
       case 'read':

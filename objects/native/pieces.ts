@@ -65,10 +65,11 @@ export class PiecewiseDownload {
   readonly #open: OpenObject
   readonly #pieces: AsyncGenerator<Uint8Array>
 
-  constructor(open: OpenObject) {
+  constructor(open: OpenObject, start = 0) {
+    const end = open.object.size
     this.#open = open
     this.#pieces = (async function* () {
-      for await (const bytes of open.read()) {
+      for await (const bytes of open.read({ start: Math.min(start, end), end })) {
         for (let at = 0; at < bytes.length; at += FILE_PIECE_BYTES)
           yield bytes.subarray(at, at + FILE_PIECE_BYTES)
       }

@@ -9,6 +9,7 @@ import { HELP_COMMANDS } from './help/commands.ts'
 import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
+import { BUCKET_COMMANDS, FILE_COMMANDS } from './objects/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
 import { USER } from './users/commands.ts'
@@ -22,6 +23,8 @@ export const COMMANDS: readonly CommandSpec[] = [
   ...KEY_COMMANDS,
   ...TRANSFER_COMMANDS,
   ...LOCK_COMMANDS,
+  ...BUCKET_COMMANDS,
+  ...FILE_COMMANDS,
   ...FUNCTION_COMMANDS,
   ...CLUSTER_COMMANDS,
   USER,
@@ -42,6 +45,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
     ...['ttl', 'lease', 'export', 'import'],
   ],
   'Locks and elections:': ['lock', 'elect'],
+  'Files and S3:': ['bucket', 'files'],
   'Functions and state machines:': ['deploy', 'dev', 'functions', 'serve', 'call', 'ask'],
   'Members and access:': [
     'members',

@@ -32,7 +32,7 @@ const USES: readonly Use[] = [
   },
   {
     command: 'user',
-    flags: ['read', 'write', 'read-range', 'write-range'],
+    flags: ['read', 'write', 'read-range', 'write-range', 'read-bucket', 'write-bucket'],
     form: 'user add, user grant and user revoke',
     isUsed: ([action = '']) => ['add', 'grant', 'revoke'].includes(action),
     matters: true,

@@ -738,7 +738,13 @@ export class Client implements OperationMethods {
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
     checkMethod('admin', options)
     if (name === FILES_OPERATION && args instanceof Uint8Array) {
-      const request = { type: 'admin', name: toBytes(name), json: args, ofNode: true, isSingle: SINGLE in options } as const
+      const request = {
+        type: 'admin',
+        name: toBytes(name),
+        json: args,
+        ofNode: true,
+        isSingle: SINGLE in options,
+      } as const
       return this.#dispatcher.call(request, options, ({ body }) => body)
     }
     return this.#adminCall(name, args, options, readJson)

@@ -19,10 +19,9 @@ export async function askFiles<Type extends keyof FileRequests>(
   args: FileRequests[Type][0],
   { body, ...options }: CallOptions & { readonly body?: Uint8Array } = {},
 ): Promise<Message<FileRequests[Type][1]>> {
-  const answer = await client.admin(
-    FILES_OPERATION,
-    encodeMessage({ ...args, type }, body),
-    { ...options, ...(STEPS.includes(type) && { [SINGLE]: true }) },
-  )
+  const answer = await client.admin(FILES_OPERATION, encodeMessage({ ...args, type }, body), {
+    ...options,
+    ...(STEPS.includes(type) && { [SINGLE]: true }),
+  })
   return decodeMessage(answer as Uint8Array) as Message<FileRequests[Type][1]>
 }

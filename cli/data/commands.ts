@@ -93,6 +93,8 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
 
 /** The help text of each command group, such as `snapshot` in `snapshot save`. */
 export const GROUPS: Readonly<Record<string, string>> = {
+  bucket: 'create and list buckets, and give S3 clients access',
+  files: 'put, get, list and remove the files in buckets, without an S3 client',
   founding: 'give up founding a cluster when a founder is lost',
   snapshot: 'back up the whole state, or restore a backup as a new cluster',
   wal: 'print a log directory',

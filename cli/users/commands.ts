@@ -4,7 +4,7 @@ import { CLIENT, YES } from '../flags.ts'
 
 export const USER: CommandSpec = {
   usage: 'user [action] [name]',
-  help: 'named users, each with its own token and its own keys',
+  help: 'named users, each with its own token and its own keys and buckets',
   forms: {
     'user list': 'list the users with their grants',
     'user show <name>': 'show one user',
@@ -19,11 +19,14 @@ export const USER: CommandSpec = {
     'write PREFIX': 'read and write them, and use the locks and jobs whose names begin with it',
     'read-range FROM..TO': 'read the keys from FROM up to, but without, TO',
     'write-range FROM..TO': 'read and write them',
+    'read-bucket BUCKET': 'read and list the objects of this bucket',
+    'write-bucket BUCKET': 'read and write them; create, configure and remove the bucket',
     ...YES,
     ...CLIENT,
   },
   notes: [
     'Each grant flag may be repeated. FROM or TO may be left out, so .. means all keys.',
+    "BUCKET is a name, NAME/PREFIX for a part of a bucket, 'logs-*' for all names that begin so, or '*'.",
     'Example: raft-p2p user add billing --write billing/ --read config/',
   ],
   load: async () => (await import('./user.ts')).user,

@@ -20,10 +20,12 @@ export const user: Run = async (invocation) => {
   const [read, write] = [grantsOf(invocation, 'read'), grantsOf(invocation, 'write')]
   const hasGrants = read.length + write.length > 0
   if (action === 'grant' && !hasGrants)
-    throw new UsageError('user grant needs --read, --write, --read-range or --write-range')
+    throw new UsageError(
+      'user grant needs --read, --write, --read-range, --write-range, --read-bucket or --write-bucket',
+    )
   if (action === 'remove' || (action === 'revoke' && !hasGrants)) {
     await confirmOnTerminal(invocation, [
-      `The token and the password of ${name} end for good, and its programs are cut off.`,
+      `The token, the password and the S3 keys of ${name} end for good, and its programs are cut off.`,
     ])
   }
   return withClient(
@@ -51,10 +53,11 @@ export const user: Run = async (invocation) => {
 }
 
 function grantsOf({ args, flags }: Invocation, access: 'read' | 'write'): GrantedKeys[] {
-  const [prefixes = [], ranges = []] = [flags[access], flags[`${access}-range`]] as (
-    | readonly string[]
-    | undefined
-  )[]
+  const [prefixes = [], ranges = [], buckets = []] = [
+    flags[access],
+    flags[`${access}-range`],
+    flags[`${access}-bucket`],
+  ] as (readonly string[] | undefined)[]
   // An empty prefix, as from an unset shell variable, would grant all keys.
   if (prefixes.includes('') && args[0] !== 'revoke')
     throw new UsageError(
@@ -69,7 +72,7 @@ function grantsOf({ args, flags }: Invocation, access: 'read' | 'write'): Grante
       `--${access}-range takes two keys with one ".." between them, not ${JSON.stringify(text)}`,
     )
   }
-  return [...prefixes, ...ranges.map(rangeOf)]
+  return [...prefixes, ...ranges.map(rangeOf), ...buckets.map((bucket) => ({ bucket }))]
 }
 
 function tableOf(users: readonly UserInfo[]): string[] {

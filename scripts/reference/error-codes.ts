@@ -37,6 +37,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'no-data': 'The node, data directory or file that the command needs does not exist.',
   'no-leader': 'The cluster has no leader, or this node is cut off from it or has not caught up.',
   'no-pledge': '`founding abandon`: the node has not pledged to form a cluster.',
+  'no-s3': '`bucket access`: no reachable node runs with `--s3`.',
   'no-topic': 'The command cannot tell which topic is meant. Give `--topic` or `--topic-file`.',
   'not-confirmed': 'The command needs a confirmation, and did not get it.',
   'not-empty': '`snapshot restore`: the target directory is not empty.',

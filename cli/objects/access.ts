@@ -1,0 +1,124 @@
+/** `bucket access`: grants a user a bucket or a prefix, and prints a configuration for an S3 client. Only that goes to stdout, so it can be redirected. */
+import { createHash } from 'node:crypto'
+import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
+import { shellWord } from '../../diagnosis/finding.ts'
+import { grantText } from '../../protocol/user-text.ts'
+import { ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
+import {
+  CommandError,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
+import { CLIENT_CONFIGS, REGION } from './client-configs.ts'
+import { type ObjectPath, pathOf, pathText } from './paths.ts'
+import { ask, withFiles } from './requests.ts'
+
+export const access: Run = async (invocation) => {
+  const path = pathOf(invocation.args[0])
+  const { bucket, key: prefix } = path
+  const format = textFlag(invocation, 'format') ?? 'rclone'
+  const config = Object.hasOwn(CLIENT_CONFIGS, format) ? CLIENT_CONFIGS[format] : undefined
+  if (config === undefined)
+    throw new UsageError(`--format takes rclone, aws or env, not ${JSON.stringify(format)}`)
+  const given = endpointFlag(invocation)
+  const isReadOnly = switchFlag(invocation, 'read-only')
+  const user = textFlag(invocation, 'user') ?? defaultUser(path, isReadOnly)
+  return withFiles(invocation, 'admin', async (client, view) => {
+    // A grant on a misspelt bucket would go unnoticed.
+    await ask(client, 'list', { bucket, prefix, delimiter: '/', after: '' })
+    const others = await grant(client, user, prefix ? `${bucket}/${prefix}` : bucket, isReadOnly)
+    const { accessKey, secretKey, endpoints } = await ask(client, 'credentials', { user })
+    const granted = `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
+    const endpoint = given ?? endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
+    if (endpoint === undefined) {
+      throw new CommandError(
+        'no-s3',
+        'an S3 client needs a node that runs with --s3, but no reachable node does',
+        `Restart a node with --s3 added to its join, and repeat this command; raft-p2p files works without it\n${granted}`,
+      )
+    }
+    const keys = { endpoint, accessKey, secretKey }
+    const s3 = { ...keys, profile: user.replaceAll(/^\W|[^\w.-]/g, '_') }
+    const code = report(
+      invocation,
+      { user, bucket, prefix, isReadOnly, ...keys, region: REGION, endpoints },
+      config.lines(s3),
+    )
+    if (others.length > 0)
+      warn(invocation.io, `the keys also carry the other grants of ${user}: ${others.join(', ')}`)
+    if (view.json) return code
+    const remarks = [
+      granted,
+      config.usage(s3, shellWord(`${bucket}/${prefix}`, `${bucket}/PREFIX`)),
+      ...(given === null ? endpointRemarks(endpoint, endpoints) : []),
+    ]
+    for (const remark of remarks) view.remark(escapeControls(remark))
+    return code
+  })
+}
+
+/** Each bucket, prefix and kind of access gets a user of its own, so that no printed keys gain rights later. No bucket's name has an underscore. */
+function defaultUser({ bucket, key }: ObjectPath, isReadOnly: boolean): string {
+  const prefix = key === '' ? '' : `_${createHash('sha256').update(key).digest('hex').slice(0, 12)}`
+  return `s3_${bucket}${prefix}${isReadOnly ? '_read' : ''}`
+}
+
+/** Adds the user or the grant, and describes the user's other grants. */
+async function grant(
+  client: Client,
+  name: string,
+  bucket: string,
+  isReadOnly: boolean,
+): Promise<string[]> {
+  const user = (await client.admin('users.show', { name }).catch((error) => {
+    if (error?.code !== 'not-found') throw error
+  })) as UserInfo | undefined
+  if (user !== undefined && !user.hasToken && !user.hasPassword) {
+    throw new CommandError(
+      'bad-request',
+      `S3 keys need a user with a token or a password, but ${name} ${user.isRevoked ? 'is revoked' : 'has neither'}`,
+      `Give it a new token with: raft-p2p user token ${shellWord(name, 'NAME')}`,
+    )
+  }
+  await client.admin(user === undefined ? 'users.add' : 'users.grant', {
+    name,
+    [isReadOnly ? 'read' : 'write']: [{ bucket }],
+  })
+  if (user?.roles.includes(ROOT_ROLE)) return ['everything (role root)']
+  // Grants on keys do not count, because S3 keys open only buckets.
+  return (user?.grants ?? [])
+    .filter(({ keys }) => typeof keys === 'object' && 'bucket' in keys && keys.bucket !== bucket)
+    .map(grantText)
+}
+
+function endpointFlag(invocation: Invocation): string | null {
+  const text = textFlag(invocation, 'endpoint')
+  if (text === null) return null
+  const url = URL.canParse(text) ? new URL(text) : null
+  if (url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`)
+    return url.origin
+  throw new UsageError(
+    `--endpoint takes http://HOST:PORT or https://HOST:PORT, not ${JSON.stringify(text)}`,
+  )
+}
+
+function endpointRemarks(endpoint: string, endpoints: readonly string[]): string[] {
+  const others = endpoints.filter((url) => url !== endpoint)
+  return [
+    others.length > 0 && `The same keys work at ${others.join(', ')}`,
+    isLoopback(endpoint) &&
+      `${endpoint} is reachable only on the node's machine. For other machines, start the node with --s3 HOST:PORT`,
+    endpoint.startsWith('https:') &&
+      "If the client does not trust the node's certificate, name its authority: rclone --ca-cert, aws --ca-bundle, restic --cacert",
+  ].filter((remark) => remark !== false)
+}
+
+function isLoopback(url: string): boolean {
+  return /^(127(\.\d+){3}|\[::1\]|localhost)$/.test(new URL(url).hostname)
+}

@@ -1,0 +1,113 @@
+/** The commands for buckets and the files in them. */
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT, YES } from '../flags.ts'
+
+const PATH = '<path> is BUCKET/KEY. The key is taken exactly as it is given.'
+const STALL = {
+  'timeout D': 'give up after this time (default: 10s, and 60s without progress in a transfer)',
+}
+
+export const BUCKET_COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'bucket create <name>',
+    help: 'create a bucket',
+    flags: { public: 'let anybody read its objects without credentials', ...CLIENT },
+    load: async () => (await import('./bucket.ts')).create,
+  },
+  {
+    usage: 'bucket access <path>',
+    help: 'grant a user a bucket, and print a configuration for an S3 client',
+    notes: [
+      '<path> is BUCKET or BUCKET/PREFIX. The user is added if it does not exist. A second run prints the same keys.',
+      'Example: raft-p2p bucket access films >> ~/.config/rclone/rclone.conf',
+    ],
+    flags: {
+      'format rclone|aws|env': 'for rclone.conf, for ~/.aws/config, or for sh (default: rclone)',
+      'user NAME': 'the user (default: one for exactly this access, such as s3_films)',
+      'read-only': 'grant only reading and listing',
+      'endpoint URL': "print this address, such as a proxy's, in place of a node's",
+      ...CLIENT,
+    },
+    load: async () => (await import('./access.ts')).access,
+  },
+  {
+    usage: 'bucket list',
+    help: 'list the buckets with their sizes',
+    flags: CLIENT,
+    load: async () => (await import('./bucket.ts')).list,
+  },
+  {
+    usage: 'bucket public <name>',
+    help: "let anybody read a bucket's objects without credentials",
+    flags: CLIENT,
+    load: async () => (await import('./bucket.ts')).setPublic(true),
+  },
+  {
+    usage: 'bucket private <name>',
+    help: 'require credentials for a bucket again',
+    flags: CLIENT,
+    load: async () => (await import('./bucket.ts')).setPublic(false),
+  },
+  {
+    usage: 'bucket remove <name>',
+    help: 'remove an empty bucket',
+    flags: CLIENT,
+    load: async () => (await import('./bucket.ts')).remove,
+  },
+]
+
+export const FILE_COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'files put <file> <path>',
+    help: 'store a file in a bucket, in place of any object with that key',
+    notes: [PATH, "After BUCKET or BUCKET/FOLDER/, the file's name is added. The file - is stdin."],
+    flags: {
+      'type TYPE': "its media type (default: by the key's extension)",
+      ...CLIENT,
+      ...STALL,
+    },
+    load: async () => (await import('./put.ts')).put,
+  },
+  {
+    usage: 'files get <path> [file]',
+    help: 'fetch an object into a file, which is replaced only when all of it has arrived',
+    notes: [
+      PATH,
+      "In a folder (default: .), the file is named after the key's last part. The file - is stdout.",
+    ],
+    flags: { ...CLIENT, ...STALL },
+    load: async () => (await import('./get.ts')).get,
+  },
+  {
+    usage: 'files ls [path]',
+    help: 'list the objects and folders at BUCKET or BUCKET/PREFIX, or else the buckets',
+    flags: { recursive: 'list the objects in all folders below it too', ...CLIENT },
+    load: async () => (await import('./files.ts')).ls,
+  },
+  {
+    usage: 'files rm <path>',
+    help: 'remove an object',
+    notes: [PATH],
+    flags: { recursive: 'remove all objects in BUCKET or BUCKET/FOLDER/', ...YES, ...CLIENT },
+    load: async () => (await import('./files.ts')).rm,
+  },
+  {
+    usage: 'files where <path>',
+    help: 'show which members hold the copies of an object',
+    notes: [PATH],
+    flags: CLIENT,
+    load: async () => (await import('./copies.ts')).where,
+  },
+  {
+    usage: 'files check [bucket]',
+    help: 'list the objects with a chunk that no reachable member holds; exit code 1 if there are any',
+    flags: CLIENT,
+    load: async () => (await import('./copies.ts')).check,
+  },
+  {
+    usage: 'files resume-collection',
+    help: 'after a restore or recovery: let the nodes delete the chunks that no object uses',
+    flags: { ...YES, ...CLIENT },
+    load: async () => (await import('./resume-collection.ts')).resumeCollection,
+  },
+]

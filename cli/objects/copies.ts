@@ -1,0 +1,99 @@
+/** `files where` and `files check`: which members hold the chunks of objects, according to the catalog. */
+import { escapeControls } from '../../base/text/escape.ts'
+import { sizeText } from '../../diagnosis/finding.ts'
+import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
+import type { MemberStatus } from '../../protocol/status.ts'
+import { EXIT, type Run, report } from '../command.ts'
+import { withProgress } from '../output/progress.ts'
+import { alignedLines } from '../output/tables.ts'
+import { bucketOf, objectOf, pathText } from './paths.ts'
+import { ask, withFiles } from './requests.ts'
+
+export const where: Run = async (invocation) => {
+  const path = objectOf(invocation.args[0])
+  return withFiles(invocation, 'read', async (client) => {
+    const found = await ask(client, 'where', path)
+    const { members } = await client.status()
+    const holders = members
+      .filter(({ memberId }) => found.isInline || chunksOn(found, memberId) > 0)
+      .map(({ memberId, name, link }) => ({
+        memberId,
+        name,
+        isReachable: link !== 'down',
+        chunks: chunksOn(found, memberId),
+      }))
+    const chunks = found.copies.reduce((sum, set) => sum + set.chunks, 0)
+    const reachable = holders.filter((one) => one.isReachable).map((one) => one.memberId)
+    const fewestCopies = found.copies.reduce(
+      (fewest, set) =>
+        Math.min(fewest, set.holders.filter((one) => reachable.includes(one)).length),
+      reachable.length,
+    )
+    const head = `${pathText(path)}: ${sizeText(found.size)}`
+    const rows = holders.map((one) => [
+      escapeControls(one.name),
+      `${one.chunks}`,
+      one.isReachable ? 'reachable' : 'out of reach',
+    ])
+    return report(
+      invocation,
+      { ...path, ...found, chunks, fewestCopies, members: holders },
+      chunks === 0
+        ? [`${head}, in the replicated state of every member`]
+        : [
+            `${head} in ${counted(chunks, 'chunk')}; reachable copies of each: at least ${fewestCopies}`,
+            ...alignedLines(['MEMBER', 'CHUNKS', 'STATE'], rows),
+          ],
+    )
+  })
+}
+
+export const check: Run = async (invocation) => {
+  const named = invocation.args.length === 0 ? null : bucketOf(invocation.args[0])
+  return withFiles(invocation, 'admin', async (client) => {
+    const buckets = named ? [named] : (await ask(client, 'buckets', {})).map(({ name }) => name)
+    const damaged: DamagedFile[] = []
+    let checked = 0
+    const task = { label: 'checking', unit: 'keys', total: null } as const
+    await withProgress(invocation, task, async (advance) => {
+      for (const bucket of buckets) {
+        for (let after: string | null = ''; after !== null; ) {
+          const page: FileRequests['check'][1] = await ask(client, 'check', { bucket, after })
+          damaged.push(...page.damaged)
+          checked += page.checked
+          advance(page.checked)
+          after = page.next
+        }
+      }
+    })
+    const summary = `Checked ${counted(checked, 'object')}`
+    if (damaged.length === 0)
+      return report(invocation, { checked, damaged }, [`${summary}: no chunk is missing.`])
+    const { members } = await client.status()
+    const rows = damaged.map((one) => [
+      `${one.missingChunks}`,
+      one.holders.map((holder) => nameOf(members, holder)).join(', ') || 'no member',
+      pathText(one),
+    ])
+    report(invocation, { checked, damaged }, [
+      ...alignedLines(['MISSING CHUNKS', 'HELD BY', 'OBJECT'], rows),
+      `${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks, or store them again.`,
+    ])
+    return EXIT.error
+  })
+}
+
+function chunksOn({ copies }: FileRequests['where'][1], member: number): number {
+  return copies.reduce(
+    (sum, { holders, chunks }) => sum + (holders.includes(member) ? chunks : 0),
+    0,
+  )
+}
+
+function nameOf(members: readonly MemberStatus[], id: number): string {
+  return escapeControls(members.find(({ memberId }) => memberId === id)?.name ?? `member ${id}`)
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}

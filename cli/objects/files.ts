@@ -1,0 +1,94 @@
+/** `files ls` and `files rm`. */
+import { escapeControls } from '../../base/text/escape.ts'
+import { sizeText } from '../../diagnosis/finding.ts'
+import type { FileInfo } from '../../protocol/objects.ts'
+import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
+import { confirmOnTerminal } from '../output/confirm.ts'
+import { withProgress } from '../output/progress.ts'
+import { list, timeText } from './bucket.ts'
+import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
+import { ask, pagesOf, withFiles } from './requests.ts'
+
+const RECURSIVE = 'Remove all objects of a bucket or folder with --recursive'
+
+export const ls: Run = async (invocation) => {
+  const isRecursive = switchFlag(invocation, 'recursive')
+  if (invocation.args.length === 0) {
+    if (isRecursive) throw new UsageError('files ls --recursive needs a bucket')
+    return list(invocation)
+  }
+  const path = pathOf(invocation.args[0])
+  return withFiles(invocation, 'read', async (client, view) => {
+    const all = { bucket: path.bucket, files: [] as FileInfo[], prefixes: [] as string[] }
+    let count = 0
+    for await (const { files, prefixes } of pagesOf(client, path, isRecursive ? '' : '/')) {
+      count += files.length + prefixes.length
+      if (view.json) {
+        all.files.push(...files)
+        all.prefixes.push(...prefixes)
+        continue
+      }
+      // The columns have fixed widths, so that each page can be printed as it arrives.
+      const rows = [
+        ...prefixes.map((key) => ({ key, time: '', size: 'folder' })),
+        ...files.map(({ key, size, modifiedMs }) => ({
+          key,
+          time: timeText(modifiedMs),
+          size: sizeText(size),
+        })),
+      ].sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)))
+      await view.print(
+        rows
+          .map(
+            ({ key, time, size }) =>
+              `${time.padEnd(20)}  ${size.padStart(8)}  ${escapeControls(key)}\n`,
+          )
+          .join(''),
+      )
+    }
+    if (count === 0 && !view.json) view.remark(`There are no objects at ${pathText(path)}`)
+    return report(invocation, all, [])
+  })
+}
+
+export const rm: Run = async (invocation) => {
+  if (switchFlag(invocation, 'recursive')) return removeFolder(invocation)
+  const path = objectOf(invocation.args[0], RECURSIVE)
+  await withFiles(invocation, 'write', async (client) => {
+    // The node accepts the removal of an absent key, which would hide a misspelt one.
+    await ask(client, 'where', path).catch((error) => {
+      if (error?.code !== 'not-found' || !isFolder(path)) throw error
+      throw new CommandError(error.code, error.message, RECURSIVE)
+    })
+    await ask(client, 'remove', { bucket: path.bucket, keys: [path.key] })
+  })
+  return report(invocation, { ...path, removed: 1 }, [`Removed ${pathText(path)}`])
+}
+
+const removeFolder: Run = async (invocation) => {
+  const path = pathOf(invocation.args[0])
+  // As a prefix, `photos` would also match `photos-2019/`.
+  if (!isFolder(path)) {
+    throw new UsageError(
+      `--recursive takes BUCKET or BUCKET/FOLDER/, but ${pathText(path)} does not end with /`,
+    )
+  }
+  await confirmOnTerminal(invocation, [`All objects in ${pathText(path)} are removed for good.`])
+  let removed = 0
+  await withFiles(invocation, 'write', (client, view) =>
+    withProgress(invocation, { label: 'removing', unit: 'keys', total: null }, async (advance) => {
+      for await (const { files } of pagesOf(client, path, '')) {
+        if (files.length === 0) continue
+        await ask(client, 'remove', { bucket: path.bucket, keys: files.map(({ key }) => key) })
+        removed += files.length
+        advance(files.length)
+      }
+    }).catch((error) => {
+      if (removed > 0) view.remark(`${removed} objects were removed before this failure:`)
+      throw error
+    }),
+  )
+  return report(invocation, { bucket: path.bucket, prefix: path.key, removed }, [
+    `Removed ${removed} ${removed === 1 ? 'object' : 'objects'} from ${pathText(path)}`,
+  ])
+}

@@ -1,0 +1,65 @@
+/** Connects for the commands of this folder, and sends their requests. */
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import type { ClientRole } from '../../client/node.ts'
+import type { FileRequests } from '../../protocol/objects.ts'
+import { CommandError, failureOf, type Invocation } from '../command.ts'
+import { withClient } from '../connect/with-client.ts'
+import type { View } from '../output/types.ts'
+import type { ObjectPath } from './paths.ts'
+
+type RequestType = keyof FileRequests
+
+const CHANGES: readonly RequestType[] = [
+  'createBucket',
+  'setPublic',
+  'deleteBucket',
+  'remove',
+  'resumeCollection',
+]
+
+/** A transfer is tied to its connection, so the client does not follow the leader. */
+export function withFiles<T>(
+  invocation: Invocation,
+  role: ClientRole,
+  work: (client: Client, view: View) => Promise<T>,
+): Promise<T> {
+  return withClient(invocation, role, work, { followLeader: false, operator: role === 'admin' })
+}
+
+export async function ask<Type extends RequestType>(
+  client: Client,
+  type: Type,
+  args: FileRequests[Type][0],
+): Promise<FileRequests[Type][1]> {
+  try {
+    return (await askFiles(client, type, args)).head
+  } catch (error) {
+    throw CHANGES.includes(type) ? error : withoutDoubt(error)
+  }
+}
+
+/** The client takes each admin operation for a write that "may have been applied". This corrects the error of one that changes nothing. */
+export function withoutDoubt(error: unknown): unknown {
+  const { code, message, maybeApplied } = failureOf(error)
+  if (!maybeApplied) return error
+  return new CommandError(code, code === 'timeout' ? 'no answer in time' : message)
+}
+
+/** Yields the pages of the objects whose keys begin with the path's key. With the delimiter '', no folders are rolled up. */
+export async function* pagesOf(
+  client: Client,
+  { bucket, key: prefix }: ObjectPath,
+  delimiter: string,
+): AsyncGenerator<FileRequests['list'][1]> {
+  for (let after: string | null = ''; after !== null; ) {
+    const page: FileRequests['list'][1] = await ask(client, 'list', {
+      bucket,
+      prefix,
+      delimiter,
+      after,
+    })
+    yield page
+    after = page.next
+  }
+}

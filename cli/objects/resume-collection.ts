@@ -1,0 +1,21 @@
+/** `files resume-collection`: the operator's agreement to garbage collection, which a restore or a recovery has put on hold. */
+import { type Run, report } from '../command.ts'
+import { confirmOnTerminal } from '../output/confirm.ts'
+import { ask, withFiles } from './requests.ts'
+
+export const resumeCollection: Run = (invocation) =>
+  withFiles(invocation, 'admin', async (client) => {
+    // This requires the admin role, and makes the node catch up, so that its status is complete and current.
+    await client.admin('users.list')
+    const wasHeld = (await client.status()).objects?.isCollectionHeld === true
+    if (!wasHeld)
+      return report(invocation, { wasHeld }, [
+        'Garbage collection is not on hold. Nothing changed.',
+      ])
+    await confirmOnTerminal(invocation, [
+      'The nodes then delete, for good, every chunk that no object of this cluster uses.',
+      'That includes the data of all objects that were stored after the backup was made, so a newer backup could not bring them back.',
+    ])
+    await ask(client, 'resumeCollection', {})
+    return report(invocation, { wasHeld }, ['Garbage collection runs again.'])
+  })

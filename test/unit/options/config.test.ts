@@ -107,6 +107,9 @@ test('every flag is an environment variable and a key of the file', () => {
     'etcd-version': '3.6.5',
     'network-user': '10.0.0.0/8=app',
     'machine-timeout': '2s',
+    s3: '127.0.0.1:7780',
+    'repair-rate': '1MiB',
+    'scrub-interval': '1d',
     functions: '127.0.0.1:7790',
     'functions-idle': '5s',
     log: 'json',
@@ -137,6 +140,8 @@ test('every flag is an environment variable and a key of the file', () => {
 
 /** Where the option of a flag is called otherwise than the flag. */
 const OPTION_OF: Record<string, string> = {
+  'repair-rate': 'repairBytesPerSecond',
+  'scrub-interval': 'scrubIntervalMs',
   'replace-after': 'replaceAfterMs',
   'no-lan': 'lan',
   'no-local': 'local',

@@ -127,8 +127,8 @@ export class NodeObjects {
       await this.#host.catchUp()
       const members = this.#parts.runtime.replica?.committed?.configuration.members ?? []
       const meant = pick(members, `${name === 'leave' ? this.#host.view().self : id}`)
-      // The leader explains why an id names no member.
-      if (typeof meant === 'string') return run()
+      // The leader explains why an id names no member, and why the only member cannot go.
+      if (typeof meant === 'string' || members.length === 1) return run()
       return removeSafely(this.#host, { member: meant.memberId, isDryRun: dryRun === true }, run)
     }
     return guarded().catch((error) => Promise.reject(inNativeForm(error)))

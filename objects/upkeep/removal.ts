@@ -1,4 +1,5 @@
 /** Keeps an operator from removing the member that has the last reachable copy of a chunk. */
+import { errorBody } from '../../protocol/protocol.ts'
 import { lastCopiesOn } from '../catalog/blobs.ts'
 import { reachableIds } from '../chunks/placement.ts'
 import { ObjectError } from '../errors.ts'
@@ -21,13 +22,7 @@ export async function removeSafely<T>(
     if (count === 0 && isDryRun) return remove()
     if (count === 0 && (await propose(host, change)) === 'done') break
     if (count === 0 || host.nowMs() < endMs) continue
-    const remedy = change.reachable.includes(member)
-      ? 'Start the members that are down, or wait for repair (`raft-p2p status` shows the missing copies), and try again'
-      : 'Start it again, so that they are copied'
-    throw new ObjectError(
-      'InvalidRequest',
-      `member ${member} has the only reachable copy of ${count} chunks of objects, so it was not removed. ${remedy}. To give those objects up, use \`members remove --lose-data\``,
-    )
+    throw refusal(member, count, change.reachable.includes(member))
   }
   try {
     return await remove()
@@ -37,4 +32,13 @@ export async function removeSafely<T>(
       await propose(host, { type: 'mark', member, mark: 'leaving', isSet: false }).catch(() => {})
     throw error
   }
+}
+
+function refusal(member: number, count: number, isReachable: boolean): ObjectError {
+  const remedy = isReachable
+    ? 'Start the members that are down, or wait for repair (`raft-p2p status` shows the missing copies), and try again'
+    : 'Start it again, so that repair can copy its data'
+  const chunks = count === 1 ? '1 chunk' : `${count} chunks`
+  const message = `member ${member} has the only reachable copy of ${chunks} of objects, so it was not removed. ${remedy}. To give those objects up, run \`members remove\` or \`members replace\` with --lose-data`
+  return new ObjectError('InvalidRequest', message, errorBody('unsafe', message))
 }

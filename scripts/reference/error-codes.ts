@@ -66,7 +66,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   unreachable: 'No node could be reached.',
   unsupported:
     'The write needs a higher feature level than the cluster uses. Upgrade every member.',
-  unsafe: 'The membership change could cost the cluster its quorum.',
+  unsafe: 'The membership change could cost the cluster its quorum, or an object its last copy.',
   untrusted: 'The TLS certificate of every node that was reached was refused.',
   unwritable: 'stdout, or the file of `snapshot save` or `export`, cannot be written.',
   usage: 'An argument, flag, option or topic is malformed.',

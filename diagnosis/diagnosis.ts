@@ -18,6 +18,7 @@ import {
 } from './finding.ts'
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
 import { linkFindings, missingLink } from './links.ts'
+import { objectFindings } from './objects.ts'
 import { overdueOf, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
 
@@ -37,11 +38,19 @@ export interface Diagnosis {
 }
 
 const ORDER: readonly Severity[] = ['critical', 'warning', 'notice']
+const FINDERS = [
+  alarmFindings,
+  linkFindings,
+  hostFindings,
+  objectFindings,
+  timeoutFindings,
+  startFindings,
+]
 
 export function diagnose(status: NodeStatus): Diagnosis {
-  const findings = [alarmFindings, linkFindings, hostFindings, timeoutFindings, startFindings]
-    .flatMap((find) => find(status))
-    .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity))
+  const findings = FINDERS.flatMap((find) => find(status)).sort(
+    (a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity),
+  )
   const tolerated = status.leaderId === null ? 0 : votesReady(status) - status.quorum.needed
   const toleratedFailures = Math.max(0, tolerated)
   const health = healthOf(status, findings)

@@ -10,6 +10,7 @@ import {
   type Step,
   sizeText,
 } from '../../diagnosis/diagnosis.ts'
+import { counted, objectsOf, survivalText } from '../../diagnosis/objects.ts'
 import { linkText } from '../../diagnosis/reach.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
@@ -106,6 +107,7 @@ function facts(status: NodeStatus, look: Look): string[] {
   const part = awaitsAdmission(status) ? 'waits for admission' : role
   const address = leaderUrl === null ? '' : ` at ${leaderUrl}`
   const hash = stateHash === null ? '' : `, state ${stateHash.hash} at ${stateHash.index}`
+  const objects = objectsOf(status)
   const rows = {
     cluster: `${status.clusterId ?? 'not founded yet'}, topic ${status.topic}`,
     node: `${status.name} (${part}), ${status.runtime}, raft-p2p ${status.version}`,
@@ -113,6 +115,10 @@ function facts(status: NodeStatus, look: Look): string[] {
       leader: `${leaderName(status) ?? 'none'}${address}, term ${status.term}`,
       quorum: `${quorum.needed} needed, ${quorum.alive} answering`,
       log: `${firstIndex}..${lastIndex}, committed ${commitIndex}, applied ${appliedIndex}${hash}`,
+    }),
+    ...(objects !== null && {
+      objects: `${counted(objects.objects, 'object')} in ${counted(objects.buckets, 'bucket')}, ${sizeText(objects.bytes)}: ${survivalText(objects)}`,
+      ...(status.s3Url !== undefined && { s3: status.s3Url }),
     }),
   }
   const { dim } = paintOf(look)

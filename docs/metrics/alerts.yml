@@ -97,3 +97,27 @@ groups:
         annotations:
           summary: 'The state has filled 80 % of its room on {{ $labels.instance }}.'
           description: 'Delete keys, or run `raft-p2p config set max-state=SIZE`.'
+
+      - alert: RaftP2pObjectsUnreadable
+        expr: raft_p2p_objects_unreadable_chunks > 0 and raft_p2p_server_is_leader == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Some chunks of objects have no reachable copy.'
+          description: 'Start the members that are down. `raft-p2p files check` lists the objects.'
+
+      - alert: RaftP2pCopiesMissing
+        expr: raft_p2p_objects_missing_copies > 0 and raft_p2p_server_is_leader == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'Copies of objects have been missing for an hour.'
+          description: '`raft-p2p status` says what repair waits for.'
+
+      - alert: RaftP2pObjectsDiskFull
+        expr: raft_p2p_objects_disk_full == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has no room for more objects.'
+          description: 'Enlarge its disk, delete objects, or add a machine.'

@@ -26,7 +26,8 @@ type NodeReadings = Readings & { readonly clients: number }
 
 export function reportMetrics(meter: Meter, readings: NodeReadings, etcdVersion: string): string {
   const out = new Exposition('raft_p2p_')
-  for (const add of [addHealth, addRequests, addStorage, addNetwork]) add(out, meter, readings)
+  for (const add of [addHealth, addRequests, addStorage, addObjects, addNetwork])
+    add(out, meter, readings)
   return out.text + reportAsEtcd(meter, readings, etcdVersion) + reportProcess()
 }
 
@@ -100,6 +101,24 @@ function addStorage(out: Exposition, meter: Meter, readings: NodeReadings): void
   out.gauge('state_revision', 'Revision of the last change of keys.', revision)
   out.gauge('state_keys', 'Keys in the store.', counts?.keys ?? null)
   out.gauge('state_leases', 'Leases that have not ended.', counts?.leases ?? null)
+}
+
+function addObjects(out: Exposition, _: Meter, { status }: NodeReadings): void {
+  const objects = status.memberId === null ? undefined : status.objects
+  const disk = objects?.disks.find(({ memberId }) => memberId === status.memberId)
+  // biome-ignore format: a table
+  const rows = [
+    ['objects_buckets', 'Buckets.', objects?.buckets],
+    ['objects_stored', 'Objects in all buckets.', objects?.objects],
+    ['objects_size_bytes', 'Size of all objects.', objects?.bytes],
+    ['objects_fewest_copies', 'The fewest reachable copies that any chunk has.', objects?.fewestCopies],
+    ['objects_missing_copies', 'Copies of chunks that are missing or out of reach.', objects?.missingCopies],
+    ['objects_unreadable_chunks', 'Chunks without a reachable copy.', objects?.unreadableChunks],
+    ['objects_collection_held', '1 while garbage collection waits for the operator.', objects?.isCollectionHeld],
+    ['objects_disk_used_bytes', "Size of this node's copies of chunks.", disk?.bytes],
+    ['objects_disk_full', "1 if this node's disk has no room for chunks.", disk?.isFull],
+  ] as const
+  for (const [name, help, value] of rows) out.gauge(name, help, value ?? null)
 }
 
 function addNetwork(

@@ -12,6 +12,7 @@ import type {
   MemberReport,
   MemberStatus,
   NodeStatus,
+  ObjectsStatus,
   UnreachedStatus,
 } from '../../../protocol/status.ts'
 import { LocalService } from '../../support/local-service.ts'
@@ -70,10 +71,35 @@ function behindNat(others: Readonly<Record<number, Partial<UnreachedStatus>>>): 
 const RUNS = { isRunning: true, isOverdue: true }
 const FOUNDING_ALONE = { ...UNFOUNDED, founding: { have: 1, need: 3, missing: [] } }
 
+/** Ten chunks on n1, n2 and n3. The members with the ids in `full` have no room. */
+function stores(given: Partial<ObjectsStatus> = {}, full: readonly number[] = []): Situation {
+  const disks = [1, 2, 3].map((memberId) => ({
+    memberId,
+    bytes: 2e7,
+    isFull: full.includes(memberId),
+  }))
+  const totals = { buckets: 1, objects: 1200, bytes: 2e7, inlineBytes: 0, chunks: 10, disks }
+  const copies = { copiesWanted: 3, fewestCopies: 3, missingCopies: 0, unreadableChunks: 0 }
+  return { objects: { ...totals, ...copies, isCollectionHeld: false, ...given } }
+}
+const ONE_SHORT = { fewestCopies: 2, missingCopies: 10 }
+const ONE_LOST = { fewestCopies: 0, missingCopies: 3, unreadableChunks: 1 }
+
 /** Situation; health, votes alive and findings; a command that must be named. */
 // biome-ignore format: a table
 const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'all is well': [{ n3: { ...fsync(99), clockOffsetMs: 2000, stalledMs: 9999 } }, 'healthy 3'],
+  'all copies are there': [stores(), 'healthy 3'],
+  'third copies are on their way': [stores(ONE_SHORT), 'healthy 3 copies-missing()'],
+  'a chunk has one copy': [stores({ fewestCopies: 1, missingCopies: 2 }), 'degraded 3 copies-missing()'],
+  'a holder has ended':
+    [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'join <topic>'],
+  'a chunk has no copy': [stores(ONE_LOST), 'degraded 3 objects-unreadable()', 'files check'],
+  'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'join <topic>'],
+  'a restored cluster':
+    [stores({ isCollectionHeld: true }), 'degraded 3 collection-held()', 'files resume-collection'],
+  'a node that is no member does not judge copies':
+    [{ ...OUTSIDE, ...stores(ONE_LOST) }, 'waiting - awaits-admission(n2)'],
   'an election': [{ leaderId: null }, 'waiting 3'],
   'a node has ended': [N3_GONE, 'degraded 2 member-down(n3)', 'members replace n3'],
   'a name that looks like a number':
@@ -174,6 +200,44 @@ diagnosis('says what the next failure does', () => {
       '1 of 3 votes alive, 2 needed: writes have stopped',
     ],
   )
+})
+
+diagnosis('says what the object data survives, and nothing about it without buckets', () => {
+  const look = { color: false, isTerminal: false, width: () => 80 }
+  const rows = (situation: Situation) =>
+    statusScreen(statusOf({ ...situation, s3Url: 'http://h:7780' }), look).match(
+      /^(objects|s3) .*/gm,
+    )
+  assert.is(rows({}), null)
+  assert.equal(rows(stores()), [
+    'objects  1,200 objects in 1 bucket, 19 MiB: the data survives the loss of 2 members',
+    's3       http://h:7780',
+  ])
+  assert.equal(
+    [ONE_SHORT, { fewestCopies: 1 }, ONE_LOST].map(
+      (given) => rows(stores(given))?.[0].split(': ')[1],
+    ),
+    [
+      'the data survives the loss of 1 member',
+      'one more failure can lose data',
+      'some data is unreadable',
+    ],
+  )
+})
+
+diagnosis('full disks are critical when a majority of the copies finds no room', () => {
+  const severityOf = (situation: Situation) => diagnose(statusOf(situation)).findings[0]?.severity
+  assert.equal(
+    [stores({}, [1]), stores({}, [1, 2]), { ...stores({}, [1, 2]), n4: {} }].map(severityOf),
+    ['warning', 'critical', 'warning'],
+  )
+})
+
+diagnosis('unreadable chunks name the holders that are down, or else former members', () => {
+  const firstStep = (situation: Situation) =>
+    diagnose(statusOf(situation)).findings[0]?.steps[0]?.text
+  assert.is(firstStep({ ...N3_GONE, n4: DOWN, ...stores(ONE_LOST) }), 'Bring n3 back')
+  assert.match(firstStep(stores(ONE_LOST)) ?? '', 'a former member')
 })
 
 diagnosis('never advises recover where the cluster seems to go on', () => {

@@ -18,6 +18,11 @@ export interface ChangeOptions extends CallOptions {
   readonly ifConfig?: number | undefined
 }
 
+export interface RemovalOptions extends ChangeOptions {
+  /** Removes the member even if it has the last reachable copy of some objects. Without it such a removal fails with `unsafe`. */
+  readonly loseData?: boolean | undefined
+}
+
 export type SettingValue = number | string | boolean
 
 export interface ClusterConfig {
@@ -34,7 +39,8 @@ interface AdminClient {
 }
 
 const CHANGE: Rules<ChangeOptions> = { dryRun: FLAG, ifConfig: lenient(NUMBER), ...CALL }
-const REMOVE: Rules<Parameters<typeof removeMember>[2] & object> = { revoke: FLAG, ...CHANGE }
+const REMOVAL: Rules<RemovalOptions> = { loseData: FLAG, ...CHANGE }
+const REMOVE: Rules<Parameters<typeof removeMember>[2] & object> = { revoke: FLAG, ...REMOVAL }
 const ROTATE: Rules<Parameters<typeof rotateTokens>[1] & object> = {
   revoke: FLAG,
   graceMs: lenient(MS),
@@ -68,7 +74,7 @@ export async function addMember(
 export async function removeMember(
   client: AdminClient,
   id: MemberReference,
-  options: ChangeOptions & { readonly revoke?: boolean | undefined } = {},
+  options: RemovalOptions & { readonly revoke?: boolean | undefined } = {},
 ): Promise<ChangeResult> {
   checkOptions('removeMember', options, REMOVE)
   const wanted = { id: String(id), revoke: options.revoke || undefined }
@@ -90,9 +96,9 @@ export async function replaceMember(
   client: AdminClient,
   id: MemberReference,
   standBy: MemberReference | null,
-  options: ChangeOptions = {},
+  options: RemovalOptions = {},
 ): Promise<ChangeResult> {
-  checkOptions('replaceMember', options, CHANGE)
+  checkOptions('replaceMember', options, REMOVAL)
   const wanted = { id: String(id), with: standBy === null ? undefined : String(standBy) }
   return change(client, 'members.replace', wanted, options)
 }
@@ -142,9 +148,9 @@ async function change(
   client: AdminClient,
   operation: string,
   wanted: Readonly<Record<string, unknown>>,
-  { dryRun, ifConfig, ...options }: ChangeOptions,
+  { dryRun, ifConfig, loseData, ...options }: RemovalOptions,
 ): Promise<ChangeResult> {
-  const args = { ...wanted, dryRun: dryRun || undefined, ifConfig }
+  const args = { ...wanted, dryRun: dryRun || undefined, ifConfig, loseData: loseData || undefined }
   return (await client.admin(operation, args, callOf(options))) as ChangeResult
 }
 

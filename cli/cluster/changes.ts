@@ -7,6 +7,7 @@ import {
   type ChangeOptions,
   getConfig,
   promoteMember,
+  type RemovalOptions,
   removeMember,
   replaceMember,
   setConfig,
@@ -23,7 +24,7 @@ interface MemberOperation {
   /** True if the operation removes a member permanently. The user must confirm such an operation. */
   readonly isForGood: boolean
   readonly takesTwo?: boolean
-  run(client: ShellClient, named: MemberChange, options: ChangeOptions): Promise<ChangeResult>
+  run(client: ShellClient, named: MemberChange, options: RemovalOptions): Promise<ChangeResult>
 }
 
 /** The subcommands of `members`, on the command line and in the shell. */
@@ -53,10 +54,12 @@ export interface MemberChange {
   readonly standBy: string | null
   /** For `remove`: whether to rotate the cluster secret too. */
   readonly revoke?: boolean
+  /** For `remove` and `replace`: whether the last copy of an object may go with the member. */
+  readonly loseData: boolean
 }
 
 /** Reads `remove 4` or `replace 2 4`. Throws UsageError. */
-export function memberChangeOf(words: readonly string[]): MemberChange {
+export function memberChangeOf(words: readonly string[], loseData: boolean): MemberChange {
   const [name = '', id, standBy = null, ...more] = words
   const operation = name.toLowerCase()
   const known = Object.hasOwn(MEMBER_OPERATIONS, operation)
@@ -74,7 +77,12 @@ export function memberChangeOf(words: readonly string[]): MemberChange {
         : `members ${operation} takes one member: each change is one step`,
     )
   }
-  return { operation, id, standBy }
+  if (loseData && !known.isForGood) {
+    throw new UsageError(
+      `--lose-data is for members remove and members replace, not for members ${operation}`,
+    )
+  }
+  return { operation, id, standBy, loseData }
 }
 
 type MembersArguments = { readonly change: MemberChange; readonly options: ChangeOptions }
@@ -82,8 +90,12 @@ type MembersArguments = { readonly change: MemberChange; readonly options: Chang
 export const changeMembers: Action<MembersArguments> = async (client, given, view) => {
   const { change, options } = given
   const { isForGood, run } = MEMBER_OPERATIONS[change.operation] as MemberOperation
+  const { loseData } = change
   const make = (how: ChangeOptions): Promise<ChangeResult> =>
-    withHint(run(client, change, { signal: view.signal, ...how }), 'members')
+    withHint(
+      run(client, change, { signal: view.signal, ...(loseData && { loseData }), ...how }),
+      'members',
+    )
   if (!isForGood || options.dryRun === true || view.confirm === null) {
     return printChange(await make(options), view)
   }
@@ -92,6 +104,9 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
   const isAgreed = await view.confirm([
     ...planned.changes,
     'A removed member stops for good and loses its vote. It can return only as a new member: raft-p2p rejoin',
+    ...(loseData
+      ? ['With --lose-data, objects whose last copy is on this member become unreadable.']
+      : []),
   ])
   if (!isAgreed)
     throw new CommandError('not-confirmed', 'the removal was not confirmed, so nothing was changed')

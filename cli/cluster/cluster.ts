@@ -40,7 +40,7 @@ export const members: Run = async (invocation) => {
     if (args.length > 1) throw new UsageError('members list takes no arguments')
     return withClient(invocation, 'read', showMembers, HERE)
   }
-  const named = changes.memberChangeOf(args)
+  const named = changes.memberChangeOf(args, switchFlag(invocation, 'lose-data'))
   const standBy = textFlag(invocation, 'with')
   const revoke = switchFlag(invocation, 'revoke')
   if (standBy !== null && (named.operation !== 'replace' || named.standBy !== null)) {

@@ -50,6 +50,7 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
       'with ID': 'replace: the stand-by that votes instead',
       revoke:
         'remove: renew the secret of the cluster too, so that the removed machine cannot use it',
+      'lose-data': 'remove, replace: go on even if the member has the last copy of an object',
       ...CHANGE,
       ...YES,
       ...CLIENT,

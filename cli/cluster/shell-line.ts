@@ -1,7 +1,7 @@
 /** Parses the shell commands STATUS, MEMBERS, LEADER and CONFIG. */
 import { UsageError } from '../../base/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
-import type { LineReader } from '../output/words.ts'
+import type { Word } from '../output/words.ts'
 import { alone, takeSwitch } from '../shell/arguments.ts'
 import {
   changeMembers,
@@ -17,9 +17,11 @@ const TRANSFER_MS_MAX = 10_000
 export const status: ReadLine = alone(showStatus)
 
 export const members: ReadLine = (line) => {
-  const { words, dryRun } = wordsOf(line)
-  if (words.length === 0) return showMembers
-  const change = memberChangeOf(words)
+  const given = line.words()
+  const loseData = takeSwitch(given, '--lose-data')
+  const { words, dryRun } = wordsOf(given)
+  if (words.length === 0 && !loseData) return showMembers
+  const change = memberChangeOf(words, loseData)
   return (client, view) => changeMembers(client, { change, options: { dryRun } }, view)
 }
 
@@ -33,7 +35,7 @@ export const leader: ReadLine = (line) => {
 }
 
 export const config: ReadLine = (line) => {
-  const { words, dryRun } = wordsOf(line)
+  const { words, dryRun } = wordsOf(line.words())
   const [name, value, ...more] = words
   if (name === undefined) return (client, view) => showSettings(client, null, view)
   if (value === undefined || more.length > 0) {
@@ -43,8 +45,7 @@ export const config: ReadLine = (line) => {
   return (client, view) => changeSettings(client, change, view)
 }
 
-function wordsOf(line: LineReader): { words: string[]; dryRun: boolean } {
-  const words = line.words()
+function wordsOf(words: Word[]): { words: string[]; dryRun: boolean } {
   const dryRun = takeSwitch(words, '--dry-run')
   return { words: words.map(({ text }) => text), dryRun }
 }

@@ -47,7 +47,10 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'snapshot save <file>',
     help: 'back up the whole state into a file, while writes go on',
-    notes: ['The file - is stdout: raft-p2p snapshot save - | gzip > backup.raft.gz'],
+    notes: [
+      'The file - is stdout: raft-p2p snapshot save - | gzip > backup.raft.gz',
+      'Of the objects in buckets, a backup holds only the metadata.',
+    ],
     flags: CLIENT,
     load: async () => (await import('./snapshot-save.ts')).save,
   },

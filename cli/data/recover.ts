@@ -3,13 +3,13 @@
  * imports a data directory of the preview (a pre-release with another format), and salvages a damaged one. The old data is archived, never deleted.
  */
 import { randomBytes } from 'node:crypto'
-import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
+import { LOG_FOLDER, OBJECTS_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
 import { importDirectory } from '../../node/preview/import.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
-import { type NewCluster, type OldState, readState } from '../../node/snapshots/reseed.ts'
+import { type OldState, readState } from '../../node/snapshots/reseed.ts'
 import { finishReseed, isReseedOpen, reseed } from '../../node/snapshots/reseed-directory.ts'
 import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
 import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
@@ -26,6 +26,7 @@ import {
 } from '../command.ts'
 import { machineFor } from '../node/own-machine.ts'
 import { confirm } from '../output/confirm.ts'
+import { hasObjects, heldCollection } from './held-collection.ts'
 import { inStoppedNode, joinCommand } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 import { type Salvaged, salvage } from './salvage.ts'
@@ -49,7 +50,13 @@ export const recover: Run = (invocation) =>
     if (isReseedOpen(nodeDisk, path)) {
       finishReseed(nodeDisk, path)
       const identity = readIdentity(nodeDisk, path)
-      return reportNew(invocation, path, identity?.clusterId ?? '', null)
+      // The state is not loaded here, so the folder of the chunks tells whether there are objects.
+      const isHeld = nodeDisk.stat(`${path}/${OBJECTS_FOLDER}`) !== null
+      return reportNew(invocation, path, {
+        clusterId: identity?.clusterId ?? '',
+        index: null,
+        isHeld,
+      })
     }
     const isPreview = isPreviewDirectory(nodeDisk, path)
     const isSalvage = switchFlag(invocation, 'salvage')
@@ -75,7 +82,11 @@ export const recover: Run = (invocation) =>
     )
     warnOfClock(invocation, made)
     if (isSalvage) warn(invocation.io, loss[0] ?? '')
-    return reportNew(invocation, path, made.record.clusterId, made)
+    return reportNew(invocation, path, {
+      clusterId: made.record.clusterId,
+      index: made.start.index,
+      isHeld: hasObjects(old),
+    })
   })
 
 async function readWhole(invocation: Invocation, path: string): Promise<Salvaged> {
@@ -148,14 +159,19 @@ function summary(clusterId: string, old: OldState): string {
 function reportNew(
   invocation: Invocation,
   path: string,
-  clusterId: string,
-  made: NewCluster | null,
+  {
+    clusterId,
+    index,
+    isHeld,
+  }: { readonly clusterId: string; readonly index: number | null; readonly isHeld: boolean },
 ): number {
-  return report(invocation, { data: path, clusterId, index: made?.start.index ?? null }, [
+  const held = heldCollection(isHeld)
+  return report(invocation, { data: path, clusterId, index, ...held.fields }, [
     `The data of ${path} is now cluster ${clusterId}.`,
     `Start it with: ${joinCommand(path)}`,
     // Print the new invitation: the old one has the old cluster's id, so a node started with it would be refused, and advised to discard this data.
     `If it was started with an invitation, that is <topic>.${clusterId} now.`,
     `On the other machines: raft-p2p rejoin, then raft-p2p join <topic>.${clusterId}`,
+    ...held.lines,
   ])
 }

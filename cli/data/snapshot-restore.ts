@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { dataRoot, foreignNames, holdsNode, takeDirectory } from '../../directory/directory.ts'
-import { RESEEDING_FOLDER } from '../../directory/file-names.ts'
+import { OBJECTS_FOLDER, RESEEDING_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { derive, topicHere } from '../../locate/find-cluster.ts'
@@ -32,6 +32,7 @@ import {
   readBackup,
   receiveBackup,
 } from './backup-file.ts'
+import { hasObjects, heldCollection } from './held-collection.ts'
 import { type InputStream, inputStream } from './input-stream.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 
@@ -84,19 +85,24 @@ export const restore: Run = async (given) => {
     const made = await withProgress(invocation, task, () => reseed(parts, old))
     warnOfClock(invocation, made)
     const { clusterId } = made.record
-    return report(invocation, { data: path, clusterId, index: made.start.index }, [
+    const held = heldCollection(hasObjects(old))
+    return report(invocation, { data: path, clusterId, index: made.start.index, ...held.fields }, [
       `${path} now holds cluster ${clusterId}, restored from the backup.`,
       `Start it with: raft-p2p join <topic> ${dataFlag(path)}`,
       `On other machines: raft-p2p join <topic>.${clusterId}`,
+      ...held.lines,
     ])
   } finally {
     await lock.release()
   }
 }
 
-/** Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`, where the user may have stored the backup itself. */
+/**
+ * Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`, where the user may have stored the backup itself.
+ * The chunks of objects may be there, because the backup lacks them.
+ */
 function refuseForeign(path: string): void {
-  const [name] = foreignNames(nodeDisk, path, [RESEEDING_FOLDER, COPY_FOLDER])
+  const [name] = foreignNames(nodeDisk, path, [RESEEDING_FOLDER, COPY_FOLDER, OBJECTS_FOLDER])
   if (name === undefined) return
   throw new CommandError(
     'not-empty',

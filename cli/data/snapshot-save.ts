@@ -5,13 +5,15 @@
 import { createHash } from 'node:crypto'
 import type { Client, Snapshot } from '../../client/client.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
-import { CommandError, type Invocation, type Run, UsageError } from '../command.ts'
+import { CommandError, type Invocation, type Run, UsageError, warn } from '../command.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { needWholeOutput } from '../stdio.ts'
 
 const STATUS_MS_MAX = 1000
+const METADATA_ONLY =
+  'This backup holds only the metadata of objects. To back up their data, copy the buckets with an S3 client such as rclone.'
 
 export const save: Run = async (invocation) => {
   const [file = ''] = invocation.args
@@ -29,13 +31,27 @@ export const save: Run = async (invocation) => {
     // A snapshot transfer is tied to its connection, so the client must not follow the leader to another node.
     withClientAt(
       { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
-      async (client) => transfer(invocation, await begin(client, timeoutMs), write),
+      async (client) => ({
+        ...(await transfer(invocation, await begin(client, timeoutMs), write)),
+        ...((await hasBuckets(invocation, client)) && { lacksObjectData: true }),
+      }),
     ),
   )
   const { bytes, index, sha256 } = saved
   return reportOutput(invocation, file, { file, ...saved }, [
     `OK ${file}  (${bytes} bytes, index ${index}, sha256 ${sha256})`,
+    ...(saved.lacksObjectData ? [METADATA_ONLY] : []),
   ])
+}
+
+/** A node that stops answering after the transfer must not cost a whole backup, so that is only a warning. */
+async function hasBuckets({ io }: Invocation, client: Client): Promise<boolean> {
+  try {
+    return ((await client.status()).objects?.buckets ?? 0) > 0
+  } catch {
+    warn(io, `the node did not say whether the cluster has buckets. ${METADATA_ONLY}`)
+    return false
+  }
 }
 
 /** Requests the snapshot. The timeout covers only the wait until it is ready; the transfer of the bytes has no time limit. */

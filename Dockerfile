@@ -39,7 +39,8 @@ RUN ln -s /app/dist/node/raft-p2p.cjs /usr/local/bin/raft-p2p \
   && install -d -o node -g node /data
 USER node
 VOLUME /data
-EXPOSE 7700
+# 7780 is S3, which listens only with `--s3`.
+EXPOSE 7700 7780
 STOPSIGNAL SIGTERM
 # Healthy means: this node knows a leader and has caught up.
 HEALTHCHECK --interval=5s --timeout=4s --start-period=60s --retries=3 CMD ["raft-p2p", "ready", "--timeout", "3s"]

@@ -4,7 +4,7 @@ services:
   node: &node
     build: .
     image: raft-p2p
-    command: ["join", "--listen", "0.0.0.0:7700", "--dht", "private", "--log", "json"]
+    command: ["join", "--listen", "0.0.0.0:7700", "--s3", "0.0.0.0:7780", "--dht", "private", "--log", "json"]
     environment:
       # Given on several hosts, they form one cluster. A file keeps the secret out of `docker inspect`.
       RAFT_P2P_TOPIC: ${RAFT_P2P_TOPIC:-}
@@ -18,6 +18,8 @@ services:
       replicas: ${RAFT_P2P_NODES:-3}
     ports:
       - "127.0.0.1:7700-7709:7700"
+      # S3. A request needs the keys of a user: `docker compose exec node raft-p2p bucket access` makes them.
+      - "127.0.0.1:7780-7789:7780"
     volumes:
       - data:/data
     cap_drop: [ALL]

@@ -13,6 +13,7 @@ import type { Readable } from 'node:stream'
 import { writeWhole } from '../../base/files/atomic-file.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { demoPathPrefix } from '../../locate/demo-folders.ts'
+import { S3_PORT } from '../../options/config.ts'
 import { randomTopic } from '../../options/topic.ts'
 import { CommandError } from '../command.ts'
 import { ownCommand } from '../own-command.ts'
@@ -34,10 +35,13 @@ interface DemoNode {
   readonly arguments: string[]
   /** The port for `--listen`. With 0, the node takes the port of its last start, or any free one. */
   port: number
+  /** The port for `--s3`. With 0, the node takes any free one. */
+  s3Port: number
   child: ChildProcess
   state: DemoState
   /** Null until it listens. */
   url: string | null
+  s3Url: string | null
   readonly log: string[]
   /** Resolves when `child` exits. */
   exited: Promise<void>
@@ -68,7 +72,13 @@ export class DemoCluster {
   }
 
   get nodes() {
-    return this.#nodes.map(({ name, state, url, child }) => ({ name, state, url, pid: child.pid }))
+    return this.#nodes.map(({ name, state, url, s3Url, child }) => ({
+      name,
+      state,
+      url,
+      s3Url,
+      pid: child.pid,
+    }))
   }
 
   /** The data directory of the first node. */
@@ -147,9 +157,11 @@ export class DemoCluster {
           ...['--log', 'json'],
         ],
         port: (await isAnswering(FIRST_PORT + i)) ? 0 : FIRST_PORT + i,
+        s3Port: (await isAnswering(S3_PORT + i)) ? 0 : S3_PORT + i,
         child: undefined as unknown as ChildProcess,
         state: 'killed',
         url: null,
+        s3Url: null,
         log: [],
         exited: Promise.resolve(),
       }
@@ -164,7 +176,8 @@ export class DemoCluster {
    * the demo's exit by the pipe on its stdin.
    */
   #launch(node: DemoNode): void {
-    const child = spawn(...ownCommand(...node.arguments, '--listen', `127.0.0.1:${node.port}`), {
+    const addresses = ['--listen', `127.0.0.1:${node.port}`, '--s3', `127.0.0.1:${node.s3Port}`]
+    const child = spawn(...ownCommand(...node.arguments, ...addresses), {
       env: this.#env,
       detached: true,
       stdio: ['pipe', 'ignore', 'pipe'],
@@ -187,17 +200,18 @@ export class DemoCluster {
     createInterface({ input: child.stderr as Readable }).on('line', (line) => {
       node.log.push(line)
       if (node.log.length > LOG_LINES_KEPT) node.log.shift()
-      const url = listeningUrl(line)
-      if (url !== null) node.url = url
+      node.s3Url = urlOfEvent(line, 's3.listening') ?? node.s3Url
+      node.url = urlOfEvent(line, 'node.listening') ?? node.url
     })
   }
 
   async #listening(node: DemoNode): Promise<void> {
     const endMs = performance.now() + START_MS_MAX
     while (node.url === null) {
-      // The node has exited, perhaps because another program took its port. Try once more on any free port.
-      if (node.state === 'killed' && node.port !== 0 && this.#closing === null) {
+      // The node has exited, perhaps because another program took one of its ports. Try once more on any free ones.
+      if (node.state === 'killed' && node.port + node.s3Port > 0 && this.#closing === null) {
         node.port = 0
+        node.s3Port = 0
         this.#launch(node)
         return this.#listening(node)
       }
@@ -244,11 +258,11 @@ function demoEnvironment(folder: string): NodeJS.ProcessEnv {
   return { ...Object.fromEntries(others), RAFT_P2P_DATA_ROOT: folder, [LIFELINE_ENV]: folder }
 }
 
-function listeningUrl(line: string): string | null {
-  if (!line.includes('"node.listening"')) return null
+function urlOfEvent(line: string, wanted: string): string | null {
+  if (!line.includes(`"${wanted}"`)) return null
   try {
     const { event, url } = JSON.parse(line) as { event?: unknown; url?: unknown }
-    return event === 'node.listening' && typeof url === 'string' ? url : null
+    return event === wanted && typeof url === 'string' ? url : null
   } catch {
     return null
   }

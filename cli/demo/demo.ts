@@ -83,12 +83,14 @@ async function attach({ io, json, isInteractive }: Surface, cluster: DemoCluster
 }
 
 async function welcome(cluster: DemoCluster, client: Client, io: Io): Promise<string> {
+  const flags = await flagsToReach(cluster.directory, io)
   return [
     '',
     ...nodeLines(cluster),
     '',
     `Dashboard: ${await dashboardLink(client, cluster.urls, 'admin')}`,
-    `From another terminal: raft-p2p status${await flagsToReach(cluster.directory, io)}`,
+    `From another terminal: raft-p2p status${flags}`,
+    `For S3: raft-p2p bucket create photos${flags}, then raft-p2p bucket access photos${flags}`,
     '',
     'Try: PUT pizzatoppings pepperoni cheddar, then .kill leader, then GET pizzatoppings.',
     'All commands: .help. Ctrl-C ends the demo and removes every trace.',
@@ -98,13 +100,14 @@ async function welcome(cluster: DemoCluster, client: Client, io: Io): Promise<st
 }
 
 function nodeLines(cluster: DemoCluster): string[] {
-  const rows = cluster.nodes.map(({ name, state, url, pid }) => [
+  const rows = cluster.nodes.map(({ name, state, url, s3Url, pid }) => [
     name,
     state,
     String(pid ?? '-'),
     url ?? '-',
+    s3Url ?? '-',
   ])
-  return alignedLines(['NODE', 'STATE', 'PID', 'URL'], rows)
+  return alignedLines(['NODE', 'STATE', 'PID', 'URL', 'S3'], rows)
 }
 
 function demoCommands(cluster: DemoCluster, client: Client): Record<string, DotCommand> {

@@ -60,6 +60,9 @@ export class JoinStory {
         this.#say(`${name} listens on ${fields.url}. Ctrl-C stops it.`)
         this.#say(`Its data is in ${fields.data}`)
         return true
+      case 's3.listening':
+        this.#say(`S3 clients connect to ${fields.url}`)
+        return true
       case 'cluster.waiting':
         // Skip a lower count: it dips for a moment while a new node links to the others.
         if (Number(fields.have) < this.#mostFounders) return true

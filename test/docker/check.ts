@@ -137,6 +137,13 @@ function assertAddressAndToken(container: string): void {
   assert.equal(answerOf(container, null, token), 200)
 }
 
+/** S3 is published on loopback only, and answers no request without a signature. */
+function assertS3(container: string): void {
+  assert.match(docker('compose', 'port', 'node', '7780'), /^127\.0\.0\.1:778\d$/m)
+  const script = `fetch('http://127.0.0.1:7780/photos/a').then((a) => a.text()).then(console.log)`
+  assert.match(docker('exec', container, 'node', '-e', script), /<Code>AccessDenied<\/Code>/)
+}
+
 /** The image alone knows no topic, and takes one from a secret file. */
 function assertNoTopicInImage(): void {
   const run = (...args: string[]) =>
@@ -216,6 +223,7 @@ console.log(`${COUNT} containers: cluster ${before[0]?.clusterId}, leader ${befo
 for (const container of containers) assertConfined(container)
 await assertSecret(containers)
 assertAddressAndToken(first)
+assertS3(first)
 assertNoTopicInImage()
 console.log('a random topic, no rights, and no way in without a token')
 

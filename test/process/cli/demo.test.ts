@@ -10,6 +10,7 @@ import {
   cleanUp,
   DEADLINE_MS,
   eventually,
+  http,
   Running,
   raft,
   temporaryDirectory,
@@ -77,6 +78,9 @@ demo('in a terminal: a prompt, a write, a killed leader, another write, Ctrl-C',
   const directory = temporaryDirectory()
   const env = { RAFT_TEST_MARK: mark, TMPDIR: directory }
   const terminal = new Terminal(`"${process.execPath}" "${CLI}" demo`, env)
+  const row = await terminal.shows(/n1 +running .* http:\/\/127\.0\.0\.1:\d+\n/)
+  const anonymous = await http(row.trim().split(' ').at(-1) ?? '', '/photos/a')
+  assert.match(anonymous.text, '<Code>AccessDenied</Code>')
   await terminal.shows(/Dashboard: http:\/\/127\.0\.0\.1:\d+\/#token=/)
   await terminal.shows(/> $/)
   terminal.types('PUT pizzatoppings pepperoni cheddar\r')

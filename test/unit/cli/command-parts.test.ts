@@ -96,12 +96,14 @@ parts('the story repeats nothing, drops no warning, and shows no control charact
   const pretty = createLog({ format: 'pretty', level: 'info', write })
   const { log } = new JoinStory({ write, color: false, log: pretty })
   for (const have of [1, 1, 2, 1, 2]) log('info', 'cluster.waiting', { have, need: 3 })
+  log('info', 's3.listening', { url: 'http://h:7780' })
   log('info', 'snapshot.saved', { index: 7 })
   log('warn', 'snapshot.unreadable', { index: 7 })
   log('error', 'alarm.raised', { detail: 'n2\u001b[2J is gone' })
   assert.equal(lines, [
     '1 of 3 nodes are here. A new cluster needs 2 more with this topic.',
     '2 of 3 nodes are here. A new cluster needs 1 more with this topic.',
+    'S3 clients connect to http://h:7780',
     '- snapshot.unreadable index=7',
     'Error: n2\\x1b[2J is gone',
   ])

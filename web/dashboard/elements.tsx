@@ -48,6 +48,19 @@ export function Table(props: {
   )
 }
 
+export function Figures({ figures }: { figures: Readonly<Record<string, ComponentChildren>> }) {
+  return (
+    <dl class="figures row spread">
+      {Object.entries(figures).map(([name, value]) => (
+        <div key={name}>
+          <dt class="muted small">{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  )
+}
+
 export function Scroller({ children }: { children: ComponentChildren }) {
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard scrolls what has the focus

@@ -4,6 +4,7 @@ import './dashboard.css'
 import { signal } from '@preact/signals'
 import { render } from 'preact'
 import type { NodeStatus } from '../../protocol/status.ts'
+import { Buckets } from './buckets.tsx'
 import {
   type Credentials,
   NO_CREDENTIALS,
@@ -22,7 +23,7 @@ import { Users } from './users.tsx'
 import { Watch } from './watch.tsx'
 
 const CLUSTER_VIEWS = ['Overview', 'Members'] as const
-const STORE_VIEWS = { Keys, Locks, Watch, Functions, Users }
+const STORE_VIEWS = { Keys, Buckets, Locks, Watch, Functions, Users }
 type View = (typeof CLUSTER_VIEWS)[number] | keyof typeof STORE_VIEWS
 
 const home = new URL('.', location.href).href.replace(/\/$/, '')
@@ -83,7 +84,7 @@ function Content(props: { cluster: LiveCluster; status: NodeStatus; view: View }
       {!store.hasLeader && (
         <p class="warn">There is no leader. This is the copy of one node, and it may be behind.</p>
       )}
-      <StoreView store={store} />
+      <StoreView store={store} status={status} />
     </>
   )
 }

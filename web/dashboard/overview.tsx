@@ -5,7 +5,7 @@ import { missingLink } from '../../diagnosis/links.ts'
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 import { Ring, type RingLink, type RingNode } from '../ring.tsx'
 import { Chart, type Line } from './chart.tsx'
-import { Card, numberText, Scroller, timeText } from './elements.tsx'
+import { Card, Figures, numberText, Scroller, timeText } from './elements.tsx'
 import type { LiveCluster } from './live-cluster.ts'
 import { type Columns, MemberTable } from './members.tsx'
 import { leaderName, membersByName } from './statuses.ts'
@@ -37,7 +37,7 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
         </Card>
         <div class="stack beside-ring">
           <section class="card stack" aria-label="Log and members">
-            <Figures status={status} />
+            <LogFigures status={status} />
             <MemberTable status={status} more={loadColumns(status)} />
           </section>
           <Card title="Events" aside="since this page was opened">
@@ -64,7 +64,7 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
   )
 }
 
-function Figures({ status }: { status: NodeStatus }) {
+function LogFigures({ status }: { status: NodeStatus }) {
   const { state } = status
   const figures = {
     Leader: leaderName(status) ?? 'none',
@@ -72,16 +72,7 @@ function Figures({ status }: { status: NodeStatus }) {
     Committed: numberText(status.commitIndex),
     State: state === null ? '–' : `${sizeText(state.bytes)} of ${sizeText(state.bytesMax)}`,
   }
-  return (
-    <dl class="figures row spread">
-      {Object.entries(figures).map(([name, value]) => (
-        <div key={name}>
-          <dt class="muted small">{name}</dt>
-          <dd>{value}</dd>
-        </div>
-      ))}
-    </dl>
-  )
+  return <Figures figures={figures} />
 }
 
 /**

@@ -1,0 +1,97 @@
+/** The Buckets view: buckets, each member's share of the chunks, and missing copies. It never asks for an object's content, which could be a hostile page. */
+import { askFiles } from '../../client/file-requests.ts'
+import { sizeText } from '../../diagnosis/diagnosis.ts'
+import { CHECK_FILES, objectsOf, survivalText } from '../../diagnosis/objects.ts'
+import type { NodeStatus, ObjectsStatus } from '../../protocol/status.ts'
+import { Card, Command, Figures, numberText, Problem, Table, timeText } from './elements.tsx'
+import { type Store, useReading } from './hooks.ts'
+import { membersByName } from './statuses.ts'
+
+export function Buckets({ store, status }: { store: Store; status: NodeStatus }) {
+  const objects = objectsOf(status)
+  return (
+    <>
+      {objects !== null && <Copies objects={objects} />}
+      <BucketList store={store} status={status} />
+      {objects !== null && <Disks status={status} objects={objects} />}
+    </>
+  )
+}
+
+function Copies({ objects }: { objects: ObjectsStatus }) {
+  const { missingCopies, unreadableChunks } = objects
+  const figures = {
+    Objects: numberText(objects.objects),
+    Size: sizeText(objects.bytes),
+    Chunks: numberText(objects.chunks),
+    'Missing copies': (
+      <span class={missingCopies > 0 ? 'warn' : ''}>{numberText(missingCopies)}</span>
+    ),
+    'Unreadable chunks': (
+      <span class={unreadableChunks > 0 ? 'bad' : ''}>{numberText(unreadableChunks)}</span>
+    ),
+  }
+  return (
+    <Card title="Copies" aside={survivalText(objects)}>
+      <Figures figures={figures} />
+      {unreadableChunks > 0 && (
+        <p>
+          List the damaged objects with <Command text={CHECK_FILES} />
+        </p>
+      )}
+    </Card>
+  )
+}
+
+function BucketList({ store, status }: { store: Store; status: NodeStatus }) {
+  const { value, problem } = useReading(store, async ({ signal }) => {
+    const { head } = await askFiles(store.client, 'buckets', {}, { ...(signal && { signal }) })
+    return head
+  })
+  const rows = value?.map(({ name, objects, bytes, isPublic, createdMs }) => [
+    <b key="name">{name}</b>,
+    numberText(objects),
+    bytes === null ? '–' : sizeText(bytes),
+    isPublic ? <span class="tag warn">public</span> : 'private',
+    timeText(createdMs),
+  ])
+  return (
+    <Card title="Buckets" aside={status.s3Url && `S3 on ${status.name}: ${status.s3Url}`}>
+      <Problem text={problem} />
+      <Table
+        heads={['Name', 'Objects', 'Size', 'Reads', 'Created']}
+        rows={rows}
+        empty={
+          <>
+            None. Create one with <Command text="raft-p2p bucket create photos" />
+          </>
+        }
+      />
+    </Card>
+  )
+}
+
+function Disks({ status, objects }: { status: NodeStatus; objects: ObjectsStatus }) {
+  const rows = membersByName(status).map(({ memberId, name, link }) => {
+    const disk = objects.disks.find((one) => one.memberId === memberId)
+    const freeBytes = status.reports?.find((one) => one.memberId === memberId)?.freeBytes ?? null
+    return [
+      <b key="name">{name}</b>,
+      sizeText(disk?.bytes ?? 0),
+      freeBytes === null ? '–' : sizeText(freeBytes),
+      link === 'down' ? (
+        <span class="tag bad">out of reach</span>
+      ) : disk?.isFull ? (
+        <span class="tag warn">full</span>
+      ) : (
+        'has room'
+      ),
+    ]
+  })
+  const aside = `each member also holds ${sizeText(objects.inlineBytes)} of small objects in its state`
+  return (
+    <Card title="Disks" aside={aside}>
+      <Table heads={['Member', 'Chunks', 'Free', 'State']} rows={rows} empty="No members." />
+    </Card>
+  )
+}

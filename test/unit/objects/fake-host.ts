@@ -1,0 +1,114 @@
+/** A Host for one node with no log: a change is applied at once. Its clocks move only in `run`, or when a test sets the wall clock. */
+import { KvMachine } from '../../../node/state/kv/kv.ts'
+import { Dice } from '../../../node/testing/dice.ts'
+import { Timeline } from '../../../node/testing/timeline.ts'
+import type { Catalog } from '../../../objects/catalog/catalog.ts'
+import { type Change, decodeOutcomes, encodeChange } from '../../../objects/catalog/changes.ts'
+import { ID_DIGITS } from '../../../objects/catalog/records.ts'
+import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../../objects/host.ts'
+import { OBJECTS_LEVEL } from '../../../protocol/objects.ts'
+
+export class FakeHost implements Host {
+  readonly machine = new KvMachine()
+  readonly files = new Map<string, Uint8Array>()
+  readonly warnings: string[] = []
+  /** Each successful read and write of a file. */
+  readonly accesses: { readonly atMs: number; readonly bytes: number }[] = []
+  cluster: ClusterView = { self: 1, isLeader: true, members: [{ memberId: 1, isReachable: true }] }
+  limits: HostSettings = {
+    awayMs: 600_000,
+    shareBytes: 2 ** 20,
+    repairBytesPerSecond: 2 ** 20,
+    scrubIntervalMs: 2 ** 40,
+  }
+  wallMs = 0
+  /** It runs once, between the next write's decision and its place in the log. */
+  beforeWrite: (() => void) | null = null
+  ask: Host['ask'] = () => Promise.reject(new Error('no other member answers'))
+  readonly #timeline = new Timeline()
+  readonly #dice = new Dice(1)
+
+  readonly disk: ChunkDisk = {
+    write: async (path, bytes) => void this.files.set(path, this.#accessed(bytes)),
+    read: async (path) => {
+      const bytes = this.files.get(path)
+      if (bytes === undefined) throw new Error(`ENOENT: ${path}`)
+      return this.#accessed(bytes)
+    },
+    remove: async (path) => void this.files.delete(path),
+    list: async (folder) =>
+      [...this.files.keys()]
+        .filter((path) => path.startsWith(`${folder}/`))
+        .map((path) => path.slice(folder.length + 1).split('/')[0] ?? ''),
+    roomBytes: async () => Number.POSITIVE_INFINITY,
+  }
+
+  constructor() {
+    this.machine.useLevel(OBJECTS_LEVEL)
+  }
+
+  get catalog(): Catalog {
+    return this.machine.catalog as Catalog
+  }
+
+  /** Applies a change, and throws unless it is done. */
+  change(change: Change, inline?: Uint8Array): void {
+    const [outcome] = decodeOutcomes(this.machine.apply(encodeChange(change, inline)))
+    if (outcome !== 'done') throw new Error(`${change.type} is refused: ${outcome}`)
+  }
+
+  /** Lets this much time pass on the monotonic clock. */
+  async run(ms: number): Promise<void> {
+    let isOver = false
+    this.#timeline.after(1000 * ms, () => {
+      isOver = true
+    })
+    do await new Promise((resolve) => setImmediate(resolve))
+    while (!isOver && this.#timeline.step())
+  }
+
+  view(): ClusterView {
+    return this.cluster
+  }
+
+  settings(): HostSettings {
+    return this.limits
+  }
+
+  async catchUp(): Promise<void> {}
+
+  async read<T>(look: (catalog: Catalog) => T): Promise<T> {
+    return look(this.catalog)
+  }
+
+  async write(operation: Uint8Array): Promise<Uint8Array> {
+    this.beforeWrite?.()
+    this.beforeWrite = null
+    return this.machine.apply(operation)
+  }
+
+  randomId(): string {
+    return this.#dice.hex(ID_DIGITS)
+  }
+
+  nowMs(): number {
+    return this.#timeline.nowMs
+  }
+
+  wallClockMs(): number {
+    return this.wallMs
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#timeline.after(Math.ceil(1000 * ms), resolve))
+  }
+
+  warn(what: string, detail: string): void {
+    this.warnings.push(`${what}: ${detail}`)
+  }
+
+  #accessed(bytes: Uint8Array): Uint8Array {
+    this.accesses.push({ atMs: this.nowMs(), bytes: bytes.length })
+    return bytes
+  }
+}

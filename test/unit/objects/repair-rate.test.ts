@@ -1,0 +1,88 @@
+/** Repair and scrubbing keep within `--repair-rate` together, and use it. The clock is fake. */
+import { crc32 } from 'node:zlib'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { chunkName } from '../../../objects/catalog/records.ts'
+import { pathOf } from '../../../objects/chunks/copies.ts'
+import { ObjectStore } from '../../../objects/store.ts'
+import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
+import { FakeHost } from './fake-host.ts'
+
+const KIB = 1024
+const RATE = 1024 * KIB
+
+/** Starts the background work of n1, which holds `held` chunks of this size and lacks `missing` ones. n2 has them all. */
+function start({ size = 256 * KIB, held = 0, missing = 0, scrubIntervalMs = 2 ** 40 }): FakeHost {
+  const host = new FakeHost()
+  const [store, data] = [host.randomId(), new Uint8Array(size).fill(7)]
+  host.cluster = {
+    self: 1,
+    isLeader: false,
+    members: [1, 2].map((memberId) => ({ memberId, isReachable: true })),
+  }
+  host.limits = { ...host.limits, repairBytesPerSecond: RATE, scrubIntervalMs }
+  host.ask = async () => data
+  host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
+  for (let at = 0; at < held + missing; at++) {
+    const id = host.randomId()
+    if (at < held) host.files.set(pathOf({ store, name: chunkName(id, 0) }), data)
+    host.change({ type: 'beginBlob', blob: id, writer: 2 })
+    host.change({
+      ...{ type: 'putBlob', bucket: 'bucket', key: id, condition: {}, attributes: { headers: [] } },
+      content: { size, etag: '', modifiedMs: 0 },
+      blob: { id, chunks: [{ crc: crc32(data), holders: at < held ? [1, 2] : [2] }] },
+    })
+  }
+  runUpkeep(new ObjectStore(host))
+  return host
+}
+
+/** Returns the most bytes that were read and written within one second. */
+function peakOf({ accesses }: FakeHost): number {
+  const from = (startMs: number): number =>
+    accesses
+      .filter(({ atMs }) => atMs >= startMs && atMs < startMs + 1000)
+      .reduce((sum, { bytes }) => sum + bytes, 0)
+  return Math.max(...accesses.map(({ atMs }) => from(atMs)))
+}
+
+function repaired({ catalog }: FakeHost): number {
+  return catalog.holderSets().find(({ holders }) => holders.includes(1))?.count ?? 0
+}
+
+test('10 MiB of missing copies take ten seconds at 1 MiB a second', async () => {
+  const host = start({ missing: 40 })
+  await host.run(4900)
+  assert.is(repaired(host), 20)
+  await host.run(5000)
+  assert.equal([repaired(host), host.files.size, peakOf(host), host.warnings], [40, 40, RATE, []])
+})
+
+test('a tiny chunk counts as 64 KiB', async () => {
+  const host = start({ size: 1, missing: 40 })
+  await host.run(990)
+  assert.is(repaired(host), 16)
+})
+
+test('an idle time earns no burst', async () => {
+  const host = start({ held: 20 })
+  await host.run(30_000)
+  host.files.clear()
+  await host.run(60_000)
+  assert.equal([host.files.size, peakOf(host)], [20, RATE])
+})
+
+test('scrubbing reads each copy once in its interval, at an even pace', async () => {
+  const host = start({ held: 20, scrubIntervalMs: 40_000 })
+  await host.run(41_000)
+  assert.equal([host.accesses.length, peakOf(host)], [20, 256 * KIB])
+})
+
+test('scrubbing shares the rate with repair, and does not starve it', async () => {
+  const host = start({ held: 20, missing: 20, scrubIntervalMs: 1000 })
+  await host.run(15_000)
+  assert.ok(host.accesses.length > 50)
+  assert.equal([repaired(host), peakOf(host)], [40, RATE])
+})
+
+test.run()

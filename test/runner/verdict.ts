@@ -20,6 +20,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(etcd|etcdctl|traefik|kube-apiserver|kubectl|patroni|initdb) is not installed here$/,
   /^(kubeadm|kube-controller-manager|kube-scheduler) is not installed here$/,
   /^(vault|grpcurl|promtool|python3-etcd3) is not installed here$/,
+  /^(aws|rclone|restic|litestream|tofu) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
   /^this is no git checkout$/,

@@ -14,35 +14,42 @@ export interface Request {
   readonly headers?: OutgoingHttpHeaders
   /** The items of a list are sent as chunks. */
   readonly body?: Buffer | string | readonly Buffer[]
+  /** The answer must have this status, or 200. */
+  readonly status?: number
 }
 
 export class HttpClient {
   readonly #url: URL
   readonly #isTls: boolean
-  readonly #authorization: string
+  readonly #headers: OutgoingHttpHeaders
   readonly #agent: Agent
 
-  constructor(url: string, token: string) {
+  /** Without a token, each request brings its own authorization. */
+  constructor(url: string, token?: string) {
     this.#url = new URL(url)
     this.#isTls = this.#url.protocol === 'https:'
-    this.#authorization = `Bearer ${token}`
+    this.#headers = { Host: this.host, ...(token && { Authorization: `Bearer ${token}` }) }
     const options = { keepAlive: true, maxSockets: 4, ca: AUTHORITY }
     this.#agent = this.#isTls ? new TlsAgent(options) : new Agent(options)
   }
 
-  /** Sends a request on a connection that is kept alive, and requires status 200. */
-  async open({ method, path, headers, body }: Request): Promise<IncomingMessage> {
+  get host(): string {
+    return this.#url.host
+  }
+
+  /** Sends a request on a connection that is kept alive. */
+  async open({ method, path, headers, body, status = 200 }: Request): Promise<IncomingMessage> {
     const outgoing = (this.#isTls ? tlsRequest : request)(new URL(path, this.#url), {
       method,
       agent: this.#agent,
-      headers: { authorization: this.#authorization, ...headers },
+      headers: { ...this.#headers, ...headers },
     })
     if (Array.isArray(body)) for (const chunk of body) outgoing.write(chunk)
     outgoing.end(Array.isArray(body) ? undefined : body)
     const [response] = await once(outgoing, 'response')
     // Bytes beyond the announced length are an error of the request.
     outgoing.on('error', (error) => response.destroy(error))
-    if (response.statusCode === 200) return response
+    if (response.statusCode === status) return response
     throw new Error(`${method} ${path}: ${response.statusCode} ${await buffer(response)}`)
   }
 
@@ -59,19 +66,23 @@ export class HttpClient {
     const address = { host: '127.0.0.1', port: Number(this.#url.port) }
     const socket = this.#isTls ? connectTls({ ...address, ca: AUTHORITY }) : connect(address)
     await once(socket.setNoDelay(), this.#isTls ? 'secureConnect' : 'connect')
-    for (const [at, { method, path, body = Buffer.alloc(0) }] of requests.entries()) {
+    for (const [at, { method, path, headers, body = Buffer.alloc(0) }] of requests.entries()) {
       const head = [
-        ...[`${method} ${path} HTTP/1.1`, `Host: ${this.#url.host}`],
-        ...[`Authorization: ${this.#authorization}`, `Content-Length: ${body.length}`],
+        `${method} ${path} HTTP/1.1`,
+        ...Object.entries({ ...this.#headers, ...headers }).map((pair) => pair.join(': ')),
+        `Content-Length: ${body.length}`,
         ...(at === requests.length - 1 ? ['Connection: close'] : []),
       ]
       socket.write(Buffer.concat([Buffer.from(`${head.join('\r\n')}\r\n\r\n`), body]))
     }
     let rest = await buffer(socket)
-    const bodies = requests.map(({ method, path }) => {
+    const bodies = requests.map(({ method, path, status = 200 }) => {
       const start = rest.indexOf('\r\n\r\n') + 4
       const head = rest.toString('latin1', 0, start)
-      assert.ok(head.startsWith('HTTP/1.1 200 '), `${method} ${path}: ${rest.subarray(0, 600)}`)
+      assert.ok(
+        head.startsWith(`HTTP/1.1 ${status} `),
+        `${method} ${path}: ${rest.subarray(0, 600)}`,
+      )
       const end = start + Number(/^content-length: (\d+)/im.exec(head)?.[1])
       const body = rest.subarray(start, end)
       rest = rest.subarray(end)

@@ -27,9 +27,11 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
+import { addUser, asAdmin, type Credentials, endpointOf } from '../objects/s3-cluster.ts'
 import { DELIVERIES, type Delivery, relayTo } from './delivery.ts'
 import { HttpClient } from './http.ts'
-import { drawValues, randomBytes } from './values.ts'
+import { S3_READERS, S3_WRITERS, type S3Client, signed } from './s3-ways.ts'
+import { drawObjects, drawValues, randomBytes } from './values.ts'
 import { type Clients, FUNCTION, type Item, READERS, WRITERS } from './ways.ts'
 
 const SEED = Number(process.env.INTEGRITY_SEED ?? 1)
@@ -42,6 +44,7 @@ interface Cluster {
   readonly runtime: RuntimeName
   readonly nodes: readonly NodeProcess[]
   readonly token: string
+  readonly credentials: Credentials
   /** These flags make a command trust the nodes. */
   readonly trust: readonly string[]
   readonly admin: Client
@@ -58,7 +61,7 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
     return [`--tls-${part}`, fileWith('file.pem', pem)]
   })
   const functions = ['--functions', '127.0.0.1:0', '--functions-unconfined']
-  const args = ['--no-lan', ...CALM, ...functions, ...(isTls ? tls : [])]
+  const args = ['--no-lan', ...CALM, ...functions, '--s3', '127.0.0.1:0', ...(isTls ? tls : [])]
   const nodes = startCluster(3, { runtime, args })
   const urls = await Promise.all(nodes.map((node) => node.url()))
   for (const node of nodes) await functionsUrl(node)
@@ -68,7 +71,10 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
   const token = (await raft(['token', '--role', 'write'], { env })).stdout.trim()
   const trust = isTls ? ['--tls-ca', fileWith('ca.pem', AUTHORITY)] : []
   const admin = await connect(urls, { topic: TOPIC, timeoutMs: DEADLINE_MS * patience() })
-  return { runtime, nodes, token, trust, admin }
+  const credentials = await asAdmin(nodes[0] as NodeProcess, (client) =>
+    addUser(client, 'objects', { write: [{ bucket: '*' }] }),
+  )
+  return { runtime, nodes, token, credentials, trust, admin }
 }
 
 async function functionsUrl({ running }: NodeProcess): Promise<string> {
@@ -137,6 +143,19 @@ function inTime<T>(work: Promise<T>): Promise<T> {
   return Promise.race([work, late])
 }
 
+async function checkPair(
+  wayIn: string,
+  wayOut: string,
+  items: readonly Item[],
+  roundTrip: () => Promise<Item[]>,
+): Promise<void> {
+  try {
+    assertSame(await roundTrip(), items)
+  } catch (error) {
+    throw new Error(`in by ${wayIn}, out by ${wayOut}, seed ${SEED}: ${(error as Error).stack}`)
+  }
+}
+
 /** Pairs each reader with a writer, and so uses each writer at least once. */
 async function checkRound(
   admin: Client,
@@ -151,17 +170,37 @@ async function checkRound(
     const prefix = `values/${pair}/`
     const items = draw(pair + 2 * shift).map((value, at) => ({ key: `${prefix}${at}`, value }))
     const from = ((await admin.list('', { from: prefix, limit: 1 })).revision as number) + 1
-    try {
+    await checkPair(wayIn, wayOut, items, async () => {
       await inTime(write(clients, items))
-      assertSame(
-        await inTime(read(clients, { prefix, from, keys: items.map(({ key }) => key) })),
-        items,
-      )
-    } catch (error) {
-      throw new Error(`in by ${wayIn}, out by ${wayOut}, seed ${SEED}: ${(error as Error).stack}`)
-    } finally {
-      await admin.deleteRange({ prefix })
+      return inTime(read(clients, { prefix, from, keys: items.map(({ key }) => key) }))
+    }).finally(() => admin.deleteRange({ prefix }))
+  }
+}
+
+/** Uses each writer of the S3 port once, each with one reader. */
+async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, round: number) {
+  const dice = new Dice(SEED * 100 + round)
+  const endpoint = await endpointOf(await nodeIn(cluster, role))
+  const port = await relayTo(endpoint, delivery, new Dice(dice.next()))
+  const http = new HttpClient(port.url)
+  const client: S3Client = { http, credentials: cluster.credentials, dice: new Dice(dice.next()) }
+  const [bucket, readers] = [`/round-${round}`, Object.entries(S3_READERS)]
+  try {
+    await http.send(signed(client, 'PUT', bucket))
+    for (const [pair, [wayIn, write]] of Object.entries(S3_WRITERS).entries()) {
+      const group = SEED + round + pair
+      const [wayOut, read] = readers[group % readers.length] as (typeof readers)[0]
+      const values = drawObjects(dice, group, wayIn === 'multipart')
+      const items = values.map((value, at) => ({ key: `${bucket}/${pair}/${at}`, value }))
+      await checkPair(wayIn, wayOut, items, async () => {
+        await inTime(write(client, items))
+        const found = await inTime(read(client, items))
+        return items.map(({ key }, at) => ({ key, value: found[at] as Buffer }))
+      })
     }
+  } finally {
+    http.close()
+    port.close()
   }
 }
 
@@ -193,6 +232,7 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
   const thresholdMax = 1024 * rounds('KiB as the largest threshold', { short: 16, long: 1536 })
   const all = DELIVERIES.flatMap((delivery) => ROLES.map((role) => ({ role, delivery })))
   const count = rounds('rounds of each cluster', { short: 1, long: all.length })
+  const objectRounds = rounds('rounds of S3', { short: 1, long: DELIVERIES.length })
   let cluster: Cluster | undefined
   const close = async (): Promise<void> => {
     cluster?.admin.close()
@@ -221,6 +261,15 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
           const draw = (group: number) => drawValues(dice, thresholdMax, group)
           return checkRound((cluster as Cluster).admin, clients, SEED + round, draw)
         }))
+    }
+    // Objects are large, so each delivery gets one role, and the other role with TLS.
+    for (let turn = 0; turn < objectRounds; turn++) {
+      const round = 1 + turn + (isTls ? DELIVERIES.length + 1 : 0)
+      const at = round % DELIVERIES.length
+      const delivery = DELIVERIES[at] as Delivery
+      const role = ROLES[(at + Number(isTls)) % ROLES.length] as string
+      test(`${name}, S3 at the ${role}, delivery ${delivery}`, () =>
+        checkObjects(cluster as Cluster, role, delivery, round))
     }
   }
 }

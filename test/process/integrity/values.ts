@@ -1,5 +1,6 @@
 /** The seeded values of the integrity test. */
 import type { Dice } from '../../../node/testing/dice.ts'
+import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
 import { VALUE_BYTES_MAX } from '../../../protocol/protocol.ts'
 
 const KIB = 1024
@@ -33,6 +34,12 @@ const LARGE_THRESHOLDS = [
 /** Most thresholds count a value together with its key and headers, which take less than this. */
 const OVERHEAD_BYTES_MAX = 200
 
+export const PART_BYTES_MIN = 5 * 1024 * KIB
+/** An object is inline, fills one read of a socket, and fills one piece of a link or of an answer. */
+const OBJECT_THRESHOLDS = [INLINE_BYTES_MAX, 64 * KIB, 256 * KIB]
+/** A batch has one of these: around one chunk, two whole chunks, and more chunks than a transfer works ahead. */
+const LARGE_OBJECTS = [-1, 0, 1, CHUNK_BYTES, 3 * CHUNK_BYTES + 1].map((more) => CHUNK_BYTES + more)
+
 const SPECIAL = [
   Buffer.alloc(0),
   Buffer.from('café €'),
@@ -60,6 +67,15 @@ export function drawValues(dice: Dice, thresholdMax: number, group: number): Buf
   ]
   const sized = sizes.map((size) => dice.pick([randomBytes, randomText])(dice, size))
   return dice.shuffle([...SPECIAL, ...sized])
+}
+
+/** Returns objects around each threshold and a large one, in random order. `group` selects the large one, unless it must have two parts. */
+export function drawObjects(dice: Dice, group: number, hasParts: boolean): Buffer[] {
+  const large = hasParts
+    ? PART_BYTES_MIN + dice.magnitude(1, CHUNK_BYTES)
+    : (LARGE_OBJECTS[group % LARGE_OBJECTS.length] as number)
+  const sizes = [1, large, ...OBJECT_THRESHOLDS.flatMap((bytes) => [bytes - 1, bytes, bytes + 1])]
+  return dice.shuffle([...SPECIAL, ...sizes.map((size) => randomBytes(dice, size))])
 }
 
 export function randomBytes(dice: Dice, size: number): Buffer {

@@ -1,4 +1,4 @@
-/** Every way for a value into the store and out of it. A new front end adds its rows to WRITERS and READERS. */
+/** Every way for the value of a key into the store and out of it. A new front end adds its rows to WRITERS and READERS. */
 import { isUtf8 } from 'node:buffer'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -184,7 +184,8 @@ function groupsOf<T>(items: readonly T[]): T[][] {
   return Array.from({ length: count }, (_, at) => items.slice(at * PIPELINED, (at + 1) * PIPELINED))
 }
 
-function chunksOf(value: Buffer, dice: Dice): Buffer[] {
+/** Cuts a value at random. The first chunk is empty. */
+export function chunksOf(value: Buffer, dice: Dice): Buffer[] {
   const chunks = [Buffer.alloc(0)] as Buffer[]
   for (let at = 0; at < value.length; at += chunks.at(-1)?.length ?? 0) {
     chunks.push(value.subarray(at, at + dice.magnitude(1, 128 * 1024)))

@@ -32,6 +32,7 @@ const SOURCES = [
   'diagnosis',
   'functions',
   'node',
+  'objects',
   'discovery',
   'client',
   'protocol',

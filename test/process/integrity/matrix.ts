@@ -177,20 +177,21 @@ async function checkRound(
   }
 }
 
-/** Uses each writer of the S3 port once, each with one reader. */
+/** Uses each writer of the S3 port once, each with one reader. Large objects take most of the time, so a writer gets one in every third round. */
 async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, round: number) {
-  const dice = new Dice(SEED * 100 + round)
+  // Each runtime draws other sizes.
+  const dice = new Dice(SEED * 100 + round + 20 * cluster.runtime.charCodeAt(0))
   const endpoint = await endpointOf(await nodeIn(cluster, role))
   const port = await relayTo(endpoint, delivery, new Dice(dice.next()))
   const http = new HttpClient(port.url)
   const client: S3Client = { http, credentials: cluster.credentials, dice: new Dice(dice.next()) }
-  const [bucket, readers] = [`/round-${round}`, Object.entries(S3_READERS)]
+  const [bucket, readers] = [`/round-${round}`, dice.shuffle(Object.entries(S3_READERS))]
   try {
     await http.send(signed(client, 'PUT', bucket))
     for (const [pair, [wayIn, write]] of Object.entries(S3_WRITERS).entries()) {
-      const group = SEED + round + pair
-      const [wayOut, read] = readers[group % readers.length] as (typeof readers)[0]
-      const values = drawObjects(dice, group, wayIn === 'multipart')
+      const [wayOut, read] = readers[Math.floor(pair / 2) % readers.length] as (typeof readers)[0]
+      const large = wayIn === 'multipart' ? 'of two parts' : 'large'
+      const values = drawObjects(dice, (pair + round) % DELIVERIES.length === 0 ? large : 'medium')
       const items = values.map((value, at) => ({ key: `${bucket}/${pair}/${at}`, value }))
       await checkPair(wayIn, wayOut, items, async () => {
         await inTime(write(client, items))
@@ -262,7 +263,7 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
           return checkRound((cluster as Cluster).admin, clients, SEED + round, draw)
         }))
     }
-    // Objects are large, so each delivery gets one role, and the other role with TLS.
+    // Each delivery gets one role without TLS, and the other role with it.
     for (let turn = 0; turn < objectRounds; turn++) {
       const round = 1 + turn + (isTls ? DELIVERIES.length + 1 : 0)
       const at = round % DELIVERIES.length

@@ -35,10 +35,9 @@ const LARGE_THRESHOLDS = [
 const OVERHEAD_BYTES_MAX = 200
 
 export const PART_BYTES_MIN = 5 * 1024 * KIB
-/** An object is inline, fills one read of a socket, and fills one piece of a link or of an answer. */
-const OBJECT_THRESHOLDS = [INLINE_BYTES_MAX, 64 * KIB, 256 * KIB]
-/** A batch has one of these: around one chunk, two whole chunks, and more chunks than a transfer works ahead. */
-const LARGE_OBJECTS = [-1, 0, 1, CHUNK_BYTES, 3 * CHUNK_BYTES + 1].map((more) => CHUNK_BYTES + more)
+/** These objects fill one read of a socket, and one piece of a link or of an answer. */
+const MEDIUM_OBJECTS = [64 * KIB, 256 * KIB].flatMap(around)
+const LARGE_OBJECTS = [...around(CHUNK_BYTES), 2 * CHUNK_BYTES + 1]
 
 const SPECIAL = [
   Buffer.alloc(0),
@@ -69,13 +68,18 @@ export function drawValues(dice: Dice, thresholdMax: number, group: number): Buf
   return dice.shuffle([...SPECIAL, ...sized])
 }
 
-/** Returns objects around each threshold and a large one, in random order. `group` selects the large one, unless it must have two parts. */
-export function drawObjects(dice: Dice, group: number, hasParts: boolean): Buffer[] {
-  const large = hasParts
-    ? PART_BYTES_MIN + dice.magnitude(1, CHUNK_BYTES)
-    : (LARGE_OBJECTS[group % LARGE_OBJECTS.length] as number)
-  const sizes = [1, large, ...OBJECT_THRESHOLDS.flatMap((bytes) => [bytes - 1, bytes, bytes + 1])]
-  return dice.shuffle([...SPECIAL, ...sizes.map((size) => randomBytes(dice, size))])
+/** Returns objects around the inline limit and a larger one, in random order. */
+export function drawObjects(dice: Dice, larger: 'medium' | 'large' | 'of two parts'): Buffer[] {
+  const size =
+    larger === 'of two parts'
+      ? PART_BYTES_MIN + dice.magnitude(1, 256 * KIB)
+      : dice.pick(larger === 'large' ? LARGE_OBJECTS : MEDIUM_OBJECTS)
+  const sized = [0, ...around(INLINE_BYTES_MAX), size].map((bytes) => randomBytes(dice, bytes))
+  return dice.shuffle([Buffer.concat(SPECIAL), ...sized])
+}
+
+function around(bytes: number): number[] {
+  return [bytes - 1, bytes, bytes + 1]
 }
 
 export function randomBytes(dice: Dice, size: number): Buffer {

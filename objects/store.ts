@@ -136,7 +136,11 @@ export class ObjectStore {
       covers(caller.rights().read, bucket, key) ||
       catalog.bucket(bucket)?.isPublic === true ||
       catalog.object(bucket, key)?.attributes.isPublic === true
-    return this.#readIf(bucket, isAllowed, (catalog) => {
+    // As in S3, a caller that may list the bucket is told that a key is absent.
+    const mayAsk = (catalog: Catalog): boolean =>
+      isAllowed(catalog) ||
+      (catalog.bucket(bucket)?.isListable === true && catalog.summary(bucket, key) === null)
+    return this.#readIf(bucket, mayAsk, (catalog) => {
       const object = found(catalog.object(bucket, key), 'NoSuchKey')
       const read = (range = { start: 0, end: object.size }): Bytes =>
         object.isInline

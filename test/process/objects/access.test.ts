@@ -165,6 +165,18 @@ access(
   },
 )
 
+access('only a bucket with a public listing tells anybody that a key is absent', async () => {
+  await send(cluster.credentials, 'PUT /listed', { headers: { 'x-amz-acl': 'public-read' } })
+  await send(cluster.credentials, 'PUT /listed/key', { body: 'secret' })
+  const answers = ['/listed/absent', '/listed/key', '/bucket/absent'].map((path) =>
+    send(null, `GET ${path}`),
+  )
+  assert.equal(
+    (await Promise.all(answers)).map(({ code }) => code),
+    ['NoSuchKey', 'AccessDenied', 'AccessDenied'],
+  )
+})
+
 access('a presigned URL allows one request until it expires', async () => {
   const { request, response } = beginRaw(cluster.endpoints[0], cluster.credentials, {
     method: 'PUT',

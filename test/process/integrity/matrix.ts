@@ -36,6 +36,13 @@ import { type Clients, FUNCTION, type Item, READERS, WRITERS } from './ways.ts'
 
 const SEED = Number(process.env.INTEGRITY_SEED ?? 1)
 const ROLES = ['leader', 'follower'] as const
+/** The rounds of the S3 port. A slow delivery sends its requests whole. */
+const OBJECT_ROUNDS = [
+  { role: 'leader', delivery: 'split', hasTls: true },
+  { role: 'follower', delivery: 'split', hasTls: false },
+  { role: 'leader', delivery: 'slow', hasTls: false },
+  { role: 'follower', delivery: 'slow', hasTls: true },
+] as const
 /** No request is retried, so the load must not cause an election. */
 const CALM = ['--heartbeat', '200ms', '--election', `${2 * patience()}s`]
 const SERVED = /served at (http:\S+)\/fn\//
@@ -191,7 +198,7 @@ async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, 
     for (const [pair, [wayIn, write]] of Object.entries(S3_WRITERS).entries()) {
       const [wayOut, read] = readers[Math.floor(pair / 2) % readers.length] as (typeof readers)[0]
       const large = wayIn === 'multipart' ? 'of two parts' : 'large'
-      const values = drawObjects(dice, (pair + round) % DELIVERIES.length === 0 ? large : 'medium')
+      const values = drawObjects(dice, (pair + round) % 3 === 0 ? large : 'medium')
       const items = values.map((value, at) => ({ key: `${bucket}/${pair}/${at}`, value }))
       await checkPair(wayIn, wayOut, items, async () => {
         await inTime(write(client, items))
@@ -233,7 +240,10 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
   const thresholdMax = 1024 * rounds('KiB as the largest threshold', { short: 16, long: 1536 })
   const all = DELIVERIES.flatMap((delivery) => ROLES.map((role) => ({ role, delivery })))
   const count = rounds('rounds of each cluster', { short: 1, long: all.length })
-  const objectRounds = rounds('rounds of S3', { short: 1, long: DELIVERIES.length })
+  const objectRounds = OBJECT_ROUNDS.slice(
+    0,
+    rounds('rounds of S3', { short: 1, long: OBJECT_ROUNDS.length }),
+  )
   let cluster: Cluster | undefined
   const close = async (): Promise<void> => {
     cluster?.admin.close()
@@ -263,12 +273,8 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
           return checkRound((cluster as Cluster).admin, clients, SEED + round, draw)
         }))
     }
-    // Each delivery gets one role without TLS, and the other role with it.
-    for (let turn = 0; turn < objectRounds; turn++) {
-      const round = 1 + turn + (isTls ? DELIVERIES.length + 1 : 0)
-      const at = round % DELIVERIES.length
-      const delivery = DELIVERIES[at] as Delivery
-      const role = ROLES[(at + Number(isTls)) % ROLES.length] as string
+    for (const [round, { role, delivery, hasTls }] of objectRounds.entries()) {
+      if (hasTls !== isTls) continue
       test(`${name}, S3 at the ${role}, delivery ${delivery}`, () =>
         checkObjects(cluster as Cluster, role, delivery, round))
     }

@@ -578,11 +578,6 @@ function checkTogether(options: NodeOptions, called: (flag: string) => string): 
         'or one lost packet starts an election',
     )
   }
-  if (options.s3 && (options.machine ?? options.machineExec) !== null) {
-    throw new UsageError(
-      '--s3 needs the key-value store, but --machine or --machine-exec replaces that',
-    )
-  }
   if (options.tlsClientCa !== null && options.tlsCert === null) {
     throw new UsageError('--tls-client-ca needs --tls-cert and --tls-key')
   }

@@ -18,8 +18,9 @@ export interface Surroundings {
 
 interface Timer {
   cancel: () => void
-  /** Node's timers have it. */
+  /** Node's timers have these two. */
   unref(): void
+  refresh(): void
 }
 
 const REAL = { setImmediate, queueMicrotask }
@@ -55,7 +56,16 @@ export class VirtualGlobals {
   install(): void {
     const dice = this.#dice
     const after = (run: () => void, delayMs = 0): Timer => {
-      return { cancel: this.#owner.after(Math.max(0, delayMs), run), unref() {} }
+      const owner = this.#owner
+      const arm = () => owner.after(Math.max(0, delayMs), run)
+      return {
+        cancel: arm(),
+        unref() {},
+        refresh() {
+          this.cancel()
+          this.cancel = arm()
+        },
+      }
     }
     const every = (run: () => void, periodMs: number): Timer => {
       const again = () => {

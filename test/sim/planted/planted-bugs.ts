@@ -10,6 +10,7 @@ import { DEFINED_BUGS } from './planted-defined.ts'
 import { ETCD_BUGS } from './planted-etcd.ts'
 import { KEY_BUGS } from './planted-keys.ts'
 import { MEMBER_BUGS } from './planted-members.ts'
+import { OBJECT_BUGS } from './planted-objects.ts'
 import { OPERATED_BUGS } from './planted-operated.ts'
 
 export interface PlantedBug {
@@ -22,6 +23,8 @@ export interface PlantedBug {
   readonly preset?: Preset
   /** Found by hostile clients (fuzz.ts) and not by the worlds. */
   readonly isForFuzz?: boolean
+  /** The simulation of the object store (objects/cli.ts) finds it, with these troubles. */
+  readonly objectTroubles?: readonly string[]
   /** Which check must be the one that finds it, where only one will do. */
   readonly check?: string
   /** It takes minutes to find, so a share of the table leaves it out. */
@@ -275,6 +278,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CARRIER_BUGS,
   ...OPERATED_BUGS,
   ...DEFINED_BUGS,
+  ...OBJECT_BUGS,
   // --- sessions and requests --------------------------------------------------------------------------------------
   {
     name: 'a repeated write runs again',

@@ -19,7 +19,7 @@ const SEEDS_MAX = 2 ** 24
 
 type Found = Pick<Finding, 'kind' | 'check' | 'seed'>
 
-/** What a line of worker.ts and the line of fuzz.ts have in common. */
+/** What a line of worker.ts and the lines of fuzz.ts and objects/cli.ts have in common. */
 interface News {
   readonly seeds: number
   readonly findings: readonly Found[]
@@ -51,7 +51,7 @@ export function plant(bug: PlantedBug, source: string): string {
 async function hunt(bug: PlantedBug, how: Search): Promise<Hunt> {
   const path = join(ROOT, bug.file)
   const changed = new Map([[path, plant(bug, readFileSync(path, 'utf8'))]])
-  const program = await bundleProgram(bug.isForFuzz === true ? 'fuzz.ts' : 'worker.ts', changed)
+  const program = await bundleProgram(programFor(bug), changed)
   const startedMs = Date.now()
   let found: Found | null = null
   let seeds = 0
@@ -70,8 +70,16 @@ async function hunt(bug: PlantedBug, how: Search): Promise<Hunt> {
   return { bug, found, seeds, seconds: (Date.now() - startedMs) / 1000 }
 }
 
+function programFor(bug: PlantedBug): Parameters<typeof bundleProgram>[0] {
+  if (bug.objectTroubles !== undefined) return 'objects/cli.ts'
+  return bug.isForFuzz === true ? 'fuzz.ts' : 'worker.ts'
+}
+
 function argumentsFor(bug: PlantedBug, { seconds, from }: Search): string[] {
-  if (bug.isForFuzz === true) return ['--json', '--from', `${from}`, '--minutes', `${seconds / 60}`]
+  if (programFor(bug) !== 'worker.ts') {
+    const troubles = bug.objectTroubles?.flatMap((name) => ['--trouble', name]) ?? []
+    return ['--json', '--from', `${from}`, '--minutes', `${seconds / 60}`, ...troubles]
+  }
   const task: WorkerTask = {
     from,
     step: 1,

@@ -1,0 +1,155 @@
+/** The object store of one simulated process. NodeHost, the member streams and calls, ObjectStore and its background work are production code. */
+import {
+  CHUNKS_PROTOCOL,
+  clusterViewOf,
+  NodeHost,
+  type NodeHostParts,
+} from '../../../node/objects/node-host.ts'
+import { peerIdOf } from '../../../node/raft/types.ts'
+import type { RuntimeParts } from '../../../node/runtime/parts.ts'
+import type { Runtime } from '../../../node/runtime/runtime.ts'
+import type { SimProcess } from '../../../node/testing/sim-machine.ts'
+import { MemberStreams } from '../../../node/transport/member-streams.ts'
+import type { Transport } from '../../../node/transport/transport.ts'
+import { ID_DIGITS } from '../../../objects/catalog/records.ts'
+import { MemberCalls } from '../../../objects/chunks/member-calls.ts'
+import { clusterError } from '../../../objects/errors.ts'
+import type { ChunkDisk } from '../../../objects/host.ts'
+import { ObjectStore } from '../../../objects/store.ts'
+import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
+import type { NodeOptions } from '../../../options/config.ts'
+import type { Log } from '../../../options/log.ts'
+import { errorBody } from '../../../protocol/protocol.ts'
+import { App } from '../apps/app.ts'
+import { pause } from '../apps/app-context.ts'
+import type { BusyWorld } from '../busy-cluster.ts'
+
+export type ObjectOptions = Pick<
+  NodeOptions,
+  'replaceAfterMs' | 'repairBytesPerSecond' | 'scrubIntervalMs'
+>
+
+/** The longest time for which a fault holds a write back. */
+const LATE_MS_MAX = 12_000
+/** The few chunks of a run share their folders, as the many of a real cluster do. */
+const SHARDS = ['00', '01', '7f', '80', 'c3', 'ff']
+
+/** It also does what `Host.write` allows and sessions make rare: it times out a write, and applies it much later. */
+class SimHost extends NodeHost {
+  /** The chance that a write is held back, in parts per million. */
+  latePpm = 0
+  /** The number of writes that are held back, or not answered since. */
+  lateWrites = 0
+  readonly #world: BusyWorld
+
+  constructor(parts: NodeHostParts, world: BusyWorld) {
+    super(parts)
+    this.#world = world
+  }
+
+  override randomId(): string {
+    const { dice } = this.#world
+    return dice.pick(SHARDS) + dice.hex(ID_DIGITS - 2)
+  }
+
+  override write(operation: Uint8Array): Promise<Uint8Array> {
+    const { dice, count } = this.#world
+    if (!dice.chance(this.latePpm)) return super.write(operation)
+    this.lateWrites++
+    const written = pause(dice.between(1, LATE_MS_MAX))
+      .then(() => super.write(operation))
+      .finally(() => this.lateWrites--)
+    if (dice.below(3) === 0) return written
+    written.then(
+      () => count('a write is applied after its timeout'),
+      () => {},
+    )
+    return Promise.reject(clusterError(errorBody('timeout', 'a simulated timeout', true)))
+  }
+}
+
+export class ObjectNode {
+  readonly process: SimProcess
+  readonly app: App
+  readonly host: SimHost
+  readonly store: ObjectStore
+  /** What the runtime tells of stream frames and lost links. */
+  readonly streams: NonNullable<RuntimeParts['streams']>
+  readonly #tasks: string[] = []
+
+  constructor(
+    world: BusyWorld,
+    parts: { process: SimProcess; transport: Transport; disk: ChunkDisk; options: ObjectOptions },
+  ) {
+    const { process, transport, disk, options } = parts
+    const { name, clockPpm } = process.machine.options
+    const app = new App(name, { clockPpm, sleeps: false }, world)
+    const members = () => process.runtime?.replica?.committed?.configuration.members ?? []
+    const streams = new MemberStreams({
+      send: (to, frame) => transport.send(to, [frame]),
+      memberIdOf: (peer) =>
+        members().find((one) => peerIdOf(one) === peerIdOf(peer))?.memberId ?? null,
+    })
+    const calls = new MemberCalls({
+      handle: (protocol, handler) => streams.handle(protocol, handler),
+      connect: async (id, protocol) => {
+        const member = members().find(({ memberId }) => memberId === id)
+        if (member === undefined) throw new Error(`there is no member ${id}`)
+        return streams.connect(member, protocol)
+      },
+    })
+    const warn = (...[, , fields]: Parameters<Log>): void =>
+      world.tell(() => `${name} warns ${JSON.stringify(fields)}`)
+    this.process = process
+    this.app = app
+    this.host = new SimHost(
+      {
+        ...{ disk, calls, runtime: runtimeIn(app, process), options: options as NodeOptions },
+        view: () =>
+          clusterViewOf(process.runtime as Runtime, process.identity.record, transport.links),
+        log: warn as Log,
+      },
+      world,
+    )
+    this.store = new ObjectStore(this.host)
+    this.streams = {
+      receive: (from, frame) => app.run(() => streams.receive(from, frame)),
+      linkDown: (peer) => app.run(() => streams.linkDown(peer)),
+    }
+    calls.handle(CHUNKS_PROTOCOL, (question) => this.store.copies.answer(question))
+    app.after(0, () => void runUpkeep(this.store))
+  }
+
+  get name(): string {
+    return this.app.name
+  }
+
+  /** Returns the name of a task that has not ended, or undefined. */
+  get unfinished(): string | undefined {
+    return this.host.lateWrites > 0 ? 'late write' : this.#tasks[0]
+  }
+
+  /** Runs a task in this process. If the process dies first, the task never ends. */
+  launch(name: string, task: () => Promise<unknown>): void {
+    this.#tasks.push(name)
+    this.app.after(0, async () => {
+      await task()
+      this.#tasks.splice(this.#tasks.indexOf(name), 1)
+    })
+  }
+}
+
+/** Returns what NodeHost uses of the runtime, with callbacks that run under the virtual globals of `app`. */
+function runtimeIn(app: App, process: SimProcess): Runtime {
+  const runtime = () => process.runtime as Runtime
+  const used: Pick<Runtime, 'settings' | 'request' | 'isReadable' | 'catalog'> = {
+    get settings() {
+      return runtime().settings
+    },
+    request: (request, answer) =>
+      runtime().request(request, (given) => app.run(() => answer(given))),
+    isReadable: (resume) => runtime().isReadable(() => app.run(resume)),
+    catalog: () => runtime().catalog(),
+  }
+  return used as Runtime
+}

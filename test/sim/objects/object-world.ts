@@ -1,0 +1,174 @@
+/**
+ * One seeded run of the object store on replicated nodes. In the fault phase requests and faults overlap. In the recovery phase every chunk must get
+ * its wanted copies, everything else must be collected, and every object must be whole. Some runs then restore an older backup.
+ */
+import { Dice } from '../../../node/testing/dice.ts'
+import { Timeline } from '../../../node/testing/timeline.ts'
+import { propose } from '../../../objects/host.ts'
+import { VirtualGlobals } from '../apps/virtual-globals.ts'
+import { SimFailure } from '../failure.ts'
+import { RollingHash } from '../rolling-hash.ts'
+import { restoreOlderBackup } from './restore.ts'
+import { Site } from './site.ts'
+import { start, TROUBLES } from './troubles.ts'
+import { Workload } from './workload.ts'
+
+const RESTORE = 'restore'
+export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE]
+
+const FAULT_PHASE_MS = 30_000
+const HELD_MS = 8000
+/** A member call gives up after 120 s, a failed removal keeps its mark for 60 s, and a quiet node looks at its files once a minute. */
+const HEAL_MS_MAX = 300_000
+
+export interface ObjectResult {
+  readonly failure: SimFailure | null
+  readonly counts: ReadonlyMap<string, number>
+  /** Two runs that differ in any event have different hashes. */
+  readonly hash: string
+}
+
+export interface Plan {
+  /** Names from TROUBLE_NAMES. By default the seed chooses a few, so that these meet each other often. */
+  readonly troubles?: readonly string[] | undefined
+  readonly faultPhaseMs?: number
+  /** It gets the story of the run, line by line. */
+  readonly trace?: ((line: string) => void) | undefined
+}
+
+export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<ObjectResult> {
+  const [timeline, dice, hash] = [new Timeline(), new Dice(seed), new RollingHash()]
+  const counts = new Map<string, number>()
+  let failure: SimFailure | null = null
+  const failed = (error: unknown): void => {
+    failure ??=
+      error instanceof SimFailure
+        ? error
+        : new SimFailure('crash', 'exception', (error as Error).stack ?? `${error}`)
+  }
+  const globals = new VirtualGlobals(dice, failed)
+  const until = async (atUs: number): Promise<void> => {
+    do {
+      if (globals.isStirred) await globals.settle()
+      timeline.runUntil(atUs, () => globals.isStirred || failure !== null)
+    } while (globals.isStirred && failure === null)
+    if (failure !== null) throw failure
+  }
+  const count = (what: string): void => {
+    counts.set(what, (counts.get(what) ?? 0) + 1)
+    hash.add(timeline.nowUs, what.length)
+  }
+  const tell = (text: () => string): void => plan.trace?.(`${timeline.nowMs.toFixed(1)} ${text()}`)
+  globals.install()
+  try {
+    await live(
+      new Site({
+        timeline,
+        dice,
+        globals,
+        until,
+        failed,
+        count,
+        tell,
+        hasFailed: () => failure !== null,
+      }),
+      plan,
+    )
+  } catch (error) {
+    failed(error)
+  }
+  await globals.settle()
+  globals.remove()
+  return { failure, counts, hash: hash.hex() }
+}
+
+async function live(site: Site, plan: Plan): Promise<void> {
+  const { oracle, world } = site
+  const workload = new Workload(site)
+  const { troubles = drawTroubles(world.dice), faultPhaseMs = FAULT_PHASE_MS } = plan
+  await site.expect('founding', 60_000, () => unready(site))
+  workload.createBucket()
+  await site.expect('requests', 10_000, () => site.unfinished)
+  await faultPhase(site, workload, { troubles, faultPhaseMs })
+  await recoveryPhase(site, workload)
+  if (troubles.includes(RESTORE)) {
+    await restoreOlderBackup(site, workload)
+    await site.expect('restore', 60_000, () => unready(site))
+    workload.hasFaults = true
+    await serve(site, workload, HELD_MS)
+    workload.hasFaults = false
+    oracle.isHeld = false
+    workload.start('resumption', ({ host }) => propose(host, { type: 'resumeCollection' }))
+    await recoveryPhase(site, workload)
+  }
+  workload.checkHistory()
+}
+
+function drawTroubles(dice: Dice): string[] {
+  const some = dice.shuffle(Object.keys(TROUBLES)).slice(0, dice.between(2, 7))
+  return dice.below(3) === 0 ? [...some, RESTORE] : some
+}
+
+async function faultPhase(
+  site: Site,
+  workload: Workload,
+  {
+    troubles,
+    faultPhaseMs,
+  }: { readonly troubles: readonly string[]; readonly faultPhaseMs: number },
+): Promise<void> {
+  const { dice, tell, count, timeline } = site.world
+  const kinds = dice.shuffle(Object.entries(TROUBLES).filter(([name]) => troubles.includes(name)))
+  let running = 0
+  workload.hasFaults = true
+  const endMs = timeline.nowMs + faultPhaseMs
+  // Each kind comes once, and then chance decides.
+  for (let at = 0; at < kinds.length || (kinds.length > 0 && timeline.nowMs < endMs); at++) {
+    await serve(site, workload, dice.between(500, 6000))
+    const [[name, trouble], victim] = [kinds[at] ?? dice.pick(kinds), dice.pick(site.servers)]
+    tell(() => `TROUBLE ${name}, ${victim.name}`)
+    count(`trouble: ${name}`)
+    running++
+    site.director.after(0, async () => {
+      await trouble(site, victim)
+      running--
+    })
+  }
+  await serve(site, workload, 4000)
+  await site.expect('troubles', 60_000, () => (running === 0 ? null : 'a trouble does not end'))
+  tell(() => 'RECOVERY')
+  start(site, site.servers)
+  await site.expect('requests', HEAL_MS_MAX, () => site.unfinished)
+  workload.hasFaults = false
+}
+
+async function recoveryPhase(site: Site, workload: Workload): Promise<void> {
+  await site.expect(
+    'healing',
+    HEAL_MS_MAX,
+    () => unready(site) ?? site.unfinished ?? site.oracle.unsettled,
+  )
+  workload.readAll()
+  await site.expect('requests', 30_000, () => site.unfinished)
+  site.world.count('healed')
+}
+
+async function serve(site: Site, workload: Workload, ms: number): Promise<void> {
+  const { dice, timeline } = site.world
+  for (const endMs = timeline.nowMs + ms; timeline.nowMs < endMs; ) {
+    for (let left = dice.between(1, 3); left > 0; left--) workload.startAny()
+    await site.wait(dice.between(1, 800))
+  }
+}
+
+/** Returns why the machines are not one cluster with all its links, or null. */
+function unready({ servers, oracle }: Site): string | null {
+  for (const { name, node } of servers) {
+    const members = node?.host.view().members ?? []
+    if (!node?.process.runtime?.readiness().ready || oracle.idOf(name) === 0)
+      return `${name} is not ready`
+    if (members.filter(({ isReachable }) => isReachable).length !== servers.length)
+      return `${name} lacks a link`
+  }
+  return null
+}

@@ -1,0 +1,74 @@
+// timeout: 300 s
+/** The object store under every kind of trouble, with fixed seeds. cli.ts runs fresh ones. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { rounds } from '../../support/short-run.ts'
+import { type ObjectResult, runObjectWorld, TROUBLE_NAMES } from './object-world.ts'
+
+const RUNS: readonly { seed: number; troubles: string[] }[] = [
+  { seed: 1, troubles: ['power cut', 'flipped bits'] },
+  { seed: 2, troubles: ['late writes', 'new member'] },
+  { seed: 3, troubles: ['kill', 'partition', 'slow disk', 'restore'] },
+  { seed: 4, troubles: ['kill of the leader', 'freeze', 'lagging replica', 'removal'] },
+  {
+    seed: 5,
+    troubles: ['power cut of all', 'cut of one link', 'full disk', 'new member with late writes'],
+  },
+  { seed: 6, troubles: ['flipped bits beside a stopped member', 'removal of a stopped member'] },
+  { seed: 7, troubles: ['two removals'] },
+  { seed: 8, troubles: ['two removals during an upload'] },
+]
+const COUNT = rounds('runs of the object store', { short: 2, long: RUNS.length })
+const IS_WHOLE = COUNT === RUNS.length
+const reached = new Set<string>()
+
+async function run({ seed, troubles }: (typeof RUNS)[number]): Promise<ObjectResult> {
+  const result = await runObjectWorld(seed, { troubles, faultPhaseMs: IS_WHOLE ? 10_000 : 0 })
+  if (result.failure !== null) throw result.failure
+  for (const what of result.counts.keys()) reached.add(what)
+  return result
+}
+
+for (const one of RUNS.slice(0, COUNT)) {
+  test(one.troubles.join(', '), async () => {
+    const { counts } = await run(one)
+    for (const what of ['healed', 'a history is linearizable', 'a file is collected'])
+      assert.ok(counts.has(what), what)
+  })
+}
+
+test('the runs cover every trouble', () => {
+  assert.equal(RUNS.flatMap(({ troubles }) => troubles).sort(), TROUBLE_NAMES.toSorted())
+})
+
+if (IS_WHOLE) {
+  test('the runs reach the situations that the checks are about', () => {
+    const wanted = [
+      ...[
+        'put of several chunks',
+        'multipart upload',
+        'copy',
+        'a condition fails',
+        'a download outlives its object',
+      ],
+      ...[
+        'a write is applied after its timeout',
+        'a surplus copy is given up',
+        'a copy is damaged',
+        'a member is removed',
+        'a backup is restored',
+      ],
+    ]
+    assert.equal(
+      wanted.filter((what) => !reached.has(what)),
+      [],
+    )
+  })
+
+  test('a seed decides the whole run', async () => {
+    const one = { seed: 9, troubles: ['kill', 'late writes'] }
+    assert.is((await run(one)).hash, (await run(one)).hash)
+  })
+}
+
+test.run()

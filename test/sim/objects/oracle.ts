@@ -1,0 +1,170 @@
+/** Compares the disks with the newest catalog that any node has applied. Each check is a row of "Why nothing is lost" in docs/internals/objects.md. */
+import type { Member } from '../../../node/raft/types.ts'
+import type { SimProcess } from '../../../node/testing/sim-machine.ts'
+import { type Catalog, headOf } from '../../../objects/catalog/catalog.ts'
+import {
+  blobOf,
+  CHUNK_BYTES,
+  type Chunk,
+  chunkName,
+  KEYS,
+  type Part,
+} from '../../../objects/catalog/records.ts'
+import { pathOf } from '../../../objects/chunks/copies.ts'
+import { wrong } from '../failure.ts'
+import type { SimChunkDisk } from './chunk-disk.ts'
+
+const ALL = Number.POSITIVE_INFINITY
+
+export interface Download {
+  readonly node: string
+  /** The chunks of the object, once it is open. */
+  chunks: readonly string[]
+  /** Whether its node was away or removed meanwhile, so that the leader need not wait for it. */
+  isExcused: boolean
+  /** Whether the process that reads is alive. */
+  isRunning(): boolean
+}
+
+export class Oracle {
+  catalog: Catalog | null = null
+  members: readonly Member[] = []
+  /** The disks by the names of their machines, without those of removed members. */
+  readonly disks = new Map<string, SimChunkDisk>()
+  readonly downloads = new Set<Download>()
+  /** It is true from a restore until the operator agrees. */
+  isHeld = false
+  #index = 0
+  #fewestMembers = ALL
+  readonly #count: (what: string) => void
+
+  constructor(count: (what: string) => void) {
+    this.#count = count
+  }
+
+  /** The chunks that an object or a part needs. */
+  get chunks(): (Chunk & { readonly path: string })[] {
+    const { catalog } = this
+    const store = catalog?.store?.id
+    if (catalog === null || store === undefined) return []
+    return catalog
+      .chunks('', '', ALL)
+      .filter(({ name }) => !catalog.has(KEYS.garbage(blobOf(name))))
+      .map((chunk) => ({ ...chunk, path: pathOf({ store, name: chunk.name }) }))
+  }
+
+  /** Returns 0 for a machine that is no member. */
+  idOf(name: string): number {
+    return this.members.find((one) => one.name === name)?.memberId ?? 0
+  }
+
+  holdersOf({ holders }: Chunk): string[] {
+    return this.members.filter(({ memberId }) => holders.includes(memberId)).map(({ name }) => name)
+  }
+
+  /** Call it after each turn of a process. */
+  observe({ runtime }: SimProcess): void {
+    const replica = runtime?.replica
+    if (!replica?.committed || replica.isMidEntry || replica.raft.log.appliedIndex <= this.#index)
+      return
+    const before = this.members
+    this.#index = replica.raft.log.appliedIndex
+    this.catalog = replica.keyHistory?.catalog ?? null
+    this.members = replica.committed.configuration.members
+    this.#fewestMembers = Math.min(this.#fewestMembers, this.members.length)
+    for (const { name } of this.isHeld ? [] : before) {
+      if (this.idOf(name) !== 0) continue
+      this.#count('a member is removed')
+      this.disks.delete(name)
+      this.checkCopies()
+    }
+    for (const download of this.downloads) this.checkDownload(download)
+  }
+
+  checkDownload(download: Download): void {
+    const { catalog } = this
+    const id = this.idOf(download.node)
+    if (id === 0 || catalog?.store?.away.includes(id)) download.isExcused = true
+    const lost = download.chunks.find((name) => !catalog?.has(KEYS.chunk(name)))
+    if (lost !== undefined && !download.isExcused && download.isRunning())
+      wrong('download', `chunk ${lost} was freed while ${download.node} was reading its object`)
+  }
+
+  /** Call it before a node removes a file. */
+  checkRemoval(node: string, path: string): void {
+    const name = path.slice(path.lastIndexOf('/') + 1)
+    const chunk = this.catalog?.chunk(name) ?? null
+    if (this.isHeld) wrong('held', `${node} deletes ${name} while collection is held`)
+    if (this.catalog?.has(KEYS.pending(blobOf(name))))
+      wrong('upload', `${node} deletes ${name}, which belongs to an upload in progress`)
+    this.#count(chunk === null ? 'a file is collected' : 'a surplus copy is given up')
+    if (chunk === null || !this.disks.has(node)) return
+    if (this.holdersOf(chunk).includes(node))
+      wrong('holders', `${node} deletes ${name}, but is listed as its holder`)
+    const isKept = [...this.disks].some(([other, disk]) => other !== node && disk.hasGood(path))
+    if (!isKept && !this.catalog?.has(KEYS.garbage(blobOf(name))))
+      wrong('last-copy', `${node} deletes the last good copy of ${name}`)
+  }
+
+  /** Checks what must hold for each chunk at all times. */
+  checkCopies(): void {
+    for (const chunk of this.chunks) {
+      const { name, path, version, holders } = chunk
+      if (![...this.disks.values()].some((disk) => disk.hasGood(path)))
+        wrong('last-copy', `no member has a good copy of ${name}, whose holders are ${holders}`)
+      if (version === 0 && holders.length < Math.min(2, this.#fewestMembers))
+        wrong('majority', `${name} was committed with the holders ${holders}`)
+      for (const holder of this.holdersOf(chunk)) {
+        const disk = this.disks.get(holder)
+        if (!disk?.files.has(path) && !disk?.damaged.has(path))
+          wrong('holders', `${holder} is listed as a holder of ${name}, but has no file`)
+      }
+    }
+  }
+
+  /** Returns what background work has still to do, or null if each chunk has exactly its wanted copies and nothing is left over. */
+  get unsettled(): string | null {
+    const { catalog, members, chunks } = this
+    if (!catalog?.store) return 'there is no bucket'
+    const [pending] = catalog.pendingBlobs()
+    if (pending !== undefined) return `blob ${pending.blob} of member ${pending.writer} is pending`
+    const [garbage] = catalog.garbage('', 1)
+    if (garbage !== undefined) return `blob ${garbage} is garbage`
+    const { away, full, leaving } = catalog.store
+    const marked = members.find(({ memberId }) => [...away, ...full, ...leaving].includes(memberId))
+    if (marked !== undefined) return `${marked.name} has a mark in ${JSON.stringify(catalog.store)}`
+    const used = usedChunks(catalog)
+    for (const chunk of chunks) {
+      const holders = this.holdersOf(chunk)
+      if (!used.delete(chunk.name)) return `no object uses ${chunk.name}`
+      if (holders.length !== Math.min(3, members.length)) return `${chunk.name} is on ${holders}`
+      const bad = holders.find((name) => !this.disks.get(name)?.hasGood(chunk.path))
+      if (bad !== undefined) return `${bad} has no good copy of ${chunk.name}`
+    }
+    for (const name of used)
+      wrong('last-copy', `an object uses ${name}, which is garbage or unknown`)
+    for (const [name, { files }] of this.disks) {
+      const own = chunks.filter((one) => this.holdersOf(one).includes(name)).map(({ path }) => path)
+      const left = [...files.keys()].find((path) => !own.includes(path))
+      if (left !== undefined) return `${name} has the file ${left} left over`
+    }
+    return null
+  }
+}
+
+export function chunksOf(extents: readonly { blob: string; size: number }[]): string[] {
+  return extents.flatMap(({ blob, size }) =>
+    Array.from({ length: Math.ceil(size / CHUNK_BYTES) }, (_, index) => chunkName(blob, index)),
+  )
+}
+
+/** Finds the chunks in use from the objects and parts, without the reference counts. */
+function usedChunks(catalog: Catalog): Set<string> {
+  const objects = catalog.buckets().flatMap(({ name }) => {
+    const prefix = KEYS.object(name, '')
+    const keys = Array.from(catalog.table.scan(prefix), ({ key }) => key.slice(prefix.length))
+    return keys.flatMap((key) => catalog.object(name, key)?.extents ?? [])
+  })
+  const parts = Array.from(catalog.table.scan(KEYS.parts('')), ({ value }) => headOf<Part>(value))
+  return new Set(chunksOf([...objects, ...parts]))
+}

@@ -100,7 +100,9 @@ export class FakeHost implements Host {
   }
 
   sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#timeline.after(Math.ceil(1000 * ms), resolve))
+    return new Promise((resolve) =>
+      this.#timeline.after(Math.max(0, Math.ceil(1000 * ms)), resolve),
+    )
   }
 
   warn(what: string, detail: string): void {

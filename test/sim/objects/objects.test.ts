@@ -18,7 +18,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 7, troubles: ['two removals'] },
   { seed: 8, troubles: ['two removals during an upload'] },
 ]
-const COUNT = rounds('runs of the object store', { short: 2, long: RUNS.length })
+const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length
 const reached = new Set<string>()
 

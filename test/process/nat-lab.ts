@@ -31,6 +31,8 @@ export interface NatMachine {
   readonly env: NodeJS.ProcessEnv
   /** Runs `join` with the topic and `--bootstrap`. Its `url()` works from the test's own namespace, even while the line is cut. */
   start(options?: NodeOptions): NodeProcess
+  /** Returns an http:// URL in the test's own namespace that leads to this port on the machine's loopback. */
+  door(port: number): Promise<string>
   /** Any program, with this machine's `env`. Its stdin stays open. */
   run(command: readonly string[], env?: NodeJS.ProcessEnv): Running
 }
@@ -237,19 +239,22 @@ function machineIn(site: Site, name: string, address: string): NatMachine {
     RAFT_P2P_DATA_ROOT: temporaryDirectory(),
     DENO_NO_UPDATE_CHECK: '1',
   }
-  const doors = new Map<string, Promise<string>>()
+  const doors = new Map<number, Promise<string>>()
+  const door = (port: number): Promise<string> => {
+    const url = doors.get(port) ?? openDoor(site, prefix, port)
+    doors.set(port, url)
+    return url
+  }
   class LabNode extends NodeProcess {
     override async url(): Promise<string> {
-      const { port } = new URL(await super.url())
-      const door = doors.get(port) ?? openDoor(site, prefix, Number(port))
-      doors.set(port, door)
-      return door
+      return door(Number(new URL(await super.url()).port))
     }
   }
   return {
     address,
     prefix,
     env,
+    door,
     start(options = {}) {
       const args = ['--bootstrap', site.bootstrap, ...(options.args ?? [])]
       const place = { prefix, listen: `0.0.0.0:${LAB_PORT}` }

@@ -1,4 +1,4 @@
-/** What the tests and the soak of clusters behind NAT share. Nodes get nothing but the topic and `--bootstrap`. */
+/** What the tests and the soak of clusters behind NAT share. Nodes find each other with nothing but the topic and `--bootstrap`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import {
@@ -6,6 +6,7 @@ import {
   DEADLINE_MS,
   eventually,
   list,
+  type NodeOptions,
   type NodeProcess,
   put,
   putUntilAcknowledged,
@@ -25,9 +26,12 @@ export interface Formed {
 export async function formCluster(
   hosts: readonly NatHost[],
   runtimes: readonly RuntimeName[] = [],
+  optionsOf: () => NodeOptions = () => ({}),
 ): Promise<Formed> {
   const startMs = performance.now()
-  const nodes = hosts.map((host, i) => host.start({ runtime: runtimes[i] ?? 'node' }))
+  const nodes = hosts.map((host, i) =>
+    host.start({ ...optionsOf(), runtime: runtimes[i] ?? 'node' }),
+  )
   const last = nodes.at(-1) as NodeProcess
   await putUntilAcknowledged(await last.ready(2 * DEADLINE_MS), 'first', 'write')
   const firstWriteMs = performance.now() - startMs

@@ -22,6 +22,7 @@ import {
 } from '../harness.ts'
 import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
 import { formCluster, hasCarriers, Writer } from './homes.ts'
+import { shareFile, withS3 } from './shared-file.ts'
 
 const CUT_MS = 60_000
 /** Guessing a random port takes 5 s on average. It does not take this long. */
@@ -55,8 +56,18 @@ inLab('three homes form a cluster', async () => {
   ;[laptop, randomLaptop] = lab.hosts.slice(3) as [NatHost, NatHost]
   topicFile = join(temporaryDirectory(), 'topic')
   writeFileSync(topicFile, TOPIC)
-  nodes = (await formCluster(lab.hosts.slice(0, 3))).nodes
+  nodes = (await formCluster(lab.hosts.slice(0, 3), [], withS3)).nodes
   for (const node of nodes) await hasCarriers(node, 'punched punched')
+})
+
+inLab('a file that is put in one home is read in another', async () => {
+  const [writer, reader, third] = nodes as [NodeProcess, NodeProcess, NodeProcess]
+  await shareFile(
+    { machine: homeOf(writer), node: writer },
+    { machine: homeOf(reader), node: reader },
+    third,
+  )
+  await hasCarriers(reader, 'punched punched')
 })
 
 inLab('commands on a laptop need no URL, whatever runs at the private address there', async () => {

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { cleanUp, DEADLINE_MS, type NodeProcess, runtimeCommand, TOPIC } from '../harness.ts'
 import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
 import { formCluster, hasCarriers, Writer } from './homes.ts'
+import { shareFile, withS3 } from './shared-file.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
 let lab: NatLab
@@ -21,9 +22,18 @@ const host = (index: number) => lab.hosts[index] as NatHost
 
 inLab('they form a cluster', async () => {
   lab = await createNatLab(['open', 'random', 'random', 'open', 'random'])
-  const { nodes } = await formCluster(lab.hosts.slice(0, 3))
+  const { nodes } = await formCluster(lab.hosts.slice(0, 3), [], withS3)
   ;[server, ...homes] = nodes as [NodeProcess, NodeProcess, NodeProcess]
   for (const home of homes) await hasCarriers(home, 'direct relayed')
+})
+
+inLab('a file that is put in one home is read in the other, over the relayed link', async () => {
+  await shareFile(
+    { machine: host(1), node: homes[0] },
+    { machine: host(2), node: homes[1] },
+    server,
+  )
+  await hasCarriers(homes[1], 'direct relayed')
 })
 
 inLab('a laptop that cannot reach the leader writes through the server', async () => {

@@ -79,7 +79,8 @@ const removeFolder: Run = async (invocation) => {
     withProgress(invocation, { label: 'removing', unit: 'keys', total: null }, async (advance) => {
       for await (const { files } of pagesOf(client, path, '')) {
         if (files.length === 0) continue
-        await ask(client, 'remove', { bucket: path.bucket, keys: files.map(({ key }) => key) })
+        const keys = files.map(({ key }) => key)
+        await ask(client, 'remove', { bucket: path.bucket, keys }, { isRepeatable: true })
         removed += files.length
         advance(files.length)
       }

@@ -69,23 +69,27 @@ async function receive(
 ): Promise<FileInfo & { readonly md5: string }> {
   const hash = createHash('md5')
   let [length, isFirst, isOpen] = [0, true, true]
-  await withAttempts(client, { stallMs, mayRepeat: () => isOpen }, async (pipeline) => {
-    if (!isFirst) {
-      isOpen = false
-      const { etag, size } = await ask(client, 'open', { ...path, start: length })
-      if (etag !== info.etag || size !== info.size) throw replaced(path)
-    }
-    ;[isFirst, isOpen] = [false, true]
-    while (length < info.size) {
-      while (!pipeline.isFull && length + pipeline.length * FILE_PIECE_BYTES < info.size)
-        pipeline.send('read')
-      const piece = await pipeline.receive()
-      if (piece.length === 0) break
-      hash.update(piece)
-      length += piece.length
-      await write(piece)
-    }
-  })
+  await withAttempts(
+    client,
+    { stallMs, mayRepeat: () => isOpen, kept: () => length },
+    async (pipeline) => {
+      if (!isFirst) {
+        isOpen = false
+        const { etag, size } = await ask(client, 'open', { ...path, start: length })
+        if (etag !== info.etag || size !== info.size) throw replaced(path)
+      }
+      ;[isFirst, isOpen] = [false, true]
+      while (length < info.size) {
+        while (!pipeline.isFull && length + pipeline.length * FILE_PIECE_BYTES < info.size)
+          pipeline.send('read')
+        const piece = await pipeline.receive()
+        if (piece.length === 0) break
+        hash.update(piece)
+        length += piece.length
+        await write(piece)
+      }
+    },
+  )
   const md5 = hash.digest('hex')
   if (length !== info.size) throw damaged(path, `${info.size} bytes`, `${length}`)
   // The ETag of a multipart object is no MD5 of its data. The node has still checked the CRC of each chunk.

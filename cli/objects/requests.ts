@@ -10,6 +10,7 @@ import type { ObjectPath } from './paths.ts'
 
 type RequestType = keyof FileRequests
 
+export const ATTEMPTS_MAX = 3
 const CHANGES: readonly RequestType[] = [
   'createBucket',
   'setPublic',
@@ -27,15 +28,21 @@ export function withFiles<T>(
   return withClient(invocation, role, work, { followLeader: false, operator: role === 'admin' })
 }
 
+/** Sends a request. After a lost connection it is sent again if it `isRepeatable`, which by default means that it changes nothing. */
 export async function ask<Type extends RequestType>(
   client: Client,
   type: Type,
   args: FileRequests[Type][0],
+  { isRepeatable = !CHANGES.includes(type) }: { readonly isRepeatable?: boolean } = {},
 ): Promise<FileRequests[Type][1]> {
-  try {
-    return (await askFiles(client, type, args)).head
-  } catch (error) {
-    throw CHANGES.includes(type) ? error : withoutDoubt(error)
+  for (let count = 1; ; count++) {
+    try {
+      return (await askFiles(client, type, args)).head
+    } catch (error) {
+      const { code, maybeApplied } = failureOf(error)
+      if (isRepeatable && code === 'unreachable' && maybeApplied && count < ATTEMPTS_MAX) continue
+      throw CHANGES.includes(type) ? error : withoutDoubt(error)
+    }
   }
 }
 

@@ -4,13 +4,12 @@ import { askFiles } from '../../client/file-requests.ts'
 import type { FileRequests, Message } from '../../protocol/objects.ts'
 import { CommandError, failureOf, type Invocation } from '../command.ts'
 import { durationOf } from '../connect/with-client.ts'
-import { withoutDoubt } from './requests.ts'
+import { ATTEMPTS_MAX, withoutDoubt } from './requests.ts'
 
 /** This many pieces, 4 MiB, are in flight at most. A node queues up to 32 requests. */
 const WINDOW = 16
 /** This is longer than other timeouts, because one answer may wait until a few chunks have crossed the slowest link between members. */
 const STALL_MS_DEFAULT = 60_000
-const ATTEMPTS_MAX = 3
 /** The failures after which the same or another node may succeed. */
 const TRANSIENT = ['unreachable', 'closing', 'no-leader', 'overloaded', 'timeout']
 
@@ -68,20 +67,29 @@ export class Pipeline {
   }
 }
 
+interface Attempts {
+  readonly stallMs: number
+  readonly mayRepeat: () => boolean
+  /** Returns the bytes that a new attempt need not send again. An attempt that has added to them does not count towards the limit. */
+  readonly kept?: () => number
+}
+
 /** Runs `attempt`, and repeats it after a transient failure if `mayRepeat` agrees. A write that may have been applied is never repeated. */
 export async function withAttempts<T>(
   client: Client,
-  { stallMs, mayRepeat }: { readonly stallMs: number; readonly mayRepeat: () => boolean },
+  { stallMs, mayRepeat, kept = () => 0 }: Attempts,
   attempt: (pipeline: Pipeline) => Promise<T>,
 ): Promise<T> {
-  for (let count = 1; ; count++) {
+  for (let failures = 0; ; ) {
     const pipeline = new Pipeline(client, stallMs)
+    const before = kept()
     try {
       return await attempt(pipeline)
     } catch (error) {
       const { code, maybeApplied } = failureOf(error)
       if (!TRANSIENT.includes(code) || maybeApplied) throw error
-      if (count === ATTEMPTS_MAX || !mayRepeat()) throw unavailable(error)
+      failures = kept() > before ? 1 : failures + 1
+      if (failures === ATTEMPTS_MAX || !mayRepeat()) throw unavailable(error)
     } finally {
       pipeline.close()
     }

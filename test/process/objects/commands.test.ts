@@ -73,15 +73,16 @@ async function keysAt(path: string): Promise<string[]> {
   return (await json(`files ls --recursive ${path}`)).files.map(({ key }: { key: string }) => key)
 }
 
-/** The flags that make a command begin at this address. With a token it can move on to the other nodes. */
+/** The flags that keep a command at this address, which may be that of a relay. */
 function through(url: string | undefined): string {
   return `--connect ${url} --token ${token}`
 }
 
-/** Relays connections to the first node. `change` may alter each piece, or return null to end the relay and the connection. */
+/** Relays connections to the first node that runs, as a load balancer does. `change` may alter each piece, or return null to drop it. */
 async function relay(change: (piece: Buffer, isUp: boolean) => Buffer | null): Promise<string> {
   const server = createServer((near) => {
-    const far = connect(Number(new URL(urls[0] ?? '').port), '127.0.0.1')
+    const url = urls[cluster.nodes.findIndex((node) => !node.running.child.killed)] ?? ''
+    const far = connect(Number(new URL(url).port), '127.0.0.1')
     for (const [from, to] of [
       [near, far],
       [far, near],
@@ -89,9 +90,7 @@ async function relay(change: (piece: Buffer, isUp: boolean) => Buffer | null): P
       from.on('error', () => {}).on('close', () => to.destroy())
       from.on('data', (piece: Buffer) => {
         const changed = change(piece, from === near)
-        if (changed !== null) return void to.write(changed)
-        server.close()
-        from.destroy()
+        if (changed !== null) to.write(changed)
       })
     }
   })
@@ -318,14 +317,14 @@ test('an upload of a file and a download go on when their node dies', async () =
   let sent = 0
   const url = await relay((piece, isUp) => {
     sent += isUp ? piece.length : 0
-    if (sent < 6 * MIB) return piece
+    if (sent < 6 * MIB || node.running.child.killed) return piece
     node.running.signal('SIGKILL')
     return null
   })
   await run(`files put text films ${through(url)}`)
   await node.running.ended()
   await restart(node)
-  const download = start(`files get films/text - --connect ${urls[0]} --topic ${TOPIC}`)
+  const download = start(`files get films/text - --connect ${urls.join()} --topic ${TOPIC}`)
   const output = download.child.stdout as NodeJS.ReadableStream
   await new Promise((paused) => output.once('data', () => paused(output.pause())))
   await node.kill()

@@ -32,19 +32,6 @@ export const COMMANDS: Part = {
     assert.equal([...packages].sort(), ['commander', 'picocolors', 'raft-p2p', 'ws'])
   },
 
-  async 'bucket and files'() {
-    await run('bucket create films')
-    hasFields(await runJson('files put - films/a.txt', { input: 'text' }), 'bucket key size etag')
-    assert.is(await run('files get films/a.txt -'), 'text')
-    hasFields((await runJson('files ls films')).files[0], 'key size etag modifiedMs')
-    hasFields(await runJson('files where films/a.txt'), 'isInline chunks fewestCopies members')
-    hasFields((await runJson('bucket list')).buckets[0], 'name objects bytes isPublic createdMs')
-    assert.equal(await runJson('files check'), { checked: 1, damaged: [] })
-    await run('files rm films/a.txt')
-    await run('files get films/a.txt -', { code: 3 })
-    await run('bucket remove films')
-  },
-
   async 'cas in its three forms, and txn'() {
     const { revision } = await runJson('cas --absent cas 1')
     await run(`cas --revision ${revision} cas 2`)

@@ -13,7 +13,17 @@ import {
   putUntilAcknowledged,
   temporaryDirectory,
 } from '../harness.ts'
-import { ask, cluster, folder, type Part, refused, run, runJson, startNode } from './product.ts'
+import {
+  ask,
+  cluster,
+  folder,
+  hasFields,
+  type Part,
+  refused,
+  run,
+  runJson,
+  startNode,
+} from './product.ts'
 
 const EXAMPLES = 'node_modules/raft-p2p/examples'
 const ALONE = '--expect 1 --no-local'
@@ -43,6 +53,23 @@ export const FLAGS: Part = {
     await answers('one')
     await run('functions remove hello')
     await eventually('it is gone', async () => (await http(url, '/')).status === 404)
+    await node.stop()
+  },
+
+  async '--s3: bucket and files'() {
+    const node = startNode(`${ALONE} --s3 127.0.0.1:0`, { data: temporaryDirectory() })
+    await node.ready()
+    await run('bucket create films')
+    hasFields(await runJson('files put - films/a.txt', { input: 'text' }), 'bucket key size etag')
+    assert.is(await run('files get films/a.txt -'), 'text')
+    hasFields((await runJson('files ls films')).files[0], 'key size etag modifiedMs')
+    hasFields(await runJson('files where films/a.txt'), 'isInline chunks fewestCopies members')
+    hasFields((await runJson('bucket list')).buckets[0], 'name objects bytes isPublic createdMs')
+    assert.equal(await runJson('files check'), { checked: 1, damaged: [] })
+    await run('files rm films/a.txt')
+    await run('files get films/a.txt -', { code: 3 })
+    hasFields(await runJson('bucket access films'), 'user endpoint region accessKey secretKey')
+    await run('bucket remove films')
     await node.stop()
   },
 

@@ -1,6 +1,7 @@
 /** `files where` and `files check`: which members hold the chunks of objects, according to the catalog. */
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
+import { counted } from '../../diagnosis/objects.ts'
 import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
 import type { MemberStatus } from '../../protocol/status.ts'
 import { EXIT, type Run, report } from '../command.ts'
@@ -92,8 +93,4 @@ function chunksOn({ copies }: FileRequests['where'][1], member: number): number 
 
 function nameOf(members: readonly MemberStatus[], id: number): string {
   return escapeControls(members.find(({ memberId }) => memberId === id)?.name ?? `member ${id}`)
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

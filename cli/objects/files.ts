@@ -1,6 +1,7 @@
 /** `files ls` and `files rm`. */
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
+import { counted } from '../../diagnosis/objects.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
 import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'
@@ -90,6 +91,6 @@ const removeFolder: Run = async (invocation) => {
     }),
   )
   return report(invocation, { bucket: path.bucket, prefix: path.key, removed }, [
-    `Removed ${removed} ${removed === 1 ? 'object' : 'objects'} from ${pathText(path)}`,
+    `Removed ${counted(removed, 'object')} from ${pathText(path)}`,
   ])
 }

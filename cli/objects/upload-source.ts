@@ -1,5 +1,6 @@
 /** The input of `files put`, cut into the pieces of the protocol. */
 import { type FileHandle, open } from 'node:fs/promises'
+import { inChunks } from '../../base/in-chunks.ts'
 import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import { CommandError, type Io } from '../command.ts'
 import { inputStream, unreadable } from '../data/input-stream.ts'
@@ -29,7 +30,7 @@ export async function openSource(io: Io, file: string): Promise<Source> {
 
 /** Reads the first piece ahead, because only an object whose size is known at the start can be stored inline. */
 async function begin(bytes: Bytes, size: number | null): ReturnType<Source['read']> {
-  const rest = inPieces(bytes)
+  const rest = inChunks(bytes, FILE_PIECE_BYTES)
   const { value: first = new Uint8Array(0) } = await rest.next()
   async function* pieces(): AsyncGenerator<Uint8Array> {
     if (first.length > 0) yield first
@@ -56,22 +57,4 @@ async function* contentOf(name: string, handle: FileHandle): AsyncGenerator<Uint
     `${name} changed while it was read, so nothing was stored`,
     `To store it as it is read, use stdin: raft-p2p files put - BUCKET/KEY < FILE`,
   )
-}
-
-/** All pieces but the last have FILE_PIECE_BYTES. */
-async function* inPieces(bytes: Bytes): AsyncGenerator<Uint8Array, undefined> {
-  let held: Uint8Array[] = []
-  let length = 0
-  for await (const chunk of bytes) {
-    for (let at = 0; at < chunk.length; ) {
-      const part = chunk.subarray(at, at + FILE_PIECE_BYTES - length)
-      held.push(part)
-      at += part.length
-      length += part.length
-      if (length < FILE_PIECE_BYTES) continue
-      yield held.length === 1 ? part : Buffer.concat(held)
-      ;[held, length] = [[], 0]
-    }
-  }
-  if (length > 0) yield Buffer.concat(held)
 }

@@ -1,11 +1,11 @@
 /** Streams blobs to and from their chunks in bounded memory. A transfer always has one chunk, and works ahead while the node has room. */
 import { crc32 } from 'node:zlib'
+import { inChunks } from '../../base/in-chunks.ts'
 import type { NewBlob } from '../catalog/changes.ts'
 import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
 import { found, ObjectError, requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 import type { ByteRange, Copies } from './copies.ts'
-import { inChunks } from './in-chunks.ts'
 import { type Spread, Spreader } from './spreader.ts'
 
 export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>

@@ -4,6 +4,8 @@
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { DeadBuffers } from './dead-buffers.ts'
 
 /** The cap on each of the young generation's two semi-spaces. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
@@ -28,6 +30,14 @@ export function tuneV8(): void {
   if ('Bun' in globalThis || 'Deno' in globalThis) return
   const flags = new V8Flags([...process.execArgv, process.env.NODE_OPTIONS].join(' '))
   flags.start()
+  let collect: Collect | undefined
+  const deadBuffers = new DeadBuffers({
+    bufferBytes: () => getHeapStatistics().external_memory,
+    collectYoung() {
+      collect ??= exposeCollector()
+      collect({ type: 'minor' })
+    },
+  })
   new PerformanceObserver((list) => {
     const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
     if (space !== undefined) flags.collected(space.space_used_size + space.space_available_size)
@@ -35,8 +45,20 @@ export function tuneV8(): void {
       const { kind } = (entry as { detail?: unknown }).detail as NodeGCPerformanceDetail
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
       flags.collectedFully(entry.startTime, getHeapStatistics().used_heap_size)
+      deadBuffers.wake()
     }
   }).observe({ entryTypes: ['gc'] })
+}
+
+type Collect = (options: { readonly type: 'minor' }) => void
+
+/** Returns V8's `gc` function. Only the context that is made here gets it as a global. */
+export function exposeCollector(): Collect {
+  if (globalThis.gc !== undefined) return globalThis.gc as Collect
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as Collect
+  setFlagsFromString('--no-expose-gc')
+  return collect
 }
 
 export class V8Flags {

@@ -1,0 +1,49 @@
+/**
+ * Frees dead buffers by young collections while a node moves bulk data. V8 starts a young collection by the size of new objects, which their buffers
+ * do not count towards. So without this, every 64 MiB of buffers would cause a full collection, which takes a third of the CPU time of an upload.
+ */
+
+/** A young collection is due when buffers have grown by this much. */
+const GROWTH_BYTES_MAX = 12 * 1024 * 1024
+const POLL_MS = 10
+/** Polling ends after this many polls without a collection, so that an idle node sleeps. */
+const QUIET_POLLS_MAX = 200
+
+export interface Heap {
+  bufferBytes(): number
+  collectYoung(): void
+}
+
+export class DeadBuffers {
+  readonly #heap: Heap
+  #timer: ReturnType<typeof setInterval> | null = null
+  #lowestBytes = 0
+  #quietPolls = 0
+
+  constructor(heap: Heap) {
+    this.#heap = heap
+  }
+
+  get isPolling(): boolean {
+    return this.#timer !== null
+  }
+
+  /** Call it after each full collection, which is the first sign of bulk data. */
+  wake(): void {
+    this.#quietPolls = 0
+    this.#lowestBytes = this.#heap.bufferBytes()
+    this.#timer ??= setInterval(() => this.poll(), POLL_MS).unref()
+  }
+
+  poll(): void {
+    const bytes = this.#heap.bufferBytes()
+    this.#lowestBytes = Math.min(this.#lowestBytes, bytes)
+    if (bytes - this.#lowestBytes > GROWTH_BYTES_MAX) {
+      this.#heap.collectYoung()
+      this.wake()
+    } else if (++this.#quietPolls >= QUIET_POLLS_MAX && this.#timer !== null) {
+      clearInterval(this.#timer)
+      this.#timer = null
+    }
+  }
+}

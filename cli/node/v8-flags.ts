@@ -35,7 +35,7 @@ export function tuneV8(): void {
     bufferBytes: () => getHeapStatistics().external_memory,
     collectYoung() {
       collect ??= exposeCollector()
-      collect({ type: 'minor' })
+      flags.collectYoung(collect)
     },
   })
   new PerformanceObserver((list) => {
@@ -106,6 +106,13 @@ export class V8Flags {
     if (percent === this.#percent) return
     this.#percent = percent
     this.#set('heap-growing', `--heap-growing-percent=${percent}`)
+  }
+
+  /** Runs a young collection on this thread alone. Few objects survive it, so helper threads would cost more CPU time than they save. */
+  collectYoung(collect: Collect): void {
+    this.#set('parallel-scavenge', '--no-parallel-scavenge')
+    collect({ type: 'minor' })
+    this.#set('parallel-scavenge', '--parallel-scavenge')
   }
 
   #set(subject: string, flag: string): void {

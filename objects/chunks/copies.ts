@@ -65,6 +65,13 @@ export class Copies {
     await this.#ask(member, { type: 'write', file: isFile.pick(file) }, bytes)
   }
 
+  /** Like `write`, for bytes from which this node has just computed the CRC. It does not compute that again for its own copy. */
+  writeNew(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
+    return member === this.#host.view().self
+      ? this.#writeOwn(file, () => bytes)
+      : this.write(member, file, bytes)
+  }
+
   /** Whether the member can read a whole copy now. */
   verify(member: number, file: ChunkFile): Promise<boolean> {
     return this.#read(member, file, { start: 0, end: 0 }).then(
@@ -109,7 +116,7 @@ export class Copies {
   async #serve(head: unknown, body: Uint8Array): Promise<Uint8Array> {
     if (isRead(head)) return (await this.#readOwn(head.file)).subarray(head.start, head.end)
     if (isWrite(head)) {
-      await this.#writeOwn(head.file, body)
+      await this.#writeOwn(head.file, () => checked(head.file, body))
       return new Uint8Array(0)
     }
     if (!isPinned(head))
@@ -118,9 +125,9 @@ export class Copies {
     return encodeMessage(head.blobs.filter((blob) => this.#pins.has(blob)))
   }
 
-  async #writeOwn(file: ChunkFile, bytes: Uint8Array): Promise<void> {
+  async #writeOwn(file: ChunkFile, contentOf: () => Uint8Array): Promise<void> {
     try {
-      await this.#host.disk.write(pathOf(file), checked(file, bytes))
+      await this.#host.disk.write(pathOf(file), contentOf())
     } catch (error) {
       this.#host.warn('a chunk cannot be written', (error as Error).message)
       throw error

@@ -1,5 +1,6 @@
 /** Requests between members over their links. Each is one stream, with bytes in and bytes out. */
 import type { Duplex } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import { Semaphore } from './semaphore.ts'
 
 /** A node accepts 32 streams from another. Half of them are left to the program that embeds it. */
@@ -59,11 +60,13 @@ export class MemberCalls {
   }
 }
 
+/** It listens for `data`, because the stream's iterator would copy the waiting pieces into one buffer. */
 async function readAll(stream: Duplex, progressed = (): void => {}): Promise<Buffer> {
   const pieces: Buffer[] = []
-  for await (const piece of stream) {
+  stream.on('data', (piece: Buffer) => {
     pieces.push(piece)
     progressed()
-  }
-  return Buffer.concat(pieces)
+  })
+  await finished(stream, { writable: false })
+  return Buffer.concat(pieces.splice(0))
 }

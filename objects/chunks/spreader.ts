@@ -51,7 +51,7 @@ export class Spreader {
         for (let member = next(); member !== undefined; member = next()) {
           writing.add(member)
           const failure = await this.#copies
-            .write(member, file, bytes)
+            .writeNew(member, file, bytes)
             .catch((error: Error) => error)
           writing.delete(member)
           if (holders.length >= majority) this.#addLate(member, -file.size)

@@ -1,7 +1,8 @@
 /**
- * The object store on three nodes. `npx tsx bench/objects.ts [garage] [large] [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [large] [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
  *
- *   garage   small and large objects, in turns with Garage
+ *   transfer an object of 256 MB, in turns with Garage
+ *   small    small objects, in turns with Garage
  *   large    each node's peak memory for one object of `--megabytes`
  *   many     a cluster with `--objects` objects, in turns with one that has 1,000
  */
@@ -66,12 +67,21 @@ async function inTurns<T>(
 const peaksOf = (nodes: readonly { pid: number }[]): string =>
   nodes.map(({ pid }) => memoryMb(pid, 'peak').toFixed(0)).join(', ')
 
-async function garage(): Promise<void> {
-  const sides = [await withBucket(startS3Cluster(3)), await withBucket(startGarage())] as const
+async function besideGarage() {
+  return [await withBucket(startS3Cluster(3)), await withBucket(startGarage())] as const
+}
+
+async function transfer(): Promise<void> {
+  const sides = await besideGarage()
   await inTurns<Target>(sides, async (side) => {
     const { up, down } = await roundTrip(side, '/bench/large', 256, () => quiet(QUIET_MS_MAX))
     return { 'upload, MB/s': up, 'download, MB/s': down }
   })
+  console.log(`peak MB: ${sides.map(({ nodes }) => peaksOf(nodes)).join(' against ')}`)
+}
+
+async function small(): Promise<void> {
+  const sides = await besideGarage()
   const bodies = Array.from({ length: READ_OBJECTS }, () => randomBytes(4096))
   for (const side of sides)
     await rateOf(side, { count: READ_OBJECTS }, (send, at) =>
@@ -92,7 +102,6 @@ async function garage(): Promise<void> {
       ),
     }))
   }
-  console.log(`peak MB: ${sides.map(({ nodes }) => peaksOf(nodes)).join(' against ')}`)
 }
 
 async function large(): Promise<void> {
@@ -128,7 +137,7 @@ async function many(): Promise<void> {
   )
 }
 
-const PARTS = new Map(Object.entries({ garage, large, many }))
+const PARTS = new Map(Object.entries({ transfer, small, large, many }))
 for (const name of positionals.length > 0 ? positionals : PARTS.keys()) {
   const part = PARTS.get(name)
   if (part === undefined) throw new Error(`"${name}" is not one of ${[...PARTS.keys()].join(', ')}`)

@@ -1,6 +1,7 @@
 /**
  * The only runner. `npm test` is the short run and `npm run test:all` the long one; after `--` either takes substrings of paths or
  * whole paths of files, and `--without=a,b` leaves out files whose path contains one of these. `--with=a,b` keeps such long files in the short run.
+ * With `--start-within=SECONDS` the long files come first, and the files that have not started by then are listed as skipped.
  * Every test file is a process of its own; a file counts as passed only when uvu's own figures prove that it ran to its
  * end (runner/verdict.ts says why an exit code of 0 is not enough). The last line always begins with `N passed, N failed`.
  */
@@ -23,6 +24,11 @@ const IDLE_WATCH_MS = 100
 /** A file that computed for this share of its time had a processor to itself. */
 const BUSY_SHARE = 0.7
 const IS_SHORT_RUN = process.argv.includes('--short')
+const START_WITHIN = process.argv
+  .findLast((arg) => arg.startsWith('--start-within='))
+  ?.split('=')[1]
+/** No file starts after this time, which counts from the start of this process. */
+const LAST_START_MS = 1000 * Number(START_WITHIN ?? Number.POSITIVE_INFINITY)
 /** Compiled into dist, so that a change of one of them makes dist stale. */
 const SOURCES = [
   'base',
@@ -169,6 +175,7 @@ async function runAll(plans: readonly Plan[], places: Places): Promise<Result[]>
         await lastWait
       }
       if (interruptedBy !== null) return
+      if (performance.now() > LAST_START_MS) queue.length = 0
       const plan = queue.shift()
       if (plan === undefined) return
       if (plan.path.startsWith('test/process/')) topic ??= await topicEnvironment(lane)
@@ -179,14 +186,19 @@ async function runAll(plans: readonly Plan[], places: Places): Promise<Result[]>
       leftProcessor = result.finished.processorMs > BUSY_SHARE * result.finished.durationMs
     }
   }
+  // When time may run out, the files that the short run covers come last.
+  const isLimited = START_WITHIN !== undefined
+  const rank = (plan: Plan): number => Number(isLimited && !plan.long)
+  const alone = plans.filter((plan) => plan.alone)
   const shared = plans
     .filter((plan) => !plan.alone)
-    .sort((a, b) => b.timeoutMs - a.timeoutMs || (a.path < b.path ? -1 : 1))
+    .sort((a, b) => rank(a) - rank(b) || b.timeoutMs - a.timeoutMs || (a.path < b.path ? -1 : 1))
+  if (isLimited) await runInTurn(alone)
   await Promise.all([
     ...Array.from({ length: JOBS }, () => runInTurn(shared)),
     ...Array.from({ length: JOBS_MORE }, () => runInTurn(shared, processorIsIdle)),
   ])
-  await runInTurn(plans.filter((plan) => plan.alone))
+  await runInTurn(alone)
   return results
 }
 
@@ -213,6 +225,15 @@ function report({ plans, leftOut, results, durationMs }: Outcome): number {
   reportShortRun(leftOut, results)
   for (const { plan, verdict } of results) {
     for (const reason of verdict.skipReasons) console.log(`SKIPPED ${plan.path}: ${reason}`)
+  }
+  const late = plans.filter((plan) => !results.some((result) => result.plan === plan))
+  if (interruptedBy === null && late.length > 0) {
+    skipped += late.length
+    const long = late.filter((plan) => plan.long).map(({ path }) => path)
+    console.log(`Not started within ${START_WITHIN} s: ${late.map(({ path }) => path).join(' ')}`)
+    console.log(
+      `SKIPPED ${late.length} files for lack of time; of these the short run leaves out: ${long.join(' ') || 'none'}`,
+    )
   }
   for (const { plan, verdict } of results) {
     if (verdict.problems.length === 0) continue
@@ -247,6 +268,11 @@ function reportShortRun(leftOut: readonly Plan[], results: readonly Result[]): v
 async function main(): Promise<number> {
   const startedMs = Date.now()
   const args = process.argv.slice(2)
+  if (!(LAST_START_MS >= 0)) {
+    console.log(`--start-within must be a number of seconds, but is "${START_WITHIN}"`)
+    console.log('0 passed, 1 failed')
+    return 1
+  }
   const isNamedBy = (flag: string, path: string): boolean =>
     args
       .flatMap((arg) => new RegExp(`^${flag}=(.+)$`).exec(arg)?.[1]?.split(',') ?? [])

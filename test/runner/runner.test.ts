@@ -99,6 +99,15 @@ whole('--without leaves files out', () => {
   assert.is(lastLine, '2 passed, 0 failed')
 })
 
+whole('--start-within lists the files that it has not started, and passes none of them', () => {
+  const inTime = run(['passes', 'long'], {}, ['--start-within=3600'])
+  assert.equal([inTime.status, /SKIPPED/.test(inTime.stdout)], [0, false])
+  const late = run(['passes', 'long'], {}, ['--start-within=0'])
+  assert.equal([late.status, late.lastLine], [1, '0 passed, 0 failed, 2 skipped'])
+  assert.match(late.stdout, /^SKIPPED 2 files .*: test\/runner\/fixtures\/long\.fixture\.ts$/m)
+  assert.match(run(['passes'], {}, ['--start-within=soon']).stdout, 'must be a number of seconds')
+})
+
 whole('the short run leaves out long files and repeats less, and prints both', () => {
   const short = run(['passes', 'long', 'repeats'], {}, ['--short'])
   assert.is(short.status, 0)

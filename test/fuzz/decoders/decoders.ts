@@ -97,6 +97,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/chunks/chunk-files.ts#isDiskFull': 'compares the message of an error with a pattern',
   'objects/chunks/placement.ts': "reads the digits of a chunk's name, which was checked before",
   'node/objects/node-objects.ts': "reads the host out of this node's own address",
+  'cli/objects/access.ts': 'takes addresses apart, after URL.canParse or from a node',
+  'cli/objects/paths.ts#isFolder': 'looks at the last character of a key',
   // They look something up, or ask the system; nothing is decoded.
   'base/files/atomic-file.ts#isTemporaryName': 'compares one text with a pattern',
   'base/files/owner.ts#isShared': 'looks at the mode of a directory',

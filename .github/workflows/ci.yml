@@ -25,7 +25,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [check, short, long, sim, node-20, mutants, node-26, node-22]
+        stage: [check, short, sim, long, node-20, mutants, node-26, node-22]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -6,8 +6,8 @@
 /** A young collection is due when buffers have grown by this much. */
 const GROWTH_BYTES_MAX = 12 * 1024 * 1024
 const POLL_MS = 10
-/** Polling ends after this many polls without a collection, so that an idle node sleeps. */
-const QUIET_POLLS_MAX = 200
+/** Polling ends after this many polls without a collection, so that it costs nothing on an idle node or under small writes. */
+const QUIET_POLLS_MAX = 30
 
 export interface Heap {
   bufferBytes(): number

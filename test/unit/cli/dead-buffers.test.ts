@@ -29,7 +29,7 @@ test('it collects after 12 MiB of growth, and stops polling when there is none',
   // Buffers that stay alive cause one collection for each 12 MiB too, not one for each poll.
   poll(26, { live: MIB })
   assert.is(collections, 22)
-  poll(200)
+  poll(30)
   assert.equal([collections, buffers.isPolling], [22, false])
 })
 

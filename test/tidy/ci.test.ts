@@ -9,7 +9,7 @@ const run = (...args: string[]) => spawnSync('bash', ['.ci/run', ...args], { enc
 
 ci('the workflow runs every stage, and the manual describes it', () => {
   const stages = run('--list').stdout.trim().split('\n')
-  assert.equal(stages.slice(0, 4), ['check', 'short', 'long', 'sim'])
+  assert.equal(stages.slice(0, 4), ['check', 'short', 'sim', 'long'])
   const workflow = read('.github/workflows/ci.yml')
   const inMatrix = /stage: \[(.*)\]/.exec(workflow)?.[1]?.split(', ') ?? []
   const alone = workflow.match(/(?<=run: \.ci\/run )[\w-]+/g) ?? []

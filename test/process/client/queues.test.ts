@@ -102,6 +102,7 @@ test("a user's key under the prefix of a lock does not block it", async () => {
 })
 
 test('ten times the waiters cost at most 15 times the bytes, in both directions', async () => {
+  const observer = await open()
   const bytesOf = async (callers: number, places: number): Promise<number> => {
     let bytes = 0
     class Counting extends WebSocket {
@@ -123,10 +124,15 @@ test('ten times the waiters cost at most 15 times the bytes, in both directions'
       [1, 2, 3, 4, 5].map(() => open({ WebSocket: Counting, followLeader: false })),
     )
     bytes = 0
+    // A caller that finds a free place costs less than a waiter, so no place is released until all are queued.
+    const { open: release, opened } = gate()
+    const work = () => opened.then(() => sleep(2 * places))
     const calls = Array.from({ length: callers }, async (_, at) => {
       await sleep(at)
-      await dbs[at % dbs.length]?.semaphore('pool', places, () => sleep(2 * places), options)
+      await dbs[at % dbs.length]?.semaphore('pool', places, work, options)
     })
+    await untilQueued(observer, 'pool', callers)
+    release()
     await Promise.all(calls)
     return bytes
   }

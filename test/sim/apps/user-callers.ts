@@ -108,8 +108,10 @@ export class UserCallers {
       from: Math.max(1, revision),
       skip: 0,
     })
+    // A linearizable get has made this node catch up. The leader may answer a put while this node is still behind.
+    const oldestSerial = op === 'get' ? told.serial : 1
     const lastsUntilNow = (serial: number): boolean =>
-      serial >= told.serial && (users.versions[serial]?.revision ?? revision) >= revision
+      serial >= oldestSerial && (users.versions[serial]?.revision ?? revision) >= revision
     if (
       !('code' in read) &&
       !serials.some((serial) => lastsUntilNow(serial) && users.allows(principal, word, serial))

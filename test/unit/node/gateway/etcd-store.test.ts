@@ -100,10 +100,11 @@ test('a waiting watch has the progress of the node, but not while it is being wo
   const { ask, watch } = await open()
   const [first, second] = [await watch(span('a')), await watch(span('b'))]
   const seen = new Promise((resolve) => first.next(() => resolve(second.progress)))
-  second.next(() => {})
+  const woken = new Promise((resolve) => second.next(resolve))
   await ask(put('other', ''))
   assert.equal([first.progress, second.progress], [3, 3])
   await ask(txn([put('a', ''), put('b', '')]))
+  await woken
   assert.equal([await seen, second.progress], [3, 4])
 })
 

@@ -38,8 +38,9 @@ interface Row extends QuietResult {
   seconds: number
   /** How far the term rose. */
   elections: number
-  /** On the monotonic clock. If `stallCpuMs` is much lower, the node waited for a core or the disk. */
+  /** The longest stall on each clock of stall-probe.mjs. */
   stallMs: number
+  stallOwnMs: number
   stallCpuMs: number
   rssRiseMb: number
 }
@@ -91,7 +92,7 @@ async function snapshotsDone(members: readonly Member[]): Promise<void> {
 }
 
 /** The longest event-loop stall of any node since the last call (stall-probe.mjs). */
-async function takeStall(members: readonly Member[]): Promise<Pick<Row, 'stallMs' | 'stallCpuMs'>> {
+async function takeStall(members: readonly Member[]): Promise<Partial<Row>> {
   const stalls = await Promise.all(
     members.map(({ running }) => {
       running.events.length = 0
@@ -100,7 +101,7 @@ async function takeStall(members: readonly Member[]): Promise<Pick<Row, 'stallMs
     }),
   )
   const longest = (clock: string) => Math.max(...stalls.map((stall) => Number(stall[clock])))
-  return { stallMs: longest('wallMs'), stallCpuMs: longest('cpuMs') }
+  return { stallMs: longest('wallMs'), stallOwnMs: longest('ownMs'), stallCpuMs: longest('cpuMs') }
 }
 
 function rssMb({ running }: Member): number {
@@ -188,6 +189,7 @@ async function runContender(name: Name): Promise<Rows> {
     'x alone',
     'elections',
     'stall ms',
+    'stall own',
     'stall CPU',
     'RSS +MB',
   ])
@@ -198,7 +200,7 @@ async function runContender(name: Name): Promise<Rows> {
     if (name === 'etcd' && loads[load]?.needsS3) continue
     const row: Row = {
       ...{ outcome: '', failures: [], errors: [], seconds: NaN, p99Ms: NaN },
-      ...{ elections: NaN, stallMs: NaN, stallCpuMs: NaN, rssRiseMb: NaN },
+      ...{ elections: NaN, stallMs: NaN, stallOwnMs: NaN, stallCpuMs: NaN, rssRiseMb: NaN },
     }
     try {
       members ??= await startMembers(name)
@@ -239,7 +241,13 @@ function printRow(load: string, row: Row, rows: Rows): void {
       cell(row.p99Ms, 1),
       cell(p99Ratio(row, rows), 1),
     ],
-    ...[cell(row.elections), cell(row.stallMs), cell(row.stallCpuMs), cell(row.rssRiseMb)],
+    ...[
+      cell(row.elections),
+      cell(row.stallMs),
+      cell(row.stallOwnMs),
+      cell(row.stallCpuMs),
+      cell(row.rssRiseMb),
+    ],
   ])
   for (const error of new Set(errors)) {
     console.log(`    quiet client, ${errors.filter((one) => one === error).length} x ${error}`)

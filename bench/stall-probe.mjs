@@ -1,6 +1,7 @@
 /**
- * Loaded into a node before its program (`node --import`): notes the longest time between two ticks of a timer, in CPU time of the main
- * thread and on the monotonic clock. The signal SIGUSR2 logs both and starts again. Linux only.
+ * Loaded into a node before its program (`node --import`): notes the longest time between two ticks of a timer, on three clocks. `wallMs` is the
+ * monotonic clock, `ownMs` leaves out the time that the main thread waited for a free core, and `cpuMs` is that thread's CPU time.
+ * The signal SIGUSR2 logs them and starts again. Linux only.
  */
 import { openSync, readSync } from 'node:fs'
 
@@ -9,20 +10,21 @@ const buffer = Buffer.alloc(64)
 
 function clocks() {
   const text = buffer.toString('latin1', 0, readSync(schedstat, buffer, 0, buffer.length, 0))
-  return { cpuMs: Number.parseInt(text, 10) / 1e6, wallMs: performance.now() }
+  const [cpuNs, queuedNs] = text.split(' ')
+  const wallMs = performance.now()
+  return { cpuMs: cpuNs / 1e6, ownMs: wallMs - queuedNs / 1e6, wallMs }
 }
 
 let last = clocks()
-let longest = { cpuMs: 0, wallMs: 0 }
+let longest = { cpuMs: 0, ownMs: 0, wallMs: 0 }
 
 setInterval(() => {
   const now = clocks()
-  longest.cpuMs = Math.max(longest.cpuMs, now.cpuMs - last.cpuMs)
-  longest.wallMs = Math.max(longest.wallMs, now.wallMs - last.wallMs)
+  for (const clock in longest) longest[clock] = Math.max(longest[clock], now[clock] - last[clock])
   last = now
 }, 1).unref()
 
 process.on('SIGUSR2', () => {
   console.error(JSON.stringify({ event: 'stall', ...longest }))
-  longest = { cpuMs: 0, wallMs: 0 }
+  longest = { cpuMs: 0, ownMs: 0, wallMs: 0 }
 })

@@ -129,7 +129,7 @@ export class NodeObjects {
       const meant = pick(members, `${name === 'leave' ? this.#host.view().self : id}`)
       // The leader explains why an id names no member, and why the only member cannot go.
       if (typeof meant === 'string' || members.length === 1) return run()
-      return removeSafely(this.#host, { member: meant.memberId, isDryRun: dryRun === true }, run)
+      return removeSafely(this.#store, { member: meant.memberId, isDryRun: dryRun === true }, run)
     }
     return guarded().catch((error) => Promise.reject(inNativeForm(error)))
   }

@@ -23,6 +23,7 @@ const isOffset = integer(0, CHUNK_BYTES)
 const isFile = objectOf({ store: isId, name: isChunkName, size: isOffset, crc: integer(0) })
 const isWrite = objectOf({ type: oneOf(['write']), file: isFile })
 const isRead = objectOf({ type: oneOf(['read']), file: isFile, start: isOffset, end: isOffset })
+const isConfirm = objectOf({ type: oneOf(['confirm']) })
 const isPinned = objectOf({ type: oneOf(['pinned']), blobs: listOf(isId, BATCH_MAX) })
 
 /** The chunks are spread over 256 folders, the *shards*, by the first two digits of their names. */
@@ -35,6 +36,8 @@ export class Copies {
   readonly suspects = new Set<string>()
   /** Counts the files that this node has written, so that repair knows when to look again. */
   writeCount = 0
+  /** Repair sets this after its first pass. Until then the catalog may list copies that were lost while this node was down. */
+  isCompared = false
   readonly #host: Host
   /** The number of this node's downloads that read each blob. */
   readonly #pins = new Map<string, number>()
@@ -59,6 +62,14 @@ export class Copies {
   /** Returns those of the garbage blobs that the member still reads. It catches up first, so it cannot begin to read the others later. */
   async pinnedOn(member: number, blobs: readonly string[]): Promise<readonly string[]> {
     return decodeMessage(await this.#ask(member, { type: 'pinned', blobs })).head as string[]
+  }
+
+  /** Whether the member answers that, as far as it can tell, it has every copy that the catalog lists for it. */
+  isConfirmed(member: number): Promise<boolean> {
+    return this.#ask(member, { type: 'confirm' }).then(
+      (answer) => decodeMessage(answer).head === true,
+      () => false,
+    )
   }
 
   async write(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
@@ -119,6 +130,7 @@ export class Copies {
       await this.#writeOwn(head.file, () => checked(head.file, body))
       return new Uint8Array(0)
     }
+    if (isConfirm(head)) return encodeMessage(this.isCompared && this.suspects.size === 0)
     if (!isPinned(head))
       throw new Error('a request for chunks is malformed; run the same version on all members')
     await this.#host.catchUp()

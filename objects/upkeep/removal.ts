@@ -3,26 +3,51 @@ import { errorBody } from '../../protocol/protocol.ts'
 import { lastCopiesOn } from '../catalog/blobs.ts'
 import { reachableIds } from '../chunks/placement.ts'
 import { ObjectError } from '../errors.ts'
-import { type Host, propose } from '../host.ts'
+import { propose } from '../host.ts'
+import type { ObjectStore } from '../store.ts'
 
 /** How long a removal waits for repair. It is half of the time that a client waits by default. */
 const WAIT_MS = 5000
 const POLL_MS = 250
+/** A member that does not confirm its copies within this time is not relied on. */
+const CONFIRM_MS = 2000
 
 /** Runs `remove` once every chunk of the member has a copy elsewhere. The mark in the catalog keeps two removals from relying on each other. */
 export async function removeSafely<T>(
-  host: Host,
+  { host, copies }: ObjectStore,
   { member, isDryRun }: { readonly member: number; readonly isDryRun: boolean },
   remove: () => Promise<T>,
 ): Promise<T> {
   for (const endMs = host.nowMs() + WAIT_MS; ; await host.sleep(POLL_MS)) {
+    const reachable = reachableIds(host.view().members)
+    const others = reachable.filter((one) => one !== member)
+    const answers = await Promise.all(
+      others.map((one) =>
+        Promise.race([copies.isConfirmed(one), host.sleep(CONFIRM_MS).then(() => false)]),
+      ),
+    )
+    // The catalog must be newer than the answers, so that it lacks the copies which those members have found lost.
     await host.catchUp()
-    const change = { type: 'leave', member, reachable: reachableIds(host.view().members) } as const
+    const change = {
+      type: 'leave',
+      member,
+      reachable: others.filter((_, at) => answers[at]),
+    } as const
     const count = await host.read((catalog) => lastCopiesOn(catalog, change))
     if (count === 0 && isDryRun) return remove()
     if (count === 0 && (await propose(host, change)) === 'done') break
     if (count === 0 || host.nowMs() < endMs) continue
-    throw refusal(member, count, change.reachable.includes(member))
+    const isAllUnconfirmed = await host.read(
+      (catalog) => lastCopiesOn(catalog, { member, reachable }) === 0,
+    )
+    const silent = others.filter((_, at) => !answers[at]).map((one) => `member ${one}`)
+    throw refusal(
+      member,
+      count,
+      isAllUnconfirmed
+        ? `Other copies are listed, but ${silent.join(' or ')} has not confirmed its copies yet. Try again later`
+        : remedyFor(reachable.includes(member)),
+    )
   }
   try {
     return await remove()
@@ -34,10 +59,13 @@ export async function removeSafely<T>(
   }
 }
 
-function refusal(member: number, count: number, isReachable: boolean): ObjectError {
-  const remedy = isReachable
+function remedyFor(isReachable: boolean): string {
+  return isReachable
     ? 'Start the members that are down, or wait for repair (`raft-p2p status` shows the missing copies), and try again'
     : 'Start it again, so that repair can copy its data'
+}
+
+function refusal(member: number, count: number, remedy: string): ObjectError {
   const chunks = count === 1 ? '1 chunk' : `${count} chunks`
   const message = `member ${member} has the only reachable copy of ${chunks} of objects, so it was not removed. ${remedy}. To give those objects up, run \`members remove\` or \`members replace\` with --lose-data`
   return new ObjectError('InvalidRequest', message, errorBody('unsafe', message))

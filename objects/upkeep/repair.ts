@@ -74,6 +74,7 @@ export class Repair {
         : []
       count += await this.#compare(store, shard, new Set(files?.filter(isChunkName)))
     }
+    this.#copies.isCompared = true
     await host.sleep(count * PAUSE_MS_PER_CHUNK)
   }
 

@@ -232,7 +232,7 @@ function remove(site: Site, victims: readonly Server[]): void {
       })
     }
     node.launch('removal', () =>
-      removeSafely(node.host, { member, isDryRun: false }, change).catch((error: Error) => {
+      removeSafely(node.store, { member, isDryRun: false }, change).catch((error: Error) => {
         if (!(error instanceof ObjectError || 'maybeApplied' in error)) throw error
         world.tell(() => `${victim.name} is not removed: ${error.message}`)
         if (error.message.includes('only reachable copy'))

@@ -109,7 +109,8 @@ test('ten times the waiters cost at most 15 times the bytes, in both directions'
       constructor(url: string, protocols?: string[]) {
         super(url, protocols)
         this.on('message', (frame: ArrayBuffer) => {
-          bytes += frame.byteLength
+          // A waiting client asks for the status at intervals. Those answers grow with the time that the test takes, not with the waiters.
+          if (!Buffer.from(frame).includes('"clusterId"')) bytes += frame.byteLength
         })
       }
 

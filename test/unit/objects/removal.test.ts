@@ -37,7 +37,7 @@ async function removal(store: ObjectStore) {
     .then((text) => {
       outcome = text
     })
-  await store.host.run(8000)
+  await (store.host as FakeHost).run(8000)
   return outcome
 }
 

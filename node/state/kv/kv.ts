@@ -282,7 +282,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   prefetch(operations: readonly Uint8Array[]): void {
     if (this.size < PREFETCH_KEYS_MIN) return
-    this.#keyspace.items.prefetch(operations.map((one) => hashOfPlainKey(contentOf(one))))
+    this.#keyspace.items.prefetch(operations.map(hashOfPlainKey))
   }
 
   prefetchQueries(queries: readonly Uint8Array[]): void {
@@ -437,12 +437,17 @@ export class KvMachine implements StateMachine, ChangeHistory {
  * transaction's first comparison. For any other operation, or a key over 255 bytes, the result is meaningless.
  */
 function hashOfPlainKey(operation: Uint8Array): number {
-  const keyAt = operation[0] === OPERATIONS.transaction.code ? 1 + 2 + 2 + 4 : 1 + 1 + 4
+  const start = headBytesOf(operation)
+  const isTransaction = operation[start] === OPERATIONS.transaction.code
+  const keyAt = start + (isTransaction ? 1 + 2 + 2 + 4 : 1 + 1 + 4)
   const end = keyAt + (operation[keyAt - 1] ?? 0)
-  return operation[1] === 0 && end <= operation.length ? hashBytes(operation, keyAt, end).a : 0
+  return operation[start + 1] === 0 && end <= operation.length
+    ? hashBytes(operation, keyAt, end).a
+    : 0
 }
 
 /** Returns a prefetch hint: the hash of the key of a get, or 0 for any other query. */
 function hashOfGetKey(query: Uint8Array): number {
-  return query[0] === QUERIES.get.code ? hashBytes(query, 1, query.length).a : 0
+  const start = headBytesOf(query)
+  return query[start] === QUERIES.get.code ? hashBytes(query, start + 1, query.length).a : 0
 }

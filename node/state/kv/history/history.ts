@@ -43,6 +43,8 @@ export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
 const BLOCK_BYTES = 60 * 1024
 /** A spare array is reused only if it is at most this many times the needed size, because the limit does not count the excess. */
 const SPARE_TIMES_MAX = 1.25
+/** Retention drops several blocks at once, so one spare array is too few. No array is added once the spares have this size. */
+const SPARE_BYTES_MAX = 1024 * 1024
 const NOTHING = new Uint8Array(0)
 
 const ALL_KEYS: KeyRange = { from: NOTHING, to: null }
@@ -83,8 +85,9 @@ export class History implements KnownEvents {
   /** In a clone, the token that the original got when the clone was made. Null in an original. */
   readonly #ownerOfOriginal: object | null = null
   readonly #clones: Clones
-  /** The array of a dropped block, reused for the next one: allocating would cost more than all the rest of the work. */
-  #spare: Uint8Array | null = null
+  /** The arrays of dropped blocks, reused for the next ones: allocating would cost more than all the rest of the work. */
+  readonly #spares: Uint8Array[] = []
+  #spareBytes = 0
   /** The newest block, which takes the next event. */
   #open: ByteWriter
   #openDeletedBytes = 0
@@ -277,10 +280,10 @@ export class History implements KnownEvents {
     this.#blocks.push(block)
     this.#blockHashes.push(this.#openHash.lanes)
     const wanted = Math.max(BLOCK_BYTES, nextBytes)
-    const spare = this.#spare ?? NOTHING
+    const spare = this.#spares.pop() ?? NOTHING
+    this.#spareBytes -= spare.length
     const fits = spare.length >= wanted && spare.length <= wanted * SPARE_TIMES_MAX
     this.#open = new ByteWriter(fits ? spare : wanted)
-    this.#spare = null
     this.#openHash = new MultisetHash()
   }
 
@@ -303,23 +306,29 @@ export class History implements KnownEvents {
     // Retention counts only the events, so a block with much unused room moves into an array of the exact size.
     if (!block.isFrozen && bytes.buffer.byteLength > bytes.length * SPARE_TIMES_MAX) {
       block.moveTo(bytes.slice())
-      this.#spare ??= new Uint8Array(bytes.buffer)
+      if (this.#spareBytes < SPARE_BYTES_MAX) this.#keepAsSpare(bytes)
     }
     this.#retention.add(block)
   }
 
-  /** Drops the surplus retained blocks, and keeps the array of one for reuse. Clones that share that block get a copy (clones.ts). */
+  /** Drops the surplus retained blocks, and keeps some of their arrays for reuse. Clones that share such a block get a copy (clones.ts). */
   #trimRetained(): void {
     for (;;) {
       const block = this.#retention.takeSurplus(this.#bytesMax)
       if (block === null) return
       this.oldestRevision = block.lastRevision + 1
       const { bytes, owner, isFrozen } = block
-      if (this.#spare !== null || isFrozen || bytes.buffer.byteLength < BLOCK_BYTES) continue
+      const hasRoom = this.#spareBytes < SPARE_BYTES_MAX
+      if (!hasRoom || isFrozen || bytes.buffer.byteLength < BLOCK_BYTES) continue
       const isShared = owner !== null && owner !== this.#owner && !this.#clones.isEmpty
       if (isShared) block.moveTo(this.#clones.copyOf(bytes))
-      this.#spare = new Uint8Array(bytes.buffer)
+      this.#keepAsSpare(bytes)
     }
+  }
+
+  #keepAsSpare({ buffer }: Uint8Array): void {
+    this.#spares.push(new Uint8Array(buffer))
+    this.#spareBytes += buffer.byteLength
   }
 
   // --- snapshots ------------------------------------------------------------------------------------------------

@@ -37,6 +37,7 @@ import { type Rights, rightsFrom } from './rights.ts'
 /** The limits on the JSON of one account and of all. They do not count towards `max-state`, so a user can be revoked in a full state. */
 const ACCOUNT_BYTES_MAX = 256 * 1024
 const TABLE_BYTES_MAX = 8 * 1024 * 1024
+const CACHED_HEADS_MAX = 4096
 const HASH_TAG = Uint8Array.of(0x75)
 const WRITER = rightsFrom(0, 'writer', [])
 
@@ -70,8 +71,8 @@ export class Users {
   #bytes: number
   /** A cache of the rights of active users, by their percent-encoded names. Each change clears it. */
   readonly #rights = new Map<string, { readonly generation: number; readonly rights: Rights }>()
-  /** The head of the last envelope, with its rights. Requests come in runs from one connection, so most have the same head as the one before. */
-  #last: { readonly head: Uint8Array; readonly rights: Rights | null } | null = null
+  /** A cache of the heads of recent envelopes with their rights, by `slotOf`. A hit spares decoding the name. Each change clears it. */
+  readonly #heads = new Map<number, { readonly head: Uint8Array; readonly rights: Rights }>()
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: Users) {
@@ -128,11 +129,15 @@ export class Users {
 
   /** As `rightsOf`, for the user that an envelope names. Throws MalformedError. */
   rightsIn(envelope: Uint8Array): Rights | null {
-    if (this.#last === null || !startsWith(envelope, this.#last.head)) {
-      const rights = this.rightsOf(principalIn(envelope))
-      this.#last = { head: new Uint8Array(envelope.subarray(0, headBytesOf(envelope))), rights }
-    }
-    return this.#last.rights
+    const slot = slotOf(envelope)
+    const known = this.#heads.get(slot)
+    if (known !== undefined && startsWith(envelope, known.head)) return known.rights
+    const rights = this.rightsOf(principalIn(envelope))
+    // Only users are cached, because the name of an unknown caller may be long.
+    if (rights === null || rights === WRITER) return rights
+    const head = new Uint8Array(envelope.subarray(0, headBytesOf(envelope)))
+    this.#heads.set(slot, { head, rights })
+    return rights
   }
 
   /** Makes the whole change, or none of it. */
@@ -204,7 +209,7 @@ export class Users {
     const [accounts, key] = [this.#accounts[account.of], encodeURIComponent(account.name)]
     const before = accounts.get(key)
     this.#rights.clear()
-    this.#last = null
+    this.#heads.clear()
     if (before !== undefined) {
       this.#hash.remove(hashItem(HASH_TAG, encoded(before), 0))
       this.#bytes -= encoded(before).length
@@ -259,4 +264,12 @@ function encoded(account: Account): Uint8Array {
 /** Returns a grant's identity: its `kind`, `key` and `end`, without its access. */
 function keysOf({ kind, key, end }: Grant): string {
   return `${kind}\u0100${key}\u0100${end}`
+}
+
+/** Maps the head of an envelope to a number below CACHED_HEADS_MAX. Different heads may share one. */
+function slotOf(envelope: Uint8Array): number {
+  const end = Math.min(headBytesOf(envelope), envelope.length)
+  let sum = 0
+  for (let at = 0; at < end; at++) sum = (Math.imul(sum, 31) + (envelope[at] as number)) | 0
+  return (sum >>> 0) % CACHED_HEADS_MAX
 }

@@ -4,16 +4,20 @@ import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import { type Host, propose } from '../host.ts'
 
-/** Ends the pending blobs that this node no longer writes. The leader also ends those of former members. */
+/** Ends the pending blobs that this node no longer writes. The leader also ends those of former members and of members that are away. */
 export async function abandonLeftovers(host: Host, writing: ReadonlySet<string>): Promise<void> {
   const blobs = await host.read((catalog) => {
     const { self, isLeader, members } = host.view()
+    const away = catalog.store?.away ?? []
+    const present = members.filter(
+      ({ memberId, isReachable }) => isReachable || !away.includes(memberId),
+    )
     return catalog
       .pendingBlobs()
       .filter(({ blob, writer }) =>
         writer === self
           ? !writing.has(blob)
-          : isLeader && !members.some(({ memberId }) => memberId === writer),
+          : isLeader && !present.some(({ memberId }) => memberId === writer),
       )
       .map(({ blob }) => blob)
   })

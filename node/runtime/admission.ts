@@ -83,6 +83,7 @@ export class Admission {
   consider(link: Link): void {
     const { clusterId, replica } = this.#parts
     const { hello } = link
+    this.showInvitation([link])
     const own = replica()
     if (own === null || hello.clusterId === null || hello.clusterId !== clusterId()) return
     if (this.#wasRemoved(hello)) return this.#tellRemoved(hello)
@@ -188,7 +189,7 @@ export class Admission {
     this.#known.tick()
     this.#noteAccess()
     if (this.#ticks % INVITATION_TICKS === 0) {
-      this.#showInvitation()
+      this.showInvitation()
       if (this.#uninvited.size > 0) this.#considerAll()
     }
     if (++this.#ticks % REMIND_TICKS !== 0) return
@@ -219,12 +220,15 @@ export class Admission {
     for (const link of this.#parts.node.transport.links) this.consider(link)
   }
 
-  /** Sends this node's invitation. It repeats until this node has a committed configuration: frames get lost, and leaders change. */
-  #showInvitation(): void {
+  /**
+   * Sends this node's invitation. A member starts to wait for it when a link names its cluster, so it is sent at that moment. It repeats until
+   * this node has a committed configuration: frames get lost, and leaders change.
+   */
+  showInvitation(links?: readonly Link[]): void {
     const { node, clusterId, send, replica } = this.#parts
-    const { invitation = null, transport } = node
+    const { invitation = null } = node
     if (invitation === null || replica()?.committed != null) return
-    for (const { hello } of transport.links) {
+    for (const { hello } of links ?? node.transport.links) {
       if (hello.clusterId === null || hello.clusterId !== clusterId()) continue
       send(peerIdOf(hello), [{ type: 'invitation', key: invitation }])
     }

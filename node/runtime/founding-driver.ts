@@ -34,6 +34,8 @@ export interface FoundingDriverParts {
   readonly log: (level: 'info' | 'warn', event: string, fields?: object) => void
   readonly fatal: (code: string, message: string) => void
   readonly wake: () => void
+  /** The links have just been told that this node belongs to a cluster. */
+  readonly bound: () => void
   /** This node is one of the founders of a cluster, whose first entry is durable in `storage`. */
   readonly founded: (storage: LogStorage, first: LogStart) => void
   /** This node belongs to a cluster that others have founded; its log is empty and waits for what the leader sends. */
@@ -159,6 +161,7 @@ export class FoundingDriver {
     if (clusterId === null) return
     for (const kind of this.#alarmKinds) this.#parts.alarms.clear(kind)
     transport.setClusterId(clusterId)
+    this.#parts.bound()
     if (record.bound?.how !== 'founded') {
       log('info', 'cluster.joined', { admitted: false })
       this.#orFatal(() => this.createJoinersLog())

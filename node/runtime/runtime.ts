@@ -167,6 +167,7 @@ export class Runtime implements Service, TransportEvents {
       log: parts.log,
       fatal: parts.fatal,
       wake: () => this.#wake(),
+      bound: () => this.#admission.showInvitation(),
       founded: (storage, first) => {
         this.#becomeMember(storage, first)
         // The core needs the round-trip time here, because the first election begins before the first tick would pass it on.

@@ -100,13 +100,13 @@ export function markMember(
   return 'done'
 }
 
-/** Counts the chunks that the member holds, and no reachable member that stays. */
+/** Counts the chunks that the member holds, and no confirmed member that stays. */
 export function lastCopiesOn(
   catalog: Catalog,
-  { member, reachable }: Omit<Change<'leave'>, 'type'>,
+  { member, confirmed }: Omit<Change<'leave'>, 'type'>,
 ): number {
   const leaving = [member, ...(catalog.store?.leaving ?? [])]
-  const staying = reachable.filter((one) => !leaving.includes(one))
+  const staying = confirmed.filter((one) => !leaving.includes(one))
   return catalog
     .holderSets()
     .filter(

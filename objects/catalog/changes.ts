@@ -98,8 +98,8 @@ const SHAPES = {
   freeBlobs: objectOf({ blobs: listOf(isId, BATCH_MAX) }),
   setHolders: objectOf({ chunk: isChunkName, version: integer(0), holders: isMembers }),
   mark: objectOf({ member: isU32, mark: oneOf(MARKS), isSet: flag }),
-  /** Marks a member as leaving, unless it holds a chunk that none of the `reachable` members that stay has. */
-  leave: objectOf({ member: isU32, reachable: isMembers }),
+  /** Marks a member as leaving, unless it holds a chunk that none of the `confirmed` members that stay has. Those have checked their copies. */
+  leave: objectOf({ member: isU32, confirmed: isMembers }),
   resumeCollection: objectOf({}),
 }
 

@@ -2,16 +2,13 @@
 import { BATCH_MAX } from '../catalog/changes.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
-import { type Host, propose } from '../host.ts'
+import { type Host, type Member, propose } from '../host.ts'
 
 /** Ends the pending blobs that this node no longer writes. The leader also ends those of former members and of members that are away. */
 export async function abandonLeftovers(host: Host, writing: ReadonlySet<string>): Promise<void> {
   const blobs = await host.read((catalog) => {
     const { self, isLeader, members } = host.view()
-    const away = catalog.store?.away ?? []
-    const present = members.filter(
-      ({ memberId, isReachable }) => isReachable || !away.includes(memberId),
-    )
+    const present = presentOf(members, catalog.store)
     return catalog
       .pendingBlobs()
       .filter(({ blob, writer }) =>
@@ -30,11 +27,9 @@ export async function freeGarbage(host: Host, copies: Copies): Promise<void> {
   for (let after = ''; host.view().isLeader; ) {
     const { garbage, store } = await host.read((catalog) => ({
       garbage: catalog.garbage(after, BATCH_MAX),
-      store: catalog.store as StoreRecord,
+      store: catalog.store,
     }))
-    const asked = host
-      .view()
-      .members.filter(({ memberId, isReachable }) => isReachable || !store.away.includes(memberId))
+    const asked = presentOf(host.view().members, store)
     if (garbage.length === 0 || asked.some(({ isReachable }) => !isReachable)) return
     const pinned = new Set(
       (await Promise.all(asked.map(({ memberId }) => copies.pinnedOn(memberId, garbage)))).flat(),
@@ -43,4 +38,10 @@ export async function freeGarbage(host: Host, copies: Copies): Promise<void> {
     if (blobs.length > 0) await propose(host, { type: 'freeBlobs', blobs })
     after = garbage.at(-1) as string
   }
+}
+
+/** Leaves out the members that are out of reach and marked as away. */
+function presentOf(members: readonly Member[], store: StoreRecord | null): Member[] {
+  const away = store?.away ?? []
+  return members.filter(({ memberId, isReachable }) => isReachable || !away.includes(memberId))
 }

@@ -1,9 +1,10 @@
 /** Keeps an operator from removing the member that has the last reachable copy of a chunk. */
 import { errorBody } from '../../protocol/protocol.ts'
 import { lastCopiesOn } from '../catalog/blobs.ts'
+import type { Change } from '../catalog/changes.ts'
 import { reachableIds } from '../chunks/placement.ts'
 import { ObjectError } from '../errors.ts'
-import { propose } from '../host.ts'
+import { type Host, propose } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 
 /** How long a removal waits for repair. It is half of the time that a client waits by default. */
@@ -14,40 +15,23 @@ const CONFIRM_MS = 2000
 
 /** Runs `remove` once every chunk of the member has a copy elsewhere. The mark in the catalog keeps two removals from relying on each other. */
 export async function removeSafely<T>(
-  { host, copies }: ObjectStore,
+  store: ObjectStore,
   { member, isDryRun }: { readonly member: number; readonly isDryRun: boolean },
   remove: () => Promise<T>,
 ): Promise<T> {
+  const { host } = store
   for (const endMs = host.nowMs() + WAIT_MS; ; await host.sleep(POLL_MS)) {
     const reachable = reachableIds(host.view().members)
     const others = reachable.filter((one) => one !== member)
-    const answers = await Promise.all(
-      others.map((one) =>
-        Promise.race([copies.isConfirmed(one), host.sleep(CONFIRM_MS).then(() => false)]),
-      ),
-    )
+    const confirmed = await confirmedOf(store, others)
     // The catalog must be newer than the answers, so that it lacks the copies which those members have found lost.
     await host.catchUp()
-    const change = {
-      type: 'leave',
-      member,
-      reachable: others.filter((_, at) => answers[at]),
-    } as const
+    const change = { type: 'leave', member, confirmed } as const
     const count = await host.read((catalog) => lastCopiesOn(catalog, change))
     if (count === 0 && isDryRun) return remove()
     if (count === 0 && (await propose(host, change)) === 'done') break
-    if (count === 0 || host.nowMs() < endMs) continue
-    const isAllUnconfirmed = await host.read(
-      (catalog) => lastCopiesOn(catalog, { member, reachable }) === 0,
-    )
-    const silent = others.filter((_, at) => !answers[at]).map((one) => `member ${one}`)
-    throw refusal(
-      member,
-      count,
-      isAllUnconfirmed
-        ? `Other copies are listed, but ${silent.join(' or ')} has not confirmed its copies yet. Try again later`
-        : remedyFor(reachable.includes(member)),
-    )
+    if (count > 0 && host.nowMs() >= endMs)
+      throw refusal(member, count, await remedyFor(host, change, reachable))
   }
   try {
     return await remove()
@@ -59,8 +43,33 @@ export async function removeSafely<T>(
   }
 }
 
-function remedyFor(isReachable: boolean): string {
-  return isReachable
+/** Returns the members that have compared their files with the catalog since they started. */
+async function confirmedOf(
+  { host, copies }: ObjectStore,
+  members: readonly number[],
+): Promise<number[]> {
+  const answers = await Promise.all(
+    members.map((one) =>
+      Promise.race([copies.isConfirmed(one), host.sleep(CONFIRM_MS).then(() => false)]),
+    ),
+  )
+  return members.filter((_, at) => answers[at])
+}
+
+async function remedyFor(
+  host: Host,
+  { member, confirmed }: Change<'leave'>,
+  reachable: readonly number[],
+): Promise<string> {
+  const unconfirmed = reachable.filter((one) => one !== member && !confirmed.includes(one))
+  const lastCopies = await host.read((catalog) =>
+    lastCopiesOn(catalog, { member, confirmed: [...confirmed, ...unconfirmed] }),
+  )
+  if (lastCopies === 0) {
+    const names = unconfirmed.map((one) => `member ${one}`).join(' or ')
+    return `Other copies are listed, but ${names} has not confirmed its copies yet. Try again later`
+  }
+  return reachable.includes(member)
     ? 'Start the members that are down, or wait for repair (`raft-p2p status` shows the missing copies), and try again'
     : 'Start it again, so that repair can copy its data'
 }

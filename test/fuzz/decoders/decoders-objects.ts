@@ -58,7 +58,7 @@ const change = fc.constantFrom<Change>(
   { type: 'completeUpload', ...PATH, upload: UPLOAD, content, condition: {}, extents },
   { type: 'delete', bucket: 'bucket', objects: [{ key: 'k', condition: { size: 3 } }] },
   { type: 'setHolders', chunk: chunkName(BLOB, 0), version: 0, holders: [3] },
-  { type: 'leave', member: 1, reachable: [2] },
+  { type: 'leave', member: 1, confirmed: [2] },
 )
 
 /** A change that made the state machine throw would stop every member. */

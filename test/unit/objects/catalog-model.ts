@@ -141,7 +141,7 @@ export class CatalogModel {
         return void this.marks[change.mark][change.isSet ? 'add' : 'delete'](change.member)
       case 'leave': {
         const stays = (one: number): boolean =>
-          one !== change.member && change.reachable.includes(one) && !this.marks.leaving.has(one)
+          one !== change.member && change.confirmed.includes(one) && !this.marks.leaving.has(one)
         if (
           this.chunks.some(({ holders }) => holders.includes(change.member) && !holders.some(stays))
         )

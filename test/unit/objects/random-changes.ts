@@ -134,7 +134,7 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
       mark: dice.pick(MARKS),
       isSet: dice.below(3) === 0,
     }),
-    leave: () => ({ member: dice.pick(MEMBERS), reachable: some(MEMBERS) }),
+    leave: () => ({ member: dice.pick(MEMBERS), confirmed: some(MEMBERS) }),
     resumeCollection: () => ({}),
   }
   const type = dice.pick([...(Object.keys(makers) as ChangeType[]), ...OFTEN, ...OFTEN])

@@ -12,10 +12,12 @@ import { cleanUp } from '../test/process/harness.ts'
 import { startS3Cluster } from '../test/process/objects/s3-cluster.ts'
 import { median } from './figures.ts'
 import { memoryMb, quiet } from './machine.ts'
-import { rateOf, roundTrip, type Target } from './objects/clients.ts'
+import { rateOf, roundTrip, type Send, type Target } from './objects/clients.ts'
 import { startGarage } from './objects/garage.ts'
 
 const READ_OBJECTS = 200
+/** Three nodes that share two cores need this long until V8 has compiled the path of a GET. */
+const WARM_UP_SECONDS = 10
 /** Each turn waits this long at most for the background work of the turn before. */
 const QUIET_MS_MAX = 5000
 
@@ -87,12 +89,14 @@ async function small(): Promise<void> {
     await rateOf(side, { count: READ_OBJECTS }, (send, at) =>
       send('PUT', `/bench/read-${at}`, bodies[at]),
     )
+  const get = async (send: Send): Promise<void> => {
+    const at = randomInt(READ_OBJECTS)
+    if (!bodies[at]?.equals(await send('GET', `/bench/read-${at}`)))
+      throw new Error(`object ${at} has other bytes than were written`)
+  }
+  for (const side of sides) await rateOf(side, { seconds: WARM_UP_SECONDS }, get)
   await inTurns<Target>(sides, async (side) => ({
-    '4 KiB GET/s': await rateOf(side, { seconds }, async (send) => {
-      const at = randomInt(READ_OBJECTS)
-      if (!bodies[at]?.equals(await send('GET', `/bench/read-${at}`)))
-        throw new Error(`object ${at} has other bytes than were written`)
-    }),
+    '4 KiB GET/s': await rateOf(side, { seconds }, get),
   }))
   // The larger size is above the limit of inline objects, and so shows what a small PUT costs once their share is full.
   for (const kib of [4, 20]) {

@@ -39,8 +39,8 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: the leader does not wait for a reader that is out of reach',
     file: 'objects/upkeep/collector.ts',
-    find: 'isReachable || !store.away.includes(memberId)',
-    replace: 'isReachable',
+    find: 'presentOf(host.view().members, store)',
+    replace: 'host.view().members.filter((one) => one.isReachable)',
     breaks,
     objectTroubles: ['partition', 'freeze'],
   },

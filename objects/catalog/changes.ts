@@ -98,7 +98,7 @@ const SHAPES = {
   freeBlobs: objectOf({ blobs: listOf(isId, BATCH_MAX) }),
   setHolders: objectOf({ chunk: isChunkName, version: integer(0), holders: isMembers }),
   mark: objectOf({ member: isU32, mark: oneOf(MARKS), isSet: flag }),
-  /** Marks a member as leaving, unless it holds a chunk that none of the `confirmed` members that stay has. Those have checked their copies. */
+  /** Marks a member as leaving, if each of its chunks is also on a member that stays and is `confirmed`, which means that it has checked its files. */
   leave: objectOf({ member: isU32, confirmed: isMembers }),
   resumeCollection: objectOf({}),
 }

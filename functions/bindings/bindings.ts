@@ -4,6 +4,7 @@ import { loadBlob } from '../store/blobs.ts'
 import type { Bindings } from '../store/record.ts'
 import { StaticAssets } from './assets.ts'
 import { KvNamespace } from './kv-namespace.ts'
+import { unavailable } from './unavailable.ts'
 
 export interface Bound {
   /** The bindings by name. Settings and secrets of the same name take precedence over them. */
@@ -23,6 +24,9 @@ export async function bind(name: string, bindings: Bindings, db: Client | null):
   const env: Record<string, unknown> = { ...bindings.vars }
   for (const [binding, id] of Object.entries(bindings.kv)) {
     env[binding] = new KvNamespace(id, client)
+  }
+  for (const [binding, product] of Object.entries(bindings.unavailable ?? {})) {
+    env[binding] = unavailable({ name: binding, product })
   }
   if (bindings.assets === null) return { env, route: null }
   const assets = new StaticAssets(bindings.assets, (id) => loadBlob(client(), name, id))

@@ -8,6 +8,8 @@ export interface Presence {
   /** The name of the node beside the host. */
   readonly node: string
   readonly url: string
+  /** Whether the host can run functions on workerd. */
+  readonly hasWorkerd?: boolean
   /** The status of each function, by name. A host of 0.1.0 does not report them. */
   readonly functions?: Readonly<Record<string, FunctionStatus>>
 }

@@ -7,6 +7,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
 import type { BlobId } from './blobs.ts'
 import { decrypt, encrypt } from './cipher.ts'
+import type { Engine, WorkerdBindings } from './workerd-bindings.ts'
 
 export type Variables = Readonly<Record<string, string>>
 
@@ -48,6 +49,10 @@ export interface Bindings {
   readonly assets: Assets | null
   /** Absent without a wrangler file. */
   readonly compatibility?: Compatibility
+  /** For each binding that throws when it is used, the name of Cloudflare's product. */
+  readonly unavailable?: Variables
+  /** It is present exactly when the version runs on workerd. */
+  readonly workerd?: WorkerdBindings
 }
 
 export interface FunctionRecord {
@@ -96,9 +101,13 @@ export function isFunctionName(name: string): boolean {
   return NAME.test(name)
 }
 
-/** Whether a KV namespace or the assets have this name in `env`. */
-export function isBinding({ kv, assets }: Bindings, key: string): boolean {
-  return Object.hasOwn(kv, key) || key === assets?.binding
+/** Whether a binding other than a var has this name in `env`. */
+export function isBinding({ kv, assets, unavailable, workerd }: Bindings, key: string): boolean {
+  return Object.hasOwn({ ...kv, ...unavailable, ...workerd?.env }, key) || key === assets?.binding
+}
+
+export function engineOf({ bindings }: Pick<FunctionRecord, 'bindings'>): Engine {
+  return bindings.workerd === undefined ? 'built-in' : 'workerd'
 }
 
 export function keyOf(name: string): string {

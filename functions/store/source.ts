@@ -6,10 +6,28 @@ import { loadBlob } from './blobs.ts'
 import type { FunctionRecord } from './record.ts'
 
 export interface Source {
-  /** One ES module. */
+  /** One ES module. In a version for workerd it is a stub that asks for an upgrade, which only a host of 0.2.0 runs. */
   readonly code: string
   /** A version 3 source map as JSON, with paths relative to the project. Null when the code is as its author wrote it. */
   readonly sourceMap: string | null
+  /** The code of a version for workerd. `sourceMap` then belongs to its main module. */
+  readonly workerd?: WorkerdSource
+}
+
+export interface WorkerdSource {
+  /** The first is the main module. A service worker has only that one. */
+  readonly modules: readonly WorkerdModule[]
+  /** The named exports of the main module. */
+  readonly exports: readonly string[]
+}
+
+export interface WorkerdModule {
+  /** The path by which other modules import it, without a leading `./`. */
+  readonly name: string
+  /** The names are those of workerd's configuration. */
+  readonly type: 'esModule' | 'commonJsModule' | 'serviceWorkerScript' | 'text' | 'data' | 'wasm'
+  /** It is base64 for `data` and `wasm`. */
+  readonly content: string
 }
 
 export function packSource(source: Source): Uint8Array {

@@ -39,7 +39,7 @@ const USES: readonly Use[] = [
   },
   {
     command: 'deploy',
-    flags: ['cron', 'watch', 'port', 'host', 'env'],
+    flags: ['cron', 'watch', 'port', 'host', 'env', 'engine'],
     form: 'a deploy with a file',
     isUsed: (_, { rollback }) => !rollback,
     matters: true,

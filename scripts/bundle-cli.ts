@@ -31,13 +31,18 @@ const ownPlace: Plugin = {
   },
 }
 
+/** These packages are ES modules, which `require` cannot load on every supported runtime. */
+const ES_MODULES = ['unenv', '@cloudflare/unenv-preset']
+
 /** `import()` of a CommonJS package makes Node scan it for exports first; `require` does not. */
 const requirePackages: Plugin = {
   name: 'require packages',
   setup({ onResolve, onLoad }) {
     const namespace = 'package'
     onResolve({ filter: /^[^.]/ }, ({ kind, path }) =>
-      kind === 'dynamic-import' && (path in dependencies || path === 'esbuild')
+      kind === 'dynamic-import' &&
+      (path in dependencies || path === 'esbuild') &&
+      !ES_MODULES.includes(path)
         ? { path, namespace }
         : null,
     )

@@ -4,6 +4,7 @@ import { CLIENT, COMMON, type Flags } from '../flags.ts'
 
 const PROJECT: Flags = {
   'env NAME': 'use this environment of the wrangler file',
+  'engine NAME': 'workerd or built-in (default for a new project: workerd, if it is installed)',
   'cron EXPR': 'run `scheduled` at these times, on one machine; may be repeated',
   'watch PREFIX': 'run `changed` for each change of these keys',
 }
@@ -20,6 +21,7 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
     },
     notes: [
       '--port, --host, --cron and --watch stay for later versions, until you give them as none.',
+      'A deployed function keeps its engine, until you give --engine.',
     ],
     flags: {
       'port N': 'serve it at the root of this port on every machine',

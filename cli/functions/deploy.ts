@@ -3,14 +3,25 @@ import { existsSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { accessOf } from '../../functions/host/access.ts'
+import { presentOf } from '../../functions/store/versions.ts'
+import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
+import {
+  chooseEngine,
+  destinationOf,
+  engineNote,
+  engineOfFlag,
+  localDestination,
+} from './engine.ts'
 import { NO_HOST } from './function-logs.ts'
 import { functions } from './functions.ts'
 import { checkName } from './names.ts'
 import { checkCron } from './project/cron.ts'
-import { buildProject, type Project } from './project/project.ts'
+import { namesModule } from './project/entry.ts'
+import { type Plan, planOf } from './project/plan.ts'
+import { type Code, codeFor, type Project, projectOf } from './project/project.ts'
 import { type Choices, release } from './release.ts'
 import { reportVersion, rollout } from './rollout.ts'
 
@@ -30,19 +41,40 @@ export const deploy: Run = async (invocation) => {
   else if (!existsSync(path)) throw new UsageError(`there is no folder ${path}`, FORMS)
   const choices = await choicesOf(invocation)
   const environment = textFlag(invocation, 'env')
-  const project = await buildProject({ path, name, environment, mode: 'production', touch() {} })
-  printWarnings(invocation, project)
+  const flag = engineOfFlag(invocation)
+  const plan = await planOf({ path, name, environment, mode: 'production', touch() {} })
+  const early = await earlyCode(plan, flag)
   return withClient(invocation, 'admin', async (client) => {
     const access = await accessOf(client)
+    const present = await presentOf(access, plan.name)
+    const engine = chooseEngine(plan, flag, await destinationOf(access, present))
+    const code = engine === early.engine ? early : await codeFor(plan, engine)
+    const project = projectOf(plan, code, present.bindings)
+    printWarnings(invocation, project)
     const { record, notes } = await release(access, project, choices)
     const nodes = await rollout(access, record)
     const urls = new Set(nodes.flatMap((one) => one.urls))
     return reportVersion(invocation, record, nodes, [
       `deployed ${record.name}, version ${record.version}`,
       ...(nodes.length === 0 ? [NO_HOST] : [...urls].map((url) => `  ${url}`)),
+      ...engineNote(record),
+      ...(plan.config !== null && namesModule(path) ? [`configured by ${plan.config.file}`] : []),
       ...notes,
     ])
   })
+}
+
+/** Builds for the likely engine before the cluster is asked, so that code that builds for no engine is refused without a cluster. */
+async function earlyCode(plan: Plan, flag: Engine | null): Promise<Code> {
+  const likely = chooseEngine(plan, flag, localDestination())
+  try {
+    return await codeFor(plan, likely)
+  } catch (error) {
+    if (flag !== null || plan.workerdProducts.length > 0) throw error
+    return codeFor(plan, likely === 'workerd' ? 'built-in' : 'workerd').catch(() => {
+      throw error
+    })
+  }
 }
 
 export function printWarnings({ io }: Invocation, { warnings }: Project): void {

@@ -10,6 +10,8 @@ import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { FunctionHost } from '../../functions/host/host.ts'
 import type { Variables } from '../../functions/store/record.ts'
+import type { Engine } from '../../functions/store/workerd-bindings.ts'
+import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import {
   CommandError,
@@ -26,8 +28,11 @@ import { onEndingSignal } from '../signals.ts'
 import { portOfFlag } from './addresses.ts'
 import { printWarnings, triggersOf } from './deploy.ts'
 import { type DevNode, startDevNode } from './dev-node.ts'
+import { chooseEngine, engineNote, engineOfFlag, localDestination } from './engine.ts'
 import { hostSettings } from './host-settings.ts'
-import { buildProject, hasWranglerFile, isFolder } from './project/project.ts'
+import { isFolder } from './project/entry.ts'
+import { planOf } from './project/plan.ts'
+import { codeFor, projectOf } from './project/project.ts'
 import type { Touch } from './project/wrangler-file.ts'
 import { ReadFiles } from './read-files.ts'
 import { type Choices, release } from './release.ts'
@@ -38,6 +43,7 @@ interface Session {
   readonly path: string
   readonly access: Access
   readonly triggers: Choices
+  readonly engineFlag: Engine | null
   /** The function's name and port. If null, the first successful build sets them. They then stay the same until `dev` ends. */
   name: string | null
   port: number | null
@@ -60,6 +66,7 @@ export const dev: Run = async (invocation) => {
   const given = textFlag(invocation, 'port')
   const port = given === null ? null : await freePort(portOfFlag(given, 0))
   const triggers = await triggersOf(invocation)
+  const engineFlag = engineOfFlag(invocation)
   const stop = new AbortController()
   onEndingSignal(() => stop.abort())
   const stopped = once(stop.signal, 'abort')
@@ -67,12 +74,11 @@ export const dev: Run = async (invocation) => {
   const closers: (() => unknown)[] = [node.close]
   const run = async (): Promise<void> => {
     const access = await startHost(invocation, node, settings, closers)
-    const name = hasWranglerFile(path) ? null : 'dev'
-    const state = { name, port, fingerprint: '' }
+    const state = { name: null, port, fingerprint: '' }
     invocation.io.stdout.write(
       `Its keys last until Ctrl-C: raft-p2p list --data ${node.directory}\n`,
     )
-    await deployAlways({ invocation, path, access, triggers, ...state }, stop.signal)
+    await deployAlways({ invocation, path, access, triggers, engineFlag, ...state }, stop.signal)
   }
   try {
     await Promise.race([run(), stopped, node.ended])
@@ -134,8 +140,14 @@ async function deployAlways(session: Session, signal: AbortSignal): Promise<void
 async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const { invocation, path, access, name } = session
   const environment = textFlag(invocation, 'env')
-  const settings = localVariables(isFolder(path) ? path : dirname(path), environment, touch)
-  const project = await buildProject({ path, name, environment, mode: 'development', touch })
+  const plan = await planOf({ path, name, environment, mode: 'development', touch })
+  const folders = isFolder(path) ? [path] : [dirname(path), dirname(plan.config?.file ?? path)]
+  const settings = localVariables(folders, environment, touch)
+  // Each save is built like a first deploy. The data is thrown away, so a class may be renamed without a migration.
+  const engine = chooseEngine(plan, session.engineFlag, localDestination())
+  const binary = engine === 'workerd' ? findWorkerd() : null
+  if (binary instanceof Error) throw new CommandError('dev', binary.message)
+  const project = projectOf(plan, await codeFor(plan, engine))
   const { config, stored } = project
   const crons = config?.crons ?? []
   const fingerprint = JSON.stringify([stored, crons, settings])
@@ -149,18 +161,23 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   // The function host, which runs in this process, registers in the store a moment after its start. Until then `rollout` finds no host.
   while (nodes.length === 0) nodes = await rollout(access, record)
   if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
+  const first = session.fingerprint === '' ? engineNote(record) : []
   session.fingerprint = fingerprint
   const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
-  invocation.io.stdout.write([ready, ...notes, ''].join('\n'))
+  invocation.io.stdout.write([ready, ...first, ...notes, ''].join('\n'))
   return true
 }
 
 /** Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`, preferring the variant for the environment. */
-function localVariables(folder: string, environment: string | null, touch: Touch): Variables {
+function localVariables(
+  folders: readonly string[],
+  environment: string | null,
+  touch: Touch,
+): Variables {
   const names = ['.dev.vars', '.env'].flatMap((name) =>
     environment === null ? name : [`${name}.${environment}`, name],
   )
-  const paths = names.map((name) => join(folder, name))
+  const paths = folders.flatMap((folder) => names.map((name) => join(folder, name)))
   for (const path of paths) touch(path)
   const file = paths.find((path) => existsSync(path) && !isFolder(path))
   return file ? (parseEnv(readTextFile(file, INPUT_BYTES_MAX.secret)) as Variables) : {}

@@ -18,6 +18,7 @@ import {
 } from '../../functions/store/versions.ts'
 import { CommandError, type Invocation, type Run, report, UsageError } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
+import { engineNote } from './engine.ts'
 import { logs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { checkName } from './names.ts'
@@ -152,6 +153,7 @@ function summaryOf(record: FunctionRecord | null): string {
     watch && `on changes of ${watch}`,
     ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),
+    ...engineNote(record),
   ]
   return parts.filter(Boolean).join('  ')
 }

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { hostsOf, type Presence } from '../../functions/host/presence.ts'
-import { type FunctionRecord, runsOnFirstRelease } from '../../functions/store/record.ts'
+import { engineOf, type FunctionRecord, runsOnFirstRelease } from '../../functions/store/record.ts'
 import { EXIT, type Invocation, report } from '../command.ts'
 
 export interface HostOutcome {
@@ -62,6 +62,10 @@ export function outcomeOf(
   const status = functions[record.name]
   if (status === undefined) return null
   if ((status.version ?? 0) >= record.version) {
+    // A host of 0.2.0 reports success for the stub that it runs in place of the function.
+    if (engineOf(record) === 'workerd' && host.hasWorkerd === undefined) {
+      return outcome([], 'it runs raft-p2p 0.2.0, which cannot use workerd: upgrade it')
+    }
     const isShared = all.some((other) => holdsPortFor(other, host, record))
     const problems = status.problems.filter(
       (problem) => !(isShared && problem.startsWith(`port ${record.port} is in use`)),
@@ -103,5 +107,11 @@ export function reportVersion(
 /** Returns the record for `--json`, without code and secret values. `cron` is the first schedule. */
 export function shown({ code: _, bundle: __, secrets, ...record }: FunctionRecord): object {
   const crons = record.crons.map(({ text }) => text)
-  return { ...record, cron: crons[0] ?? null, crons, secrets: Object.keys(secrets) }
+  return {
+    ...record,
+    engine: engineOf(record),
+    cron: crons[0] ?? null,
+    crons,
+    secrets: Object.keys(secrets),
+  }
 }

@@ -52,6 +52,8 @@ export interface WorkerdBindings {
   readonly classes: readonly ObjectClass[]
   /** The tag of the last class migration that `classes` reflects. */
   readonly migrationTag: string | null
+  /** The storage keys of deleted classes. `deploy` never gives them to a new class, even after their migrations have left the file. */
+  readonly retiredKeys?: readonly string[]
   readonly consumers: readonly QueueConsumer[]
   readonly workflows: readonly Workflow[]
 }

@@ -71,7 +71,7 @@ packages('versions are pinned exactly', () => {
     Record<string, string>
   >
   const loose = Object.entries({ ...dependencies, ...devDependencies }).filter(
-    ([, version]) => !/^\d+\.\d+\.\d+$/.test(version),
+    ([, version]) => !/^\d+\.\d+\.\d+(-rc\.\d+)?$/.test(version),
   )
   assert.equal(loose, [])
 })

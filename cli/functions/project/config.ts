@@ -7,14 +7,23 @@ import { distance } from '../../../base/options/nearest.ts'
 import type { Assets, Compatibility, Cron } from '../../../functions/store/record.ts'
 import { UsageError } from '../../command.ts'
 import { hostNameIn } from '../addresses.ts'
-import type { BundleOptions, ModuleRule } from './bundle.ts'
+import { CLOUDFLARE_BINDINGS, cloudflareBindingsOf, type Unavailable } from './cloudflare-only.ts'
+import type { BundleOptions } from './compile.ts'
 import { cloudflareCron } from './cron.ts'
+import type { ModuleRule } from './module-rules.ts'
+import {
+  type Database,
+  databasesOf,
+  type WorkerdConfig,
+  workerdConfigOf,
+} from './workerd-config.ts'
 import { type Kind, LIST, oneOf, SWITCH, Table, TEXT, TEXTS, tableOf } from './wrangler-file.ts'
 
-/** A parsed wrangler file. Paths are absolute, except the esbuild options in `bundling`, which are relative to its `root`. */
+/** A parsed wrangler file. Paths are absolute, except `file` and the esbuild options in `bundling`, which are relative to its `root`. */
 export interface Config {
+  readonly file: string
   readonly name: string | null
-  /** The main module, or null for a project that has only assets. */
+  /** The main module, or null if the file names none. */
   readonly main: string | null
   readonly bundling: BundleOptions
   readonly build: { command: string; cwd: string; watched: readonly string[] } | null
@@ -22,6 +31,9 @@ export interface Config {
   /** KV namespace ids by binding name. The id is null if the file gives none. */
   readonly kv: Readonly<Record<string, string | null>>
   readonly assets: (Omit<Assets, 'manifest'> & { readonly directory: string }) | null
+  readonly workerd: WorkerdConfig
+  readonly databases: readonly Database[]
+  readonly unavailable: readonly Unavailable[]
   /** `crons` and `hosts` are null if the file does not set them. A deploy then keeps those of the current version. */
   readonly crons: readonly Cron[] | null
   readonly hosts: readonly string[] | null
@@ -35,35 +47,25 @@ export interface Config {
 const HARMLESS =
   `$schema account_id workers_dev preview_urls previews observability logpush placement
   upload_source_maps send_metrics dependencies_instrumentation keep_vars compliance_region legacy_env env
-  no_bundle preserve_file_names base_dir python_modules
+  preserve_file_names python_modules
   configPath userConfigPath topLevelName definedEnvironments targetEnvironment`.split(/\s+/)
 
 const PRODUCTS: Readonly<Record<string, string>> = {
-  durable_objects: 'Durable Objects',
-  migrations: 'Durable Objects',
-  d1_databases: 'D1',
-  r2_buckets: 'R2',
-  queues: 'Queues',
-  services: 'service bindings',
-  workflows: 'Workflows',
-  hyperdrive: 'Hyperdrive',
-  vectorize: 'Vectorize',
-  ai: 'Workers AI',
-  analytics_engine_datasets: 'Analytics Engine',
+  wasm_modules: 'import the file instead',
+  text_blobs: 'import the file instead',
+  data_blobs: 'import the file instead',
   site: 'Workers Sites; use "assets"',
   pages_build_output_dir: 'Pages; use "assets"',
 }
 /** Keys that a wrangler environment does not inherit from the top level. */
-const NOT_INHERITED =
-  `vars define secrets kv_namespaces durable_objects d1_databases r2_buckets queues services
-  workflows hyperdrive vectorize ai analytics_engine_datasets`.split(/\s+/)
+const NOT_INHERITED = [
+  ...`vars define secrets kv_namespaces durable_objects d1_databases r2_buckets queues services workflows
+  ratelimits version_metadata unsafe connect containers tail_consumers streaming_tail_consumers`.split(
+    /\s+/,
+  ),
+  ...Object.keys(CLOUDFLARE_BINDINGS),
+]
 
-/**
- * Compatibility flags that get no "has no effect" warning, because their behaviour is implemented or always on. For example, functions always have
- * Node's modules, and always fetch other sites over the network.
- */
-const FLAGS_IN_EFFECT =
-  /^(nodejs_|enable_nodejs_|assets_navigation_|global_fetch_strictly_public$|enable_request_signal$|(no_)?websocket_standard_binary_type$)/
 const NAVIGATION_SINCE = '2025-04-01'
 const ID_CHARS_MAX = 128
 const TYPOS_MAX = 2
@@ -76,16 +78,28 @@ const WORKER_FIRST: Kind<boolean | string[]> = {
     SWITCH.has(one) || (TEXTS.has(one) && one.every((rule) => /^!?\//.test(rule))),
 }
 
-/** Reads a wrangler file. `environment` selects a section of its `env`. Throws UsageError. */
-export function configOf(file: string, environment: string | null): Config {
+/** Reads a wrangler file. `environment` selects a section of its `env`, and `deployedAs` is the function's name if the command gives one. Throws UsageError. */
+export function configOf(
+  file: string,
+  environment: string | null,
+  deployedAs: string | null = null,
+): Config {
   const table = inEnvironment(file, environment).ignore(HARMLESS)
   const root = resolve(dirname(file))
   const main = table.get('main', TEXT)
   const flags = table.get('compatibility_flags', TEXTS) ?? []
   const compatibility = { date: table.get('compatibility_date', TEXT) ?? null, flags }
+  const name = table.get('name', TEXT) ?? null
+  const databases = databasesOf(table, root)
+  const workerd = workerdConfigOf(table, [deployedAs ?? [], name ?? []].flat(), databases)
+  const unavailable = [...cloudflareBindingsOf(table), ...workerd.unavailable]
   const config: Config = {
+    file,
     compatibility,
-    name: table.get('name', TEXT) ?? null,
+    name,
+    workerd,
+    databases,
+    unavailable,
     main: main === undefined ? null : resolve(root, main),
     bundling: bundlingOf(table, root),
     build: buildOf(table.table('build'), root),
@@ -93,15 +107,18 @@ export function configOf(file: string, environment: string | null): Config {
     vars: JSON.parse(JSON.stringify(table.table('vars').ignoreAll().values)),
     kv: namespacesOf(table),
     assets: assetsOf(table, root, compatibility),
-    crons: table.table('triggers').get('crons', TEXTS)?.map(cloudflareCron) ?? null,
+    crons:
+      table.table('triggers').withoutEffect(['events']).get('crons', TEXTS)?.map(cloudflareCron) ??
+      null,
     hosts: hostsOf(table),
     requiredSecrets: table.table('secrets').get('required', TEXTS) ?? [],
     devPort: table.table('dev').ignoreAll().get('port', NUMBER) ?? null,
     warnings: [
-      ...flags
-        .filter((flag) => !FLAGS_IN_EFFECT.test(flag))
-        .map((flag) => `${file}: the compatibility flag "${flag}" has no effect`),
-      ...(table.get('limits', ANY) ? [`${file}: "limits" has no effect`] : []),
+      ...table.warnings(),
+      ...unavailable.map(
+        ([binding, product]) =>
+          `${file}: env.${binding} throws when it is used, because raft-p2p does not provide ${product}`,
+      ),
     ],
   }
   const refused = table.unread().map((key) => {
@@ -112,12 +129,17 @@ export function configOf(file: string, environment: string | null): Config {
   if (refused.length > 0) {
     throw new UsageError(
       `${file}: raft-p2p does not support ${refused.join(', ')}`,
-      'Functions have vars, secrets, kv_namespaces, assets and triggers.crons',
+      'docs/reference/wrangler.md lists the supported keys',
     )
   }
-  if (main === undefined && config.assets === null) throw table.error('main', 'is missing')
   if (main?.endsWith('.py')) throw table.error('main', 'is Python, which is not supported')
   return config
+}
+
+/** Lists the names that the file puts into `env`, as often as it does so. */
+export function bindingNamesOf({ vars, kv, assets, workerd, unavailable }: Config): string[] {
+  const others = [...workerd.env, ...unavailable].map(([name]) => name)
+  return [Object.keys(vars), Object.keys(kv), assets?.binding ?? [], others].flat()
 }
 
 function inEnvironment(file: string, environment: string | null): Table {
@@ -135,14 +157,23 @@ function bundlingOf(table: Table, root: string): BundleOptions {
   const rules = table.tables('rules').map((rule): ModuleRule => {
     const kind = oneOf('Text', 'Data', 'CompiledWasm', 'ESModule', 'CommonJS')
     const type = rule.ignore(['fallthrough']).required('type', kind)
-    return { type, globs: rule.required('globs', TEXTS) }
+    return {
+      type,
+      globs: rule.required('globs', TEXTS),
+      fallthrough: rule.values.fallthrough === true,
+    }
   })
   const [tsconfig, jsxFactory, jsxFragment] = ['tsconfig', 'jsx_factory', 'jsx_fragment'].map(
     (key) => table.get(key, TEXT),
   )
+  const noBundle = table.get('no_bundle', SWITCH) ?? false
+  const base = table.get('base_dir', TEXT)
   return {
     root,
     rules,
+    noBundle,
+    findsModules: table.get('find_additional_modules', SWITCH) ?? noBundle,
+    ...(base && { baseDirectory: resolve(root, base) }),
     esbuild: {
       define: table.table('define').all(TEXT),
       alias: table.table('alias').all(TEXT),

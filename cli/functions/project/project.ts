@@ -1,33 +1,25 @@
-/** Builds a function from the path given to `deploy` or `dev`: a project folder, a wrangler file, or a main module. It needs no cluster. */
-import { spawnSync } from 'node:child_process'
-import { readdirSync, statSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+/** Builds a function's version from a plan (plan.ts): first the code for an engine, then the record's fields, which depend on the deployed version. */
 import { encodeJson } from '../../../base/json.ts'
 import { type BlobId, idOfBlob } from '../../../functions/store/blobs.ts'
 import {
   type Assets,
+  type Bindings,
   CODE_BYTES_MAX,
+  type Compatibility,
   type FunctionRecord,
   NO_BINDINGS,
 } from '../../../functions/store/record.ts'
 import { packSource, type Source } from '../../../functions/store/source.ts'
 import type { Upload } from '../../../functions/store/uploads.ts'
-import { CommandError, UsageError } from '../../command.ts'
-import { checkName } from '../names.ts'
-import { assetFilesIn } from './asset-files.ts'
-import { bundle, mainModule } from './bundle.ts'
-import { type Config, configOf } from './config.ts'
-import { checkCron } from './cron.ts'
-import { type Touch, wranglerFileIn } from './wrangler-file.ts'
-
-export interface BuildRequest {
-  readonly path: string
-  /** The function's name. Null uses the name in the wrangler file. */
-  readonly name: string | null
-  readonly environment: string | null
-  readonly mode: 'production' | 'development'
-  readonly touch: Touch
-}
+import type { Engine, WorkerdBindings } from '../../../functions/store/workerd-bindings.ts'
+import { UsageError } from '../../command.ts'
+import { bundle } from './bundle.ts'
+import { type Classes, HOW_TO_END_A_CLASS, NO_CLASSES, nextClasses } from './classes.ts'
+import { builtInWarnings, workerdCompatibility } from './compatibility.ts'
+import { needsTranspiling } from './compile.ts'
+import type { Config } from './config.ts'
+import type { Plan } from './plan.ts'
+import { bundleForWorkerd, workerdSource } from './workerd-bundle.ts'
 
 export interface Project {
   readonly name: string
@@ -40,99 +32,134 @@ export interface Project {
   readonly warnings: readonly string[]
 }
 
-const VARS_BYTES_MAX = 256 * 1024
+export interface Code {
+  readonly engine: Engine
+  readonly source: Source
+  /** It is absent for a module without a wrangler file on the built-in engine. */
+  readonly compatibility?: Compatibility
+  readonly warnings: readonly string[]
+}
+
 /**
  * The limit on code that is stored inside the function's record, after JSON escaping. The record, with its secrets, must fit into a value of 1 MiB.
  */
 const ESCAPED_CODE_BYTES_MAX = 980_000
-const ASSETS_ONLY: Source = {
-  code: 'export default { fetch: (request, env) => env.ASSETS.fetch(request) }',
-  sourceMap: null,
-}
-
-export function hasWranglerFile(path: string): boolean {
-  return /\.(jsonc?|toml)$/.test(path) || isFolder(path)
-}
+const ASSETS_ONLY = 'export default { fetch: (request, env) => env.ASSETS.fetch(request) }'
 
 /** Throws CommandError. */
-export async function buildProject(request: BuildRequest): Promise<Project> {
-  const { path, mode, touch } = request
-  if (!hasWranglerFile(path)) return buildModule(request)
-  const file = isFolder(path) ? wranglerFileIn(path, touch) : path
-  touch(file)
-  const config = configOf(file, request.environment)
-  const name = request.name ?? config.name
-  if (name === null) throw new UsageError(`${file}: "name" is missing`)
-  checkName(name)
-  checkBindings(config, file)
-  for (const cron of config.crons ?? []) await checkCron(cron, 'triggers.crons')
-  if (config.build !== null) runBuildCommand(config.build, touch)
-  const bundled =
-    config.main === null
-      ? null
-      : await bundle(mainModule(config.main, touch), config.bundling, mode, touch)
+export function codeFor(plan: Plan, engine: Engine): Promise<Code> {
+  return engine === 'workerd' ? workerdCode(plan) : builtInCode(plan)
+}
+
+async function workerdCode({ path, config, job }: Plan): Promise<Code> {
+  const warnings: string[] = []
+  const given = config?.compatibility ?? { date: null, flags: [] }
+  const compatibility = workerdCompatibility(given, config?.file ?? path, warnings)
+  const stub = { name: 'index.js', type: 'esModule', content: ASSETS_ONLY } as const
   const source =
-    bundled === null ? ASSETS_ONLY : { code: bundled.code, sourceMap: bundled.sourceMap }
-  const blobs: Upload[] = []
-  const warnings = [...config.warnings, ...(bundled?.warnings ?? [])]
-  let assets: Assets | null = null
-  if (config.assets !== null) {
-    const { directory, ...options } = config.assets
-    const files = assetFilesIn(directory, touch)
-    blobs.push(...files.blobs)
-    warnings.push(...files.warnings)
-    const manifest = addBlob(blobs, encodeJson(files.manifest))
-    assets = { ...options, manifest, ...(bundled === null && { binding: 'ASSETS' }) }
+    job === null
+      ? workerdSource({ modules: [stub], exports: [] }, null)
+      : await bundleForWorkerd(job, compatibility, warnings)
+  return { engine: 'workerd', source, compatibility, warnings }
+}
+
+async function builtInCode({ config, job }: Plan): Promise<Code> {
+  const engine = 'built-in'
+  const { plain, warnings, ...source } =
+    job === null
+      ? { code: ASSETS_ONLY, sourceMap: null, plain: null, warnings: [] }
+      : await bundle(job).catch((error) => {
+          const { path, text } = job.main
+          if (error.code !== 'no-bundler' || config !== null || needsTranspiling(path)) throw error
+          return { code: '', sourceMap: null, plain: text, warnings: [error.message as string] }
+        })
+  if (config === null) {
+    return { engine, source: plain === null ? source : { code: plain, sourceMap: null }, warnings }
   }
-  const kv = Object.entries(config.kv).map(([binding, id]) => [binding, id ?? `${name}-${binding}`])
-  const bindings = {
-    vars: config.vars,
+  const { file, compatibility, bundling } = config
+  const all = [...builtInWarnings(compatibility, file), ...warnings]
+  if (bundling.findsModules && !bundling.noBundle) {
+    all.push(`${file}: "find_additional_modules" has no effect on the built-in engine`)
+  }
+  return { engine, source, compatibility, warnings: all }
+}
+
+/** `deployed` holds the bindings of the version that this one replaces. Throws UsageError. */
+export function projectOf(plan: Plan, code: Code, deployed: Bindings = NO_BINDINGS): Project {
+  const { name, path, config, configError } = plan
+  const { source, compatibility } = code
+  // A mistake in the wrangler file must not take the bindings from a function that has them.
+  if (configError !== undefined && deployed.compatibility !== undefined) throw configError
+  const classes = deployed.workerd ?? NO_CLASSES
+  if (source.workerd === undefined && classes.classes[0] !== undefined) {
+    throw new UsageError(
+      `the deployed class ${classes.classes[0].className} may have data, which the built-in engine cannot reach`,
+      'Deploy a version on workerd that deletes the class first',
+    )
+  }
+  const warnings = [...plan.warnings, ...code.warnings]
+  const blobs = [...(plan.assetFiles?.blobs ?? [])]
+  const kv = Object.entries(config?.kv ?? {}).map(([key, id]) => [key, id ?? `${name}-${key}`])
+  const unavailable = config?.unavailable ?? []
+  const bindings: Bindings = {
+    vars: config?.vars ?? {},
     kv: Object.fromEntries(kv),
-    assets,
-    compatibility: config.compatibility,
+    assets: assetsOf(plan, blobs),
+    ...(compatibility && { compatibility }),
+    ...(unavailable.length > 0 && { unavailable: Object.fromEntries(unavailable) }),
+    ...(source.workerd && { workerd: workerdBindingsOf(config, classes, warnings) }),
   }
-  const stored = { code: '', bundle: addBlob(blobs, packSource(source)), bindings }
+  if (bindings.workerd) checkExports(bindings.workerd, source.workerd?.exports ?? [])
+  const stored = fitsInRecord(code)
+    ? { code: source.code, bundle: null, bindings }
+    : { code: '', bundle: addBlob(blobs, packSource(source)), bindings }
   return { name, path, config, source, stored, blobs, warnings }
 }
 
-/**
- * Builds a module without a wrangler file. If it needs no bundling and is small enough, its text goes into the function's record as it is, so that
- * machines with raft-p2p 0.1.0 run it too.
- */
-async function buildModule({
-  path,
-  name,
-  environment,
-  mode,
-  touch,
-}: BuildRequest): Promise<Project> {
-  if (name === null) throw new UsageError(`a module needs a name: raft-p2p deploy <name> ${path}`)
-  if (environment !== null) throw new UsageError('--env is for a project with a wrangler file')
-  const options = { root: resolve(), rules: [], esbuild: {} }
-  const main = mainModule(path, touch)
-  const { plain, warnings, ...bundled } = await bundle(main, options, mode, touch).catch(
-    (error) => {
-      if (error.code !== 'no-bundler' || /\.[cm]?tsx?$/.test(path)) throw error
-      return { code: '', sourceMap: null, plain: main.text, warnings: [error.message as string] }
-    },
+/** A small single module that needs no bundling goes into the function's record as it is, so that machines with raft-p2p 0.1.0 run it too. */
+function fitsInRecord({ source, compatibility }: Code): boolean {
+  return (
+    compatibility === undefined &&
+    source.sourceMap === null &&
+    Buffer.byteLength(source.code) <= CODE_BYTES_MAX &&
+    encodeJson(source.code).length <= ESCAPED_CODE_BYTES_MAX
   )
-  const source = plain === null ? bundled : { code: plain, sourceMap: null }
-  const isInline =
-    plain !== null &&
-    Buffer.byteLength(plain) <= CODE_BYTES_MAX &&
-    encodeJson(plain).length <= ESCAPED_CODE_BYTES_MAX
-  const blobs: Upload[] = []
-  const code = isInline
-    ? { code: plain, bundle: null }
-    : { code: '', bundle: addBlob(blobs, packSource(source)) }
-  return {
-    name,
-    path,
-    config: null,
-    source,
-    stored: { ...code, bindings: NO_BINDINGS },
-    blobs,
-    warnings,
+}
+
+function assetsOf({ config, assetFiles, job }: Plan, blobs: Upload[]): Assets | null {
+  if (!config?.assets || assetFiles === null) return null
+  const { directory: _, ...options } = config.assets
+  const manifest = addBlob(blobs, encodeJson(assetFiles.manifest))
+  return { ...options, manifest, ...(job === null && { binding: 'ASSETS' }) }
+}
+
+function workerdBindingsOf(
+  config: Config | null,
+  deployed: Classes,
+  warnings: string[],
+): WorkerdBindings {
+  const { env = [], consumers = [], workflows = [] } = config?.workerd ?? {}
+  const lifecycle = config?.workerd ?? { migrations: [], classExports: [] }
+  const bound = env.flatMap(([, one]) => (one.type === 'durable-object' ? one.className : []))
+  const classes = nextClasses(deployed, lifecycle, bound, warnings)
+  return { env: Object.fromEntries(env), ...classes, consumers, workflows }
+}
+
+function checkExports(
+  { env, classes, workflows }: WorkerdBindings,
+  exports: readonly string[],
+): void {
+  const check = (what: string, name: string, hint: string | null = null): void => {
+    if (exports.includes(name)) return
+    const found =
+      exports.length === 0 ? 'has no named exports' : `exports only ${exports.join(', ')}`
+    throw new UsageError(`the main module must export the ${what} ${name}, but ${found}`, hint)
+  }
+  for (const { className } of classes) check('Durable Object class', className, HOW_TO_END_A_CLASS)
+  for (const { className } of workflows) check('Workflow class', className)
+  for (const one of Object.values(env)) {
+    if (one.type !== 'service' || one.service !== null || one.entrypoint === null) continue
+    check('entrypoint', one.entrypoint)
   }
 }
 
@@ -140,39 +167,4 @@ function addBlob(blobs: Upload[], bytes: Uint8Array): BlobId {
   const id = idOfBlob(bytes)
   blobs.push({ ...id, bytes: () => bytes })
   return id
-}
-
-function checkBindings({ vars, kv, assets }: Config, file: string): void {
-  const names = [...Object.keys(vars), ...Object.keys(kv), assets?.binding]
-  const twice = names.find((name, at) => names.indexOf(name) !== at)
-  if (twice) throw new UsageError(`${file}: two bindings have the name ${twice}`)
-  if (encodeJson(vars).length > VARS_BYTES_MAX) {
-    throw new UsageError(
-      `${file}: "vars" must have at most ${VARS_BYTES_MAX} bytes, but has ${encodeJson(vars).length}`,
-    )
-  }
-}
-
-/** Runs the project's build command. Its output goes to stderr, so that stdout holds only the result of `--json`. */
-function runBuildCommand(
-  { command, cwd, watched }: NonNullable<Config['build']>,
-  touch: Touch,
-): void {
-  for (const folder of watched) {
-    touch(folder)
-    const names = isFolder(folder) ? readdirSync(folder, { recursive: true, encoding: 'utf8' }) : []
-    for (const name of names) touch(join(folder, name))
-  }
-  const { status, signal, error } = spawnSync(command, {
-    cwd,
-    shell: true,
-    stdio: ['ignore', 2, 2],
-  })
-  if (status === 0) return
-  const how = error?.message ?? `it ended with ${signal ?? `code ${status}`}`
-  throw new CommandError('build', `"build.command" has failed: ${how}`)
-}
-
-export function isFolder(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
 }

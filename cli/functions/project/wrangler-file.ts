@@ -7,7 +7,7 @@ import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import { UsageError } from '../../command.ts'
 
 /** In wrangler's order of precedence. */
-const NAMES = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
+export const WRANGLER_NAMES = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
 /** Cloudflare's Vite plugin generates a wrangler file for its output, and stores the path in this file. That wrangler file then takes precedence. */
 const REDIRECT = '.wrangler/deploy/config.json'
 
@@ -15,7 +15,7 @@ const REDIRECT = '.wrangler/deploy/config.json'
 export type Touch = (path: string) => void
 
 export function wranglerFileIn(folder: string, touch: Touch): string {
-  const [redirect = '', ...usual] = [REDIRECT, ...NAMES].map((name) => join(folder, name))
+  const [redirect = '', ...usual] = [REDIRECT, ...WRANGLER_NAMES].map((name) => join(folder, name))
   for (const path of [redirect, ...usual]) touch(path)
   if (existsSync(redirect)) {
     return join(dirname(redirect), tableOf(redirect).required('configPath', TEXT))
@@ -58,7 +58,19 @@ export const TEXTS: Kind<string[]> = {
   has: (one): one is string[] => Array.isArray(one) && one.every(TEXT.has),
 }
 
-export function oneOf<const T extends string>(...words: readonly T[]): Kind<T> {
+export function matching(pattern: RegExp, name: string): Kind<string> {
+  return { name, has: (one): one is string => TEXT.has(one) && pattern.test(one) }
+}
+
+export function integer(min: number, max = Number.POSITIVE_INFINITY): Kind<number> {
+  return {
+    name: `an integer ${Number.isFinite(max) ? `from ${min} to ${max}` : `of at least ${min}`}`,
+    has: (one): one is number =>
+      Number.isSafeInteger(one) && Number(one) >= min && Number(one) <= max,
+  }
+}
+
+export function oneOf<const T extends string | number>(...words: readonly T[]): Kind<T> {
   return { name: `one of ${words.join(', ')}`, has: (one): one is T => words.includes(one as T) }
 }
 
@@ -70,6 +82,7 @@ export class Table {
   readonly #path: string
   readonly #read = new Set<string>()
   readonly #inner: Table[] = []
+  readonly #warnings: string[] = []
 
   constructor(file: string, path: string, values: unknown) {
     if (typeof values !== 'object' || values === null || Array.isArray(values)) {
@@ -85,7 +98,7 @@ export class Table {
     this.#read.add(key)
     const value = this.values[key] ?? undefined
     if (value === undefined || kind.has(value)) return value
-    throw this.error(key, `takes ${kind.name}`)
+    throw this.error(key, `takes ${kind.name}, but is ${JSON.stringify(value).slice(0, 80)}`)
   }
 
   required<T>(key: string, kind: Kind<T>): T {
@@ -104,6 +117,37 @@ export class Table {
 
   tables(key: string): Table[] {
     return (this.get(key, LIST) ?? []).map((values, at) => this.table(`${key}[${at}]`, values))
+  }
+
+  /** Whether `key` has a value that is not empty. */
+  has(key: string): boolean {
+    this.#read.add(key)
+    return !asksNothing(this.values[key] ?? null)
+  }
+
+  /** Returns the object at `key` as a list of one, or of none for any empty value. */
+  section(key: string): Table[] {
+    return this.has(key) ? [this.table(key)] : []
+  }
+
+  /** Returns the objects in the list at `key`, or none for any empty value. */
+  entries(key: string): Table[] {
+    return this.has(key) ? this.tables(key) : []
+  }
+
+  /** Accepts these keys, with a warning for each that is not empty. */
+  withoutEffect(keys: readonly string[]): this {
+    for (const key of keys) if (this.has(key)) this.warn(key, 'has no effect')
+    return this
+  }
+
+  warn(key: string, problem: string): void {
+    this.#warnings.push(this.error(key, problem).message)
+  }
+
+  /** Returns the warnings, including those of nested objects. */
+  warnings(): string[] {
+    return [...this.#warnings, ...this.#inner.flatMap((one) => one.warnings())]
   }
 
   /** Returns all entries of an object whose keys the user chooses. Each value must be of `kind`. */

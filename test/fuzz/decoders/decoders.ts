@@ -71,7 +71,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/bindings/kv-values.ts': "JSON.parse for a function, which gets the runtime's error",
   'cli/functions/project/asset-rules.ts': "the user's own files; any error of a line is a warning",
   'cli/functions/project/config.ts': 'copies values that it has parsed',
-  'cli/functions/project/project.ts#isFolder': 'asks the file system',
+  'cli/functions/project/entry.ts#isFolder': 'asks the file system',
   'functions/store/record.ts': 'changed and random records: function-record.test.ts',
   'functions/child-command.ts': 'the address of its own file',
   'functions/worker/body.ts': "JSON.parse for a function, which gets the runtime's error",

@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { buildProject } from '../../../../cli/functions/project/project.ts'
+import { planOf } from '../../../../cli/functions/project/plan.ts'
+import { codeFor, projectOf } from '../../../../cli/functions/project/project.ts'
 import { StaticAssets } from '../../../../functions/bindings/assets.ts'
 import type { Assets } from '../../../../functions/store/record.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
@@ -23,7 +24,8 @@ async function siteOf(options: object, files: ProjectFiles = {}) {
     ...files,
   })
   const request = { path, name: null, environment: null, mode: 'production', touch() {} } as const
-  const { stored, blobs, warnings } = await buildProject(request)
+  const plan = await planOf(request)
+  const { stored, blobs, warnings } = projectOf(plan, await codeFor(plan, 'built-in'))
   const site = new StaticAssets(stored.bindings.assets as Assets, async ({ hash }) => {
     return blobs.find((blob) => blob.hash === hash)?.bytes() as Uint8Array
   })

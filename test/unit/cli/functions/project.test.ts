@@ -1,33 +1,11 @@
 /** What `deploy` makes of a folder, without a cluster. */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { Cron } from 'croner'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cloudflareCron } from '../../../../cli/functions/project/cron.ts'
-import { buildProject, type Project } from '../../../../cli/functions/project/project.ts'
-import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
+import { APP, build, refusalOf } from './build.ts'
 
 const projects = suite('projects')
-const root = mkdtempSync(join(tmpdir(), 'rp2p-'))
-projects.after(() => rmSync(root, { recursive: true, force: true }))
-
-const APP = { name: 'app', main: 'index.ts' }
-
-function build(files: ProjectFiles, { file = '', environment = '' } = {}): Promise<Project> {
-  const folder = writeFiles(mkdtempSync(join(root, 'app')), {
-    'wrangler.jsonc': APP,
-    'index.ts': 'export default {}',
-    ...files,
-  })
-  const request = { path: join(folder, file), name: file ? 'app' : null, touch() {} }
-  return buildProject({ ...request, environment: environment || null, mode: 'production' })
-}
-
-function refusalOf(files: ProjectFiles): Promise<string> {
-  return build(files).then(() => 'accepted', String)
-}
 
 projects('packages, CommonJS, JSON, text, data, wasm, paths and JSX are bundled', async () => {
   const { source } = await build({
@@ -79,11 +57,8 @@ projects('every key of the configuration is used, harmless, or refused by name',
   const cases: [object, string][] = [
     [{ workers_dev: true, observability: { enabled: true }, upload_source_maps: true }, 'accepted'],
     [{ durable_objects: { bindings: [] }, r2_buckets: [] }, 'accepted'],
-    [{ durable_objects: { bindings: [{ name: 'A' }] } }, '"durable_objects" (Durable Objects)'],
-    [
-      { d1_databases: [{ binding: 'A' }], r2_buckets: [{ binding: 'B' }] },
-      '(D1), "r2_buckets" (R2)',
-    ],
+    [{ ai: {}, queues: [], exports: {}, unsafe: false }, 'accepted'],
+    [{ site: { bucket: '.' } }, '"site" (Workers Sites; use "assets")'],
     [{ kv_namespace: [{ binding: 'A' }] }, '"kv_namespace" (did you mean "kv_namespaces"?)'],
     [{ assets: { directory: '.', base_path: '/a' } }, 'does not support "assets.base_path"'],
     [{ assets: { directory: '.', html_handling: 'auto' } }, '"assets.html_handling" takes one of'],

@@ -1,0 +1,135 @@
+/** Pairs a main module with its wrangler file, when the command names only one of them. */
+import { existsSync, realpathSync, statSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { INPUT_BYTES_MAX, readFileBytes } from '../../../base/text/read.ts'
+import { CommandError, UsageError } from '../../command.ts'
+import { bindingNamesOf, type Config, configOf } from './config.ts'
+import { TEXT, type Touch, tableOf, WRANGLER_NAMES, wranglerFileIn } from './wrangler-file.ts'
+
+export interface EntryRequest {
+  /** A project folder, a wrangler file, or a main module. */
+  readonly path: string
+  /** The function's name. Null uses the name in the wrangler file. */
+  readonly name: string | null
+  readonly environment: string | null
+  readonly touch: Touch
+}
+
+export interface Entry {
+  /** Null for a module without a wrangler file. */
+  readonly config: Config | null
+  /** Null for a project that has only assets. */
+  readonly main: string | null
+  readonly warnings: readonly string[]
+  /** Why the wrangler file above a module cannot be used. */
+  readonly configError?: CommandError
+}
+
+const USUAL_MAINS = ['src/index', 'src/worker', 'worker/index', 'index', 'worker'].flatMap((stem) =>
+  ['ts', 'tsx', 'js', 'mjs'].map((extension) => `${stem}.${extension}`),
+)
+const NAME_THE_MODULE = 'Set "main", or name the module: raft-p2p deploy <name> <file>'
+
+export function namesModule(path: string): boolean {
+  return !/\.(jsonc?|toml)$/.test(path) && !isFolder(path)
+}
+
+export function isFolder(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
+}
+
+/** Throws UsageError. */
+export function entryOf(request: EntryRequest): Entry {
+  const { path, name, environment, touch } = request
+  if (namesModule(path)) return moduleEntry(request)
+  const file = isFolder(path) ? wranglerFileIn(path, touch) : path
+  touch(file)
+  const config = configOf(file, environment, name)
+  if (config.main !== null) return { config, main: config.main, warnings: [] }
+  const { root } = config.bundling
+  const scripted = isFolder(path) ? mainInScripts(root, touch) : null
+  if (scripted !== null) {
+    const warning = `${file} has no "main": using ${scripted}, which package.json gives to wrangler`
+    return { config, main: resolve(root, scripted), warnings: [warning] }
+  }
+  if (config.assets === null) throw new UsageError(`${file}: "main" is missing`, NAME_THE_MODULE)
+  const likely = USUAL_MAINS.find((one) => looksLikeWorker(join(root, one)))
+  const expectsCode = likely || config.assets.runWorkerFirst || bindingNamesOf(config).length > 0
+  const warning = `${file} has no "main", so the assets are deployed without ${likely ?? 'any code'}. ${NAME_THE_MODULE}`
+  return { config, main: null, warnings: expectsCode ? [warning] : [] }
+}
+
+/**
+ * A module takes the nearest wrangler file, as with `wrangler deploy FILE`. It stays alone, with a warning, if that file is another module's or is
+ * unusable: a small function may lie in the folder of an unrelated project. With `--env`, the user clearly means the file.
+ */
+function moduleEntry({ path: main, name, environment, touch }: EntryRequest): Entry {
+  const file = wranglerFileAbove(main, touch)
+  if (file === null) {
+    if (environment !== null) throw new UsageError('--env is for a project with a wrangler file')
+    return { config: null, main, warnings: [] }
+  }
+  const alone = (reason: string): Entry => {
+    const warning = `${main} gets no bindings or settings from ${reason}`
+    return { config: null, main, warnings: [warning] }
+  }
+  try {
+    const config = configOf(file, environment, name)
+    const isOwn = config.main === null || realPathOf(config.main) === realPathOf(main)
+    if (isOwn || environment !== null) return { config, main, warnings: [] }
+    return alone(`${file}, whose "main" is another module`)
+  } catch (error) {
+    if (environment !== null || !(error instanceof CommandError)) throw error
+    return { ...alone(`its wrangler file: ${error.message}`), configError: error }
+  }
+}
+
+/** Searches from the module's folder up to the root of its package or repository. */
+function wranglerFileAbove(main: string, touch: Touch): string | null {
+  if (/^\/(dev\/(stdin|fd)|proc)\b/.test(main)) return null
+  // A wrangler file can run a build command, so a stranger's file in a shared folder such as /tmp does not count.
+  const ownerOf = (path: string) => statSync(path, { throwIfNoEntry: false })?.uid
+  const owners = [process.getuid?.(), ownerOf(main)]
+  for (let folder = dirname(resolve(main)); ; folder = dirname(folder)) {
+    const paths = WRANGLER_NAMES.map((name) => join(folder, name))
+    for (const path of paths) touch(path)
+    const found = paths.find((path) => existsSync(path) && owners.includes(ownerOf(path)))
+    if (found !== undefined) return relative('', found)
+    const isRoot = ['package.json', '.git'].some((name) => existsSync(join(folder, name)))
+    if (isRoot || folder === dirname(folder)) return null
+  }
+}
+
+/** Returns the module in a script such as `wrangler deploy --minify src/index.ts`, if the scripts agree on one. */
+function mainInScripts(root: string, touch: Touch): string | null {
+  const file = join(root, 'package.json')
+  touch(file)
+  let scripts: string[]
+  try {
+    scripts = Object.values(tableOf(file).table('scripts').all(TEXT))
+  } catch {
+    // The file is only a clue, so it may be missing or broken.
+    return null
+  }
+  // A script that changes the folder, the configuration or the name is about another Worker.
+  const own = scripts
+    .filter((one) => !/(^|\s)(cd|-c|--config|--cwd|--name)[\s=]/.test(one))
+    .join('\n')
+  const calls =
+    own.match(/\bwrangler (deploy|publish)\b[^&|;\n]*/g) ?? own.match(/\bwrangler dev\b[^&|;\n]*/g)
+  const mains = new Set(
+    calls?.map((call) => /\s["']?([\w./][\w./-]*\.[cm]?[jt]sx?)\b/.exec(call)?.[1]),
+  )
+  return mains.size === 1 ? ([...mains][0] ?? null) : null
+}
+
+function looksLikeWorker(path: string): boolean {
+  const stat = statSync(path, { throwIfNoEntry: false })
+  if (!stat?.isFile() || stat.size > INPUT_BYTES_MAX.module) return false
+  const text = Buffer.from(readFileBytes(path, INPUT_BYTES_MAX.module)).toString()
+  return /\bexport\s+default\b|\baddEventListener\(\s*['"]fetch/.test(text)
+}
+
+function realPathOf(path: string): string {
+  return existsSync(path) ? realpathSync(path) : resolve(path)
+}

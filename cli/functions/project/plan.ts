@@ -1,0 +1,91 @@
+/** The first step of a build, which is the same for both engines: it reads and checks the project, and runs its build command. It needs no cluster. */
+import { spawnSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { encodeJson } from '../../../base/json.ts'
+import { CommandError, UsageError } from '../../command.ts'
+import { checkName } from '../names.ts'
+import { type AssetFiles, assetFilesIn } from './asset-files.ts'
+import { type Job, mainModule } from './compile.ts'
+import { bindingNamesOf, type Config } from './config.ts'
+import { checkCron } from './cron.ts'
+import { type Entry, type EntryRequest, entryOf, isFolder, namesModule } from './entry.ts'
+import { productsOf } from './workerd-config.ts'
+import type { Touch } from './wrangler-file.ts'
+
+export interface BuildRequest extends EntryRequest {
+  readonly mode: Job['mode']
+}
+
+export interface Plan extends Omit<Entry, 'main'> {
+  readonly name: string
+  readonly path: string
+  /** Null for a project that has only assets. */
+  readonly job: Job | null
+  readonly assetFiles: AssetFiles | null
+  /** The products for which the project needs workerd. */
+  readonly workerdProducts: readonly string[]
+}
+
+const VARS_BYTES_MAX = 256 * 1024
+
+/** Throws CommandError. */
+export async function planOf(request: BuildRequest): Promise<Plan> {
+  const { path, mode, touch } = request
+  const { main, ...entry } = entryOf(request)
+  const { config } = entry
+  const name = nameOf(request, entry)
+  checkName(name)
+  if (config !== null) checkBindings(config)
+  for (const cron of config?.crons ?? []) await checkCron(cron, 'triggers.crons')
+  if (config?.build) runBuildCommand(config.build, touch)
+  const options = config?.bundling ?? { root: resolve(), rules: [], esbuild: {} }
+  const job = main === null ? null : { main: mainModule(main, touch), options, mode, touch }
+  const assetFiles = config?.assets ? assetFilesIn(config.assets.directory, touch) : null
+  const warnings = [entry, config, assetFiles].flatMap((one) => one?.warnings ?? [])
+  const workerdProducts = config === null ? [] : productsOf(config.workerd)
+  return { ...entry, name, path, job, assetFiles, workerdProducts, warnings }
+}
+
+function nameOf(
+  { path, name, mode }: BuildRequest,
+  { config, configError }: Omit<Entry, 'main'>,
+): string {
+  const given = name ?? config?.name ?? null
+  if (given !== null) return given
+  if (mode === 'development' && namesModule(path)) return 'dev'
+  if (config !== null) throw new UsageError(`${config.file}: "name" is missing`)
+  throw configError ?? new UsageError(`a module needs a name: raft-p2p deploy <name> ${path}`)
+}
+
+function checkBindings(config: Config): void {
+  const { file, vars } = config
+  const names = bindingNamesOf(config)
+  const twice = names.find((name, at) => names.indexOf(name) !== at)
+  if (twice) throw new UsageError(`${file}: two bindings have the name ${twice}`)
+  if (encodeJson(vars).length > VARS_BYTES_MAX) {
+    throw new UsageError(
+      `${file}: "vars" must have at most ${VARS_BYTES_MAX} bytes, but has ${encodeJson(vars).length}`,
+    )
+  }
+}
+
+/** Runs the project's build command. Its output goes to stderr, so that stdout holds only the result of `--json`. */
+function runBuildCommand(
+  { command, cwd, watched }: NonNullable<Config['build']>,
+  touch: Touch,
+): void {
+  for (const folder of watched) {
+    touch(folder)
+    const names = isFolder(folder) ? readdirSync(folder, { recursive: true, encoding: 'utf8' }) : []
+    for (const name of names) touch(join(folder, name))
+  }
+  const { status, signal, error } = spawnSync(command, {
+    cwd,
+    shell: true,
+    stdio: ['ignore', 2, 2],
+  })
+  if (status === 0) return
+  const how = error?.message ?? `it ended with ${signal ?? `code ${status}`}`
+  throw new CommandError('build', `"build.command" has failed: ${how}`)
+}

@@ -4,6 +4,8 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
+// The function may replace the global `process` with a polyfill, which has no channel to the host.
+import process from 'node:process'
 import type { Duplex } from 'node:stream'
 import { inNetworks } from '../discovery/addresses.ts'
 import { markCaller, type Trust } from './caller.ts'

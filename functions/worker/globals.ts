@@ -50,6 +50,27 @@ export function installGlobals(bindings: Bindings): void {
       WebAssembly.instantiate(await bytesIn(response), imports),
   })
   extendCrypto()
+  unlockProcess()
+}
+
+/** Makes the description of the runtime assignable, as it is on workerd. OpenNext, for one, assigns `process.version` and all of `process.versions`. */
+function unlockProcess(): void {
+  const { version, platform, arch } = process
+  const values = { version, versions: { ...process.versions }, platform, arch }
+  // This skips a property that the runtime does not let anyone redefine.
+  for (const [key, value] of Object.entries(values)) {
+    Reflect.defineProperty(process, key, { value, writable: true })
+  }
+  // The HTTP server, the package ws and Bun's own modules call `nextTick` on the global, so a replacement such as `{ env: {} }` must get it.
+  const { nextTick } = process
+  let current: unknown = process
+  Object.defineProperty(globalThis, 'process', {
+    get: () => current,
+    set(given: Partial<NodeJS.Process> | undefined) {
+      if (given?.nextTick === undefined) Reflect.set(Object(given), 'nextTick', nextTick)
+      current = given
+    },
+  })
 }
 
 let hasWarned = false

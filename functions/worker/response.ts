@@ -1,5 +1,5 @@
 /** `Response` as in Cloudflare's runtime: it has `webSocket` with the status 101, `encodeBody`, and the metadata object `cf`. */
-import { Body, contentOf } from './body.ts'
+import { Body, contentOf, lengthOf } from './body.ts'
 import { WorkerHeaders } from './headers.ts'
 import type { PairedSocket } from './web-socket.ts'
 
@@ -25,6 +25,11 @@ export class WorkerResponse extends Body {
   readonly #encodeBody: 'automatic' | 'manual'
 
   constructor(body?: unknown, init?: WorkerResponseInit | null) {
+    if (init !== undefined && init !== null && Object(init) !== init) {
+      throw new TypeError(
+        `The options of a Response must be an object such as { status: 401 }, but have the type ${typeof init}.`,
+      )
+    }
     const headers = new WorkerHeaders(init?.headers)
     const status = Math.trunc(init?.status ?? 200)
     const webSocket = init?.webSocket ?? null
@@ -34,7 +39,7 @@ export class WorkerResponse extends Body {
       )
     }
     const mayHaveBody = !WITHOUT_BODY.includes(status)
-    if (!mayHaveBody && (body ?? '') !== '') {
+    if (!mayHaveBody && !isEmpty(body)) {
       throw new TypeError(`A Response with the status ${status} cannot have a body.`)
     }
     if (init?.statusText && /[^\t -~\x80-\uffff]/.test(init.statusText)) {
@@ -85,4 +90,10 @@ export class WorkerResponse extends Body {
     const { url, redirected } = this
     return Object.assign(new WorkerResponse(Body.copy(this), this), { url, redirected })
   }
+}
+
+/** A stream never counts as empty, as on workerd. */
+function isEmpty(body: unknown): boolean {
+  const content = contentOf(body, new WorkerHeaders())
+  return content === null || (!(content instanceof ReadableStream) && lengthOf(content) === 0)
 }

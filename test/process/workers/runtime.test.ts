@@ -1,6 +1,6 @@
 // timeout: 300 s
 // long
-/** What workerd cannot be the reference for: stack traces, ticks, time limits, and the documented differences. */
+/** The built-in engine, where workerd cannot be the reference: stack traces, ticks, time limits, and the documented differences. */
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
@@ -112,7 +112,7 @@ function deploy(name: string, index: string, ...flags: string[]): ReturnType<typ
   writeFileSync(join(folder, 'wrangler.json'), JSON.stringify(config))
   writeFileSync(join(folder, 'src/fail.ts'), FAIL)
   writeFileSync(join(folder, 'src/index.ts'), index)
-  return raft(['deploy', folder, ...flags, '--data', host.data])
+  return raft(['deploy', folder, ...flags, '--engine', 'built-in', '--data', host.data])
 }
 
 function logged(wanted: RegExp): Promise<boolean> {

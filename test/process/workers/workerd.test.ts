@@ -1,6 +1,6 @@
 // timeout: 300 s
 // long
-/** The same modules run on workerd and on the product, and must give the same answers. `SHOW=1` prints them. */
+/** The same modules run on workerd and on the built-in engine, and must give the same answers. `SHOW=1` prints them. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
@@ -97,7 +97,15 @@ async function deploy(name: string): Promise<void> {
   writeFileSync(join(folder, 'wrangler.jsonc'), JSON.stringify({ ...config, ...bindings }))
   if (name === 'wire') ownPort = await freePort()
   const address = name === 'wire' ? ['--port', `${ownPort}`] : []
-  const { code, stderr } = await raft(['deploy', folder, ...address, '--data', data])
+  const { code, stderr } = await raft([
+    'deploy',
+    folder,
+    ...address,
+    '--engine',
+    'built-in',
+    '--data',
+    data,
+  ])
   assert.is(code, 0, stderr)
 }
 

@@ -11,7 +11,11 @@ import {
 } from '../../../functions/store/record.ts'
 import { packSource, type Source } from '../../../functions/store/source.ts'
 import type { Upload } from '../../../functions/store/uploads.ts'
-import type { Engine, WorkerdBindings } from '../../../functions/store/workerd-bindings.ts'
+import {
+  type Engine,
+  isStateful,
+  type WorkerdBindings,
+} from '../../../functions/store/workerd-bindings.ts'
 import { UsageError } from '../../command.ts'
 import { bundle } from './bundle.ts'
 import { type Classes, HOW_TO_END_A_CLASS, NO_CLASSES, nextClasses } from './classes.ts'
@@ -89,7 +93,7 @@ export function projectOf(plan: Plan, code: Code, deployed: Bindings = NO_BINDIN
   const { name, path, config, configError } = plan
   const { source, compatibility } = code
   // A mistake in the wrangler file must not take the bindings from a function that has them.
-  if (configError !== undefined && deployed.compatibility !== undefined) throw configError
+  if (configError !== undefined && hasBindings(deployed)) throw configError
   const classes = deployed.workerd ?? NO_CLASSES
   if (source.workerd === undefined && classes.classes[0] !== undefined) {
     throw new UsageError(
@@ -114,6 +118,11 @@ export function projectOf(plan: Plan, code: Code, deployed: Bindings = NO_BINDIN
     ? { code: source.code, bundle: null, bindings }
     : { code: '', bundle: addBlob(blobs, packSource(source)), bindings }
   return { name, path, config, source, stored, blobs, warnings }
+}
+
+function hasBindings({ vars, kv, assets, workerd }: Bindings): boolean {
+  const names = Object.keys({ ...vars, ...kv, ...workerd?.env })
+  return names.length > 0 || assets !== null || isStateful(workerd)
 }
 
 /** A small single module that needs no bundling goes into the function's record as it is, so that machines with raft-p2p 0.1.0 run it too. */

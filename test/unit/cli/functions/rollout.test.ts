@@ -23,4 +23,11 @@ test('a port is no failure if a node on the same machine serves the function the
   assert.is(stateBeside('http://a:7790', true), 'failed', 'another machine of the same name')
 })
 
+test('a host of 0.2.0 does not count as serving a version for workerd', () => {
+  const onWorkerd = { ...record, bindings: { ...NO_BINDINGS, workerd: {} } } as FunctionRecord
+  const host = hostAt('http://a:7790', true)
+  assert.match(`${outcomeOf(host, onWorkerd, [])?.reason}`, 'it runs raft-p2p 0.2.0')
+  assert.is(outcomeOf({ ...host, hasWorkerd: true }, onWorkerd, [])?.state, 'serving')
+})
+
 test.run()

@@ -39,9 +39,9 @@ const FILES = {
   }`,
 }
 
-async function start(folder: string) {
+async function start(folder: string, ...flags: string[]) {
   const temporary = temporaryDirectory()
-  const command = [...runtimeCommand('node'), 'dev', folder, '--port', '0']
+  const command = [...runtimeCommand('node'), 'dev', folder, '--port', '0', ...flags]
   // It must not follow the variables of another cluster.
   const env = { TMPDIR: temporary, RAFT_P2P_CONNECT: 'ws://127.0.0.1:1', RAFT_P2P_EXPECT: '3' }
   const running = new Running({ command, env })
@@ -53,12 +53,14 @@ async function start(folder: string) {
   return { running, temporary, prints }
 }
 
-dev('it serves each saved version, outlasts errors, and leaves nothing', async () => {
+/** It serves each saved version, outlasts errors, and leaves nothing. */
+async function develop(engine: string, ...flags: string[]): Promise<void> {
   const folder = projectOf({ ...FILES, 'src/word.ts': 'export const word = ' })
-  const { running, temporary, prints } = await start(folder)
+  const { running, temporary, prints } = await start(folder, ...flags)
   await prints(/src\/word.ts:1:21: Unexpected end of file/)
   writeFiles(folder, { 'src/word.ts': FILES['src/word.ts'] })
   const url = await prints(/http:\/\/127.0.0.1:\d+/)
+  await prints(new RegExp(`engine ${engine}`))
   const saved = (files: Record<string, string>, path: string, wanted: string) => {
     writeFiles(folder, files)
     return eventually(wanted, async () => (await http(url, path)).text === wanted)
@@ -83,7 +85,10 @@ dev('it serves each saved version, outlasts errors, and leaves nothing', async (
     'src',
     'wrangler.json',
   ])
-})
+}
+
+dev('it serves each save on workerd by default', () => develop('workerd'))
+dev('it serves each save on the built-in engine', () => develop('built-in', '--engine', 'built-in'))
 
 dev('after kill -9 its node ends too, and deletes its data', async () => {
   const { running, prints } = await start(projectOf(FILES))

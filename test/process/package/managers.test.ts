@@ -51,6 +51,14 @@ const FUNCTION = `export default {
   fetch: async (_, env) => new Response(await env.kv.get('greeting')),
 }`
 
+/** At this date the bundle needs polyfills from the package's own dependencies. */
+const PROJECT = {
+  name: 'old',
+  main: 'function.ts',
+  compatibility_date: '2025-01-01',
+  compatibility_flags: ['nodejs_compat'],
+}
+
 interface Manager {
   /** The whole command that adds the package. */
   readonly add: readonly string[]
@@ -94,6 +102,12 @@ async function check({
 
   const topic = randomTopic()
   const env = { ...own, RAFT_P2P_DHT: 'private', RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  writeFileSync(join(cwd, 'wrangler.json'), JSON.stringify(PROJECT))
+  const command = [...cli, 'deploy', '--engine', 'workerd', '--data', 'absent']
+  const build = new Running({ command, cwd, env })
+  await build.exited
+  assert.match(build.stderr, 'there is no data directory', `the build fails\n${build.tail()}`)
+
   const start = (...more: string[]): Running => {
     const flags = ['--log', 'json', '--listen', '127.0.0.1:0', ...QUICK_ELECTIONS, ...more]
     return new Running({ command: [...cli, 'join', topic, ...flags], cwd, env })

@@ -1,6 +1,7 @@
 /** All commands of `raft-p2p`. Each is declared in the `commands.ts` of its subject. */
 import { BENCH, CLUSTER_COMMANDS } from './cluster/commands.ts'
 import { CONTEXT } from './connect/commands.ts'
+import { D1_COMMANDS } from './d1/commands.ts'
 import { GROUPS, RECOVERY_COMMANDS, WAL_DUMP } from './data/commands.ts'
 import type { CommandSpec } from './declaration.ts'
 import { DEMO_COMMANDS } from './demo/commands.ts'
@@ -26,6 +27,7 @@ export const COMMANDS: readonly CommandSpec[] = [
   ...BUCKET_COMMANDS,
   ...FILE_COMMANDS,
   ...FUNCTION_COMMANDS,
+  ...D1_COMMANDS,
   ...CLUSTER_COMMANDS,
   USER,
   WAL_DUMP,
@@ -46,7 +48,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Locks and elections:': ['lock', 'elect'],
   'Files and S3:': ['bucket', 'files'],
-  'Functions and state machines:': ['deploy', 'dev', 'functions', 'serve', 'call', 'ask'],
+  'Functions and state machines:': ['deploy', 'dev', 'functions', 'd1', 'serve', 'call', 'ask'],
   'Members and access:': [
     'members',
     'leader',

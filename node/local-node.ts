@@ -32,6 +32,7 @@ import type { Log } from '../options/log.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
+import { LoopbackPorts } from './functions/loopback-ports.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
@@ -141,6 +142,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #gateway: Gateway
   /** Null when the state machine is not the key-value store. */
   readonly #objects: NodeObjects | null
+  readonly #loopbackPorts: LoopbackPorts | null
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
   readonly #guard = guardWith((error) => this.#halt(error))
@@ -217,6 +219,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
             log,
           })
         : null
+    this.#loopbackPorts = this.#objects && this.#makeLoopbackPorts(this.#objects)
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
@@ -347,6 +350,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#gateway.drain()
     await this.beforeStop()
     const objects = this.#objects?.close()
+    this.#loopbackPorts?.close()
     this.#streams.close()
     await handOver(this.#runtime)
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
@@ -421,6 +425,18 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
+  #makeLoopbackPorts(objects: NodeObjects): LoopbackPorts {
+    return new LoopbackPorts({
+      node: this,
+      service: this.#runtime,
+      topicKey: this.#derived.s3Key,
+      electionMs: this.#options.electionMs,
+      adminToken: () => this.#tokens().tokens.admin,
+      listenForS3: () => objects.listenOnLoopback(),
+      acceptUser: (socket, user) => this.#gateway.acceptTrusted(socket, user),
+    })
+  }
+
   #makeRuntime(bootId: string, machine: StateMachine | null): Runtime {
     const options = this.#options
     const { record } = this.#identity
@@ -457,7 +473,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) =>
-        runNodeOperation({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
+        runNodeOperation(
+          { tokens: () => this.#tokens(), stop: () => this.stop(), ports: this.#loopbackPorts },
+          name,
+          args,
+        ),
       objects: () => this.#objects,
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),

@@ -48,3 +48,15 @@ for (const path of Object.keys(metafile.inputs)) {
   if (name === undefined || PACKAGES.includes(name)) continue
   throw new Error(`child.mjs holds ${name} without its license: add it to PACKAGES`)
 }
+
+// These modules run inside workerd, which gets each as one text.
+await build({
+  absWorkingDir: ROOT,
+  entryPoints: ['control', 'd1', 'extension'].map((name) => `functions/workerd/inside/${name}.ts`),
+  outdir: 'dist/functions/workerd/inside',
+  outExtension: { '.js': '.mjs' },
+  tsconfig: 'tsconfig.build.json',
+  bundle: true,
+  format: 'esm',
+  external: ['workerd-d1'],
+})

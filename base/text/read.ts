@@ -20,6 +20,8 @@ export const INPUT_BYTES_MAX = {
   transaction: 32 * KIB * KIB,
   /** A function's main module, and its bundle. */
   module: 16 * KIB * KIB,
+  /** A migration or an export of a D1 database. */
+  sql: 256 * KIB * KIB,
   /** A PEM file. The bundle of all public certificate authorities has about 200 KiB. */
   certificate: 4 * KIB * KIB,
 } as const

@@ -97,6 +97,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
 /** The help text of each command group, such as `snapshot` in `snapshot save`. */
 export const GROUPS: Readonly<Record<string, string>> = {
   bucket: 'create and list buckets, and give S3 clients access',
+  d1: 'migrate, query and export the D1 databases of functions',
   files: 'put, get, list and remove the files in buckets, without an S3 client',
   founding: 'give up founding a cluster when a founder is lost',
   snapshot: 'back up the whole state, or restore a backup as a new cluster',

@@ -2,10 +2,15 @@
 import type { Access } from '../../functions/host/access.ts'
 import { exportsOf } from '../../functions/host/function-process.ts'
 import { type FunctionRecord, isBinding } from '../../functions/store/record.ts'
+import type { Source } from '../../functions/store/source.ts'
 import { addVersion, presentOf } from '../../functions/store/versions.ts'
+import { prepareAccount } from '../../functions/workerd/account.ts'
+import { findWorkerd } from '../../functions/workerd/binary.ts'
+import { handlersOnWorkerd } from '../../functions/workerd/trial.ts'
 import { UsageError } from '../command.ts'
 import { checkAddressesAreFree } from './addresses.ts'
 import type { Project } from './project/project.ts'
+import { checkSharedData } from './shared-data.ts'
 
 /** The settings of a deploy. An omitted field comes from the wrangler file if that sets it, and otherwise from the current version. */
 export type Choices = Partial<
@@ -34,8 +39,15 @@ export async function release(
   const draft = next(await presentOf(access, name))
   await checkAddressesAreFree(access, draft)
   checkVariables(project, draft)
-  const notes = await tryOut(project, draft, choices)
-  return { record: await addVersion(access, name, next, blobs), notes }
+  const notes = [
+    ...(await checkSharedData(access, draft)),
+    ...(await tryOut(project, draft, choices)),
+  ]
+  const prepared = async (present: FunctionRecord): Promise<Planned> => {
+    if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
+    return next(present)
+  }
+  return { record: await addVersion(access, name, prepared, blobs), notes }
 }
 
 type Planned = Omit<FunctionRecord, 'codeOf'>
@@ -63,16 +75,19 @@ async function tryOut(
   draft: Planned,
   choices: Choices,
 ): Promise<string[]> {
-  // The trial is skipped on Bun, which cannot sandbox the module. The `serve` processes still report a version that does not start.
-  if ('Bun' in globalThis) return []
-  const { name, bindings, settings, secrets } = draft
-  const path = config === null ? given : name
-  const exports = await exportsOf({ ...source, name, bindings, settings, secrets }).catch(
-    (error: Error) => {
-      throw new UsageError(`${path}: ${error.message}`)
-    },
-  )
-  if (!HANDLERS.some((handler) => exports.includes(handler))) {
+  const path = config === null ? given : draft.name
+  const exports = await handlersOf(source, draft).catch((error: Error) => {
+    throw new UsageError(`${path}: ${error.message}`)
+  })
+  if (exports === null) return []
+  const { workerd } = draft.bindings
+  if (workerd?.consumers.length && !exports.includes('queue')) {
+    throw new UsageError(
+      `${path}: the default export has no function "queue", which "queues.consumers" needs`,
+    )
+  }
+  // On workerd a function may have only RPC methods.
+  if (workerd === undefined && !HANDLERS.some((handler) => exports.includes(handler))) {
     throw new UsageError(
       `${path}: the default export has none of fetch, scheduled and changed; it needs one, as in: export default { fetch(request) { ... } }`,
     )
@@ -90,4 +105,14 @@ async function tryOut(
       `${path}: the default export has no function "${handler}", which ${flag === 'cron' ? '--cron or "triggers.crons"' : '--watch'} needs: add the function, or remove that trigger`,
     )
   })
+}
+
+/** Returns null if this machine cannot tell: it lacks workerd, or is Bun, which cannot confine the module. The hosts still report a version that does not start. */
+async function handlersOf(source: Source, draft: Planned): Promise<readonly string[] | null> {
+  const { name, bindings, settings, secrets } = draft
+  if (bindings.workerd === undefined) {
+    return 'Bun' in globalThis ? null : exportsOf({ ...source, name, bindings, settings, secrets })
+  }
+  const binary = findWorkerd()
+  return binary instanceof Error ? null : handlersOnWorkerd(binary, draft, source)
 }

@@ -31,15 +31,20 @@ const LIST_KEYS_MAX = 1000
 const METADATA_BYTES_MAX = 1024
 const TTL_SECONDS_MIN = 60
 
+export function prefixesOfNamespace(id: string): [values: string, infos: string] {
+  const name = encodeURIComponent(id).replaceAll('.', '%2E')
+  return [`kv/${name}/`, `kv/${name}.info/`]
+}
+
 export class KvNamespace {
   readonly #values: string
   readonly #infos: string
   readonly #client: () => Client
 
   constructor(id: string, client: () => Client) {
-    const name = encodeURIComponent(id).replaceAll('.', '%2E')
-    this.#values = `kv/${name}/`
-    this.#infos = `kv/${name}.info/`
+    const [values, infos] = prefixesOfNamespace(id)
+    this.#values = values
+    this.#infos = infos
     this.#client = client
   }
 

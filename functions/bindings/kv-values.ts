@@ -23,9 +23,15 @@ export function checkKeyLength(method: string, name: string): string {
 }
 
 export async function bytesOfValue(value: unknown): Promise<Uint8Array> {
+  return bytesOfParts(value instanceof ReadableStream ? value : [bytesOfPart(value)])
+}
+
+export async function bytesOfParts(
+  parts: AsyncIterable<unknown> | readonly unknown[],
+): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
   let sizeBytes = 0
-  for await (const part of value instanceof ReadableStream ? value : [bytesOfPart(value)]) {
+  for await (const part of parts) {
     const chunk = bytesOfPart(part)
     chunks.push(chunk)
     sizeBytes += chunk.length

@@ -2,15 +2,22 @@
  * One function in this machine's host (`raft-p2p serve`): which version it serves, and that version's process, which starts on demand and stops when
  * idle. A record is the signed description of a version in the store. Triggers are the function's cron schedules and its watch of keys.
  */
+
+import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsTrust } from '../../client/node.ts'
+import { inNetworks } from '../../discovery/addresses.ts'
 import type { FunctionEvent } from '../messages.ts'
-import type { FunctionRecord } from '../store/record.ts'
-import { packedSourceOf, unpackSource } from '../store/source.ts'
+import { engineOf, type FunctionRecord } from '../store/record.ts'
+import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
+import { isStateful } from '../store/workerd-bindings.ts'
+import type { WorkerdEngine } from '../workerd/engine.ts'
+import { WorkerdProcess } from '../workerd/process.ts'
 import type { Access } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
 import type { FunctionStatus } from './presence.ts'
+import type { Running, RunningEvents } from './running.ts'
 import { followTriggers } from './triggers.ts'
 
 export interface FunctionSettings {
@@ -28,6 +35,7 @@ export interface FunctionSettings {
 }
 
 export interface FunctionParts extends FunctionSettings {
+  readonly engine: WorkerdEngine
   /** Takes over a caller's idle connection from a process that is retiring, that is, finishing its work before it exits. */
   readonly adopt: (socket: Socket) => void
   /** Called when `record` or `failed` has changed. */
@@ -47,6 +55,7 @@ interface Version {
   readonly revision: number
   /** The source, kept compressed so that an idle function uses little memory. Null until the first start loads it. */
   packed: Uint8Array | null
+  hasRun?: boolean
 }
 
 const IDLE_MS_DEFAULT = 30_000
@@ -54,6 +63,7 @@ const IDLE_MS_DEFAULT = 30_000
 const UNUSED_MS_MAX = 3000
 const RESTART_MS_MIN = 500
 const RESTART_MS_MAX = 30_000
+const RECOVERY_MS_MAX = 2000
 /** How long a replaced process may keep working. It equals the time limit of an event. */
 const REPLACED_MS_MAX = 15 * 60_000
 const REMOVED_MS_MAX = 30_000
@@ -64,14 +74,14 @@ export class DeployedFunction {
   deployment: Deployment
   failed: FunctionStatus['failed'] = null
   /** The process that takes new work. While it is null, `wake` starts one. */
-  running: FunctionProcess | null = null
+  running: Running | null = null
   readonly #parts: FunctionParts
   #newest: Version
   #served: Version | null = null
   /** The pending start of a process for `#served`, or for `#newest` while none is served. It never rejects. */
   #starting: Promise<void> | null = null
   /** The live processes that have finished loading, including retired ones that are still finishing their work. */
-  readonly #processes = new Set<FunctionProcess>()
+  readonly #processes = new Set<Running>()
   #triggers = new AbortController()
   /** Resolves when this host has released the lock of the function's watch, so that another host can take over. */
   #following: Promise<void> = Promise.resolve()
@@ -84,6 +94,7 @@ export class DeployedFunction {
     this.#newest = { record: deployment.record, revision: deployment.revision, packed: null }
     if (isNew) void this.#tryUntilServed(this.#newest)
     else this.#serve(this.#newest)
+    void this.#keepRunning()
   }
 
   /** The record whose port and host names apply: the served version's, or else the newest. */
@@ -96,7 +107,7 @@ export class DeployedFunction {
   }
 
   /** Starts a process if needed and passes it to `use` with no await in between, so that the process cannot retire first. Rejects if none starts. */
-  async wake<T>(use: (process: FunctionProcess) => T): Promise<Awaited<T>> {
+  async wake<T>(use: (process: Running) => T): Promise<Awaited<T>> {
     // Try twice, because a new version may supersede the start that this call waits for.
     for (let starts = 0; this.running === null; starts++) {
       if (this.#served !== null && starts < 2) {
@@ -125,7 +136,9 @@ export class DeployedFunction {
     }
     if (access === before.access) return
     // The host has reconnected. A process that holds an outdated write token must be replaced.
-    if (access.writeToken !== before.access.writeToken) this.#replace(null, REPLACED_MS_MAX)
+    const holdsToken = this.running instanceof FunctionProcess
+    if (holdsToken && access.writeToken !== before.access.writeToken)
+      this.#replace(null, REPLACED_MS_MAX)
     this.#listen()
   }
 
@@ -159,7 +172,8 @@ export class DeployedFunction {
       if (this.#served === null) this.#starting = this.#awaited(tried)
       await tried
       if (this.#served === version) return
-      await pause(waitMs, null, { ref: false })
+      // A version that has run before usually waits for the end of an outage, and must be back soon after it.
+      await pause(version.hasRun ? Math.min(waitMs, RECOVERY_MS_MAX) : waitMs, null, { ref: false })
     }
   }
 
@@ -182,13 +196,14 @@ export class DeployedFunction {
   }
 
   /** Starts a process, or returns null. Unless `end` was called, a failure is logged, and that of the newest version is also stored in `failed`. */
-  async #start(version: Version): Promise<FunctionProcess | null> {
+  async #start(version: Version): Promise<Running | null> {
     const { name, version: number } = version.record
     try {
       version.packed ??= await packedSourceOf(this.deployment.access.client, version.record)
       const { writeToken } = this.deployment.access
       const process = this.#spawn(version.record, version.packed)
       await process.ready
+      version.hasRun = true
       if (writeToken === this.deployment.access.writeToken) return process
       process.kill()
       return this.#start(version)
@@ -205,15 +220,10 @@ export class DeployedFunction {
     }
   }
 
-  #spawn(record: FunctionRecord, packed: Uint8Array): FunctionProcess {
-    const { urls, tls, log, adopt, trustedProxies = [], unconfined = false } = this.#parts
-    const { name, bindings, settings, secrets } = record
-    const runnable = { ...unpackSource(packed), name, bindings, settings, secrets }
-    const token = this.deployment.access.writeToken
-    const process: FunctionProcess = new FunctionProcess({
-      start: { ...runnable, urls, token, tls, trustedProxies },
-      unconfined,
-      adopt,
+  #spawn(record: FunctionRecord, packed: Uint8Array): Running {
+    const { name } = record
+    const { log } = this.#parts
+    const process: Running = this.#processOf(record, unpackSource(packed), {
       printed: (line) => log(name, line),
       idle: (idleMs, wasUsed) => this.#stopIfIdle(process, idleMs, wasUsed),
     })
@@ -228,8 +238,35 @@ export class DeployedFunction {
     return process
   }
 
+  #processOf(record: FunctionRecord, source: Source, events: RunningEvents): Running {
+    const { urls, tls, adopt, engine, trustedProxies = [], unconfined = false } = this.#parts
+    if (engineOf(record) === 'workerd') {
+      const isProxy = trustedProxies.length === 0 ? () => false : inNetworks(trustedProxies)
+      return new WorkerdProcess({
+        engine,
+        record,
+        source,
+        trust: { peerKey: randomUUID(), isProxy },
+        ...events,
+      })
+    }
+    const { name, bindings, settings, secrets } = record
+    const token = this.deployment.access.writeToken
+    const start = { ...source, name, bindings, settings, secrets, urls, token, tls, trustedProxies }
+    return new FunctionProcess({ start, unconfined, adopt, ...events })
+  }
+
+  /** A stateful function always runs, because its alarms, queues and workflows do not wait for a request. */
+  async #keepRunning(): Promise<void> {
+    while (!this.#isOver) {
+      if (isStateful(this.#served?.record.bindings.workerd))
+        await this.wake(() => {}).catch(() => {})
+      await pause(RESTART_MS_MIN, null, { ref: false })
+    }
+  }
+
   /** Retires an idle process. It may still finish work that has just arrived, without a time limit. */
-  #stopIfIdle(process: FunctionProcess, idleMs: number, wasUsed: boolean): void {
+  #stopIfIdle(process: Running, idleMs: number, wasUsed: boolean): void {
     const { idleMs: limitMs = IDLE_MS_DEFAULT } = this.#parts
     if (process !== this.running || limitMs === Number.POSITIVE_INFINITY) return
     if (idleMs < (wasUsed ? limitMs : Math.min(limitMs, UNUSED_MS_MAX))) return
@@ -237,7 +274,7 @@ export class DeployedFunction {
     process.retire()
   }
 
-  #replace(next: FunctionProcess | null, limitMs: number): void {
+  #replace(next: Running | null, limitMs: number): void {
     this.running = next
     for (const old of this.#processes) {
       if (old === next) continue

@@ -1,11 +1,11 @@
 /** Proxies requests and WebSockets from the host (`raft-p2p serve`) to a function's process over loopback. It buffers no body and has no timeout. */
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect } from 'node:net'
-import type { Duplex } from 'node:stream'
+import { type Duplex, PassThrough } from 'node:stream'
 import { PEER_HEADER, without } from '../caller.ts'
 import { HEAD_BYTES_MAX, refuseOn } from '../http-server.ts'
+import { type Gate, gated } from './gate.ts'
 
-const HOST = '127.0.0.1'
 /** The request headers that are not forwarded. `Expect` is among them because the host's server has already answered it. */
 const NOT_IN_REQUEST = ['connection', 'keep-alive', 'expect', 'content-length', PEER_HEADER]
 /** The response headers that are not forwarded. The host's server frames the body again, to suit the caller's HTTP version. */
@@ -13,29 +13,49 @@ const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'conte
 /** The methods that need no `Content-Length: 0`. For all others Node would announce a chunked body. */
 const WITHOUT_BODY = ['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']
 
-export class Forwarder {
-  readonly #agent = new Agent({ keepAlive: true, noDelay: true })
-  readonly #port: number
-  readonly #peerKey: string
+/** workerd closes a connection that is idle for 5 s, or whose request has an unread body, without announcing it. So neither kind is reused. */
+const WORKERD_IDLE_MS_MAX = 2000
 
-  constructor(port: number, peerKey: string) {
-    this.#port = port
-    this.#peerKey = peerKey
+export interface ForwarderParts {
+  /** A process of the built-in engine has a port, and one of workerd a Unix socket. */
+  readonly target: { readonly host: string; readonly port: number } | { readonly path: string }
+  /** Returns the names and values of the headers that the host adds. */
+  readonly added: (incoming: IncomingMessage) => string[]
+  /** The headers that a caller may not send, beside PEER_HEADER. */
+  readonly dropped?: readonly string[]
+  readonly gate?: Gate | undefined
+}
+
+export class Forwarder {
+  readonly #parts: ForwarderParts
+  readonly #agent: Agent
+  readonly #omitted: readonly string[]
+
+  constructor(parts: ForwarderParts) {
+    this.#parts = parts
+    this.#omitted = [...NOT_IN_REQUEST, ...(parts.dropped ?? [])]
+    this.#agent = new Agent({
+      keepAlive: true,
+      noDelay: true,
+      ...('path' in parts.target && { timeout: WORKERD_IDLE_MS_MAX }),
+    })
   }
 
   /** Forwards a request. Calls `done` once, when the exchange with the process is over. */
   request(incoming: IncomingMessage, outgoing: ServerResponse, done: () => void): void {
+    const { target, added, gate } = this.#parts
     const { method = 'GET', url: path } = incoming
     const isChunked = incoming.headers['transfer-encoding'] !== undefined
     const length = incoming.headers['content-length']
-    const headers = headersOf(incoming, NOT_IN_REQUEST)
-    headers.push(PEER_HEADER, this.#peerOf(incoming))
+    const headers = headersOf(incoming, this.#omitted)
+    headers.push(...added(incoming))
     const hasBody = isChunked || length !== undefined
     if (!hasBody && !WITHOUT_BODY.includes(method)) headers.push('content-length', '0')
+    const mayClose = 'path' in target && (isChunked || Number(length) > 0)
+    let isAnswered = false
     const hop = request({
-      host: HOST,
-      port: this.#port,
-      agent: this.#agent,
+      ...('path' in target ? { socketPath: target.path } : target),
+      agent: mayClose ? false : this.#agent,
       maxHeaderSize: HEAD_BYTES_MAX,
       method,
       path,
@@ -45,9 +65,21 @@ export class Forwarder {
     // Otherwise Deno resends the request when the connection closes, whatever its method.
     hop.reusedSocket = false
     hop.on('error', (error) => {
-      if (!outgoing.headersSent) refuse(outgoing, 502, problemOf(error))
+      if (!isAnswered && !outgoing.headersSent) refuse(outgoing, 502, problemOf(error))
     })
-    hop.on('response', (answer) => passBack(answer, outgoing))
+    hop.on('response', (answer) => {
+      isAnswered = true
+      // If the function's response is cut short, drop the caller's connection, so that the truncated body does not look complete.
+      answer.on('error', () => outgoing.destroy())
+      if (gate === undefined || gate.isOpen) return passBack(answer, outgoing, gate)
+      gate.opened().then(
+        () => passBack(answer, outgoing, gate),
+        ({ message }: Error) => {
+          refuse(outgoing, 503, message)
+          answer.resume()
+        },
+      )
+    })
     hop.on('close', () => {
       done()
       // Discard the rest of an upload that was answered early, or it would block the caller's next request.
@@ -64,24 +96,25 @@ export class Forwarder {
 
   /** Tunnels a WebSocket upgrade to the process, which answers the handshake itself. */
   upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, done: () => void): void {
-    const headers = without(incoming.rawHeaders, [PEER_HEADER])
-    headers.push(PEER_HEADER, this.#peerOf(incoming))
+    const { target, added, dropped = [], gate } = this.#parts
+    const headers = without(incoming.rawHeaders, [PEER_HEADER, ...dropped])
+    headers.push(...added(incoming))
     const lines = headers.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join('')
-    const hop = connect({ host: HOST, port: this.#port, noDelay: true })
+    const hop = connect({ ...target, noDelay: true })
     hop.write(`${incoming.method} ${incoming.url} HTTP/1.1\r\n${lines}\r\n`, 'latin1')
     hop.write(head)
-    socket.pipe(hop).pipe(socket, { end: false })
+    const answers = gate === undefined ? new PassThrough() : gated(gate)
+    socket.pipe(hop).pipe(answers, { end: false }).pipe(socket, { end: false })
+    answers
+      .on('error', () => socket.destroy())
+      .once('end', () => socket.end(() => socket.destroy()))
     socket.once('close', () => hop.destroy())
     hop.on('error', () => {})
     hop.once('close', () => {
       done()
-      if (hop.bytesRead > 0) socket.end(() => socket.destroy())
+      if (hop.bytesRead > 0) answers.end()
       else refuseOn(socket, 502, ENDED)
     })
-  }
-
-  #peerOf({ socket }: IncomingMessage): string {
-    return `${this.#peerKey} ${socket.remoteAddress}`
   }
 }
 
@@ -92,7 +125,7 @@ export function refuse(outgoing: ServerResponse, status: number, text: string): 
   outgoing.setHeader('content-type', 'text/plain').end(`${text}\n`)
 }
 
-function passBack(answer: IncomingMessage, outgoing: ServerResponse): void {
+function passBack(answer: IncomingMessage, outgoing: ServerResponse, gate: Gate | undefined): void {
   const headers = headersOf(answer, NOT_IN_RESPONSE)
   try {
     outgoing.writeHead(answer.statusCode ?? 502, answer.statusMessage, headers)
@@ -102,9 +135,9 @@ function passBack(answer: IncomingMessage, outgoing: ServerResponse): void {
   }
   if (answer.headers['content-length'] === undefined) sendHead(outgoing)
   else setImmediate(() => outgoing.writableEnded || sendHead(outgoing))
-  // If the function's response is cut short, drop the caller's connection, so that the truncated body does not look complete.
-  answer.on('error', () => outgoing.destroy())
-  answer.pipe(outgoing)
+  const body =
+    gate === undefined ? answer : answer.pipe(gated(gate)).on('error', () => outgoing.destroy())
+  body.pipe(outgoing)
 }
 
 /** Returns the headers to forward, with `Content-Length` last: Node re-encodes a `Content-Disposition` that follows it. */

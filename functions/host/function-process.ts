@@ -1,10 +1,11 @@
-/** The process of one version of a function, as its parent, the host (`raft-p2p serve`), sees it. A process that stops answering is killed. */
+/** The process of one version of a function on the built-in engine, as its parent, the host (`raft-p2p serve`), sees it. A process that stops answering is killed. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
+import { PEER_HEADER } from '../caller.ts'
 import { childCommand, childEnvironment } from '../child-command.ts'
 import type {
   FromFunction,
@@ -16,14 +17,13 @@ import type {
 import { NO_BINDINGS } from '../store/record.ts'
 import { lateAuthorities } from './authorities.ts'
 import { Forwarder } from './forward.ts'
+import { redactorOf } from './redaction.ts'
+import type { Running, RunningEvents } from './running.ts'
+import { Watchdog } from './watchdog.ts'
 
-export interface FunctionProcessParts {
+export interface FunctionProcessParts extends RunningEvents {
   readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'authorities'>
   readonly unconfined: boolean
-  /** Receives each line that the function prints, with secrets redacted. */
-  readonly printed: (line: string) => void
-  /** Called about once a second while the process is idle. `wasUsed` says whether it ever had work. */
-  readonly idle: (idleMs: number, wasUsed: boolean) => void
   /** Takes back a caller's connection that was handed to the process with `take`. */
   readonly adopt: (socket: Socket) => void
 }
@@ -31,33 +31,20 @@ export interface FunctionProcessParts {
 /** The limit on resident memory. The heap limit alone is not enough, because buffers are allocated outside the heap. */
 const MEMORY_MB_MAX = 512
 const START_MS_MAX = 15_000
-/** Shorter lines of a secret are not redacted: a secret in JSON has lines such as `}`, which other output has too. */
-const HIDDEN_CHARS_MIN = 4
-const PING_MS = 1000
-/** A process that answers no ping for this long, as in an endless loop, is killed. */
-const SILENT_MS_MAX = 10_000
-const EVENT_MS_MAX = 15 * 60_000
-/** Matches ANSI colour codes, which loggers for Workers write regardless of `NO_COLOR`. */
-const COLOURS = new RegExp(`${'\x1b'}\\[[\\d;]*m`, 'g')
 
-export class FunctionProcess {
-  /** Rejects if the process ends or times out before it has loaded the code. */
+export class FunctionProcess implements Running {
   readonly ready: Promise<void>
-  /** Resolves with the reason why the process ended, which is empty if the host stopped it as no longer needed. */
   readonly ended: Promise<string>
   /** The names of the handlers that the module exports. */
   exports: readonly string[] = []
   readonly #parts: Omit<FunctionProcessParts, 'start'>
   readonly #child: ChildProcess
   readonly #peerKey = randomUUID()
-  readonly #secretLines: readonly string[]
+  readonly #withoutSecrets: (text: string) => string
+  readonly #watchdog = new Watchdog()
   #forwarder: Forwarder | null = null
-  /** The clock for all time limits. It advances with each ping, so a suspension of the machine counts as one second. */
-  #nowMs = 0
-  #heardMs = 0
   #usedMs: number | null = null
   #readyMs = 0
-  readonly #deadlines = new Set<{ readonly atMs: number; readonly problem: string }>()
   #lastId = 0
   readonly #events = new Map<number, (error: string | null) => void>()
   /** Forwarded requests and events under way. */
@@ -71,10 +58,7 @@ export class FunctionProcess {
 
   constructor({ start, ...parts }: FunctionProcessParts) {
     this.#parts = parts
-    this.#secretLines = Object.values(start.secrets)
-      .flatMap((secret) => secret.split(/[\r\n]/).map((line) => line.trim()))
-      .filter((line) => line.length >= HIDDEN_CHARS_MIN)
-      .sort((a, b) => b.length - a.length)
+    this.#withoutSecrets = redactorOf(start.secrets)
     const authorities = lateAuthorities()
     this.#child = spawn(...childCommand(parts.unconfined), {
       env: {
@@ -95,15 +79,13 @@ export class FunctionProcess {
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       if (stream) createInterface({ input: stream }).on('line', (line) => this.#print(line))
     }
-    const timer = setInterval(() => this.#tick(), PING_MS)
+    this.#watchdog.watch(this, () => this.#tell({ type: 'ping' }))
     void this.ended.then(() => {
-      clearInterval(timer)
       for (const socket of this.#offered.values()) socket.destroy()
     })
     this.#tell({ ...start, type: 'start', peerKey: this.#peerKey, authorities })
   }
 
-  /** Proxies an HTTP request to the process. */
   request(incoming: IncomingMessage, outgoing: ServerResponse): void {
     this.#forwarder?.request(incoming, outgoing, this.#done)
     this.#begin()
@@ -123,16 +105,12 @@ export class FunctionProcess {
     this.#child.send(message, socket, { keepOpen: true }, () => {})
   }
 
-  /** Runs a `scheduled` or `changed` event. Resolves with null on success, or else with the text of the error or the reason why the process ended. */
   async run(event: FunctionEvent): Promise<string | null> {
     this.#begin()
     const id = ++this.#lastId
     const done = new Promise<string | null>((resolve) => this.#events.set(id, resolve))
     this.#tell({ type: 'event', id, ...event })
-    const cancel = this.limit(
-      EVENT_MS_MAX,
-      `${event.event} did not end within ${EVENT_MS_MAX / 60_000} minutes`,
-    )
+    const cancel = this.#watchdog.limitEvent(event.event)
     const error = await done
     cancel()
     this.#events.delete(id)
@@ -140,7 +118,6 @@ export class FunctionProcess {
     return error
   }
 
-  /** Lets the process exit once its current work is done. The caller must give it no further work. */
   retire(): void {
     if (this.#isRetired) return
     this.#isRetired = true
@@ -148,11 +125,8 @@ export class FunctionProcess {
     if (this.#open === 0) this.#tell({ type: 'finish' })
   }
 
-  /** Kills the process after `durationMs`. Returns a function that cancels the deadline. */
   limit(durationMs: number, problem: string): () => void {
-    const deadline = { atMs: this.#nowMs + durationMs, problem }
-    this.#deadlines.add(deadline)
-    return () => void this.#deadlines.delete(deadline)
+    return this.#watchdog.limit(durationMs, problem)
   }
 
   kill(problem = ''): void {
@@ -168,11 +142,14 @@ export class FunctionProcess {
         for (const end of this.#events.values()) end(reason || 'its process was ended')
       })
       this.#child.on('message', (message: FromFunction, socket) => {
-        this.#heardMs = this.#nowMs
+        this.#watchdog.heard()
         if (message?.type !== 'ready') return this.#hear(message, socket as Socket | undefined)
         cancel()
-        this.#forwarder = new Forwarder(message.port, this.#peerKey)
-        this.#readyMs = this.#nowMs
+        this.#forwarder = new Forwarder({
+          target: { host: '127.0.0.1', port: message.port },
+          added: (incoming) => [PEER_HEADER, `${this.#peerKey} ${incoming.socket.remoteAddress}`],
+        })
+        this.#readyMs = this.#watchdog.nowMs
         this.#firstError = ''
         this.exports = message.exports
         resolve()
@@ -182,11 +159,11 @@ export class FunctionProcess {
 
   #begin(): void {
     this.#open++
-    this.#usedMs = this.#nowMs
+    this.#usedMs = this.#watchdog.nowMs
   }
 
   readonly #done = (): void => {
-    this.#usedMs = this.#nowMs
+    this.#usedMs = this.#watchdog.nowMs
     if (--this.#open === 0 && this.#isRetired) this.#tell({ type: 'finish' })
   }
 
@@ -196,8 +173,12 @@ export class FunctionProcess {
       case 'pong':
         if (message.memoryMb > MEMORY_MB_MAX)
           this.kill(`it took more than ${MEMORY_MB_MAX} MB of memory`)
-        else if (message.isUsed || this.#open > 0) this.#usedMs = this.#nowMs
-        else this.#parts.idle(this.#nowMs - (this.#usedMs ?? this.#readyMs), this.#usedMs !== null)
+        else if (message.isUsed || this.#open > 0) this.#usedMs = this.#watchdog.nowMs
+        else
+          this.#parts.idle(
+            this.#watchdog.nowMs - (this.#usedMs ?? this.#readyMs),
+            this.#usedMs !== null,
+          )
         break
       case 'done':
         this.#events.get(message.id)?.(message.error && this.#withoutSecrets(`${message.error}`))
@@ -217,23 +198,11 @@ export class FunctionProcess {
     }
   }
 
-  #tick(): void {
-    this.#nowMs += PING_MS
-    for (const { atMs, problem } of this.#deadlines) if (this.#nowMs > atMs) this.kill(problem)
-    if (this.#nowMs - this.#heardMs > SILENT_MS_MAX)
-      this.kill(`it did not answer for ${SILENT_MS_MAX / 1000} s: its event loop may be blocked`)
-    else this.#tell({ type: 'ping' })
-  }
-
   #print(raw: string): void {
-    const line = this.#withoutSecrets(raw.replace(COLOURS, ''))
+    const line = this.#withoutSecrets(raw)
     if (this.#forwarder === null && /^(error: .*)?\w*Error/.test(line)) this.#firstError ||= line
     // A data: URL contains the module's whole code, so replace it with a short name.
     this.#parts.printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/g, 'function.js'))
-  }
-
-  #withoutSecrets(text: string): string {
-    return this.#secretLines.reduce((rest, secret) => rest.replaceAll(secret, '[secret]'), text)
   }
 
   #tell(message: ToFunction): void {

@@ -15,6 +15,9 @@ import {
   sealRecord,
 } from '../store/record.ts'
 import { functionNames } from '../store/versions.ts'
+import { findWorkerd } from '../workerd/binary.ts'
+import { answerRequest, REQUESTS_PREFIX } from '../workerd/database-requests.ts'
+import { WorkerdEngine } from '../workerd/engine.ts'
 import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
@@ -38,6 +41,7 @@ export class FunctionHost {
   readonly #functions = new Map<string, DeployedFunction>()
   readonly #logs = new FunctionLogs()
   readonly #router: Router
+  readonly #engine = new WorkerdEngine(() => this.#client as Client, this.#functions)
   readonly #stop = new AbortController()
   #client: Client | null = null
   #lease: number | null = null
@@ -70,7 +74,7 @@ export class FunctionHost {
     const { client } = await this.#connect()
     const { name: node } = await client.status()
     const url = await this.#router.listen(host, port)
-    void this.#followAlways({ node, url })
+    void this.#followAlways({ node, url, hasWorkerd: typeof findWorkerd() === 'string' })
     return url
   }
 
@@ -81,6 +85,7 @@ export class FunctionHost {
     const gone = this.#lease === null ? null : this.#client?.revokeLease(this.#lease)
     await Promise.race([Promise.allSettled([closed, gone, ...ended]), pause(CLOSE_MS_MAX)])
     for (const one of this.#functions.values()) one.kill()
+    await Promise.race([Promise.allSettled([this.#engine.close(), ...ended]), pause(RECONNECT_MS)])
     this.#router.closeConnections()
     this.#client?.close()
   }
@@ -189,6 +194,16 @@ export class FunctionHost {
       each(client.watch(READERS_PREFIX, { initial: true, signal }), (event) => {
         this.#logs.changed(event, access, presence.node)
       }),
+      each(client.watch(REQUESTS_PREFIX, { initial: true, signal }), (event) => {
+        answerRequest(event, {
+          access,
+          lease,
+          connect: this.#parts.connect,
+          functions: this.#functions,
+        }).catch(({ message }: Error) =>
+          this.#parts.log('functions', `a request of raft-p2p d1 failed: ${message}`),
+        )
+      }),
     ])
   }
 
@@ -213,6 +228,7 @@ export class FunctionHost {
     else {
       const parts = {
         ...this.#parts,
+        engine: this.#engine,
         log: this.#log.bind(this),
         adopt: this.#router.adopt.bind(this.#router),
         changed: () => this.#changed(),

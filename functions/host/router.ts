@@ -11,9 +11,9 @@ import { isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
 import { HttpServer, refuseOn } from '../http-server.ts'
 import type { DeployedFunction } from './deployed-function.ts'
 import { refuse } from './forward.ts'
-import type { FunctionProcess } from './function-process.ts'
 import { OwnPort } from './own-port.ts'
 import type { FunctionStatus } from './presence.ts'
+import type { Running } from './running.ts'
 
 export interface RouterParts {
   readonly functions: ReadonlyMap<string, DeployedFunction>
@@ -149,7 +149,7 @@ export class Router {
 
   #takerOf(port: number): ((socket: Socket) => void) | null {
     const running = this.#parts.functions.get(this.#owners.get(port) ?? '')?.running
-    return running && MOVES_SOCKETS ? (socket) => running.take(socket) : null
+    return running?.take && MOVES_SOCKETS ? running.take.bind(running) : null
   }
 
   #functionOf({ socket, headers, url = '' }: IncomingMessage): DeployedFunction | undefined {
@@ -179,7 +179,7 @@ export class Router {
 
   async #route(
     incoming: IncomingMessage,
-    use: (process: FunctionProcess) => void,
+    use: (process: Running) => void,
     refused: (status: number, text: string) => void,
   ): Promise<void> {
     if (!(await this.#parts.loaded()))

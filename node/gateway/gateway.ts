@@ -291,16 +291,14 @@ export class Gateway {
 
   /** The WebSocket class of clients in this process. They need no token and may do everything, unless they act for a `user`. */
   localWebSocket(user?: User): WebSocketConstructor {
-    return localWebSocket((socket) => {
-      if (this.#closing !== null) socket.close(1001, 'the node is stopping')
-      else
-        this.#acceptClient(socket, {
-          role: user ? 'write' : 'admin',
-          user,
-          epoch: undefined,
-          origin: IN_PROCESS,
-        })
-    })
+    return localWebSocket((socket) => this.acceptTrusted(socket, user))
+  }
+
+  /** Serves a client that the caller has authenticated, as `user` or else as an administrator. */
+  acceptTrusted(socket: ClientSocket, user?: User): void {
+    if (this.#closing !== null) return socket.close(1001, 'the node is stopping')
+    const role = user ? 'write' : 'admin'
+    this.#acceptClient(socket, { role, user, epoch: undefined, origin: IN_PROCESS })
   }
 
   /** Sets the certificate for new connections. The gateway must have been created with TLS. Throws on Bun, which needs a restart. */

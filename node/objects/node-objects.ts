@@ -40,6 +40,7 @@ export class NodeObjects {
   readonly #store: ObjectStore
   readonly #keys: AccessKeys
   #port: S3Port | null = null
+  #loopbackPort: S3Port | null = null
   #url: string | undefined
   #upkeep: Promise<void> | null = null
 
@@ -61,15 +62,7 @@ export class NodeObjects {
   async listen(tls: PortTls | null): Promise<void> {
     const { s3, listen, advertise } = this.#parts.options
     if (!s3) return
-    const { S3Port } = await import('./s3-port.ts')
-    this.#port = new S3Port(
-      {
-        store: this.#store,
-        findKey: (accessKey) => this.#keys.find(accessKey),
-        failed: this.#failed,
-      },
-      tls,
-    )
+    this.#port = await this.#newPort(tls)
     const { host } = s3 === true ? listen : s3
     const port = await this.#port.listen(
       host,
@@ -82,6 +75,24 @@ export class NodeObjects {
     })
     this.#url = `${tls === null ? 'http' : 'https'}://${new URL(own).hostname}:${port}`
     this.#parts.log('info', 's3.listening', { url: this.#url })
+  }
+
+  /** Opens a further port, without TLS, for the functions of this machine. */
+  async listenOnLoopback(): Promise<number> {
+    this.#loopbackPort = await this.#newPort(null)
+    return this.#loopbackPort.listen('127.0.0.1', [0])
+  }
+
+  async #newPort(tls: PortTls | null): Promise<S3Port> {
+    const { S3Port } = await import('./s3-port.ts')
+    return new S3Port(
+      {
+        store: this.#store,
+        findKey: (accessKey) => this.#keys.find(accessKey),
+        failed: this.#failed,
+      },
+      tls,
+    )
   }
 
   renewCertificate(tls: PortTls): void {
@@ -137,6 +148,7 @@ export class NodeObjects {
   /** Resolves when the background work has ended, which may need the runtime to be closed. */
   async close(): Promise<void> {
     this.#port?.close()
+    this.#loopbackPort?.close()
     this.#host.close()
     await this.#upkeep
   }

@@ -20,12 +20,21 @@ export interface StreamsParts {
   readonly memberIdOf: (peer: PeerIdentity) => number | null
 }
 
+interface Budget {
+  readonly streamsMax: number
+  readonly windowBytes: number
+}
+
 /** The flow-control window: how many bytes one end may write before the other has read them. */
 export const WINDOW_BYTES = 512 * 1024
 /** The most data in one frame. It is small, so that a heartbeat does not wait long behind it. */
 const PIECE_BYTES = 64 * 1024
 /** The limit of streams that one member may have open to another. With full windows they take a quarter of the queue of a link. */
 export const STREAMS_MAX = 32
+/** The connections between workerd's instances last long, so they are counted apart. They are more, and have smaller windows. */
+export const TUNNEL_PROTOCOL = 'raft-p2p/tunnel'
+const TUNNELS: Budget = { streamsMax: 128, windowBytes: 128 * 1024 }
+const OTHERS: Budget = { streamsMax: STREAMS_MAX, windowBytes: WINDOW_BYTES }
 const PROTOCOL_CHARS_MAX = 100
 const REASON_CHARS_MAX = 200
 const CONNECT_MS_MAX = 10_000
@@ -61,7 +70,7 @@ export class MemberStreams {
       )
     }
     this.#lastId = (this.#lastId + 1) >>> 0
-    const stream = this.#add(peer, this.#lastId, true)
+    const stream = this.#add(peer, this.#lastId, true, budgetOf(protocol))
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => stream.lose('the member does not answer'), CONNECT_MS_MAX)
       stream.once('error', reject)
@@ -70,7 +79,7 @@ export class MemberStreams {
         clearTimeout(timer)
         resolve(stream)
       }
-      stream.say('open', WINDOW_BYTES, new TextEncoder().encode(protocol))
+      stream.say('open', stream.budget.windowBytes, new TextEncoder().encode(protocol))
     })
   }
 
@@ -107,18 +116,21 @@ export class MemberStreams {
       return this.#refuse(from, frame, `the member has no handler for "${protocol}"`)
     }
     const peer = peerIdOf(from)
-    const open = [...this.#streams.values()].filter((one) => one.peer === peer && !one.isOpener)
-    if (open.length >= STREAMS_MAX) {
-      return this.#refuse(from, frame, `${STREAMS_MAX} streams are open already`)
+    const budget = budgetOf(protocol)
+    const open = [...this.#streams.values()].filter(
+      (one) => one.peer === peer && !one.isOpener && one.budget === budget,
+    )
+    if (open.length >= budget.streamsMax) {
+      return this.#refuse(from, frame, `${budget.streamsMax} streams are open already`)
     }
-    const stream = this.#add(from, frame.streamId, false)
+    const stream = this.#add(from, frame.streamId, false, budget)
     stream.receive(frame)
-    stream.say('accept', WINDOW_BYTES)
+    stream.say('accept', budget.windowBytes)
     // The handler runs in its own event-loop turn, so that its exceptions do not unwind through the node.
     setImmediate(() => handler(stream, memberId))
   }
 
-  #add(peer: PeerIdentity, streamId: number, isOpener: boolean): MemberStream {
+  #add(peer: PeerIdentity, streamId: number, isOpener: boolean, budget: Budget): MemberStream {
     const key = keyOf(peer, streamId, isOpener)
     const send: MemberStream['send'] = (event, at, body) =>
       this.#parts.send(peer, { type: 'stream', streamId, isOpener, event, at, body })
@@ -126,7 +138,7 @@ export class MemberStreams {
       this.#streams.delete(key)
       if (!isTold) this.#untold.set(key, stream.peer)
     }
-    const stream = new MemberStream({ peer: peerIdOf(peer), isOpener, send, release })
+    const stream = new MemberStream({ peer: peerIdOf(peer), isOpener, budget, send, release })
     this.#streams.set(key, stream)
     return stream
   }
@@ -139,6 +151,10 @@ export class MemberStreams {
   }
 }
 
+function budgetOf(protocol: string): Budget {
+  return protocol === TUNNEL_PROTOCOL ? TUNNELS : OTHERS
+}
+
 /** The key includes `isOpener`, because a member that connects to itself holds both ends. */
 function keyOf(peer: PeerIdentity, streamId: number, isOpener: boolean): string {
   return `${peerIdOf(peer)}/${streamId}/${isOpener}`
@@ -147,6 +163,7 @@ function keyOf(peer: PeerIdentity, streamId: number, isOpener: boolean): string 
 interface StreamParts {
   readonly peer: PeerId
   readonly isOpener: boolean
+  readonly budget: Budget
   readonly send: (event: StreamFrame['event'], at: number, body: Uint8Array) => boolean
   /** Called once, when the stream is done with the link. `isTold` is false if the other end could not be told, and is still waiting. */
   readonly release: (isTold: boolean) => void
@@ -156,6 +173,7 @@ interface StreamParts {
 class MemberStream extends Duplex {
   readonly peer: PeerId
   readonly isOpener: boolean
+  readonly budget: Budget
   readonly send: StreamParts['send']
   readonly #release: StreamParts['release']
   accepted = (): void => {}
@@ -166,17 +184,19 @@ class MemberStream extends Duplex {
   #waiting: { bytes: Uint8Array; taken: () => void } | null = null
   /** How far the other end has written, and may write. */
   #receivedBytes = 0
-  #mayReceiveBytes = WINDOW_BYTES
+  #mayReceiveBytes: number
   /** The other end has sent its `end`. */
   #hasEnded = false
   #hasSaidEnd = false
   /** No frame comes or leaves any more. What has arrived can still be read. */
   #isReleased = false
 
-  constructor({ peer, isOpener, send, release }: StreamParts) {
+  constructor({ peer, isOpener, budget, send, release }: StreamParts) {
     super()
     this.peer = peer
     this.isOpener = isOpener
+    this.budget = budget
+    this.#mayReceiveBytes = budget.windowBytes
     this.send = send
     this.#release = release
     // Without a listener, an error would end the program.
@@ -288,10 +308,11 @@ class MemberStream extends Duplex {
   }
 
   #makeRoom(): void {
+    const leastBytes = this.budget.windowBytes
     // `read(n)` raises the high-water mark, and takes nothing before all n bytes are here.
-    const windowBytes = Math.max(WINDOW_BYTES, this.readableHighWaterMark + WINDOW_BYTES / 4)
+    const windowBytes = Math.max(leastBytes, this.readableHighWaterMark + leastBytes / 4)
     const next = this.#receivedBytes + windowBytes - this.readableLength
-    if (this.destroyed || this.#hasEnded || next - this.#mayReceiveBytes < WINDOW_BYTES / 4) return
+    if (this.destroyed || this.#hasEnded || next - this.#mayReceiveBytes < leastBytes / 4) return
     this.#mayReceiveBytes = next
     this.say('more', next)
   }

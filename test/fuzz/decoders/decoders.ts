@@ -42,6 +42,15 @@ export const DECODERS: readonly AnyRow[] = [
 
 /** Why an export with the name of a decoder, or a file that reads JSON or text, needs no row. */
 export const EXEMPT: Readonly<Record<string, string>> = {
+  'functions/store/workerd-bindings.ts#isStateful': 'looks at a signed record',
+  'functions/workerd/binary.ts#findWorkerd': 'looks for a package',
+  'functions/workerd/bindings/call-messages.ts':
+    'both ends are ours; unit/functions/workerd tests the round trip',
+  'functions/workerd/config/services.ts': 'makes the URL of its own file',
+  'functions/workerd/inside/control.ts': 'runs inside workerd, and only the host calls it',
+  'functions/workerd/inside/host-calls.ts': "runs inside workerd, and reads the host's answers",
+  'functions/workerd/inside/sql-dump.ts':
+    'runs inside workerd; process/workerd/d1 tests the round trip',
   // Other tests of this folder.
   'node/storage/wal/recovery.ts#recoverLog': 'whole directories: log-directory.test.ts',
   'node/storage/wal/intact-runs.ts#readIntactRuns': 'damaged directories: salvage.test.ts',

@@ -1,0 +1,40 @@
+/** The commands for the D1 databases of functions. */
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT } from '../flags.ts'
+
+const DATABASE = '<database> is the database_name or the binding of a deployed function.'
+const WAIT = { 'timeout D': 'give up if no node begins a request within this time (default: 10s)' }
+const WHOSE = { 'function NAME': 'the function, if several have such a database' }
+
+export const D1_COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'd1 migrate [dir]',
+    help: "apply a deployed project's new migrations, each exactly once",
+    notes: [
+      'Each .sql file in migrations_dir is one transaction. They run in the order of their numbers.',
+    ],
+    flags: {
+      'database NAME': 'only this database (default: all that have a folder of migrations)',
+      'function NAME': 'the name under which the project is deployed (default: its own)',
+      'env NAME': 'use this environment of the wrangler file',
+      'dry-run': 'only list the migrations that are not applied',
+      ...CLIENT,
+      ...WAIT,
+    },
+    load: async () => (await import('./migrate.ts')).migrate,
+  },
+  {
+    usage: 'd1 execute <database> [sql]',
+    help: 'run SQL in one transaction, and print the rows of its last statement',
+    notes: [DATABASE],
+    flags: { 'file FILE': 'read the SQL from this file; - is stdin', ...WHOSE, ...CLIENT, ...WAIT },
+    load: async () => (await import('./sql.ts')).execute,
+  },
+  {
+    usage: 'd1 export <database> <file>',
+    help: 'write a database as SQL; - is stdout',
+    notes: [DATABASE],
+    flags: { ...WHOSE, ...CLIENT, ...WAIT },
+    load: async () => (await import('./sql.ts')).exportDatabase,
+  },
+]

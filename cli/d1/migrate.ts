@@ -1,0 +1,80 @@
+/** `d1 migrate`. A migration and the row that records it are one transaction, so commands that race or fail apply none twice. */
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { decodeJson } from '../../base/json.ts'
+import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import { type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
+import { type Config, configOf } from '../functions/project/config.ts'
+import { isFolder } from '../functions/project/entry.ts'
+import { wranglerFileIn } from '../functions/project/wrangler-file.ts'
+import { type Ask, withDatabase } from './database.ts'
+
+type Declared = Config['databases'][number]
+
+export const migrate: Run = async (invocation) => {
+  const path = expandHome(invocation.args[0] ?? '.')
+  const file = isFolder(path) ? wranglerFileIn(path, () => {}) : path
+  const config = configOf(file, textFlag(invocation, 'env'))
+  const owner = textFlag(invocation, 'function') ?? config.name
+  const isDryRun = switchFlag(invocation, 'dry-run')
+  const migrations: { database: string; name: string }[] = []
+  for (const declared of chosenIn(config, file, textFlag(invocation, 'database'))) {
+    const { database } = declared
+    await withDatabase(invocation, database, owner, async (ask) => {
+      for await (const name of applyMigrations(declared, ask, isDryRun)) {
+        migrations.push({ database, name })
+        if (!invocation.json)
+          report(invocation, null, [`${database}: ${isDryRun ? 'would apply' : 'applied'} ${name}`])
+      }
+    })
+  }
+  return report(
+    invocation,
+    { migrations, isDryRun },
+    migrations.length === 0 ? ['All migrations are applied.'] : [],
+  )
+}
+
+/** Yields the name of each migration that this call has applied, and stops at the first that fails. */
+export async function* applyMigrations(
+  declared: Declared,
+  ask: Ask,
+  isDryRun = false,
+): AsyncGenerator<string> {
+  const { migrationsDirectory: folder, migrationsTable: table } = declared
+  const applied = decodeJson(await ask({ type: 'applied', table })) as string[]
+  const names = readdirSync(folder).filter((name) => /^[^.].*\.sql$/i.test(name))
+  if (names.length === 0) throw new UsageError(`${folder} must hold .sql files, but has none`)
+  for (const name of names.sort(new Intl.Collator('en', { numeric: true }).compare)) {
+    if (applied.includes(name)) continue
+    const sql = readTextFile(join(folder, name), INPUT_BYTES_MAX.sql)
+    try {
+      if (isDryRun || decodeJson(await ask({ type: 'migrate', table, name, sql }))) yield name
+    } catch (error) {
+      throw Object.assign(error as Error, { message: `${name}: ${(error as Error).message}` })
+    }
+  }
+}
+
+function chosenIn({ databases }: Config, file: string, wanted: string | null): Declared[] {
+  const named = databases.filter(({ binding, database }) =>
+    [null, binding, database].includes(wanted),
+  )
+  if (named[0] === undefined)
+    throw new UsageError(
+      `${file}: "d1_databases" has no database${wanted === null ? '' : ` ${wanted}`}`,
+    )
+  const chosen = named.filter(({ migrationsDirectory }) => isFolder(migrationsDirectory))
+  if (chosen.length === 0)
+    throw new UsageError(`there is no folder ${named[0].migrationsDirectory}`)
+  const shared = chosen.find((one) =>
+    chosen.some(
+      (other) =>
+        other.database !== one.database && other.migrationsDirectory === one.migrationsDirectory,
+    ),
+  )
+  if (shared === undefined) return chosen
+  throw new UsageError(
+    `several databases have their migrations in ${shared.migrationsDirectory}: choose one with --database`,
+  )
+}

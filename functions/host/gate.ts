@@ -1,0 +1,17 @@
+/** A gate holds a process's answers back while they might be stale (workerd/cluster/lease.ts). Check it after reading the bytes, never before. */
+import { Transform } from 'node:stream'
+
+export interface Gate {
+  readonly isOpen: boolean
+  /** Resolves when the gate is open. Rejects if it never will be again. */
+  opened(): Promise<void>
+}
+
+/** Returns a stream that passes each piece, and the end, only while the gate is open. */
+export function gated(gate: Gate): Transform {
+  const pass = (done: (error?: Error | null, bytes?: Buffer) => void, bytes?: Buffer): void => {
+    if (gate.isOpen) done(null, bytes)
+    else gate.opened().then(() => done(null, bytes), done)
+  }
+  return new Transform({ transform: (bytes, _, done) => pass(done, bytes), flush: pass })
+}

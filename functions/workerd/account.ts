@@ -1,0 +1,46 @@
+/** The user and the bucket of a function on workerd. They outlast the function, so a later deploy under the same name finds its data. */
+import { hash } from 'node:crypto'
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { isBucketName } from '../../protocol/objects.ts'
+import type { UserInfo } from '../../protocol/users.ts'
+import { prefixesOfNamespace } from '../bindings/kv-namespace.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import { isStateful } from '../store/workerd-bindings.ts'
+
+export function userOf(name: string): string {
+  return `fn_${name}`
+}
+
+/** The prefix of the keys and lock names that `env.kv` may use without a further grant. */
+export function ownPrefixOf(name: string): string {
+  return `apps/${name}/`
+}
+
+/** A name that is too long, or ends with a hyphen, gets a hash. The dot keeps that apart from all other functions' buckets. */
+export function bucketOf(name: string): string {
+  const bucket: string = `fn-${name}`
+  if (isBucketName(bucket)) return bucket
+  return `fn-${name.slice(0, 40).replace(/-+$/, '')}.${hash('sha256', name).slice(0, 16)}`
+}
+
+/** Adds the user, the grants and the bucket that a version lacks. No grant is taken away, because an earlier version may still need it. */
+export async function prepareAccount(
+  client: Client,
+  { name, bindings }: Pick<FunctionRecord, 'name' | 'bindings'>,
+): Promise<void> {
+  const [user, bucket] = [userOf(name), bucketOf(name)]
+  const { users } = (await client.admin('users.list')) as { readonly users: readonly UserInfo[] }
+  const known = users.find((one) => one.name === user)
+  const granted = new Set(known?.grants.map(({ keys }) => JSON.stringify(keys)))
+  const namespaces = Object.values(bindings.kv).flatMap(prefixesOfNamespace)
+  const write = [ownPrefixOf(name), ...new Set(namespaces), { bucket }].filter(
+    (keys) => !granted.has(JSON.stringify(keys)),
+  )
+  if (write.length > 0)
+    await client.admin(known ? 'users.grant' : 'users.add', { name: user, write })
+  if (!isStateful(bindings.workerd)) return
+  const { head: buckets } = await askFiles(client, 'buckets', {})
+  if (buckets.some((one) => one.name === bucket)) return
+  await askFiles(client, 'createBucket', { bucket, isPublic: false })
+}

@@ -1,0 +1,74 @@
+/**
+ * How `env.kv` inside workerd calls the client in the host. A connection of workerd cannot outlive its request, so each call is one HTTP request. Its
+ * answer is a stream of messages, one per line. Both sides use this file.
+ */
+
+/** The methods of the client that a function has, each with the position of its options. */
+export const OPTIONS_AT = {
+  ...{ get: 1, getBytes: 1, getItem: 1, ttl: 1, list: 1, listBytes: 1, watch: 1, status: 0 },
+  ...{ put: 2, putMany: 1, append: 2, increment: 2, delete: 1, deleteRange: 1, cas: 3, txn: 1 },
+  ...{ grantLease: 1, keepLease: 1, revokeLease: 1, leases: 0 },
+  ...{ lock: 2, semaphore: 3, once: 2, elect: 2, elected: 1, queues: 0 },
+} as const
+
+export type Method = keyof typeof OPTIONS_AT
+
+export type ToHost = { readonly id: string } & (
+  | { readonly type: 'call' | 'iterate'; readonly method: Method; readonly args: unknown[] }
+  /** The caller's signal has aborted. */
+  | { readonly type: 'abort' }
+  /** The work under a lock has returned, or thrown. */
+  | { readonly type: 'returned' | 'threw'; readonly value: unknown }
+)
+
+/** `work` grants a lock, and `lost` aborts its signal. `rethrow` ends a call with what its work has thrown. */
+export interface FromHost {
+  readonly type: 'begun' | 'item' | 'work' | 'lost' | 'result' | 'error' | 'rethrow'
+  readonly value?: unknown
+}
+
+const PIECE_BYTES = 8192
+
+/** Encodes what JSON does, and also bytes, errors, undefined and infinite numbers. */
+export function lineOf(message: ToHost | FromHost): string {
+  return `${JSON.stringify(tagged(message))}\n`
+}
+
+export function messageIn(line: string): unknown {
+  return untagged(JSON.parse(line))
+}
+
+/** Every array in the result is a tag and its content, so no value of the caller can be taken for a tag. */
+function tagged(value: unknown): unknown {
+  if (value === undefined || typeof value === 'function') return ['undefined']
+  if (typeof value === 'number' && !Number.isFinite(value)) return ['number', `${value}`]
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return ['array', Array.from(value, tagged)]
+  if (value instanceof Error)
+    return ['error', tagged({ ...value, name: value.name, message: value.message })]
+  if (!(value instanceof Uint8Array)) return mapFields(value, tagged)
+  let text = ''
+  for (let at = 0; at < value.length; at += PIECE_BYTES)
+    text += String.fromCharCode(...value.subarray(at, at + PIECE_BYTES))
+  return ['bytes', btoa(text)]
+}
+
+function untagged(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (!Array.isArray(value)) return mapFields(value, untagged)
+  const [tag, content] = value
+  if (tag === 'number') return Number(content)
+  if (tag === 'array') return content.map(untagged)
+  if (tag === 'error')
+    return Object.assign(
+      content.name === 'TypeError' ? new TypeError() : new Error(),
+      untagged(content),
+    )
+  if (tag !== 'bytes') return undefined
+  const text = atob(content)
+  return new Uint8Array(text.length).map((_, at) => text.charCodeAt(at))
+}
+
+function mapFields(value: object, convert: (field: unknown) => unknown): object {
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, convert(field)]))
+}

@@ -1,0 +1,127 @@
+/** One workerd process and its private folder, which holds its sockets and its working copies of assets and objects. */
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { readFile, rm } from 'node:fs/promises'
+import { request } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { buffer } from 'node:stream/consumers'
+import { promisify } from 'node:util'
+import { childEnvironment } from '../child-command.ts'
+import { type Struct, writeConfig } from './config/capnp.ts'
+import { CONTROL_SOCKET, FOLDERS, type Plan } from './config/config.ts'
+import type { Output } from './output.ts'
+
+export interface Launch {
+  readonly binary: string
+  readonly plan: Plan
+  readonly cluster?: Struct | undefined
+  readonly output: Output
+}
+
+/**
+ * workerd does not end with its parent. So a subshell waits until the pipe from the parent closes, even by kill -9, and then kills workerd and removes
+ * its folder. The pid cannot have been reused, because it names the subshell's process group.
+ */
+const WITH_LIFELINE =
+  'exec 3<&0; (read _ <&3; kill -9 $$; rm -rf "$0" || rm -rf "$0") >/dev/null 2>&1 & exec "$@" 3<&- 4>&1 </dev/null'
+const START_MS_MAX = 15_000
+
+export class WorkerdChild {
+  readonly folder = mkdtempSync(join(tmpdir(), 'raft-p2p-fn-'))
+  /** Resolves with the reason why the process ended, which is empty if it was stopped as no longer needed. */
+  readonly ended: Promise<string>
+  #end = (_reason: string): void => {}
+  #child: ChildProcess | null = null
+  #sockets: Plan['sockets'] = new Map()
+  #problem: string | null = null
+
+  constructor() {
+    for (const name of [...Object.values(FOLDERS), 'config']) mkdirSync(join(this.folder, name))
+    this.ended = new Promise<string>((resolve) => {
+      this.#end = resolve
+    }).finally(() =>
+      rm(this.folder, { recursive: true, force: true, maxRetries: 3 }).catch(() => {}),
+    )
+  }
+
+  /** Resolves when the process answers. Rejects with its errors. */
+  async start({ binary, plan, cluster, output }: Launch): Promise<void> {
+    if (this.#problem !== null) throw new Error(this.#problem)
+    const configs = join(this.folder, 'config')
+    const path = writeConfig(configs, { ...plan.config, cluster })
+    const command = [binary, 'serve', path, '--experimental', '--verbose', '--control-fd=4']
+    const child = spawn('/bin/sh', ['-c', WITH_LIFELINE, this.folder, ...command], {
+      cwd: this.folder,
+      env: { ...childEnvironment(), TZ: 'UTC' },
+      detached: true,
+    })
+    this.#child = child
+    this.#sockets = plan.sockets
+    child.on('error', ({ message }) => this.#end(message))
+    child.once('close', (code, signal) => {
+      child.stdin.destroy()
+      this.#end(
+        this.#problem ?? (output.startErrors || `it ended with ${signal ?? `code ${code}`}`),
+      )
+    })
+    for (const input of [child.stdout, child.stderr]) {
+      createInterface({ input }).on('line', (line) => output.add(line))
+    }
+    const late = setTimeout(
+      () => this.kill(`it did not start within ${START_MS_MAX / 1000} s`),
+      START_MS_MAX,
+    )
+    const started = async (): Promise<null> => {
+      await output.listening
+      await this.ask('/ping')
+      return null
+    }
+    const reason = await Promise.race([started().catch(() => this.ended), this.ended])
+    clearTimeout(late)
+    // The configuration holds the function's secrets.
+    rmSync(configs, { recursive: true, force: true })
+    if (reason !== null) throw new Error(reason)
+    output.started()
+  }
+
+  /** Returns the path of an entry's socket, or null if the function has no such entry. */
+  socketOf(entry: string): string | null {
+    const name = this.#sockets.get(entry)
+    return name === undefined ? null : join(this.folder, name)
+  }
+
+  /** Sends a request to inside/control.ts. Rejects with the text of its error. */
+  ask(path: string, body: string | Uint8Array = ''): Promise<Buffer> {
+    return new Promise((resolve, reject) => {
+      request(
+        { socketPath: join(this.folder, CONTROL_SOCKET), method: 'POST', path, agent: false },
+        (answer) => {
+          buffer(answer).then(
+            (bytes) => (answer.statusCode === 200 ? resolve(bytes) : reject(new Error(`${bytes}`))),
+            reject,
+          )
+        },
+      )
+        .on('error', reject)
+        .end(body)
+    })
+  }
+
+  async residentMb(): Promise<number> {
+    const pid = `${this.#child?.pid}`
+    const kilobytes =
+      process.platform === 'linux'
+        ? /VmRSS:\s*(\d+)/.exec(await readFile(`/proc/${pid}/status`, 'utf8'))?.[1]
+        : (await promisify(execFile)('ps', ['-o', 'rss=', '-p', pid])).stdout
+    return Number(kilobytes) / 1024
+  }
+
+  /** With SIGTERM the process first hands its objects over, and finishes its requests. */
+  kill(problem = '', signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): void {
+    this.#problem ||= problem
+    if (this.#child !== null) return void this.#child.kill(signal)
+    this.#end(this.#problem)
+  }
+}

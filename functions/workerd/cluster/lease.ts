@@ -1,0 +1,90 @@
+/**
+ * The lease under which this host's stateful instances are registered. Other hosts take an instance's objects over once it has ended.
+ *
+ * Example: n1 is cut off, its lease expires, and n2 takes a counter over and increments it. workerd on n1 still has the old value in memory, and
+ * would answer reads with it. So n1 lets an answer out only while the lease cannot have expired: its age counts from when the last successful
+ * renewal was sent. During a slow election the gate only pauses, because a renewal that succeeds proves that nobody has taken over.
+ */
+import type { Client } from '../../../client/client.ts'
+import type { Clock } from '../../../client/coordination/clock.ts'
+import type { Gate } from '../../host/gate.ts'
+
+export interface LeaseParts {
+  readonly client: () => Pick<Client, 'grantLease' | 'keepLease' | 'revokeLease'>
+  readonly ttlMs: number
+  readonly clock: Clock
+}
+
+/** The rest of the TTL is a margin for clock drift. */
+const SAFE_SHARE = 0.9
+const RENEW_SHARE = 0.15
+/** After this many TTLs without a renewal the lease is given up, so that callers get an error. */
+const PATIENCE_TTLS = 3
+
+export class HostLease implements Gate {
+  readonly id: number
+  readonly #parts: LeaseParts
+  readonly #end = new AbortController()
+  readonly #waiters: (() => void)[] = []
+  #ageMs: () => number
+
+  static async grant(parts: LeaseParts): Promise<HostLease> {
+    const ageMs = parts.clock.measure()
+    // All answers pass through this process, so none can leave once it is gone.
+    const { lease } = await parts.client().grantLease(parts.ttlMs, { endsWithProcess: true })
+    return new HostLease(lease, ageMs, parts)
+  }
+
+  private constructor(id: number, ageMs: () => number, parts: LeaseParts) {
+    this.id = id
+    this.#ageMs = ageMs
+    this.#parts = parts
+    void this.#keep()
+  }
+
+  get ended(): AbortSignal {
+    return this.#end.signal
+  }
+
+  get isOpen(): boolean {
+    return !this.ended.aborted && this.#ageMs() < this.#parts.ttlMs * SAFE_SHARE
+  }
+
+  async opened(): Promise<void> {
+    while (!this.isOpen) {
+      this.ended.throwIfAborted()
+      await new Promise<void>((resolve) => this.#waiters.push(resolve))
+    }
+  }
+
+  /** Closes the gate for good, and then lets the other hosts take over. It never rejects. */
+  async release(): Promise<void> {
+    if (this.ended.aborted) return
+    const { client, ttlMs } = this.#parts
+    this.#end.abort(new Error('this node has lost contact with the majority; use another node'))
+    this.#wake()
+    await client()
+      .revokeLease(this.id, { timeoutMs: ttlMs })
+      .catch(() => {})
+  }
+
+  async #keep(): Promise<void> {
+    const { client, ttlMs, clock } = this.#parts
+    while (!this.ended.aborted && this.#ageMs() < PATIENCE_TTLS * ttlMs) {
+      const ageMs = clock.measure()
+      try {
+        await client().keepLease(this.id, { timeoutMs: ttlMs, signal: this.ended })
+        this.#ageMs = ageMs
+        this.#wake()
+      } catch (error) {
+        if ((error as { code?: string }).code === 'not-found') break
+      }
+      await clock.wait(Math.max(0, ttlMs * RENEW_SHARE - ageMs()), this.ended)
+    }
+    await this.release()
+  }
+
+  #wake(): void {
+    for (const wake of this.#waiters.splice(0)) wake()
+  }
+}

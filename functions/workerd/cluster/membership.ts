@@ -1,0 +1,155 @@
+/**
+ * One instance's place in its function's workerd cluster: its address, its registration, and its part in a deploy.
+ *
+ * An RPC call to an object that is moving fails. So for a deploy all hosts start the new version, hold new requests, let the open ones end, stop
+ * the old version, and continue when all objects are released. Each wait is bounded, so that a slow host cannot stop the others.
+ */
+import { connect, type Socket } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { FunctionRecord } from '../../store/record.ts'
+import type { HostLease } from './lease.ts'
+import type { NodeRecords } from './node-records.ts'
+import type { Peers } from './peers.ts'
+import { type Instance, STAGES } from './registry.ts'
+import { openTunnel, randomAddress, type Tunnel } from './tunnel.ts'
+
+const ADDRESS_TRIES_MAX = 100
+const OTHERS_START_MS_MAX = 8000
+const DRAIN_MS_MAX = 2000
+const HOLD_MS_MAX = 8000
+const RETRY_MS = 200
+
+export class Membership {
+  readonly #peers: Peers
+  readonly #records: NodeRecords
+  #instance: Instance
+  #revision = 0
+  #tunnel: Tunnel | null = null
+
+  /** Each membership must `leave`, also if `join` fails. */
+  constructor(peers: Peers, { name, version }: FunctionRecord) {
+    this.#peers = peers
+    this.#records = peers.enter(name)
+    this.#instance = {
+      name,
+      version,
+      member: peers.member,
+      machine: peers.machine,
+      address: '',
+      stage: STAGES.starting,
+    }
+  }
+
+  get lease(): HostLease {
+    return this.#peers.lease
+  }
+
+  /** Whether some machine cannot reach the instance, because another program has its address there. */
+  get isBlocked(): boolean {
+    return this.#peers.blocked.includes(this.#instance.address)
+  }
+
+  /** Registers the instance before its process starts, and returns the address that its peers dial. `peerPort` is where the process listens. */
+  async join(peerPort: Promise<number>): Promise<string> {
+    const peers = this.#peers
+    const { name } = this.#instance
+    const dial = async (): Promise<Socket> =>
+      connect({ host: '127.0.0.1', port: await peerPort, noDelay: true })
+    await peers.expireDead(name)
+    for (let tries = 0; tries < ADDRESS_TRIES_MAX; tries++) {
+      const address = randomAddress()
+      this.#tunnel = await openTunnel(address, dial, this.lease)
+      if (this.#tunnel === null) continue
+      this.#instance = { ...this.#instance, address }
+      if (await this.#announce(STAGES.starting)) {
+        // Once this host sees its own key, it has tunnels to all earlier instances.
+        await peers.until(() => this.#all.some((one) => one.address === address), HOLD_MS_MAX)
+        return address
+      }
+      this.#tunnel.close()
+    }
+    throw new Error(`an instance needs a free loopback port, but ${ADDRESS_TRIES_MAX} were in use`)
+  }
+
+  /** Announces that the process runs. If it replaces one of this host, this waits until the other hosts can switch too. */
+  async ready(): Promise<void> {
+    await this.#announce(STAGES.ready)
+    const hasSuccessor = ({ member }: Instance): boolean =>
+      this.#all.some(
+        (one) =>
+          one.member === member &&
+          one.version >= this.#instance.version &&
+          one.stage >= STAGES.ready,
+      )
+    if (this.#isSuccessor)
+      await this.#peers.until(() => this.#older.every(hasSuccessor), OTHERS_START_MS_MAX)
+  }
+
+  /** Resolves when the process may get its first request. */
+  async predecessorsLeft(): Promise<void> {
+    if (this.#isSuccessor) await this.#peers.until(() => this.#older.length === 0, HOLD_MS_MAX)
+  }
+
+  /** Calls `stop` once no host has an open request to this version, and announces when the objects are released. */
+  async handOver(isDrained: () => boolean, stop: () => void): Promise<void> {
+    const peers = this.#peers
+    const { version, address } = this.#instance
+    try {
+      await peers.until(isDrained, DRAIN_MS_MAX)
+      if (!this.#all.some((one) => one.version > version)) return
+      await this.#announce(STAGES.drained)
+      const isQuiet = (one: Instance): boolean =>
+        one.version > version || one.stage >= STAGES.drained
+      await peers.until(() => this.#all.every(isQuiet), DRAIN_MS_MAX)
+    } finally {
+      stop()
+    }
+    const hasLeft = (): Promise<boolean> =>
+      this.#records.live().then(
+        (records) => records.every((one) => one.address !== address),
+        () => false,
+      )
+    await peers.until(hasLeft, HOLD_MS_MAX)
+    await this.#announce(STAGES.left)
+  }
+
+  /** Call it only after the process has ended, because the other hosts then take its objects over. It never rejects. */
+  async leave(): Promise<void> {
+    const { name, address } = this.#instance
+    while (!this.lease.ended.aborted) {
+      try {
+        await this.#peers.registry.remove(address, this.lease.id)
+        break
+      } catch {
+        await pause(RETRY_MS)
+      }
+    }
+    // The port is freed last, so that no other instance of this host has the address while its key is removed.
+    this.#tunnel?.close()
+    this.#peers.leave(name)
+  }
+
+  get #all(): Instance[] {
+    return this.#peers.instancesOf(this.#instance.name)
+  }
+
+  get #older(): Instance[] {
+    return this.#all.filter(
+      (one) => one.version < this.#instance.version && one.stage < STAGES.left,
+    )
+  }
+
+  get #isSuccessor(): boolean {
+    return this.#older.some(({ member }) => member === this.#instance.member)
+  }
+
+  async #announce(stage: number): Promise<boolean> {
+    const revision = await this.#peers.registry.put(
+      { ...this.#instance, stage },
+      this.lease.id,
+      this.#revision,
+    )
+    this.#revision = revision ?? this.#revision
+    return revision !== null
+  }
+}

@@ -1,0 +1,152 @@
+/** Follows the instances of all hosts, while this host has a stateful one. It keeps a tunnel to each, and expires the records of those that are gone. */
+import { hash } from 'node:crypto'
+import { hostname, networkInterfaces } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
+import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
+import { linkedSignal } from '../../../client/signals.ts'
+import { bucketOf } from '../account.ts'
+import type { NodeLink } from '../node-link.ts'
+import { HostLease } from './lease.ts'
+import { NodeRecords } from './node-records.ts'
+import { type Instance, Registry } from './registry.ts'
+import { openTunnel, type Tunnel } from './tunnel.ts'
+
+/** The lease outlasts a normal election. */
+const LEASE_ELECTIONS = 3
+const LEASE_MS_MIN = 3000
+/** Without any change, records and taken ports are checked at this interval: an instance that lost its lease while starting may write its record late. */
+const RECHECK_MS = 5000
+const RETRY_MS = 100
+const POLL_MS = 10
+
+export class Peers {
+  readonly member: number
+  readonly machine = hash('sha256', JSON.stringify([hostname(), networkInterfaces()]))
+  blocked: readonly string[] = []
+  readonly lease: HostLease
+  readonly registry: Registry
+  readonly #link: NodeLink
+  /** The functions that run here, each with the number of its instances. */
+  readonly #functions = new Map<string, { readonly records: NodeRecords; count: number }>()
+  readonly #tunnels = new Map<string, Tunnel>()
+  #instances: readonly Instance[] = []
+  #unreached: readonly string[] = []
+
+  static async open(link: NodeLink): Promise<Peers> {
+    const { sharedKey, electionMs } = await link.ports()
+    const ttlMs = Math.max(LEASE_MS_MIN, Math.ceil(LEASE_ELECTIONS * electionMs))
+    const { memberId } = await link.admin().status()
+    if (memberId === null)
+      throw new Error('the node must be a member, but has not been admitted yet')
+    const lease = await HostLease.grant({ client: link.admin, ttlMs, clock: SYSTEM_CLOCK })
+    return new Peers(link, memberId, lease, new Registry(link.admin, sharedKey))
+  }
+
+  private constructor(link: NodeLink, member: number, lease: HostLease, registry: Registry) {
+    this.#link = link
+    this.member = member
+    this.lease = lease
+    this.registry = registry
+    void this.#follow()
+  }
+
+  /** Counts an instance of this host. Each call needs one of `leave`. */
+  enter(name: string): NodeRecords {
+    const known = this.#functions.get(name) ?? {
+      records: new NodeRecords(this.#link.admin, bucketOf(name)),
+      count: 0,
+    }
+    known.count++
+    this.#functions.set(name, known)
+    return known.records
+  }
+
+  /** The last instance releases the lease, so that a cluster without stateful functions writes no renewals. */
+  leave(name: string): void {
+    const known = this.#functions.get(name)
+    if (known !== undefined && --known.count === 0) this.#functions.delete(name)
+    if (this.#functions.size === 0) void this.lease.release()
+  }
+
+  instancesOf(name: string): Instance[] {
+    return this.#instances.filter((one) => one.name === name)
+  }
+
+  /** Waits until the condition holds, for at most `limitMs`. */
+  async until(isMet: () => boolean | Promise<boolean>, limitMs: number): Promise<void> {
+    const endMs = performance.now() + limitMs
+    while (!this.lease.ended.aborted && performance.now() < endMs && !(await isMet())) {
+      await pause(POLL_MS)
+    }
+  }
+
+  async expireDead(name: string): Promise<void> {
+    await this.#functions.get(name)?.records.expireAllBut(async () => {
+      const { instances } = await this.registry.list()
+      return instances.filter((one) => one.name === name).map(({ address }) => address)
+    })
+  }
+
+  async #follow(): Promise<void> {
+    let checkedMs = performance.now()
+    const suspect = new Set<string>()
+    while (!this.lease.ended.aborted) {
+      const round = linkedSignal(this.lease.ended)
+      try {
+        const { instances, blocked, revision } = await this.registry.list()
+        this.blocked = blocked
+        const present = new Set(instances.map(routeOf))
+        for (const one of this.#instances) if (!present.has(routeOf(one))) suspect.add(one.name)
+        if (performance.now() - checkedMs >= RECHECK_MS) {
+          for (const name of this.#functions.keys()) suspect.add(name)
+          checkedMs = performance.now()
+          await this.#reportBlocked(instances)
+        }
+        await Promise.allSettled(
+          [...suspect].map((name) => this.expireDead(name).then(() => suspect.delete(name))),
+        )
+        await this.#updateTunnels(instances)
+        this.#instances = instances
+        await Promise.race([
+          this.registry.changed(revision, round.signal),
+          SYSTEM_CLOCK.wait(suspect.size > 0 ? RETRY_MS : RECHECK_MS, round.signal),
+        ])
+      } catch {
+        await pause(RETRY_MS)
+      }
+      round.abort()
+    }
+    await this.#updateTunnels([])
+  }
+
+  /** An address in use is served by another host of this machine, if there is one. Otherwise its instance must move. */
+  async #reportBlocked(instances: readonly Instance[]): Promise<void> {
+    const others = instances.filter(({ member }) => member !== this.member)
+    if (others.some(({ machine }) => machine === this.machine)) return
+    await this.#updateTunnels(instances)
+    const unreached = others.filter((one) => !this.#tunnels.has(routeOf(one)))
+    // A host that is just starting or stopping may have the address without being registered, so only the second failure counts.
+    for (const { address } of unreached) {
+      if (this.#unreached.includes(address)) await this.registry.block(address, this.lease.id)
+    }
+    this.#unreached = unreached.map(({ address }) => address)
+  }
+
+  async #updateTunnels(instances: readonly Instance[]): Promise<void> {
+    const wanted = instances.filter(({ member }) => member !== this.member)
+    for (const [route, tunnel] of this.#tunnels) {
+      if (wanted.some((one) => routeOf(one) === route)) continue
+      tunnel.close()
+      this.#tunnels.delete(route)
+    }
+    for (const instance of wanted.filter((one) => !this.#tunnels.has(routeOf(one)))) {
+      const { member, address } = instance
+      const tunnel = await openTunnel(address, () => this.#link.tunnel(member, address))
+      if (tunnel !== null) this.#tunnels.set(routeOf(instance), tunnel)
+    }
+  }
+}
+
+function routeOf({ member, address }: Instance): string {
+  return `${member} ${address}`
+}

@@ -1,0 +1,124 @@
+/** The configuration of one workerd process. Its paths are relative to the process's private folder, and it listens only on Unix sockets there. */
+import { PEER_HEADER } from '../../caller.ts'
+import type { WorkerdSource } from '../../store/source.ts'
+import type { WorkerdBindings } from '../../store/workerd-bindings.ts'
+import { WORKERD_DATE } from '../binary.ts'
+import type { Struct } from './capnp.ts'
+import { EXTENSION, envOf, frontOf, type Target, type Version } from './env.ts'
+import { outboundNetwork } from './network.ts'
+import { APP, insideCode, ON_DISK, servicesFor, withProps, workflowService } from './services.ts'
+
+export interface Plan {
+  readonly config: Struct
+  /** The name of the socket for each entry: `default`, an exported entrypoint, or `queueEntry(NAME)`. */
+  readonly sockets: ReadonlyMap<string, string>
+  /** What the host serves on HOST_SOCKET, by the name in TARGET_HEADER or in a CONNECT request. */
+  readonly targets: ReadonlyMap<string, Target>
+}
+
+export const FOLDERS = { assets: 'assets', objects: 'objects', cache: 'cache' } as const
+export const HOST_SOCKET = 'host'
+/** workerd overwrites this header, so a function cannot reach the target of a binding that it lacks. */
+export const TARGET_HEADER = 'x-raft-p2p-target'
+/** A CONNECT request for this host opens an RPC connection to an entry. */
+export const RPC_HOST = 'rpc'
+/** The first socket leads to inside/control.ts. */
+export const CONTROL_SOCKET = 's0'
+
+/** workerd takes the scheme of `request.url` from this header, and removes it. */
+export const SCHEME_HEADER = 'x-raft-p2p-scheme'
+
+const HTTP = { forwardedProtoHeader: SCHEME_HEADER }
+
+export function queueEntry(queue: string): string {
+  return `:queue ${queue}`
+}
+
+/** `assetSettings` come from `writeAssets`. */
+export function planOf(version: Version, source: WorkerdSource, assetSettings: string): Plan {
+  const bindings = version.bindings.workerd as WorkerdBindings
+  const targets = new Map<string, Target>()
+  const env = envOf(version, (target) => {
+    const name = `host-${targets.size}`
+    targets.set(name, target)
+    return name
+  })
+  const classes = [...bindings.classes, ...bindings.workflows].map(({ className }) => className)
+  const entrypoints = source.exports.filter((name) => name !== 'default' && !classes.includes(name))
+  const entries = [
+    [':control', 'control'] as const,
+    ['default', frontOf(version)] as const,
+    ...entrypoints.map((entrypoint) => [entrypoint, { name: APP, entrypoint }] as const),
+    ...bindings.consumers.map(
+      ({ queue }) => [queueEntry(queue), withProps('queues', { queue })] as const,
+    ),
+  ]
+  const assets = {
+    name: 'assets',
+    assets: { path: FOLDERS.assets, config: assetSettings, userWorker: APP },
+  }
+  const config = {
+    logging: { structuredLogging: true },
+    extensions: [
+      { modules: [{ name: EXTENSION, internal: true, esModule: insideCode('extension') }] },
+    ],
+    services: [
+      { name: APP, worker: { ...codeOf(source), ...settingsOf(version, bindings), bindings: env } },
+      { name: 'internet', network: outboundNetwork() },
+      { name: 'do-storage', disk: { path: FOLDERS.objects, writable: true } },
+      { name: 'cache', cache: { path: FOLDERS.cache } },
+      ...(version.bindings.assets === null ? [] : [assets]),
+      ...servicesFor(bindings),
+      ...[...targets.keys()].map(hostService),
+    ],
+    sockets: entries.map(([, service], at) => ({
+      name: `s${at}`,
+      address: `unix:s${at}`,
+      http: { ...HTTP, cfBlobHeader: PEER_HEADER, capnpConnectHost: RPC_HOST },
+      service,
+    })),
+  }
+  return { config, targets, sockets: new Map(entries.map(([entry], at) => [entry, `s${at}`])) }
+}
+
+function codeOf({ modules }: WorkerdSource): Struct {
+  if (modules[0]?.type === 'serviceWorkerScript') return { serviceWorkerScript: modules[0].content }
+  return {
+    modules: modules.map(({ name, type, content }) => ({
+      name,
+      [type]: type === 'data' || type === 'wasm' ? Buffer.from(content, 'base64') : content,
+    })),
+  }
+}
+
+function settingsOf({ bindings }: Version, { classes, workflows }: WorkerdBindings): Struct {
+  const engine = {
+    actorClass: { name: 'workflows', entrypoint: 'Engine' },
+    workflows: workflows.map(({ name, className }) => ({
+      name,
+      className,
+      bindingService: workflowService(name),
+    })),
+  }
+  return {
+    compatibilityDate: bindings.compatibility?.date ?? WORKERD_DATE,
+    compatibilityFlags: bindings.compatibility?.flags,
+    cacheApiOutbound: 'cache',
+    ...ON_DISK,
+    durableObjectNamespaces: classes.map(({ className, storageKey, hasSql }) => ({
+      className,
+      uniqueKey: `class-${storageKey}`,
+      enableSql: hasSql,
+    })),
+    workflowsEngine: workflows.length > 0 ? engine : undefined,
+  }
+}
+
+function hostService(name: string): Struct {
+  const http = {
+    ...HTTP,
+    capnpConnectHost: name,
+    injectRequestHeaders: [{ name: TARGET_HEADER, value: name }],
+  }
+  return { name, external: { address: `unix:${HOST_SOCKET}`, http } }
+}

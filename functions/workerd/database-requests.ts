@@ -1,0 +1,160 @@
+/**
+ * Carries the requests of `raft-p2p d1` from any machine to a host that runs the function. The request and its answer are objects in the function's
+ * bucket, so they may be large. An encrypted key under the command's lease announces each step, and the host that changes it first runs the request.
+ */
+import { hash, randomUUID } from 'node:crypto'
+import { CommandError } from '../../base/command-error.ts'
+import { encodeJson } from '../../base/json.ts'
+import type { Client, WatchEvent } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { type Access, grantLease, keepLease } from '../host/access.ts'
+import { decrypt, encrypt } from '../store/cipher.ts'
+import { decodeRecordText, FUNCTIONS_PREFIX } from '../store/record.ts'
+import { bucketOf } from './account.ts'
+import type { Functions } from './bindings/server.ts'
+import { getFile, type Path, putFile } from './files.ts'
+
+export type DatabaseRequest =
+  /** It answers with the columns and rows of the last statement. */
+  | { readonly type: 'execute'; readonly sql: string }
+  /** It answers with the names of the applied migrations. */
+  | { readonly type: 'applied'; readonly table: string }
+  /** It answers with false if the migration was applied before. */
+  | {
+      readonly type: 'migrate'
+      readonly table: string
+      readonly name: string
+      readonly sql: string
+    }
+  | { readonly type: 'export' }
+
+export interface Database {
+  /** The name of its function. */
+  readonly name: string
+  readonly database: string
+}
+
+type Step =
+  | ({ readonly type: 'asked'; readonly lease: number; readonly digest: string } & Database)
+  | { readonly type: 'taken' | 'answered' }
+  | { readonly type: 'failed'; readonly message: string }
+
+export const REQUESTS_PREFIX = `${FUNCTIONS_PREFIX}.requests/`
+
+/** Runs a request at most once, and returns its answer. It fails if no host takes it within `waitMs`. */
+export async function askDatabase(
+  access: Access,
+  target: Database,
+  request: DatabaseRequest,
+  waitMs: number,
+): Promise<Buffer> {
+  const { client, adminToken } = access
+  const key = REQUESTS_PREFIX + randomUUID()
+  const path = pathOf(target, key)
+  const bytes = encodeJson(request)
+  const lease = await grantLease(client)
+  const end = new AbortController()
+  keepLease(client, lease, end.signal).catch(() => end.abort())
+  try {
+    await putFile(client, path, bytes)
+    const asked: Step = { type: 'asked', ...target, lease, digest: hash('sha256', bytes) }
+    const { revision } = await client.put(key, encrypt(asked, key, adminToken), { lease })
+    const withdraw = setTimeout(
+      () => client.cas(key, { revision }, null).catch(() => end.abort()),
+      waitMs,
+    )
+    await untilAnswered(
+      client.watch({ key }, { from: revision + 1, signal: end.signal }),
+      adminToken,
+      target,
+    ).finally(() => clearTimeout(withdraw))
+    return await getFile(client, path)
+  } finally {
+    end.abort()
+    await Promise.allSettled([client.revokeLease(lease), remove(client, path)])
+  }
+}
+
+async function untilAnswered(
+  events: AsyncIterable<WatchEvent>,
+  adminToken: string,
+  { name }: Database,
+): Promise<void> {
+  let isTaken = false
+  for await (const event of events) {
+    const step = stepIn(event, adminToken)
+    if (step?.type === 'answered') return
+    if (step?.type === 'failed') throw new CommandError('command-failed', step.message)
+    if (step === undefined) break
+    isTaken = true
+  }
+  throw isTaken
+    ? new CommandError(
+        'unreachable',
+        'the node that ran the request was lost, and the request may have been applied',
+      )
+    : new CommandError(
+        'timeout',
+        `a database needs a node that runs ${name}, but none took the request`,
+        `See why: raft-p2p functions logs ${name}`,
+      )
+}
+
+export interface Answerer {
+  readonly access: Access
+  /** The host's lease. While the request runs its key is under that lease, so the command notices if the host is lost. */
+  readonly lease: number
+  /** Opens another connection, so that a large transfer does not delay a takeover. */
+  readonly connect: () => Promise<Client>
+  readonly functions: Functions
+}
+
+/** Handles a watch event under REQUESTS_PREFIX. */
+export async function answerRequest(
+  event: WatchEvent,
+  { access, lease, connect, functions }: Answerer,
+): Promise<void> {
+  const { client, adminToken } = access
+  const asked = stepIn(event, adminToken)
+  if (asked?.type !== 'asked') return
+  const owner = functions.get(asked.name)
+  // A host on which the function does not start leaves the request to the others.
+  if (!(await owner?.wake((process) => 'askDatabase' in process).catch(() => false))) return
+  const key = decodeRecordText(event.key)
+  const path = pathOf(asked, key)
+  const sealed = (step: Step): string => encrypt(step, key, adminToken)
+  const { succeeded } = await client.txn({
+    if: [[key, 'revision', '=', event.revision]],
+    do: [['put', key, sealed({ type: 'taken' }), { lease }]],
+  })
+  if (!succeeded) return
+  const run = async (own: Client): Promise<Step> => {
+    const request = await getFile(own, path)
+    if (hash('sha256', request) !== asked.digest)
+      throw new Error(`${path.bucket}/${path.key} was changed by another client`)
+    const answer = await owner?.wake((process) => process.askDatabase?.(asked.database, request))
+    if (answer === undefined)
+      throw new Error(`${asked.name} has stopped on this node, and nothing was changed: try again`)
+    await putFile(own, path, answer)
+    return { type: 'answered' }
+  }
+  const outcome = await connect()
+    .then((own) => run(own).finally(() => own.close()))
+    .catch(({ message }: Error): Step => ({ type: 'failed', message }))
+  // The put fails if the command has ended meanwhile.
+  await client
+    .put(key, sealed(outcome), { lease: asked.lease })
+    .catch(() => Promise.all([client.delete(key), remove(client, path)]))
+}
+
+function stepIn({ key, value }: WatchEvent, adminToken: string): Step | undefined {
+  return decrypt(decodeRecordText(value), decodeRecordText(key), adminToken) as Step | undefined
+}
+
+function pathOf({ name }: Database, key: string): Path {
+  return { bucket: bucketOf(name), key: `requests/${key.slice(REQUESTS_PREFIX.length)}` }
+}
+
+function remove(client: Client, { bucket, key }: Path): Promise<unknown> {
+  return askFiles(client, 'remove', { bucket, keys: [key] })
+}

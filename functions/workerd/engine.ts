@@ -1,0 +1,111 @@
+/** What the workerd processes of one host share, and the steps that start one. */
+import { createHmac } from 'node:crypto'
+import { join } from 'node:path'
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { onAbort } from '../../client/signals.ts'
+import { loadBlob } from '../store/blobs.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import type { WorkerdSource } from '../store/source.ts'
+import { isStateful } from '../store/workerd-bindings.ts'
+import { bucketOf, userOf } from './account.ts'
+import { findWorkerd } from './binary.ts'
+import { type Functions, serveBindings } from './bindings/server.ts'
+import type { WorkerdChild } from './child.ts'
+import { Membership } from './cluster/membership.ts'
+import { Peers } from './cluster/peers.ts'
+import { writeAssets } from './config/assets.ts'
+import type { Struct } from './config/capnp.ts'
+import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
+import { NodeLink } from './node-link.ts'
+import type { Output } from './output.ts'
+
+export class WorkerdEngine {
+  readonly #link: NodeLink
+  readonly #functions: Functions
+  #peers: Promise<Peers> | null = null
+
+  /** `admin` returns the host's current connection. */
+  constructor(admin: () => Client, functions: Functions) {
+    this.#link = new NodeLink(admin)
+    this.#functions = functions
+  }
+
+  /** Starts the process, and returns its membership if it is stateful. After a failure the caller must kill the child, which frees all that was opened. */
+  async start(
+    child: WorkerdChild,
+    record: FunctionRecord,
+    source: WorkerdSource,
+    output: Output,
+  ): Promise<Membership | null> {
+    const binary = findWorkerd()
+    if (binary instanceof Error) throw binary
+    const { name, bindings } = record
+    const link = this.#link
+    const assetSettings =
+      bindings.assets &&
+      (await writeAssets(join(child.folder, FOLDERS.assets), bindings.assets, (id) =>
+        loadBlob(link.admin(), name, id),
+      ))
+    const plan = planOf(record, source, assetSettings ?? '')
+    await link.ports()
+    const membership = isStateful(bindings.workerd) ? await this.#membershipOf(record, child) : null
+    const close = await serveBindings(join(child.folder, HOST_SOCKET), {
+      name,
+      targets: plan.targets,
+      functions: this.#functions,
+      gate: membership?.lease,
+      openClient: () => link.clientOf(name),
+      log: output.printed,
+    })
+    void child.ended.then(close)
+    const cluster =
+      membership === null
+        ? undefined
+        : await this.#clusterOf(name, await membership.join(output.peerPort))
+    await child.start({ binary, plan, cluster, output })
+    await membership?.ready()
+    return membership
+  }
+
+  /** Lets the other hosts take over at once. */
+  async close(): Promise<void> {
+    await this.#peers?.then(
+      ({ lease }) => lease.release(),
+      () => {},
+    )
+  }
+
+  async #membershipOf(record: FunctionRecord, child: WorkerdChild): Promise<Membership> {
+    const forget = (): void => {
+      this.#peers = null
+    }
+    if (this.#peers === null) {
+      this.#peers = Peers.open(this.#link)
+      this.#peers.then(({ lease }) => onAbort(lease.ended, forget), forget)
+    }
+    const membership = new Membership(await this.#peers, record)
+    const cancel = onAbort(membership.lease.ended, () =>
+      child.kill("this node's lease has ended, so other nodes take its objects over"),
+    )
+    void child.ended.then(cancel).then(() => membership.leave())
+    return membership
+  }
+
+  async #clusterOf(name: string, advertise: string): Promise<Struct> {
+    const { s3, sharedKey } = await this.#link.ports()
+    const { head } = await askFiles(this.#link.admin(), 'credentials', { user: userOf(name) })
+    return {
+      bucket: `s3://${bucketOf(name)}`,
+      bucketOptions: [
+        `aws_endpoint=http://127.0.0.1:${s3}`,
+        'aws_region=auto',
+        `aws_access_key_id=${head.accessKey}`,
+        `aws_secret_access_key=${head.secretKey}`,
+      ],
+      address: '127.0.0.1:0',
+      advertise,
+      key: createHmac('sha256', sharedKey).update(name).digest('hex'),
+    }
+  }
+}

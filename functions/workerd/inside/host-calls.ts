@@ -1,0 +1,114 @@
+/** Runs inside workerd, and sends the calls of `env.kv` to the host (bindings/client-calls.ts). */
+import type { Held } from '../../../client/client.ts'
+import { RaftError } from '../../../protocol/errors.ts'
+import {
+  type FromHost,
+  lineOf,
+  type Method,
+  messageIn,
+  OPTIONS_AT,
+  type ToHost,
+} from '../bindings/call-messages.ts'
+
+export interface Host {
+  readonly fetch: typeof fetch
+}
+export type Work = (held: Held) => unknown
+
+/** Calls a method. If the host grants a lock, `work` runs under it. */
+export async function call(
+  host: Host,
+  method: Method,
+  args: unknown[],
+  work?: Work,
+): Promise<unknown> {
+  const id = crypto.randomUUID()
+  const lost = new AbortController()
+  let working: Promise<unknown> | undefined
+  let result: unknown
+  try {
+    for await (const { type, value } of exchange(host, { type: 'call', id, method, args })) {
+      if (type === 'result') result = value
+      if (type === 'lost') lost.abort(value)
+      if (type === 'rethrow') await working
+      if (type !== 'work') continue
+      working = (async () => work?.({ ...(value as Held), signal: lost.signal }))()
+      void working.then(
+        (returned) => tell(host, { type: 'returned', id, value: returned }),
+        (error) => tell(host, { type: 'threw', id, value: `${error?.message ?? error}` }),
+      )
+    }
+    return result
+  } finally {
+    if (working !== undefined) lost.abort()
+  }
+}
+
+export async function* iterate(
+  host: Host,
+  method: Method,
+  args: unknown[],
+): AsyncGenerator<unknown> {
+  for await (const { type, value } of exchange(host, {
+    type: 'iterate',
+    id: crypto.randomUUID(),
+    method,
+    args,
+  })) {
+    if (type === 'item') yield value
+  }
+}
+
+async function* exchange(
+  host: Host,
+  request: Extract<ToHost, { method: string }>,
+): AsyncGenerator<FromHost> {
+  const { signal } = (request.args[OPTIONS_AT[request.method]] ?? {}) as { signal?: AbortSignal }
+  if (signal?.aborted) {
+    const message = 'the call was aborted by its "signal"'
+    throw new RaftError({
+      code: 'aborted',
+      message,
+      retriable: false,
+      maybeApplied: false,
+      cause: signal.reason,
+    })
+  }
+  const abort = (): void => tell(host, { type: 'abort', id: request.id })
+  const response = await send(host, request)
+  if (!response.ok) throw new Error(await response.text())
+  // The host knows the call only now, so an earlier abort would not have found it.
+  if (signal?.aborted) abort()
+  signal?.addEventListener('abort', abort)
+  try {
+    for await (const line of linesOf(response)) {
+      const message = messageIn(line) as FromHost
+      if (message.type === 'error') throw message.value
+      yield message
+    }
+  } finally {
+    signal?.removeEventListener('abort', abort)
+  }
+}
+
+async function* linesOf({ body }: Response): AsyncGenerator<string> {
+  const decoder = new TextDecoder()
+  let rest = ''
+  for await (const bytes of body as unknown as AsyncIterable<Uint8Array>) {
+    const lines = decoder.decode(bytes, { stream: true }).split('\n')
+    lines[0] = rest + lines[0]
+    rest = lines.pop() ?? ''
+    yield* lines
+  }
+}
+
+function send(host: Host, message: ToHost): Promise<Response> {
+  return host.fetch('http://host/', { method: 'POST', body: lineOf(message) })
+}
+
+/** If the host is gone, the call's own stream fails too. */
+function tell(host: Host, message: ToHost): void {
+  send(host, message)
+    .then((response) => response.arrayBuffer())
+    .catch(() => {})
+}

@@ -1,0 +1,26 @@
+/** Splits SQL into statements, because workerd limits the whole text of a call to 100 kB. */
+
+/** Matches a comment, a quoted text or name, a word, or any other character. An unclosed quote is left for SQLite to refuse. */
+const TOKEN = /(--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$]+|\S/g
+const TRIGGER = /^(EXPLAIN )?CREATE (TEMP |TEMPORARY )?TRIGGER\b/i
+
+/** As in `sqlite3_complete`, a trigger ends only with `; END ;`. */
+export function* statementsOf(text: string): Generator<string> {
+  let tokens: string[] = []
+  let [start, end] = [0, 0]
+  for (const { 0: token, 1: comment, index } of text.matchAll(TOKEN)) {
+    if (comment !== undefined) continue
+    if (token === ';' && isComplete(tokens)) {
+      if (tokens.length > 0) yield text.slice(start, end)
+      tokens = []
+      continue
+    }
+    if (tokens.push(token) === 1) start = index
+    end = index + token.length
+  }
+  if (tokens.length > 0) yield text.slice(start, end)
+}
+
+function isComplete(tokens: readonly string[]): boolean {
+  return !TRIGGER.test(tokens.slice(0, 4).join(' ')) || /^;END$/i.test(tokens.slice(-2).join(''))
+}

@@ -1,0 +1,80 @@
+/** Turns what workerd prints into the lines of a function's log: without secrets and workerd's own chatter, and with stack traces that name source files. */
+import { decodeJsonObject } from '../../base/json.ts'
+import { redactorOf } from '../host/redaction.ts'
+import type { Variables } from '../store/record.ts'
+import type { Source } from '../store/source.ts'
+import { SourceLookup } from '../worker/source-lookup.ts'
+
+import { CONTROL_SOCKET } from './config/config.ts'
+
+const START_ERROR_LINES_MAX = 20
+const LOCATION = /(?:file:\/\/\/bundle\/)?([^\s()]+):(\d+):(\d+)(?=\)?$)/
+
+export class Output {
+  readonly redact: (text: string) => string
+  readonly printed: (line: string) => void
+  readonly #main: string | undefined
+  readonly #sourceMap: string | null
+  #lookup: SourceLookup | undefined
+  #listensForPeers = (_port: number): void => {}
+  readonly peerPort = new Promise<number>((resolve) => {
+    this.#listensForPeers = resolve
+  })
+  #listens = (): void => {}
+  /** Resolves when the process has loaded the code, and listens. */
+  readonly listening = new Promise<void>((resolve) => {
+    this.#listens = resolve
+  })
+  #startErrors: string[] | null = []
+
+  constructor({ sourceMap, workerd }: Source, secrets: Variables, printed: (line: string) => void) {
+    this.redact = redactorOf(secrets)
+    this.printed = printed
+    this.#main = workerd?.modules[0]?.name
+    this.#sourceMap = sourceMap
+  }
+
+  /** The errors of a process that has not started. */
+  get startErrors(): string {
+    return this.#startErrors?.slice(0, START_ERROR_LINES_MAX).join('\n') ?? ''
+  }
+
+  started(): void {
+    this.#startErrors = null
+  }
+
+  add(raw: string): void {
+    const entry = decodeJsonObject(Buffer.from(raw)) ?? {}
+    if (entry.event === 'listen' && entry.socket === CONTROL_SOCKET) this.#listens()
+    if (entry.event === 'listen-cluster') return this.#listensForPeers(Number(entry.port))
+    if (entry.event === 'listen') return
+    // A service worker prints plain lines, which may happen to be JSON.
+    const {
+      level = 'error',
+      source,
+      message = raw,
+    } = 'timestamp' in entry ? entry : ({} as typeof entry)
+    const shown = source === undefined ? `${message}` : ownMessage(`${message}`, level)
+    for (const text of shown === null ? [] : this.redact(shown).split('\n')) {
+      const line = /^\s+at /.test(text) ? this.#mapped(text) : text
+      if (level === 'error') this.#startErrors?.push(line)
+      this.printed(line)
+    }
+  }
+
+  #mapped(frame: string): string {
+    return frame.replace(LOCATION, (all, file, line, column) => {
+      if (file !== this.#main || this.#sourceMap === null) return all
+      this.#lookup ??= new SourceLookup(this.#sourceMap)
+      return this.#lookup.find(Number(line), Number(column)) ?? all
+    })
+  }
+}
+
+/** Returns what concerns the user in one of workerd's own messages, or null. It reports an exception three times, and only once with its stack. */
+function ownMessage(message: string, level: unknown): string | null {
+  const exception = /^uncaught exception; source = (.*?); (?:stack|exception) = /.exec(message)
+  if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`
+  if (level === 'info' || /^Uncaught exception: .*\bjsg\./.test(message)) return null
+  return message.replace(/\nstack: .*/g, '')
+}

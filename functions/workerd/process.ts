@@ -1,0 +1,191 @@
+/** One version of a function on workerd, as the host sees it. workerd limits neither time nor memory, so a hung or oversized process is killed here. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { connect } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { splice } from '../../base/streams.ts'
+import { markCaller, PEER_HEADER, type Trust } from '../caller.ts'
+import { Forwarder, refuse } from '../host/forward.ts'
+import { gated } from '../host/gate.ts'
+import type { Running, RunningEvents } from '../host/running.ts'
+import { Watchdog } from '../host/watchdog.ts'
+import { refuseOn } from '../http-server.ts'
+import type { FunctionEvent } from '../messages.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import type { Source, WorkerdSource } from '../store/source.ts'
+import { WorkerdChild } from './child.ts'
+import type { Membership } from './cluster/membership.ts'
+import { RPC_HOST, SCHEME_HEADER, TARGET_HEADER } from './config/config.ts'
+import type { WorkerdEngine } from './engine.ts'
+import { Output } from './output.ts'
+
+export interface WorkerdProcessParts extends RunningEvents {
+  readonly engine: WorkerdEngine
+  readonly record: FunctionRecord
+  readonly source: Source
+  readonly trust: Trust
+}
+
+/** It is twice the built-in engine's limit, because workerd holds a whole database in memory while it writes its snapshot. */
+const MEMORY_MB_MAX = 1024
+/** workerd does not report `waitUntil`, so a retired process stays for as long as that may take. */
+const WAIT_UNTIL_MS = 30_000
+/** The calls inside an RPC connection cannot be counted. They get this long before their caller must connect to the new version. */
+const RPC_GRACE_MS = 1000
+
+export class WorkerdProcess implements Running {
+  readonly ready: Promise<void>
+  readonly ended: Promise<string>
+  readonly #child = new WorkerdChild()
+  readonly #watchdog = new Watchdog()
+  readonly #output: Output
+  readonly #trust: Trust
+  readonly #idle: RunningEvents['idle']
+  readonly #forwarders = new Map<string, Forwarder>()
+  readonly #rpcSockets = new Set<Duplex>()
+  #membership: Membership | null = null
+  /** While the version before hands its objects over, work waits for this. */
+  #held: Promise<void> | null = null
+  /** A deploy waits for requests and events, but not for WebSockets and RPC connections, which may never end. */
+  readonly #open = { requests: 0, sockets: 0 }
+  #usedMs: number | null = null
+  #isRetired = false
+
+  constructor({ engine, record, source, trust, printed, idle }: WorkerdProcessParts) {
+    this.#output = new Output(source, record.secrets, printed)
+    this.#trust = trust
+    this.#idle = idle
+    this.ended = this.#child.ended
+    this.ready = engine
+      .start(this.#child, record, source.workerd as WorkerdSource, this.#output)
+      .then((membership) => {
+        this.#membership = membership
+        this.#watchdog.watch(this, () => this.#check())
+        this.#held = Promise.resolve(membership?.predecessorsLeft()).then(() => {
+          this.#held = null
+        })
+      })
+    this.ready.catch(() => this.kill())
+  }
+
+  request(incoming: IncomingMessage, outgoing: ServerResponse, entry?: string): void {
+    const forwarder = this.#forwarderFor(incoming, entry)
+    if (forwarder === null) return refuse(outgoing, 502, missing(entry))
+    this.#work('requests', (done) =>
+      incoming.socket.destroyed ? done() : forwarder.request(incoming, outgoing, done),
+    )
+  }
+
+  upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, entry?: string): void {
+    const forwarder = this.#forwarderFor(incoming, entry)
+    if (forwarder === null) return refuseOn(socket, 502, missing(entry))
+    this.#work('sockets', (done) =>
+      socket.destroyed ? done() : forwarder.upgrade(incoming, socket, head, done),
+    )
+  }
+
+  connect(socket: Duplex, head: Buffer, entry: string): void {
+    const path = this.#child.socketOf(entry)
+    if (path === null) throw new Error(missing(entry))
+    this.#rpcSockets.add(socket.once('close', () => this.#rpcSockets.delete(socket)))
+    this.#work('sockets', (done) => {
+      const hop = connect(path).once('close', done)
+      hop.write(`CONNECT ${RPC_HOST} HTTP/1.1\r\n\r\n`)
+      hop.write(head)
+      splice(socket, hop, this.#membership ? gated(this.#membership.lease) : undefined)
+    })
+  }
+
+  askDatabase(database: string, request: Uint8Array): Promise<Uint8Array> {
+    return this.#ask(`/d1?name=${encodeURIComponent(database)}`, request)
+  }
+
+  run({ event, about }: FunctionEvent): Promise<string | null> {
+    return this.#ask(`/${event}`, JSON.stringify(about))
+      .then(
+        () => null,
+        ({ message }: Error) => this.#output.redact(message),
+      )
+      .finally(this.#watchdog.limitEvent(event))
+  }
+
+  retire(): void {
+    if (this.#isRetired) return
+    this.#isRetired = true
+    for (const socket of this.#rpcSockets) setTimeout(() => socket.destroy(), RPC_GRACE_MS).unref()
+    if (this.#membership === null) return this.#check()
+    this.#membership
+      .handOver(
+        () => this.#open.requests === 0,
+        () => this.#child.kill('', 'SIGTERM'),
+      )
+      // If a stage cannot be announced, the other hosts continue after their time limit.
+      .catch(() => {})
+  }
+
+  limit(durationMs: number, problem: string): () => void {
+    return this.#watchdog.limit(durationMs, problem)
+  }
+
+  kill(problem = ''): void {
+    this.#child.kill(problem)
+  }
+
+  async #ask(path: string, body: string | Uint8Array): Promise<Uint8Array> {
+    const done = await new Promise<() => void>((resolve) => this.#work('requests', resolve))
+    return this.#child
+      .ask(path, body)
+      .finally(done)
+      .finally(() => this.#membership?.lease.opened())
+  }
+
+  #work(kind: 'requests' | 'sockets', begin: (done: () => void) => void): void {
+    this.#open[kind]++
+    const done = (): void => {
+      this.#open[kind]--
+      this.#usedMs = this.#watchdog.nowMs
+    }
+    if (this.#held === null) begin(done)
+    else void this.#held.then(() => begin(done)).catch(done)
+  }
+
+  /** A request from another function keeps the caller and the scheme that this function has given it. */
+  #forwarderFor(incoming: IncomingMessage, entry: string | undefined): Forwarder | null {
+    if (entry === undefined) {
+      markCaller(incoming, this.#trust)
+      incoming.headers[SCHEME_HEADER] = incoming.headers['x-forwarded-proto']
+    }
+    const name = entry ?? 'default'
+    const known = this.#forwarders.get(name)
+    if (known !== undefined) return known
+    const path = this.#child.socketOf(name)
+    if (path === null) return null
+    const forwarder = new Forwarder({
+      target: { path },
+      gate: this.#membership?.lease,
+      dropped: [SCHEME_HEADER, TARGET_HEADER],
+      added: ({ headers, httpVersion }) => [
+        ...[SCHEME_HEADER, `${headers[SCHEME_HEADER]}`],
+        ...[PEER_HEADER, `{"httpProtocol":"HTTP/${httpVersion}"}`],
+      ],
+    })
+    this.#forwarders.set(name, forwarder)
+    return forwarder
+  }
+
+  #check(): void {
+    const ignore = (): void => {}
+    this.#child.ask('/ping').then(() => this.#watchdog.heard(), ignore)
+    this.#child.residentMb().then((sizeMb) => {
+      if (sizeMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB of memory`)
+    }, ignore)
+    if (this.#membership?.isBlocked) this.kill('its loopback port is in use on another machine')
+    if (this.#membership !== null || this.#open.requests + this.#open.sockets > 0) return
+    const idleMs = this.#watchdog.nowMs - (this.#usedMs ?? 0)
+    if (!this.#isRetired) this.#idle(idleMs, this.#usedMs !== null)
+    else if (this.#usedMs === null || idleMs >= WAIT_UNTIL_MS) this.kill()
+  }
+}
+
+function missing(entry: string | undefined): string {
+  return `the binding needs the entrypoint ${entry}, but the function does not export it`
+}

@@ -57,9 +57,9 @@ export class ByteWriter {
       return
     }
     const fitsSpare = capacityBytes >= OWN_BUFFER_BYTES_MIN && capacityBytes <= SPARE_BYTES_MAX
-    const spare = fitsSpare ? spares.pop() : undefined
-    this.#bytes =
-      spare !== undefined && spare.length >= capacityBytes ? spare : new Uint8Array(capacityBytes)
+    // A spare that is too small stays in the pool, or the next small writer would have to allocate and grow its own buffer.
+    const hasSpare = fitsSpare && (spares.at(-1)?.length ?? 0) >= capacityBytes
+    this.#bytes = hasSpare ? (spares.pop() as Uint8Array) : new Uint8Array(capacityBytes)
   }
 
   get length(): number {

@@ -428,11 +428,16 @@ export class AppliedState {
       if (commands.length >= PREFETCHED_MIN) {
         this.#machine.prefetch?.(commands.map((command) => command?.operation ?? NOTHING))
       }
-      for (const command of commands) {
+      // In a generator, `for of` would allocate a result for each command.
+      for (let at = 0; at < commands.length; at++) {
+        const command = commands[at] ?? null
         // `Sessions.apply` and `IdempotencyKeys.apply` cannot yield. So a sliced operation runs first, and their callback only returns its result.
         const slices = command && this.#slicesOf(command)
-        const result = slices && (yield* slices)
-        outcomes.push(this.#applyCommand(command, result === null ? this.#run : () => result))
+        if (slices === null) outcomes.push(this.#applyCommand(command, this.#run))
+        else {
+          const result = yield* slices
+          outcomes.push(this.#applyCommand(command, () => result))
+        }
       }
       if (commands.length < GROUP_SIZE) return outcomes
     }

@@ -305,17 +305,17 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'the machine is not deterministic',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) {\n',
+    find: '      for (let at = 0; at < commands.length; at++) {\n',
     replace:
-      '      for (const command of commands) {\nif (Math.random() < 0.001 && outcomes.push(NOTHING)) continue\n',
+      '      for (let at = 0; at < commands.length; at++) {\nif (Math.random() < 0.001 && outcomes.push(NOTHING)) continue\n',
     breaks: 'rule 13',
   },
   {
     name: 'only half of the commands of an entry run',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) {\n',
+    find: '      for (let at = 0; at < commands.length; at++) {\n',
     replace:
-      'for (const command of commands.map((one, at) => (2 * at > commands.length ? commands[0] : one))) {\n',
+      'for (let at = 0; at < commands.length; at++) {\nif (2 * at > commands.length) commands[at] = commands[0]\n',
     breaks: 'rule 13',
   },
   {
@@ -329,18 +329,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'two writes in one entry share a revision',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) {\n',
+    find: '      for (let at = 0; at < commands.length; at++) {\n',
     replace:
-      '      for (const command of commands) {\nif (outcomes.length > 0) this.#machine.skip?.(-1)\n',
+      '      for (let at = 0; at < commands.length; at++) {\nif (outcomes.length > 0) this.#machine.skip?.(-1)\n',
     breaks: 'rule 14',
     check: 'answers',
   },
   {
     name: 'two sessions that are opened in one entry share an id',
     file: 'node/state/applied-state.ts',
-    find: '      for (const command of commands) {\n',
+    find: '      for (let at = 0; at < commands.length; at++) {\n',
     replace:
-      'for (const [at, command] of commands.entries()) {\nif (command?.kind === "openSession" && commands[at - 1]?.kind === command.kind) this.#sessions.skip(-1)\n',
+      'for (let at = 0; at < commands.length; at++) {\nif (commands[at]?.kind === "openSession" && commands[at - 1]?.kind === "openSession") this.#sessions.skip(-1)\n',
     breaks: 'rule 10',
   },
   {

@@ -2,13 +2,18 @@
  * Encodes a response that has LongLists in its repeated fields, part by part, to the same bytes as codec.ts would give for the whole. The protobuf
  * library encodes every field and chunk. This file only writes the nesting around them.
  */
-import protobuf, { type Field, type Type } from 'protobufjs'
+import protobuf, { type Field, type Type, type Writer } from 'protobufjs'
 import { invariant } from '../../../base/pure/assert.ts'
 import { LongList } from '../../../base/pure/long-list.ts'
 import type { Parts } from '../requests/long-reads.ts'
 import { jsonOf, PREFIX_BYTES } from './codec.ts'
 
 const LENGTH_DELIMITED = 2
+/** A writer that has encoded more than this is not kept. */
+const KEPT_BYTES_MAX = 2 * 1024 * 1024
+
+/** One writer serves all pieces, because a new one allocates three times the size of a large value as it grows. Only copies of its bytes leave it. */
+let idleWriter: Writer | null = null
 
 /** Yields a message with gRPC's prefix. Protobuf puts each length before its content, so the lists are encoded twice: first only to be measured. */
 export function* protobufParts(type: Type, message: object): Parts {
@@ -38,8 +43,8 @@ function* measure(
   sizes: Map<object, number>,
 ): Generator<undefined, number> {
   let size = 0
-  for (const piece of piecesOf(type, message)) {
-    if (piece instanceof Uint8Array) size += piece.length
+  for (const piece of piecesOf(type, message, (writer) => writer.pos)) {
+    if (typeof piece === 'number') size += piece
     else {
       const inner = yield* measure(piece.field.resolvedType as Type, piece.message, sizes)
       size += headOf(piece.field, inner).length + inner
@@ -55,7 +60,7 @@ function* encoded(
   message: object,
   sizes: ReadonlyMap<object, number>,
 ): Generator<Uint8Array> {
-  for (const piece of piecesOf(type, message)) {
+  for (const piece of piecesOf(type, message, (writer) => writer.finish())) {
     if (piece instanceof Uint8Array) yield piece
     else {
       yield headOf(piece.field, sizes.get(piece.message) as number)
@@ -65,13 +70,27 @@ function* encoded(
 }
 
 /** Encodes each field and chunk as a message of its own. Protobuf reads concatenated messages as one. */
-function* piecesOf(type: Type, message: object): Generator<Uint8Array | Nested> {
+function* piecesOf<Piece>(
+  type: Type,
+  message: object,
+  take: (writer: Writer) => Piece,
+): Generator<Piece | Nested> {
   for (const [field, value] of fieldsOf(type, message)) {
     if (value instanceof LongList) {
-      for (const chunk of value.chunks()) yield type.encode({ [field.name]: chunk }).finish()
-    } else if (!holdsLongList(value)) yield type.encode({ [field.name]: value }).finish()
+      for (const chunk of value.chunks()) yield encodePiece(type, { [field.name]: chunk }, take)
+    } else if (!holdsLongList(value)) yield encodePiece(type, { [field.name]: value }, take)
     else for (const inner of [value].flat()) yield { field, message: inner as object }
   }
+}
+
+/** Returns what `take` makes of the encoded message. `take` must keep neither the writer nor a view of its buffer. */
+function encodePiece<Piece>(type: Type, message: object, take: (writer: Writer) => Piece): Piece {
+  const writer = idleWriter ?? protobuf.Writer.create()
+  // A writer whose encoding throws is left in an unknown state, and is dropped.
+  idleWriter = null
+  const piece = take(type.encode(message, writer))
+  if (writer.pos <= KEPT_BYTES_MAX) idleWriter = writer.reset()
+  return piece
 }
 
 function headOf({ id }: Field, size: number): Uint8Array {

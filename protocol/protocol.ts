@@ -398,7 +398,7 @@ export function kindOfCommand(bytes: Uint8Array): Command['kind'] | undefined {
   return COMMAND_KINDS.get(bytes[1] ?? 0)
 }
 
-function writeCommand(writer: ByteWriter, command: Command): void {
+export function writeCommand(writer: ByteWriter, command: Command): void {
   if (command.sessionKey.length !== SESSION_KEY_BYTES) {
     throw new MalformedError(
       `a session key must have ${SESSION_KEY_BYTES} bytes, but has ${command.sessionKey.length}`,

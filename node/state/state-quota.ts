@@ -12,7 +12,7 @@ import {
   operationOf,
   VALUE_BYTES_MAX,
 } from '../../protocol/protocol.ts'
-import { contentOf } from '../../protocol/users.ts'
+import { headBytesOf } from '../../protocol/users.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { AppliedState } from './applied-state.ts'
 
@@ -60,7 +60,8 @@ export class StateQuota {
     // This leader has not counted the writes that an earlier leader left in the log.
     const isEarlier = log.termAt(log.appliedIndex) !== raft.term
     const operation = operationOf(command)
-    const isDense = operation !== null && growthOfOperation(contentOf(operation)) === 'dense'
+    const isDense =
+      operation !== null && growthOfOperation(operation, headBytesOf(operation)) === 'dense'
     if (isDense) this.#denseIndex = log.lastIndex + ENTRIES_AHEAD
     const mayBeDense = isEarlier || log.appliedIndex < this.#denseIndex
     const growthPerByte = GROWTH_PER_BYTE[mayBeDense ? 'dense' : 'plain']

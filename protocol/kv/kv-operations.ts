@@ -113,8 +113,8 @@ export function writeKvOperation(writer: ByteWriter, operation: KvOperation): vo
 }
 
 /** Keys and values are views of the input. Throws MalformedError. */
-export function decodeKvOperation(bytes: Uint8Array): KvOperation {
-  const reader = new ByteReader(bytes)
+export function decodeKvOperation(bytes: Uint8Array, start = 0): KvOperation {
+  const reader = new ByteReader(bytes, start)
   const code = reader.u8()
   const type = KV_TYPE_BY_CODE.get(code)
   if (type === undefined) throw unknownCode('operation', code)
@@ -206,10 +206,10 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
  * Returns the operation's growth class, which bounds what each of its bytes can add to the state (GROWTH_PER_BYTE). The operation table gives the
  * class, with three exceptions: a put with a lease or TTL is `dense`, an etcd request is `dense`, and an unknown code is `plain`.
  */
-export function growthOfOperation(operation: Uint8Array): Growth {
-  const row = rowOfCode(operation[0])
-  if (row?.scope === 'key' && ((operation[1] ?? 0) & (HAS_LEASE | HAS_TTL)) !== 0) return 'dense'
-  return (
-    row?.growth ?? (operation[0] === ETCD_CODE || operation[0] === OBJECTS_CODE ? 'dense' : 'plain')
-  )
+export function growthOfOperation(operation: Uint8Array, start = 0): Growth {
+  const code = operation[start]
+  const row = rowOfCode(code)
+  if (row?.scope === 'key' && ((operation[start + 1] ?? 0) & (HAS_LEASE | HAS_TTL)) !== 0)
+    return 'dense'
+  return row?.growth ?? (code === ETCD_CODE || code === OBJECTS_CODE ? 'dense' : 'plain')
 }

@@ -92,8 +92,8 @@ export function writeKvQuery(writer: ByteWriter, query: KvQuery): ByteWriter {
 }
 
 /** Keys are views of the input. Throws MalformedError. */
-export function decodeKvQuery(bytes: Uint8Array) {
-  const reader = new ByteReader(bytes)
+export function decodeKvQuery(bytes: Uint8Array, start = 0) {
+  const reader = new ByteReader(bytes, start)
   const code = reader.u8()
   const type = QUERY_BY_CODE.get(code)
   if (type === 'get') return { type: 'get', key: reader.rest() } as const

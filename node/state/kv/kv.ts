@@ -171,6 +171,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   needsLogTime(given: Uint8Array): boolean {
+    if (isPlainPut(given)) return false
     const operation = contentOf(given)
     return operation[0] === ETCD_CODE ? beginsLeaseTime(operation) : needsLogTime(operation)
   }
@@ -208,7 +209,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   apply(given: Uint8Array): Uint8Array {
     if (this.mayPause(given)) return runWhole(this.applyInSlices(given))
     if (!this.#hasEnvelope(given)) return this.#applyToKey(given)
-    const decoded = orNull(() => decodeKvOperation(contentOf(given)))
+    const decoded = orNull(() => decodeKvOperation(given, headBytesOf(given)))
     const isAllowed = decoded !== null && authorizeDecoded(this.#keyspace, given, decoded) !== null
     // Failures take the general path, so that they get the same result on both paths.
     return isAllowed
@@ -328,6 +329,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   levelOf(given: Uint8Array): number {
+    if (isPlainPut(given)) return given[0] === ENVELOPE_CODE ? USERS_LEVEL : 1
     const operation = contentOf(given)
     if (operation[0] === OBJECTS_CODE) return OBJECTS_LEVEL
     const level = operation[0] === ETCD_CODE ? ETCD_LEVEL : levelOfKvOperation(operation)
@@ -338,15 +340,15 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   /** Throws DeniedError for a query in the envelope of a user that may not ask it. */
   query(given: Uint8Array, logTimeMs = 0): Uint8Array {
-    const query = contentOf(given)
-    if (query[0] === ETCD_CODE)
+    const start = headBytesOf(given)
+    if (given[start] === ETCD_CODE)
       return queryEtcd(
         this.#keyspace,
-        decodeEtcdRequest(query),
+        decodeEtcdRequest(contentOf(given)),
         logTimeMs,
         this.#askerOf(given)?.id,
       )
-    const decoded = decodeKvQuery(query)
+    const decoded = decodeKvQuery(given, start)
     const asker = this.#askerOf(given, decoded)
     if (decoded.type === 'ttl') {
       const { item } = this.#keyspace.items.find(decoded.key)
@@ -430,6 +432,12 @@ export class KvMachine implements StateMachine, ChangeHistory {
       },
     }
   }
+}
+
+/** Whether the operation, in an envelope or not, is a put without a condition or attributes. Most writes are, and this allocates no view. */
+function isPlainPut(given: Uint8Array): boolean {
+  const start = headBytesOf(given)
+  return given[start] === OPERATIONS.put.code && given[start + 1] === 0
 }
 
 /**

@@ -3,10 +3,11 @@
  * (node/state/kv/users/permissions.ts). Watches, lock waits, reports and admin operations bypass the state machine, so they are checked here, by the same rights.
  */
 import { createHash } from 'node:crypto'
-import { encodeBriefly } from '../../../../protocol/bytes.ts'
+import { type ByteWriter, encodeBriefly } from '../../../../protocol/bytes.ts'
 import type { ObjectRights } from '../../../../protocol/objects.ts'
 import {
   COMMAND_HEADER_BYTES,
+  type Command,
   type ErrorBody,
   errorBody,
   KEYED_HEADER_BYTES,
@@ -14,6 +15,7 @@ import {
   kindOfCommand,
   rangeOf,
   rangeOfCursor,
+  writeCommand,
 } from '../../../../protocol/protocol.ts'
 import {
   BY_NAME_OR_WRITER,
@@ -22,7 +24,13 @@ import {
   envelopeOf,
   type Principal,
 } from '../../../../protocol/users.ts'
-import type { NodeStatus, Service, ServiceAnswer, ServiceRequest } from '../../../service.ts'
+import type {
+  CommandBatch,
+  NodeStatus,
+  Service,
+  ServiceAnswer,
+  ServiceRequest,
+} from '../../../service.ts'
 import { Refusal } from '../refusal.ts'
 
 export const PERMISSION_DENIED: ErrorBody = errorBody('unauthorised', DeniedError.TEXT)
@@ -91,12 +99,8 @@ export class User {
   restrict(node: Service): Required<Service> {
     return {
       request: (request, answer) => this.#request(node, request, answer),
-      requestAll: ({ commands, timeoutMs }, answer) => {
-        const enclosed = commands.map((bytes) => this.#encloseCommand(bytes))
-        return node.requestAll({ commands: enclosed, timeoutMs }, (at, given) =>
-          answer(at, unlessDenied(given)),
-        )
-      },
+      requestAll: (batch, answer) =>
+        node.requestAll(this.#encloseBatch(batch), (at, given) => answer(at, unlessDenied(given))),
       beginLongRead: (query) => {
         try {
           return node.beginLongRead?.(this.enclose(query)) ?? null
@@ -204,6 +208,25 @@ export class User {
     })
   }
 
+  /** Plain operations keep their decoded form, which spares the node decoding them again. */
+  #encloseBatch({ commands, decoded, timeoutMs }: CommandBatch): CommandBatch {
+    if (this.isUnchecked || !decoded?.every(({ kind }) => kind === 'operation'))
+      return { commands: commands.map((bytes) => this.#encloseCommand(bytes)), timeoutMs }
+    const enclosed: Uint8Array[] = []
+    const enclosedDecoded: Command[] = []
+    for (const command of decoded) {
+      const bytes = encodeBriefly(this.#writeEnclosed, command)
+      enclosed.push(bytes)
+      enclosedDecoded.push(withOperation(command, bytes.subarray(COMMAND_HEADER_BYTES)))
+    }
+    return { commands: enclosed, decoded: enclosedDecoded, timeoutMs }
+  }
+
+  readonly #writeEnclosed = (writer: ByteWriter, command: Command): void => {
+    writeCommand(writer, withOperation(command, this.#envelope))
+    writer.raw(command.operation)
+  }
+
   #encloseCommand(bytes: Uint8Array): Uint8Array {
     const kind = kindOfCommand(bytes)
     if (this.isUnchecked || kind === 'openSession' || kind === 'closeSession') return bytes
@@ -222,6 +245,12 @@ export class User {
     key.set(createHash('sha256').update(`${this.#principal.key} ${id}\0`).update(key).digest())
     return enclosed
   }
+}
+
+/** Names each field, so that the result has the same V8 shape as a decoded command. */
+function withOperation(command: Command, operation: Uint8Array): Command {
+  const { kind, session, sessionKey, sequence, firstOutstanding } = command
+  return { kind, session, sessionKey, sequence, firstOutstanding, operation }
 }
 
 /** Turns a write that the state machine denied into PERMISSION_DENIED. Byte 0 of the body is the session's status, and byte 1 the result's. */

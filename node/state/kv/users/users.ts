@@ -60,6 +60,11 @@ export type Account = Checked<typeof isAccount>
 
 export type UserDirectory = Pick<Users, 'serial' | 'find' | 'list' | 'userWithToken' | 'rightsOf'>
 
+interface KnownHead {
+  readonly head: Uint8Array
+  readonly rights: Rights
+}
+
 export class Users {
   /** A counter of changes, which supplies ids and generations. It starts at BY_NAME_OR_WRITER, so that no generation equals that value or BY_NAME. */
   serial: number
@@ -72,7 +77,9 @@ export class Users {
   /** A cache of the rights of active users, by their percent-encoded names. Each change clears it. */
   readonly #rights = new Map<string, { readonly generation: number; readonly rights: Rights }>()
   /** A cache of the heads of recent envelopes with their rights, by `slotOf`. A hit spares decoding the name. Each change clears it. */
-  readonly #heads = new Map<number, { readonly head: Uint8Array; readonly rights: Rights }>()
+  readonly #heads = new Map<number, KnownHead>()
+  /** The last hit in `#heads`, because a user's requests come in runs. Each change clears it. */
+  #lastHead: KnownHead | null = null
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: Users) {
@@ -129,9 +136,14 @@ export class Users {
 
   /** As `rightsOf`, for the user that an envelope names. Throws MalformedError. */
   rightsIn(envelope: Uint8Array): Rights | null {
+    const last = this.#lastHead
+    if (last !== null && startsWith(envelope, last.head)) return last.rights
     const slot = slotOf(envelope)
     const known = this.#heads.get(slot)
-    if (known !== undefined && startsWith(envelope, known.head)) return known.rights
+    if (known !== undefined && startsWith(envelope, known.head)) {
+      this.#lastHead = known
+      return known.rights
+    }
     const rights = this.rightsOf(principalIn(envelope))
     // Only users are cached, because the name of an unknown caller may be long.
     if (rights === null || rights === WRITER) return rights
@@ -210,6 +222,7 @@ export class Users {
     const before = accounts.get(key)
     this.#rights.clear()
     this.#heads.clear()
+    this.#lastHead = null
     if (before !== undefined) {
       this.#hash.remove(hashItem(HASH_TAG, encoded(before), 0))
       this.#bytes -= encoded(before).length

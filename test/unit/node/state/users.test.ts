@@ -16,6 +16,7 @@ test('each of more users than the cache has slots gets its own rights, and none 
   assert.equal(idsByEnvelope(), ids)
 
   const last = envelopeOf({ key: 'team-4999', generation: BY_NAME })
+  for (let run = 0; run < 3; run++) assert.is(users.rightsIn(last)?.id, ids.at(-1))
   assert.is(users.apply({ action: 'revoke', of: 'user', name: 'team-4999' }), 'done')
   assert.is(users.rightsIn(last), null)
 })

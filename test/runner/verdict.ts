@@ -23,6 +23,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(aws|rclone|restic|litestream|tofu) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
+  /^the frameworks (need a newer Node|cannot be installed here)$/,
   /^this is no git checkout$/,
   /^no browser is installed here$/,
   /^another user: not permitted here$/,

@@ -31,6 +31,9 @@ FROM node:24-slim
 ENV NODE_ENV=production RAFT_P2P_DATA_ROOT=/data
 WORKDIR /app
 COPY --from=packages /app/node_modules node_modules
+# workerd is an optional peer dependency, which npm need not install.
+COPY --from=build /app/node_modules/workerd node_modules/workerd
+COPY --from=build /app/node_modules/@cloudflare node_modules/@cloudflare
 COPY --from=build /app/dist dist
 COPY package.json LICENSE ./
 COPY examples/files examples/files

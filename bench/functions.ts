@@ -12,6 +12,7 @@ import { NO_BINDINGS } from '../functions/store/record.ts'
 import { packSource } from '../functions/store/source.ts'
 import { cleanUp, eventually, Running } from '../test/process/harness.ts'
 import { FunctionNode, freePort } from '../test/process/machines/function-node.ts'
+import { AppNode, projectOf } from '../test/process/workerd/app-cluster.ts'
 import { startWorkerd } from '../test/support/workerd.ts'
 import { median } from './figures.ts'
 import { cpuMs, memoryMb } from './machine.ts'
@@ -110,6 +111,16 @@ async function throughput(): Promise<void> {
   const bundle = idOfBlob(packed)
   await host.access.client.put(chunkKeys('app', bundle)[0] as string, packed)
   await host.deploy('app', '', { port, bundle, bindings: { ...NO_BINDINGS, kv: { KV: 'bench' } } })
+  const enginePort = await freePort()
+  const project = projectOf('engine', APP, { kv_namespaces: [{ binding: 'KV', id: 'bench' }] })
+  await new AppNode(host.node, host.url).raft(
+    'deploy',
+    project,
+    '--engine',
+    'workerd',
+    '--port',
+    `${enginePort}`,
+  )
   await answerMs(`http://127.0.0.1:${port}/put`)
   const bare = new Running({ command: [process.execPath, '-e', BARE] })
   const barePort = await eventually('node:http', () => Number(bare.stdout) || false)
@@ -120,6 +131,7 @@ async function throughput(): Promise<void> {
   const pids = (): number[] => [host.node.pid, host.hostPid, ...host.functionPids]
   const contenders = (path: string): Contender[] => [
     { name: 'workerd', port: workerd.ports.app as number, path, pids: () => [workerd.pid] },
+    { name: 'on workerd', port: enginePort, path, pids },
     { name: 'own port', port, path, pids },
     { name: 'shared port', port: Number(new URL(host.url).port), path, pids },
   ]

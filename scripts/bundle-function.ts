@@ -50,13 +50,19 @@ for (const path of Object.keys(metafile.inputs)) {
 }
 
 // These modules run inside workerd, which gets each as one text.
+const INSIDE = 'functions/workerd/inside'
+const common = { absWorkingDir: ROOT, tsconfig: 'tsconfig.build.json', bundle: true }
 await build({
-  absWorkingDir: ROOT,
-  entryPoints: ['control', 'd1', 'extension'].map((name) => `functions/workerd/inside/${name}.ts`),
-  outdir: 'dist/functions/workerd/inside',
+  ...common,
+  entryPoints: ['control', 'd1', 'extension'].map((name) => `${INSIDE}/${name}.ts`),
+  outdir: `dist/${INSIDE}`,
   outExtension: { '.js': '.mjs' },
-  tsconfig: 'tsconfig.build.json',
-  bundle: true,
   format: 'esm',
   external: ['workerd-d1'],
+})
+await build({
+  ...common,
+  entryPoints: [`${INSIDE}/extension.ts`],
+  outfile: `dist/${INSIDE}/extension-script.mjs`,
+  globalName: 'extension',
 })

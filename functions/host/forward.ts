@@ -1,6 +1,6 @@
 /** Proxies requests and WebSockets from the host (`raft-p2p serve`) to a function's process over loopback. It buffers no body and has no timeout. */
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
-import { connect } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
 import { PEER_HEADER, without } from '../caller.ts'
 import { HEAD_BYTES_MAX, refuseOn } from '../http-server.ts'
@@ -55,7 +55,9 @@ export class Forwarder {
     let isAnswered = false
     const hop = request({
       ...('path' in target ? { socketPath: target.path } : target),
-      agent: mayClose ? false : this.#agent,
+      ...(mayClose
+        ? { createConnection: () => connectForUpload(target.path) }
+        : { agent: this.#agent }),
       maxHeaderSize: HEAD_BYTES_MAX,
       method,
       path,
@@ -116,6 +118,14 @@ export class Forwarder {
       else refuseOn(socket, 502, ENDED)
     })
   }
+}
+
+/** workerd closes the connection when it answers before the end of an upload. A failed write would discard that answer unread, so only reads can fail. */
+function connectForUpload(path: string): Socket {
+  const socket = connect(path)
+  const { _write: write } = socket
+  socket._write = (bytes, encoding, done) => write.call(socket, bytes, encoding, () => done())
+  return Object.assign(socket, { _writev: null })
 }
 
 const ENDED = 'the function ended before it answered'

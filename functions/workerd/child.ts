@@ -120,7 +120,7 @@ export class WorkerdChild {
 
   /** With SIGTERM the process first hands its objects over, and finishes its requests. */
   kill(problem = '', signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): void {
-    this.#problem ||= problem
+    this.#problem ??= problem
     if (this.#child !== null) return void this.#child.kill(signal)
     this.#end(this.#problem)
   }

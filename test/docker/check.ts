@@ -224,6 +224,8 @@ for (const container of containers) assertConfined(container)
 await assertSecret(containers)
 assertAddressAndToken(first)
 assertS3(first)
+const workerd = docker('exec', first, 'node', '-p', "require('workerd').default")
+assert.match(docker('exec', first, workerd, '--version'), /workerd/)
 assertNoTopicInImage()
 console.log('a random topic, no rights, and no way in without a token')
 

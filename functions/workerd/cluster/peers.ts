@@ -1,5 +1,4 @@
 /** Follows the instances of all hosts, while this host has a stateful one. It keeps a tunnel to each, and expires the records of those that are gone. */
-import { hash } from 'node:crypto'
 import { hostname, networkInterfaces } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
@@ -21,7 +20,7 @@ const POLL_MS = 10
 
 export class Peers {
   readonly member: number
-  readonly machine = hash('sha256', JSON.stringify([hostname(), networkInterfaces()]))
+  readonly machine = machineName()
   blocked: readonly string[] = []
   readonly lease: HostLease
   readonly registry: Registry
@@ -149,4 +148,12 @@ export class Peers {
 
 function routeOf({ member, address }: Instance): string {
   return `${member} ${address}`
+}
+
+/** Node, Bun and Deno describe interfaces differently, so only the addresses count. */
+function machineName(): string {
+  const addresses = Object.values(networkInterfaces()).flatMap((all = []) =>
+    all.map(({ address }) => address),
+  )
+  return `${hostname()} ${addresses.filter((address) => !address.includes(':')).sort()}`
 }

@@ -6,6 +6,7 @@ import { WORKERD_DATE } from '../binary.ts'
 import type { Struct } from './capnp.ts'
 import { EXTENSION, envOf, frontOf, type Target, type Version } from './env.ts'
 import { outboundNetwork } from './network.ts'
+import { serviceWorkerOf } from './service-worker.ts'
 import { APP, insideCode, ON_DISK, servicesFor, withProps, workflowService } from './services.ts'
 
 export interface Plan {
@@ -63,7 +64,7 @@ export function planOf(version: Version, source: WorkerdSource, assetSettings: s
       { modules: [{ name: EXTENSION, internal: true, esModule: insideCode('extension') }] },
     ],
     services: [
-      { name: APP, worker: { ...codeOf(source), ...settingsOf(version, bindings), bindings: env } },
+      { name: APP, worker: { ...codeOf(source, env), ...settingsOf(version, bindings) } },
       { name: 'internet', network: outboundNetwork() },
       { name: 'do-storage', disk: { path: FOLDERS.objects, writable: true } },
       { name: 'cache', cache: { path: FOLDERS.cache } },
@@ -81,9 +82,10 @@ export function planOf(version: Version, source: WorkerdSource, assetSettings: s
   return { config, targets, sockets: new Map(entries.map(([entry], at) => [entry, `s${at}`])) }
 }
 
-function codeOf({ modules }: WorkerdSource): Struct {
-  if (modules[0]?.type === 'serviceWorkerScript') return { serviceWorkerScript: modules[0].content }
+function codeOf({ modules }: WorkerdSource, env: readonly Struct[]): Struct {
+  if (modules[0]?.type === 'serviceWorkerScript') return serviceWorkerOf(modules[0].content, env)
   return {
+    bindings: env,
     modules: modules.map(({ name, type, content }) => ({
       name,
       [type]: type === 'data' || type === 'wasm' ? Buffer.from(content, 'base64') : content,

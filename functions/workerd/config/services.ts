@@ -10,7 +10,7 @@ export const ON_DISK = { durableObjectStorage: { localDisk: 'do-storage' } }
 const CALLS_HANDLERS = { compatibilityFlags: ['service_binding_extra_handlers'] }
 
 /** Returns the code of a module in inside/, which scripts/bundle-function.ts has bundled. */
-export function insideCode(name: 'control' | 'd1' | 'extension'): string {
+export function insideCode(name: 'control' | 'd1' | 'extension' | 'extension-script'): string {
   return readFileSync(new URL(`../inside/${name}.mjs`, import.meta.url), 'utf8')
 }
 

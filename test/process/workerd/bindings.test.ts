@@ -1,5 +1,5 @@
 // timeout: 180 s
-/** What the host adds to workerd: the client in `env`, secrets, triggers, logs, and bindings between functions. */
+/** What the host adds to workerd: the client in `env`, secrets, triggers, logs, and bindings between functions. `HOST_RUNTIME=bun` changes the runtime. */
 import { readdirSync, readlinkSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -149,7 +149,7 @@ const has = (key: string, value: string) =>
   )
 
 test.before(async () => {
-  const runtime = process.env.WORKERD_HOST_RUNTIME as 'bun' | 'deno' | undefined
+  const runtime = process.env.HOST_RUNTIME as 'bun' | 'deno' | undefined
   app = (
     await startApps([
       { runtime: runtime ?? 'node', args: [...QUICK_ELECTIONS, '--functions-unconfined'] },
@@ -216,6 +216,16 @@ test('an exception is logged with its source line, and secrets are neither in th
   for (const pid of process.platform === 'linux' ? app.instancePids : []) {
     assert.not.ok(readdirSync(readlinkSync(`/proc/${pid}/cwd`)).includes('config'))
   }
+})
+
+test('a service worker of an old date has its bindings as globals', async () => {
+  const code = `const count = () => lock('apps/old/', () => kv.increment('apps/old/count'))
+  addEventListener('fetch', (event) => event.respondWith(count().then(({ value }) => Response.json([value, WORD]))))`
+  await app.raft(
+    'deploy',
+    projectOf('old', code, { compatibility_date: '2021-11-01', vars: { WORD: 'w' } }),
+  )
+  assert.equal(await app.ask('', 'old'), [1, 'w'])
 })
 
 test('RPC follows a deploy of the called function', async () => {

@@ -102,7 +102,7 @@ test('a deploy, a setting and a rollback under load count each acknowledged incr
 })
 
 test('the app continues after the tokens are rotated', async () => {
-  await first.raft('token', 'rotate', '--yes')
+  await first.raft('token', 'rotate')
   for (const app of apps)
     await eventually('a new connection', () => /connecting again/.test(app.log))
   for (const app of apps) await app.until('object-write/rotated?yes')

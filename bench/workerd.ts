@@ -1,0 +1,207 @@
+/**
+ * Stateful functions on three nodes: takeover, deploys under load, and durable writes in turns with workerd on one MinIO node, if `minio` is on the PATH.
+ * `npx tsx bench/workerd.ts [rounds] [deploys,writes,takeover]` after `npm run build`. It needs root, iproute2 and nftables. Nothing leaves this machine.
+ */
+import { Agent, get } from 'node:http'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { findWorkerd } from '../functions/workerd/binary.ts'
+import { areInstalled } from '../test/process/etcd/programs.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  http,
+  ROOT,
+  Running,
+  temporaryDirectory,
+} from '../test/process/harness.ts'
+import { freePort } from '../test/process/machines/function-node.ts'
+import { createNatLab, type NatHost } from '../test/process/nat-lab.ts'
+import { raw } from '../test/process/objects/s3-cluster.ts'
+import {
+  type AppNode,
+  STATEFUL_APP,
+  signalAll,
+  startApps,
+} from '../test/process/workerd/app-cluster.ts'
+import { median } from './figures.ts'
+
+process.env.RAFT_P2P_DHT = 'private'
+const rounds = Number(process.argv[2] ?? 5)
+const parts = process.argv[3] ?? 'deploys,writes,takeover'
+const TURN_MS = 2000
+const WARM_UP_MS = 8000
+
+/** Sends each URL in a closed loop until `over` settles. */
+async function load(
+  urls: readonly string[],
+  over: Promise<unknown>,
+): Promise<{ ok: number; failed: number; longestMs: number }> {
+  const agent = new Agent({ keepAlive: true })
+  const seen = { ok: 0, failed: 0, longestMs: 0 }
+  let isOver = false
+  const loops = urls.map(async (url) => {
+    while (!isOver) {
+      const fromMs = performance.now()
+      const status = await new Promise((resolve) => {
+        get(url, { agent }, (answer) =>
+          answer.resume().on('close', () => resolve(answer.complete && answer.statusCode)),
+        ).on('error', resolve)
+      })
+      seen[status === 200 ? 'ok' : 'failed']++
+      seen.longestMs = Math.max(seen.longestMs, performance.now() - fromMs)
+    }
+  })
+  await over.finally(() => {
+    isOver = true
+  })
+  await Promise.all(loops)
+  agent.destroy()
+  return seen
+}
+
+async function deploys(apps: readonly AppNode[]): Promise<void> {
+  const paths = ['instance', 'object-increment/a', 'd1-increment/a']
+  const deployThrice = async (): Promise<void> => {
+    for (let count = 0; count < 3; count++) await apps[0]?.raft('deploy', STATEFUL_APP)
+    await eventually('the old versions to end', () =>
+      apps.every((app) => app.instancePids.length === 1),
+    )
+  }
+  const { ok, failed, longestMs } = await load(
+    apps.flatMap(({ url }) => paths.map((path) => `${url}/fn/stateful/${path}`)),
+    deployThrice(),
+  )
+  console.log(
+    `three deploys: ${failed} of ${ok + failed} requests failed; the longest took ${longestMs.toFixed(0)} ms`,
+  )
+}
+
+async function startOnMinio(): Promise<string> {
+  const [s3, web, own] = [await freePort(), await freePort(), await freePort()].map(
+    (port) => `127.0.0.1:${port}`,
+  )
+  const keys = { accessKeyId: 'benchmark', secretAccessKey: 'benchmark' }
+  new Running({
+    command: [
+      'minio',
+      'server',
+      temporaryDirectory(),
+      `--address=${s3}`,
+      `--console-address=${web}`,
+    ],
+    env: {
+      MINIO_ROOT_USER: keys.accessKeyId,
+      MINIO_ROOT_PASSWORD: keys.secretAccessKey,
+      MINIO_UPDATE: 'off',
+      MINIO_BROWSER: 'off',
+    },
+  })
+  await eventually('MinIO', () =>
+    raw(`http://${s3}`, keys, { method: 'PUT', path: '/bench' }).then(
+      ({ status }) => status === 200,
+      () => false,
+    ),
+  )
+  const flags = [
+    '--experimental',
+    '--cluster-addr=127.0.0.1:0',
+    `--socket-addr=http=${own}`,
+    `--data-dir=${temporaryDirectory()}`,
+  ]
+  const workerd = new Running({
+    command: [`${findWorkerd()}`, 'serve', STATEFUL_APP, ...flags],
+    env: {
+      WORKERD_ESBUILD: join(ROOT, 'node_modules/.bin/esbuild'),
+      WORKERD_CLUSTER_KEY: 'k'.repeat(32),
+      WORKERD_CLUSTER_BUCKET: 's3://bench',
+      AWS_ENDPOINT_URL_S3: `http://${s3}`,
+      AWS_REGION: 'us-east-1',
+      AWS_ACCESS_KEY_ID: keys.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: keys.secretAccessKey,
+    },
+  })
+  await eventually(
+    () => workerd.tail(),
+    async () => (await http(`http://${own}`, '/instance')).status === 200,
+  )
+  return `http://${own}`
+}
+
+async function writes(apps: readonly AppNode[]): Promise<void> {
+  const leads = (await agreed(apps.map(({ node }) => node))).findIndex(
+    ({ role }) => role === 'leader',
+  )
+  const bases = {
+    MinIO: await startOnMinio(),
+    leader: apps[leads]?.url,
+    follower: apps[(leads + 1) % 3]?.url,
+  }
+  const contenders = Object.entries(bases).map(([name, url]) => ({
+    name,
+    url: `${url}/fn/stateful/object-increment/${name}`,
+  }))
+  for (const { url } of contenders) await load(Array(4).fill(url), sleep(WARM_UP_MS))
+  for (const callers of [1, 32]) {
+    const rates: number[][] = contenders.map(() => [])
+    for (let round = 0; round < rounds; round++) {
+      for (const [at, { url }] of contenders.entries()) {
+        rates[at]?.push(
+          ((await load(Array(callers).fill(url), sleep(TURN_MS))).ok * 1000) / TURN_MS,
+        )
+      }
+    }
+    for (const [at, own] of rates.entries()) {
+      const ratio = median(own.map((rate, round) => rate / (rates[0]?.[round] ?? 0)))
+      console.log(
+        `writes of ${callers}, ${contenders[at]?.name}: ${median(own).toFixed(0)}/s, ratio ${ratio.toFixed(2)}`,
+      )
+    }
+  }
+}
+
+/** A machine without power sends no reset, so its line is cut before its processes are killed. The victim leads in every other round. */
+async function takeover(): Promise<void> {
+  const lab = await createNatLab(['open', 'open', 'open'])
+  const apps = await startApps(lab.hosts.map((machine) => ({ machine })))
+  await apps[0]?.deployStateful()
+  for (const fault of ['killed-instance', 'power-loss']) {
+    const timesMs: number[] = []
+    for (let round = 0; round < rounds; round++) {
+      const at = (await agreed(apps.map(({ node }) => node))).findIndex(
+        ({ role }) => (role === 'leader') === (round % 2 === 0),
+      )
+      const [owner, other, host] = [apps[at], apps[(at + 1) % 3], lab.hosts[at]] as [
+        AppNode,
+        AppNode,
+        NatHost,
+      ]
+      const path = `object-increment/${fault}-${round}`
+      for (const app of [owner, ...apps]) await app.until(path)
+      if (fault === 'power-loss') host.cut()
+      signalAll(fault === 'power-loss' ? owner.pids : owner.instancePids, 'SIGKILL')
+      const fromMs = performance.now()
+      await other.until(path)
+      timesMs.push(Math.round(performance.now() - fromMs))
+      if (fault !== 'power-loss') continue
+      host.heal()
+      owner.node.restart()
+    }
+    console.log(`takeover after ${fault}: ${timesMs.join(', ')} ms`)
+  }
+  await lab.close()
+}
+
+try {
+  if (/deploys|writes/.test(parts)) {
+    const apps = await startApps([{}, {}, {}])
+    await apps[0]?.deployStateful()
+    if (parts.includes('deploys')) await deploys(apps)
+    if (parts.includes('writes') && areInstalled('minio')) await writes(apps)
+    await cleanUp()
+  }
+  if (parts.includes('takeover')) await takeover()
+} finally {
+  await cleanUp()
+}

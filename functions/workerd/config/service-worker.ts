@@ -1,0 +1,23 @@
+/** A service worker has no modules, so it cannot have the bindings of inside/extension.ts. Its script makes them itself, from their inner bindings. */
+import type { Struct } from './capnp.ts'
+import { EXTENSION } from './env.ts'
+import { insideCode } from './services.ts'
+
+/** Returns the worker's script and bindings. The added code stands at the end, so that stack traces keep their lines. */
+export function serviceWorkerOf(script: string, env: readonly Struct[]): Struct {
+  const steps: string[] = []
+  const bindings = env.flatMap((binding): Struct[] => {
+    const { moduleName, entrypoint, innerBindings } = (binding.wrapped ?? {}) as Struct
+    if (moduleName !== EXTENSION) return [binding]
+    const inner = innerBindings as readonly Struct[]
+    const nameOf = ({ name }: Struct): string => `${binding.name} ${name}`
+    const fields = inner.map((one) => `${one.name}: globalThis[${JSON.stringify(nameOf(one))}]`)
+    steps.push(
+      `globalThis[${JSON.stringify(binding.name)}] ??= extension.${entrypoint}({ ${fields} })`,
+    )
+    return inner.map((one) => ({ ...one, name: nameOf(one) }))
+  })
+  const called = script.replace(/^(#!.*\n)?(\s*["']use strict["'])?/, '$&;raftP2pBindings();')
+  const setUp = ['function raftP2pBindings() {', insideCode('extension-script'), ...steps, '}']
+  return { serviceWorkerScript: [called, ...setUp].join('\n'), bindings }
+}

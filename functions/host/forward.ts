@@ -5,16 +5,17 @@ import { type Duplex, PassThrough } from 'node:stream'
 import { PEER_HEADER, without } from '../caller.ts'
 import { HEAD_BYTES_MAX, refuseOn } from '../http-server.ts'
 import { type Gate, gated } from './gate.ts'
+import { ENDED, headersOf, passBack, refuseAfter } from './pass-back.ts'
+import { PooledGets } from './pooled-gets.ts'
 
 /** The request headers that are not forwarded. `Expect` is among them because the host's server has already answered it. */
 const NOT_IN_REQUEST = ['connection', 'keep-alive', 'expect', 'content-length', PEER_HEADER]
-/** The response headers that are not forwarded. The host's server frames the body again, to suit the caller's HTTP version. */
-const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
 /** The methods that need no `Content-Length: 0`. For all others Node would announce a chunked body. */
 const WITHOUT_BODY = ['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']
 
 /** workerd closes a connection that is idle for 5 s, or whose request has an unread body, without announcing it. So neither kind is reused. */
 const WORKERD_IDLE_MS_MAX = 2000
+const IS_NODE = !('Deno' in globalThis || 'Bun' in globalThis)
 
 export interface ForwarderParts {
   /** A process of the built-in engine has a port, and one of workerd a Unix socket. */
@@ -29,27 +30,33 @@ export interface ForwarderParts {
 export class Forwarder {
   readonly #parts: ForwarderParts
   readonly #agent: Agent
+  readonly #gets: PooledGets | null
   readonly #omitted: readonly string[]
 
   constructor(parts: ForwarderParts) {
+    const { target, gate } = parts
     this.#parts = parts
+    this.#gets =
+      IS_NODE && 'path' in target ? new PooledGets(target.path, WORKERD_IDLE_MS_MAX, gate) : null
     this.#omitted = [...NOT_IN_REQUEST, ...(parts.dropped ?? [])]
     this.#agent = new Agent({
       keepAlive: true,
       noDelay: true,
-      ...('path' in parts.target && { timeout: WORKERD_IDLE_MS_MAX }),
+      ...('path' in target && { timeout: WORKERD_IDLE_MS_MAX }),
     })
   }
 
   /** Forwards a request. Calls `done` once, when the exchange with the process is over. */
   request(incoming: IncomingMessage, outgoing: ServerResponse, done: () => void): void {
     const { target, added, gate } = this.#parts
-    const { method = 'GET', url: path } = incoming
+    const { method = 'GET', url: path = '/' } = incoming
     const isChunked = incoming.headers['transfer-encoding'] !== undefined
     const length = incoming.headers['content-length']
     const headers = headersOf(incoming, this.#omitted)
     headers.push(...added(incoming))
     const hasBody = isChunked || length !== undefined
+    const isPlain = method === 'GET' && !hasBody && incoming.headers.upgrade === undefined
+    if (isPlain && this.#gets !== null) return this.#gets.get(path, headers, outgoing, done)
     if (!hasBody && !WITHOUT_BODY.includes(method)) headers.push('content-length', '0')
     const mayClose = 'path' in target && (isChunked || Number(length) > 0)
     let isAnswered = false
@@ -67,20 +74,13 @@ export class Forwarder {
     // Otherwise Deno resends the request when the connection closes, whatever its method.
     hop.reusedSocket = false
     hop.on('error', (error) => {
-      if (!isAnswered && !outgoing.headersSent) refuse(outgoing, 502, problemOf(error))
+      if (!isAnswered && !outgoing.headersSent) refuseAfter(error, outgoing)
     })
     hop.on('response', (answer) => {
       isAnswered = true
       // If the function's response is cut short, drop the caller's connection, so that the truncated body does not look complete.
       answer.on('error', () => outgoing.destroy())
-      if (gate === undefined || gate.isOpen) return passBack(answer, outgoing, gate)
-      gate.opened().then(
-        () => passBack(answer, outgoing, gate),
-        ({ message }: Error) => {
-          refuse(outgoing, 503, message)
-          answer.resume()
-        },
-      )
+      answer.pipe(passBack(answer, outgoing, gate))
     })
     hop.on('close', () => {
       done()
@@ -126,45 +126,4 @@ function connectForUpload(path: string): Socket {
   const { _write: write } = socket
   socket._write = (bytes, encoding, done) => write.call(socket, bytes, encoding, () => done())
   return Object.assign(socket, { _writev: null })
-}
-
-const ENDED = 'the function ended before it answered'
-
-export function refuse(outgoing: ServerResponse, status: number, text: string): void {
-  outgoing.statusCode = status
-  outgoing.setHeader('content-type', 'text/plain').end(`${text}\n`)
-}
-
-function passBack(answer: IncomingMessage, outgoing: ServerResponse, gate: Gate | undefined): void {
-  const headers = headersOf(answer, NOT_IN_RESPONSE)
-  try {
-    outgoing.writeHead(answer.statusCode ?? 502, answer.statusMessage, headers)
-  } catch {
-    // Node parses some response heads that it refuses to write. Drop the connection, so that the exception does not end the host.
-    return void outgoing.destroy()
-  }
-  if (answer.headers['content-length'] === undefined) sendHead(outgoing)
-  else setImmediate(() => outgoing.writableEnded || sendHead(outgoing))
-  const body =
-    gate === undefined ? answer : answer.pipe(gated(gate)).on('error', () => outgoing.destroy())
-  body.pipe(outgoing)
-}
-
-/** Returns the headers to forward, with `Content-Length` last: Node re-encodes a `Content-Disposition` that follows it. */
-function headersOf({ rawHeaders, headers }: IncomingMessage, omitted: readonly string[]): string[] {
-  const kept = without(rawHeaders, omitted)
-  const length = headers['content-length']
-  if (length !== undefined) kept.push('content-length', length)
-  return kept
-}
-
-/** Sends the response head at once, by an empty write: on Node 20 `flushHeaders` garbles bytes beyond ASCII. On Bun only `flushHeaders` works. */
-function sendHead(outgoing: ServerResponse): void {
-  if ('Bun' in globalThis) outgoing.flushHeaders()
-  else outgoing.write('', 'latin1')
-}
-
-function problemOf({ code }: NodeJS.ErrnoException): string {
-  if (code !== 'HPE_HEADER_OVERFLOW') return ENDED
-  return `the headers of a response must total at most ${HEAD_BYTES_MAX} bytes, but the function sent more`
 }

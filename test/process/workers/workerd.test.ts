@@ -1,6 +1,6 @@
-// timeout: 300 s
+// timeout: 500 s
 // long
-/** The same modules run on workerd and on the built-in engine, and must give the same answers. `SHOW=1` prints them. */
+/** The same modules run on workerd alone and on both engines, and must give the same answers. `SHOW=1` prints them. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
@@ -26,6 +26,9 @@ const EXCEPTIONS = {
     'headers beyond Latin-1',
   ],
 } satisfies Record<string, string[]>
+/** These cases call an origin server on loopback, which a function on the workerd engine must not reach. */
+const CALLS_ORIGIN =
+  /passed on$|^fetch |^WebSocket: opened|^a response with (one more header|another body)$|accepts gzip|followed otherwise|^cloudflare:sockets$|^proxy$/
 
 const origin = await startOrigin()
 const vars = { GREETING: 'hello', ORIGIN: origin.url }
@@ -87,13 +90,19 @@ async function referenceOf(module: string, name: string, run: Case): Promise<unk
   return answer
 }
 
-async function deploy(name: string): Promise<void> {
+async function deploy(name: string, engine: string): Promise<void> {
   const folder = temporaryDirectory()
   const bindings = name === 'store' && {
     kv_namespaces: [{ binding: 'KV', id: 'cases' }],
     assets: { directory: assetsFolder(), binding: 'ASSETS' },
   }
-  const config = { name, main: mainOf(name), compatibility_date: COMPATIBILITY_DATE, vars }
+  const config = {
+    name,
+    main: mainOf(name),
+    compatibility_date: COMPATIBILITY_DATE,
+    compatibility_flags: ['enable_request_signal'],
+    vars,
+  }
   writeFileSync(join(folder, 'wrangler.jsonc'), JSON.stringify({ ...config, ...bindings }))
   if (name === 'wire') ownPort = await freePort()
   const address = name === 'wire' ? ['--port', `${ownPort}`] : []
@@ -102,28 +111,32 @@ async function deploy(name: string): Promise<void> {
     folder,
     ...address,
     '--engine',
-    'built-in',
+    engine,
     '--data',
     data,
   ])
   assert.is(code, 0, stderr)
 }
 
-for (const runtime of ['node', 'deno', 'bun'] as const) {
-  const same = suite(`as on workerd, on ${runtime}`)
+const RUNS = ['built-in', 'workerd'].flatMap((engine) =>
+  (['node', 'deno', 'bun'] as const).map((runtime) => ({ engine, runtime })),
+)
+
+for (const { engine, runtime } of RUNS) {
+  const same = suite(`as on workerd, with the ${engine} engine on ${runtime}`)
   // Each runtime takes over the data directory, and with it the functions.
   same('the modules are deployed', async () => {
     const args = ['--functions-unconfined', '--functions-idle', '0']
     host = await new FunctionNode({ runtime, data, args }).ready()
     for (const name of Object.keys(MODULES)) {
-      if (runtime === 'node') await deploy(name)
+      if (runtime === 'node') await deploy(name, engine)
       const wanted = name === 'wire' ? `:${ownPort}/` : `${name}.localhost`
       await host.statusOf(name, ({ urls }) => urls.some((url) => url.includes(wanted)))
     }
   })
   same.after(async () => {
     await host.stop()
-    if (runtime !== 'bun') return
+    if (runtime !== 'bun' || engine !== 'workerd') return
     origin.close()
     await workerd.stop()
     await cleanUp()
@@ -131,6 +144,7 @@ for (const runtime of ['node', 'deno', 'bun'] as const) {
   for (const [module, cases] of Object.entries(MODULES)) {
     for (const [name, run] of Object.entries(cases)) {
       if ((EXCEPTIONS[runtime] as string[]).includes(name)) continue
+      if (engine === 'workerd' && (module === 'api' || CALLS_ORIGIN.test(name))) continue
       same(`${module}: ${name}`, async () => {
         const reference = await referenceOf(module, name, run)
         const sharedPort = Number(new URL(host.url).port)

@@ -1,0 +1,67 @@
+/** Writes the answer of a function's process to its caller. */
+import type { ServerResponse } from 'node:http'
+import type { Writable } from 'node:stream'
+import { without } from '../caller.ts'
+import { HEAD_BYTES_MAX } from '../http-server.ts'
+import { type Gate, gated } from './gate.ts'
+
+export interface Head {
+  readonly statusCode?: number | undefined
+  readonly statusMessage?: string | undefined
+  readonly rawHeaders: readonly string[]
+}
+
+export const ENDED = 'the function ended before it answered'
+/** The response headers that are not forwarded. The host's server frames the body again, to suit the caller's HTTP version. */
+const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
+
+export function refuse(outgoing: ServerResponse, status: number, text: string): void {
+  outgoing.statusCode = status
+  outgoing.setHeader('content-type', 'text/plain').end(`${text}\n`)
+}
+
+/** Answers a request for which the process has sent no usable head. */
+export function refuseAfter({ code = '' }: NodeJS.ErrnoException, outgoing: ServerResponse): void {
+  const tooLarge = `the headers of a response must total at most ${HEAD_BYTES_MAX} bytes, but the function sent more`
+  refuse(outgoing, 502, /HEADERS?_OVERFLOW/.test(code) ? tooLarge : ENDED)
+}
+
+/** Sends the head as soon as the gate is open, and returns the stream that takes the body. */
+export function passBack(head: Head, outgoing: ServerResponse, gate: Gate | undefined): Writable {
+  if (gate === undefined) return writeHead(head, outgoing)
+  const body = gated(gate).on('error', () => outgoing.writableEnded || outgoing.destroy())
+  const begin = (): void => void body.pipe(writeHead(head, outgoing))
+  if (gate.isOpen) begin()
+  else gate.opened().then(begin, ({ message }: Error) => refuse(outgoing, 503, message))
+  return body
+}
+
+/** Returns the headers to forward, with `Content-Length` last: Node re-encodes a `Content-Disposition` that follows it. */
+export function headersOf({ rawHeaders }: Head, omitted: readonly string[]): string[] {
+  const kept = without(rawHeaders, omitted)
+  const found = rawHeaders.findIndex(
+    (text, at) => at % 2 === 0 && text.toLowerCase() === 'content-length',
+  )
+  if (found !== -1) kept.push('content-length', rawHeaders[found + 1] as string)
+  return kept
+}
+
+function writeHead(head: Head, outgoing: ServerResponse): ServerResponse {
+  const headers = headersOf(head, NOT_IN_RESPONSE)
+  try {
+    outgoing.writeHead(head.statusCode ?? 502, head.statusMessage, headers)
+  } catch {
+    // Node parses some response heads that it refuses to write. Drop the connection, so that the exception does not end the host.
+    outgoing.destroy()
+    return outgoing
+  }
+  if (headers.at(-2) !== 'content-length') sendHead(outgoing)
+  else setImmediate(() => outgoing.writableEnded || sendHead(outgoing))
+  return outgoing
+}
+
+/** Sends the response head at once, by an empty write: on Node 20 `flushHeaders` garbles bytes beyond ASCII. On Bun only `flushHeaders` works. */
+function sendHead(outgoing: ServerResponse): void {
+  if ('Bun' in globalThis) outgoing.flushHeaders()
+  else outgoing.write('', 'latin1')
+}

@@ -57,6 +57,7 @@ export class Membership {
       connect({ host: '127.0.0.1', port: await peerPort, noDelay: true })
     await peers.expireDead(name)
     for (let tries = 0; tries < ADDRESS_TRIES_MAX; tries++) {
+      this.lease.ended.throwIfAborted()
       const address = randomAddress()
       this.#tunnel = await openTunnel(address, dial, this.lease)
       if (this.#tunnel === null) continue

@@ -5,4 +5,4 @@
 import { hideArguments } from '../node/local/process-title.ts'
 
 const [, , command = ''] = process.argv
-hideArguments(/^[a-z]{2,9}$/.test(command) ? `raft-p2p ${command}` : 'raft-p2p')
+hideArguments(/^([a-z]{2,9}|d1)$/.test(command) ? `raft-p2p ${command}` : 'raft-p2p')

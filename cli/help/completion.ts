@@ -104,7 +104,7 @@ function wordsAfter(commands: readonly CommandSpec[], typed: readonly string[]):
 /** Returns the literal words at the start of a usage line: `members add` for `members add <id>`. */
 function fixedWords(form: string): string[] {
   const words = form.split(' ')
-  const end = words.findIndex((word) => !/^[a-z][a-z-]*$/.test(word))
+  const end = words.findIndex((word) => !/^[a-z][a-z0-9-]*$/.test(word))
   return end === -1 ? words : words.slice(0, end)
 }
 

@@ -25,6 +25,11 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   cas: ['k', 'old', 'new'],
   lease: ['list'],
   deploy: ['f'],
+  'd1 migrate': [
+    fileWith('wrangler.json', '{"d1_databases":[{"binding":"DB","migrations_dir":"."}]}'),
+  ],
+  'd1 execute': ['DB', 'SELECT 1'],
+  'd1 export': ['DB', '-'],
   'bucket create': ['films'],
   'bucket access': ['films'],
   'bucket public': ['films'],

@@ -41,7 +41,7 @@ cli('--version is the one of package.json', async () => {
 cli('--help names every command of the table and no other', async () => {
   const help = await raft(['--help'])
   assert.is(help.code, 0)
-  const names = [...help.stdout.matchAll(/^ {2}([a-z]+)(\|client)?( |$)/gm)].map(
+  const names = [...help.stdout.matchAll(/^ {2}([a-z0-9]+)(\|client)?( |$)/gm)].map(
     (match) => match[1],
   )
   const first = COMMANDS.map(({ usage }) => usage.split(' ')[0])

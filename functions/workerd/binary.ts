@@ -5,7 +5,7 @@ export const WORKERD_VERSION = '1.20261211.1'
 /** The compatibility date of a project that names none, or a later one. */
 export const WORKERD_DATE = '2026-12-11'
 
-const INSTALL = `Install it beside raft-p2p: npm install workerd@${WORKERD_VERSION}, with -g if raft-p2p is global`
+const INSTALL = `Install it beside raft-p2p: npm install workerd@${WORKERD_VERSION}, with -g if raft-p2p is global. Then restart the node`
 
 /** Returns the path of the executable, or an error that says how to install it. */
 export function findWorkerd(): string | Error {

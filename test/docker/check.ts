@@ -225,7 +225,7 @@ await assertSecret(containers)
 assertAddressAndToken(first)
 assertS3(first)
 const workerd = docker('exec', first, 'node', '-p', "require('workerd').default")
-assert.match(docker('exec', first, workerd, '--version'), /workerd/)
+assert.match(docker('exec', first, workerd.trim(), '--version'), /workerd/)
 assertNoTopicInImage()
 console.log('a random topic, no rights, and no way in without a token')
 

@@ -1,9 +1,16 @@
 // timeout: 180 s
 /** What the host adds to workerd: the client in `env`, secrets, triggers, logs, and bindings between functions. `HOST_RUNTIME=bun` changes the runtime. */
 import { readdirSync, readlinkSync } from 'node:fs'
+import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import {
+  HOST_PORTS_OPERATION,
+  type HostPorts,
+  TUNNEL_HEAD_BYTES,
+} from '../../../protocol/host-ports.ts'
 import { cleanUp, eventually, get, put, QUICK_ELECTIONS } from '../harness.ts'
+import { asAdmin } from '../objects/s3-cluster.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'
 
 const RAW = Uint8Array.from({ length: 256 }, (_, at) => at)
@@ -226,6 +233,36 @@ test('a service worker of an old date has its bindings as globals', async () => 
     projectOf('old', code, { compatibility_date: '2021-11-01', vars: { WORD: 'w' } }),
   )
   assert.equal(await app.ask('', 'old'), [1, 'w'])
+})
+
+test("the node's loopback ports serve only a caller with their secret", async () => {
+  const { clients, tunnels, secret } = (await asAdmin(app.node, (admin) =>
+    admin.admin(HOST_PORTS_OPERATION),
+  )) as HostPorts
+  const { memberId } = await app.node.status()
+  const isAnswered = (port: number, text: string) =>
+    new Promise((resolve) => {
+      const socket = connect(port, '127.0.0.1').on('error', () => {})
+      socket
+        .on('data', () => socket.destroy())
+        .on('close', () => resolve(socket.bytesRead > 0))
+        .write(text)
+    })
+  const upgrade = `Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==`
+  for (const given of [secret, '', '0'.repeat(secret.length)]) {
+    const head = `${given} ${memberId} ${new URL(url).host}`.padEnd(TUNNEL_HEAD_BYTES)
+    assert.is(
+      await isAnswered(tunnels, `${head}GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n`),
+      given === secret,
+    )
+    assert.is(
+      await isAnswered(
+        clients,
+        `GET /${given}/fn_app HTTP/1.1\r\nHost: localhost\r\n${upgrade}\r\n\r\n`,
+      ),
+      given === secret,
+    )
+  }
 })
 
 test('RPC follows a deploy of the called function', async () => {

@@ -4,7 +4,7 @@
  * runner's private DHT is demanded before the first process starts.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -95,6 +95,19 @@ export interface StartOptions {
 }
 
 const living = new Set<Running>()
+/** The function hosts of killed nodes. Each gives its functions 2 s to finish, and then ends by itself. */
+const orphanedHosts: string[] = []
+
+/** Returns '' for a process that has ended, and where there is no /proc. */
+function procFile(path: string): string {
+  try {
+    return readFileSync(`/proc/${path}`, 'utf8')
+  } catch {
+    return ''
+  }
+}
+
+const isHost = (pid: string): boolean => /\bserve\b/.test(procFile(`${pid}/cmdline`))
 
 /** A started process, its output, and its log events when it prints any. */
 export class Running {
@@ -145,6 +158,11 @@ export class Running {
   }
 
   signal(signal: NodeJS.Signals): void {
+    if (signal === 'SIGKILL' && this.exit === null) {
+      const children =
+        procFile(`${this.child.pid}/task/${this.child.pid}/children`).match(/\d+/g) ?? []
+      orphanedHosts.push(...children.filter(isHost))
+    }
     // It may have ended a moment ago; that is no error.
     if (this.exit === null) this.child.kill(signal)
   }
@@ -491,6 +509,8 @@ export async function cleanUp(): Promise<void> {
   const left = [...living]
   for (const running of left) running.signal('SIGKILL')
   await Promise.all(left.map((running) => running.exited))
+  const hosts = orphanedHosts.splice(0)
+  await eventually('the hosts of killed nodes to end', () => !hosts.some(isHost), 5000)
   for (const directory of directories.splice(0)) {
     rmSync(directory, { recursive: true, force: true })
   }

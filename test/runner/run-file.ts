@@ -17,8 +17,8 @@ import { join } from 'node:path'
 import { patience } from '../support/patience.ts'
 import type { Plan } from './plan.ts'
 
-/** How long processes that a test left behind may take to end by themselves once the file's own process is gone. The function host of a killed node takes 2.5 s. */
-const LEFTOVER_GRACE_MS = 6000
+/** How long processes that a test left behind may take to end by themselves once the file's own process is gone. */
+const LEFTOVER_GRACE_MS = 2000
 const POLL_MS = 50
 /** For Node's `--import`. */
 export const TYPESCRIPT = new URL('./typescript.mjs', import.meta.url).href

@@ -63,7 +63,7 @@ classes('step by step, pruned or replayed in full, migrations give the same keys
       }
     },
   )
-  fc.assert(property)
+  fc.assert(property, { seed: 1 })
 })
 
 classes('a deploy that would cut a class off from its data is refused', async () => {

@@ -33,6 +33,8 @@ export interface HostParts extends FunctionSettings {
 const TOKENS_MS = 2000
 const RECONNECT_MS = 500
 const CLOSE_MS_MAX = 2000
+/** After that, this is the time for killed processes to end, and for the release of their lease. */
+const KILL_MS_MAX = 500
 /** For at most this long after the start, requests wait for the host to load the functions. */
 const LOAD_MS_MAX = 10_000
 
@@ -85,7 +87,7 @@ export class FunctionHost {
     const gone = this.#lease === null ? null : this.#client?.revokeLease(this.#lease)
     await Promise.race([Promise.allSettled([closed, gone, ...ended]), pause(CLOSE_MS_MAX)])
     for (const one of this.#functions.values()) one.kill()
-    await Promise.race([Promise.allSettled([this.#engine.close(), ...ended]), pause(RECONNECT_MS)])
+    await Promise.race([Promise.allSettled([this.#engine.close(), ...ended]), pause(KILL_MS_MAX)])
     this.#router.closeConnections()
     this.#client?.close()
   }

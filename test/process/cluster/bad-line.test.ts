@@ -12,19 +12,28 @@ const line = suite('a bad line')
 const scene = new Scene()
 let lab: Lab
 
-/** Puts values of 1 MB, and then small ones twenty times a second, until it is ended. */
+/**
+ * Puts values of 1 MB, and then small ones twenty times a second, until it is ended. It also keeps a member that is behind at `backlog` MB or a
+ * little more, so that the state lasts however long a command takes to start.
+ */
 const WRITER = `
-  const [url, large, keys] = process.argv.slice(1)
+  const [url, large, keys, backlog] = process.argv.slice(1)
   const put = (key, body) => fetch(url + '/v1/kv/' + key, { method: 'PUT', body }).then((one) => one.text())
   for (let at = 0; at < large; at++) await put(at % keys, 'x'.repeat(1e6))
   console.log('written')
-  setInterval(() => put('small', 'x'), 50)`
+  setInterval(() => put('small', 'x'), 50)
+  while (backlog > 0) {
+    await new Promise((resolve) => setTimeout(resolve, 2000))
+    const { reports = [] } = await (await fetch(url + '/v1/status')).json()
+    const behind = reports.flatMap((report) => report.behind ?? [])
+    if (behind.length > 0 && behind.every(({ bytes }) => bytes < backlog * 1e6)) await put(0, 'x'.repeat(1e6))
+  }`
 
-async function write(large: number, keys: number): Promise<Running> {
+async function write(large: number, keys: number, backlog = 0): Promise<Running> {
   const { prefix = [], address } = lab.hosts[0] ?? {}
   const program = [process.execPath, '--input-type=module', '-e', WRITER]
   const writer = new Running({
-    command: [...prefix, ...program, 'http://127.0.0.1:7700', `${large}`, `${keys}`],
+    command: [...prefix, ...program, 'http://127.0.0.1:7700', `${large}`, `${keys}`, `${backlog}`],
   })
   await eventually(
     () => `writes at ${address}: ${writer.tail()}`,
@@ -54,7 +63,7 @@ withLab(
   'a voter that is megabytes behind makes the cluster degraded, with the time that it needs',
   async () => {
     lab.limit(2, '2mbit')
-    const writer = await write(8, 8)
+    const writer = await write(8, 8, 6)
     const backlog =
       /^DEGRADED.*one more failure stops writes.*n3 is \d\.\d MiB behind.* needs about \d\d s/
     for (const name of ['n2', 'n3']) {

@@ -33,6 +33,7 @@ const GET_SHARE = 0.9
 const KEY_BYTES = 24
 /** So that making them is no part of the load, and large cases need no gigabyte for them. */
 const NAMES_KEPT_MAX = 1_000_000
+const EMPTY_WINDOW_MS_MAX = 30_000
 const STALE = { consistency: 'stale' } as const
 
 interface Connection {
@@ -124,6 +125,9 @@ class Run {
     const fromMs = performance.now()
     edge()
     await sleep(measureMs)
+    // A window in which no request ended gives no rate, so it is extended.
+    const isEmpty = (): boolean => this.#latencies.length + this.#failures === 0
+    while (isEmpty() && performance.now() - fromMs < EMPTY_WINDOW_MS_MAX) await sleep(measureMs)
     const ms = performance.now() - fromMs
     this.#isCounting = false
     this.#isOver = true

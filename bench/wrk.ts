@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Running, temporaryDirectory } from '../test/process/harness.ts'
+import { eventually, Running, temporaryDirectory } from '../test/process/harness.ts'
 import type { LoadCase, LoadOutcome } from './load.ts'
 
 /** Null: it is not installed. */
@@ -32,6 +32,7 @@ function scriptOf({ operation, keys, valueBytes, warmUpMs }: LoadCase): string {
     function request()
       local ms = nowMs() - fromMs
       if ms > 0 then count, forMs = count + 1, ms end
+      if count == 1 then io.stdout:write("counting\\n") io.stdout:flush() end
       return form:format(math.random(0, ${keys - 1}))
     end
     function done(summary, latency)
@@ -55,10 +56,14 @@ export async function measureWithWrk(
   const command = ['wrk', '-t1', `-c${load.connections}`, '-d1h', '-s', script, url]
   // A signal ends it, because its own duration is in whole seconds and a process that has ended has no CPU time to read.
   const wrk = new Running({ command })
-  for (const ms of [load.warmUpMs, load.measureMs]) {
-    await sleep(ms)
-    if (wrk.exit === null) edge(wrk.pid)
-  }
+  // The warm-up runs on wrk's clock, which starts later than ours.
+  await eventually(
+    "the end of wrk's warm-up",
+    () => wrk.exit !== null || wrk.stdout.includes('counting'),
+  )
+  if (wrk.exit === null) edge(wrk.pid)
+  await sleep(load.measureMs)
+  if (wrk.exit === null) edge(wrk.pid)
   wrk.signal('SIGINT')
   await wrk.ended()
   const figures = /^result (.*)/m.exec(wrk.stdout)?.[1]?.split(' ').map(Number)

@@ -48,9 +48,9 @@ bench('measures a real cluster', async () => {
       ...(hasWrk ? ['raft-p2p http-get', 'bare http-get'] : []),
     ].map((name) => `${name}:8/2#200`),
   )
-  for (const { figures } of results) {
+  for (const { case: name, contender, figures } of results) {
     assert.is(Object.values(figures).filter(Number.isFinite).length, 10)
-    assert.ok((figures.perSecond ?? 0) > 0)
+    assert.ok((figures.perSecond ?? 0) > 0, `${contender} has no throughput in ${name}`)
     assert.is(figures.failures, 0)
   }
 })

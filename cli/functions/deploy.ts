@@ -51,7 +51,7 @@ export const deploy: Run = async (invocation) => {
     const code = engine === early.engine ? early : await codeFor(plan, engine)
     const project = projectOf(plan, code, present.bindings)
     printWarnings(invocation, project)
-    const { record, notes } = await release(access, project, choices)
+    const { record, notes } = await release(access, project, choices, present.bindings)
     const nodes = await rollout(access, record)
     const urls = new Set(nodes.flatMap((one) => one.urls))
     return reportVersion(invocation, record, nodes, [

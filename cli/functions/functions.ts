@@ -22,6 +22,7 @@ import { engineNote } from './engine.ts'
 import { logs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { checkName } from './names.ts'
+import { haveSameClasses } from './project/classes.ts'
 import { reportVersion, rollout, shown } from './rollout.ts'
 
 const VARIABLE = /^(?!(kv|lock|once)$)[A-Za-z][A-Za-z0-9_]{0,63}$/
@@ -82,8 +83,15 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
   const record = await addVersion(access, name, async (present) => {
     const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
     const { settings, secrets, port, hosts } = present
-    if (earlier !== null) return { ...earlier, settings, secrets, port, hosts }
-    throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
+    if (earlier === null)
+      throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
+    if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
+      throw new UsageError(
+        `a rollback must keep the Durable Object classes, but a migration has changed them since version ${earlier.version}`,
+        'Deploy the earlier code with the present migrations and classes',
+      )
+    }
+    return { ...earlier, settings, secrets, port, hosts }
   })
   return served(invocation, access, record, [`${name} is as it was, now version ${record.version}`])
 }

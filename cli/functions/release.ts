@@ -1,7 +1,7 @@
 /** Makes a built project the next version of its function, for `deploy` and `dev`. */
 import type { Access } from '../../functions/host/access.ts'
 import { exportsOf } from '../../functions/host/function-process.ts'
-import { type FunctionRecord, isBinding } from '../../functions/store/record.ts'
+import { type Bindings, type FunctionRecord, isBinding } from '../../functions/store/record.ts'
 import type { Source } from '../../functions/store/source.ts'
 import { addVersion, presentOf } from '../../functions/store/versions.ts'
 import { prepareAccount } from '../../functions/workerd/account.ts'
@@ -9,6 +9,7 @@ import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { handlersOnWorkerd } from '../../functions/workerd/trial.ts'
 import { UsageError } from '../command.ts'
 import { checkAddressesAreFree } from './addresses.ts'
+import { haveSameClasses } from './project/classes.ts'
 import type { Project } from './project/project.ts'
 import { checkSharedData } from './shared-data.ts'
 
@@ -19,11 +20,15 @@ export type Choices = Partial<
 
 const HANDLERS = ['fetch', 'scheduled', 'changed']
 
-/** Checks the project and stores it as a new version. A failed check throws UsageError before anything is written. */
+/**
+ * Checks the project and stores it as a new version. A failed check throws UsageError before anything is written. `migrated` holds the bindings to
+ * which the project's class migrations were applied.
+ */
 export async function release(
   access: Access,
   project: Project,
   flags: Choices,
+  migrated?: Bindings,
 ): Promise<{ readonly record: FunctionRecord; readonly notes: readonly string[] }> {
   const { name, config, stored, blobs } = project
   const choices = {
@@ -44,6 +49,15 @@ export async function release(
     ...(await tryOut(project, draft, choices)),
   ]
   const prepared = async (present: FunctionRecord): Promise<Planned> => {
+    if (
+      migrated &&
+      ![migrated, stored.bindings].some((one) => haveSameClasses(one, present.bindings))
+    ) {
+      throw new UsageError(
+        `another deploy has changed the Durable Object classes of ${name} meanwhile, so nothing was deployed`,
+        'Deploy again, with the migrations of that deploy',
+      )
+    }
     if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
     return next(present)
   }

@@ -86,8 +86,35 @@ for (const file of readdirSync(FOLDER)) {
       ],
     })
     await app.raft('deploy', renamed)
+    const { stderr } = await app.attempt(['deploy', 'stateful', '--rollback'])
+    assert.match(stderr, 'a rollback must keep the Durable Object classes')
     assert.is(await app.until('object-read/kept'), 'object')
   })
 }
+
+test('of two deploys that race with different class migrations, the second is refused', async () => {
+  const { app } = await start()
+  const deploy = (name: string) => {
+    const migrations = [{ tag: name, new_sqlite_classes: [name] }]
+    const code = `export class ${name} {}\nexport default { fetch: () => Response.json('${name}') }`
+    return app.attempt(['deploy', projectOf('race', code, { migrations })])
+  }
+  const lock = 'functions/race/deploy'
+  const deploys = await asAdmin(app.node, (admin) =>
+    admin.lock(
+      lock,
+      async () => {
+        const begun = ['A', 'B'].map(deploy)
+        const claims = () => admin.list(`lock/${encodeURIComponent(lock)}/`)
+        await eventually('both deploys to wait', async () => (await claims()).items.length === 3)
+        return begun
+      },
+      { ttlMs: 60_000 },
+    ),
+  )
+  const [a, b] = await Promise.all(deploys)
+  const refused = (await app.until('', undefined, 'race')) === 'A' ? b : a
+  assert.match(`${refused?.stderr}`, 'another deploy has changed the Durable Object classes')
+})
 
 test.run()

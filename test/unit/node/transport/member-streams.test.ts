@@ -14,6 +14,7 @@ import {
   MemberStreams,
   STREAMS_MAX,
   type StreamFrame,
+  TUNNEL_PROTOCOL,
   WINDOW_BYTES,
 } from '../../../../node/transport/member-streams.ts'
 import { randomTopic } from '../../../../protocol/secure/topic.ts'
@@ -265,6 +266,15 @@ streams('a member opens so many streams, to protocols that have a handler', asyn
   n2.handle('y', () => {})
   for (let at = 0; at < STREAMS_MAX; at++) await n1.connect(N2, 'y')
   assert.match(await errorOf(n1.connect(N2, 'y')), `${STREAMS_MAX} streams are open already`)
+})
+
+streams('tunnels have a limit of their own, and leave room for other streams', async () => {
+  const { n1, n2 } = pair()
+  n2.handle(TUNNEL_PROTOCOL, () => {})
+  n2.handle('y', (stream) => void stream.end('an answer'))
+  for (let at = 0; at < 128; at++) await n1.connect(N2, TUNNEL_PROTOCOL)
+  assert.match(await errorOf(n1.connect(N2, TUNNEL_PROTOCOL)), '128 streams are open already')
+  assert.is(await text((await n1.connect(N2, 'y')).end()), 'an answer')
 })
 
 streams('a member that breaks the rules loses the stream', async () => {

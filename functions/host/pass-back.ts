@@ -28,12 +28,23 @@ export function refuseAfter({ code = '' }: NodeJS.ErrnoException, outgoing: Serv
 
 /** Sends the head as soon as the gate is open, and returns the stream that takes the body. */
 export function passBack(head: Head, outgoing: ServerResponse, gate: Gate | undefined): Writable {
-  if (gate === undefined) return writeHead(head, outgoing)
+  if (gate === undefined) return beginStream(head, outgoing)
   const body = gated(gate).on('error', () => outgoing.writableEnded || outgoing.destroy())
-  const begin = (): void => void body.pipe(writeHead(head, outgoing))
+  const begin = (): void => void body.pipe(beginStream(head, outgoing))
   if (gate.isOpen) begin()
   else gate.opened().then(begin, ({ message }: Error) => refuse(outgoing, 503, message))
   return body
+}
+
+/** Sends an answer that has arrived completely. */
+export function passWhole(
+  head: Head,
+  body: Buffer | undefined,
+  outgoing: ServerResponse,
+  gate: Gate | undefined,
+): void {
+  if (gate?.isOpen === false) passBack(head, outgoing, gate).end(body)
+  else if (writeHead(head, outgoing) !== null) outgoing.end(body)
 }
 
 /** Returns the headers to forward, with `Content-Length` last: Node re-encodes a `Content-Disposition` that follows it. */
@@ -46,15 +57,22 @@ export function headersOf({ rawHeaders }: Head, omitted: readonly string[]): str
   return kept
 }
 
-function writeHead(head: Head, outgoing: ServerResponse): ServerResponse {
+/** Returns the headers that were written, or null if the connection was dropped. */
+function writeHead(head: Head, outgoing: ServerResponse): string[] | null {
   const headers = headersOf(head, NOT_IN_RESPONSE)
   try {
     outgoing.writeHead(head.statusCode ?? 502, head.statusMessage, headers)
   } catch {
     // Node parses some response heads that it refuses to write. Drop the connection, so that the exception does not end the host.
     outgoing.destroy()
-    return outgoing
+    return null
   }
+  return headers
+}
+
+function beginStream(head: Head, outgoing: ServerResponse): ServerResponse {
+  const headers = writeHead(head, outgoing)
+  if (headers === null) return outgoing
   if (headers.at(-2) !== 'content-length') sendHead(outgoing)
   else setImmediate(() => outgoing.writableEnded || sendHead(outgoing))
   return outgoing

@@ -16,6 +16,7 @@ import { type Member, start } from './contenders.ts'
 import { memoryMb } from './machine.ts'
 import { messageOf, withClient, within } from './neighbours/calls.ts'
 import { fill, workload } from './neighbours/loads.ts'
+import { MachinePauses, type Span } from './neighbours/machine-pauses.ts'
 import { type QuietResult, runQuietClient } from './neighbours/quiet-client.ts'
 
 const STALL_MS_MAX = 100
@@ -42,6 +43,8 @@ interface Row extends QuietResult {
   stallMs: number
   stallOwnMs: number
   stallCpuMs: number
+  /** The longest stall without the time in which a hypervisor had stopped a core. */
+  stallNetMs: number
   rssRiseMb: number
 }
 type Rows = ReadonlyMap<string, Row>
@@ -62,6 +65,8 @@ if (!Number.isInteger(keys) || keys < 1)
 if (!(windowMs > 0)) throw new Error(`--seconds must be positive, but is ${values.seconds}`)
 const { small, loads } = workload(keys)
 const loadNames = selected(values.loads, Object.keys(loads))
+/** Its processes end with each cluster. */
+let pauses: MachinePauses
 
 function selected<T extends string>(list: string | undefined, all: readonly T[]): T[] {
   const names: readonly string[] = list?.split(',') ?? all
@@ -101,7 +106,15 @@ async function takeStall(members: readonly Member[]): Promise<Partial<Row>> {
     }),
   )
   const longest = (clock: string) => Math.max(...stalls.map((stall) => Number(stall[clock])))
-  return { stallMs: longest('wallMs'), stallOwnMs: longest('ownMs'), stallCpuMs: longest('cpuMs') }
+  return {
+    stallMs: longest('wallMs'),
+    stallOwnMs: longest('ownMs'),
+    stallCpuMs: longest('cpuMs'),
+    stallNetMs: Math.max(
+      0,
+      ...stalls.flatMap(({ spans }) => (spans as Span[]).map((span) => pauses.netMs(span))),
+    ),
+  }
 }
 
 function rssMb({ running }: Member): number {
@@ -177,6 +190,7 @@ async function startMembers(name: Name): Promise<readonly Member[]> {
   if (typeof cluster === 'string') throw new Error(cluster)
   // This ends only the throughput benchmark's load generator.
   cluster.close()
+  pauses = new MachinePauses()
   return cluster.members ?? []
 }
 
@@ -189,6 +203,7 @@ async function runContender(name: Name): Promise<Rows> {
     'x alone',
     'elections',
     'stall ms',
+    'stall net',
     'stall own',
     'stall CPU',
     'RSS +MB',
@@ -200,7 +215,14 @@ async function runContender(name: Name): Promise<Rows> {
     if (name === 'etcd' && loads[load]?.needsS3) continue
     const row: Row = {
       ...{ outcome: '', failures: [], errors: [], seconds: NaN, p99Ms: NaN },
-      ...{ elections: NaN, stallMs: NaN, stallOwnMs: NaN, stallCpuMs: NaN, rssRiseMb: NaN },
+      ...{
+        elections: NaN,
+        stallMs: NaN,
+        stallNetMs: NaN,
+        stallOwnMs: NaN,
+        stallCpuMs: NaN,
+        rssRiseMb: NaN,
+      },
     }
     try {
       members ??= await startMembers(name)
@@ -244,6 +266,7 @@ function printRow(load: string, row: Row, rows: Rows): void {
     ...[
       cell(row.elections),
       cell(row.stallMs),
+      cell(row.stallNetMs),
       cell(row.stallOwnMs),
       cell(row.stallCpuMs),
       cell(row.rssRiseMb),
@@ -261,6 +284,7 @@ function judge(rows: Rows, etcd: Rows | undefined): boolean {
     'the quiet client has no error': (row) => row.errors.length === 0 && !Number.isNaN(row.p99Ms),
     'no election': (row) => row.elections === 0,
     [`no stall over ${STALL_MS_MAX} ms`]: (row) => row.stallMs <= STALL_MS_MAX,
+    'the same without the pauses of a virtual machine': (row) => row.stallNetMs <= STALL_MS_MAX,
     [`p99 beside reads at most ${P99_RATIO_MAX} x alone, or at most etcd's`]: (row, load) =>
       loads[load]?.kind !== 'read' ||
       p99Ratio(row, rows) <= P99_RATIO_MAX ||

@@ -3,7 +3,7 @@
 /** Work that yields between slices and returns a Result. The result must not depend on where it yields. */
 export type Sliced<Result = void> = Generator<void, Result, void>
 
-/** The number of items per slice. Reading them takes about 20 µs, and deleting them 0.3 ms. */
+/** The number of items per slice. Reading them takes about 20 µs, and deleting them at most 0.3 ms. */
 const SLICE_ITEMS = 64
 /** Copying or comparing this many bytes counts as handling one item. */
 const BYTES_PER_ITEM = 1024

@@ -1,5 +1,5 @@
 /**
- * The data of the key-value machine: items, leases, claims, users, objects, history and revision. Operations change items only through `put` and `delete`, which
+ * The data of the key-value machine: items, leases, claims, users, objects, history and revision. Operations change items only through `put` and the deletes, which
  * keep all of these consistent. Pure.
  */
 
@@ -11,8 +11,9 @@ import { Claims } from './claims.ts'
 import { LeaseIds } from './etcd/lease-ids.ts'
 import { History } from './history/history.ts'
 import { Leases } from './leases.ts'
+import type { PackedItem } from './packed-item.ts'
 import { type ItemLocation, PackedItems } from './packed-items.ts'
-import type { SortedItems } from './reading/sorted-items.ts'
+import type { Run, SortedItems } from './reading/sorted-items.ts'
 import type { Source } from './reading/source.ts'
 import { Users } from './users/users.ts'
 
@@ -80,12 +81,34 @@ export class Keyspace implements Source {
 
   delete(location: ItemLocation, revision: number): void {
     if (location.item === null) return
-    if (location.item.lease > 0) this.#detach(location.item)
-    this.revision = revision
-    this.copiedBytes += location.item.bytes
-    const numbers = { revision, createRevision: 0, version: 0, lease: 0, mediaType: '' }
-    this.history.append('delete', { key: location.key, value: NOTHING, ...numbers }, location.item)
+    this.#recordDeletion(location.key, location.item, revision)
     this.items.delete(location)
+  }
+
+  /** Deletes neighbouring items, with the same result as one by one. Returns true if the caller should yield. */
+  deleteRun(run: Run, revision: number): boolean {
+    let isDue = false
+    this.items.deleteRun(run, (item) => {
+      if (this.pace.isDue(item.bytes)) isDue = true
+      this.#recordDeletion(item.key, item, revision)
+    })
+    return isDue
+  }
+
+  #recordDeletion(key: Uint8Array, item: PackedItem, revision: number): void {
+    if (item.lease > 0) this.#detach(item)
+    this.revision = revision
+    this.copiedBytes += item.bytes
+    const tombstone = {
+      key,
+      value: NOTHING,
+      revision,
+      createRevision: 0,
+      version: 0,
+      lease: 0,
+      mediaType: '',
+    }
+    this.history.append('delete', tombstone, item)
   }
 
   /** Whether the item is a claim that clients cannot overwrite or delete. Only the end of its lease removes it. */
@@ -100,7 +123,7 @@ export class Keyspace implements Source {
   }
 
   /** Deletes the key. Returns true if the caller should yield. */
-  deleteInSlice(key: Uint8Array, revision: number): boolean {
+  #deleteInSlice(key: Uint8Array, revision: number): boolean {
     const location = this.items.find(key)
     const isDue = this.pace.isDue(location.item?.bytes)
     this.delete(location, revision)
@@ -110,7 +133,7 @@ export class Keyspace implements Source {
   *endLease(id: number): Sliced {
     const revision = this.revision + 1
     for (const key of yield* this.leases.endingKeys(id)) {
-      if (this.deleteInSlice(unpackBytes(key), revision)) yield
+      if (this.#deleteInSlice(unpackBytes(key), revision)) yield
     }
     this.leases.remove(id)
     this.leaseIds.ended(id, this.history.firstRevision)

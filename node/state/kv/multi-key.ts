@@ -18,6 +18,7 @@ import {
 import type { Keyspace } from './keyspace.ts'
 import { LEASE_BYTES, toldMs } from './leases.ts'
 import { claim, growthOfClaim } from './queues.ts'
+import type { Run } from './reading/sorted-items.ts'
 
 type NonTransaction = Exclude<MultiKeyOperation, Transaction>
 
@@ -91,25 +92,37 @@ export function* deleteRange(
   range: KeyRange,
   revision: number,
 ): Sliced<RangeDeleteResult> {
-  const keys = keysIn(keyspace, range, DELETED_KEYS_MAX + 1)
-  const more = keys.length > DELETED_KEYS_MAX
-  if (more) keys.pop()
-  for (const key of keys) if (keyspace.deleteInSlice(key, revision)) yield
-  return { revision: keys.length === 0 ? 0 : revision, deleted: keys.length, more }
+  let deleted = 0
+  let run = firstDeletableRun(keyspace, range)
+  while (run !== null && deleted < DELETED_KEYS_MAX) {
+    const end = Math.min(run.end, run.start + DELETED_KEYS_MAX - deleted)
+    const from = run.block.itemAt(end - 1).key.slice()
+    deleted += end - run.start
+    if (keyspace.deleteRun({ ...run, end }, revision)) yield
+    run = firstDeletableRun(keyspace, { from, to: range.to })
+  }
+  return { revision: deleted === 0 ? 0 : revision, deleted, more: run !== null }
+}
+
+/** Returns the range's first items that lie side by side in one block, and are no protected claims. */
+function firstDeletableRun(keyspace: Keyspace, range: KeyRange): Run | null {
+  for (const run of keyspace.sorted.runs(range)) {
+    let { start } = run
+    while (start < run.end && keyspace.isProtected(run.block.itemAt(start))) start++
+    let end = start
+    while (end < run.end && !keyspace.isProtected(run.block.itemAt(end))) end++
+    if (end > start) return { ...run, start, end }
+  }
+  return null
 }
 
 /** Counts the keys of the range, without protected claims. Counting stops once it has passed `countMax`. */
 export function deletableIn(keyspace: Keyspace, range: KeyRange, countMax: number): number {
-  const count = keyspace.items.count(range, countMax)
-  return keyspace.claims.size === 0 ? count : keysIn(keyspace, range, countMax + 1).length
-}
-
-/** Returns copies of the first `countMax` keys in the range, skipping protected claims. */
-function keysIn(keyspace: Keyspace, range: KeyRange, countMax: number): Uint8Array[] {
-  const keys: Uint8Array[] = []
+  if (keyspace.claims.size === 0) return keyspace.items.count(range, countMax)
+  let count = 0
   for (const item of keyspace.sorted.entries(range)) {
-    if (keys.length >= countMax) break
-    if (!keyspace.isProtected(item)) keys.push(item.key.slice())
+    if (count > countMax) break
+    if (!keyspace.isProtected(item)) count++
   }
-  return keys
+  return count
 }

@@ -26,7 +26,7 @@ import {
   packedBytesOf,
   revisionOfEncoded,
 } from './packed-item.ts'
-import { SortedItems } from './reading/sorted-items.ts'
+import { type Run, SortedItems } from './reading/sorted-items.ts'
 import { UndoLog } from './undo-log.ts'
 
 /** A smaller block is merged with a neighbour that has room, so that deleting gives memory back. */
@@ -230,10 +230,25 @@ export class PackedItems {
     this.#discount(item)
     const block = this.#resize(location, this.#blockOf(number).sizeAt(at), 0)
     if (block.used >= BLOCK_BYTES_MIN) return
-    this.#numberOf(key)
-    const [low] = this.#found
+    const low = this.#lowOf(key)
     if (block.count > 0 || low.length === 0) this.#merge(low, number)
     else this.#remove(low, number)
+  }
+
+  /** Deletes a run that `sorted` has just returned, and that is not empty. `deleting` sees each item in order, and must not use the map. */
+  deleteRun({ number, block, start, end }: Run, deleting: (item: PackedItem) => void): void {
+    const low = this.#lowOf(block.itemAt(start).key)
+    for (let at = start; at < end; at++) {
+      const item = block.itemAt(at)
+      deleting(item)
+      this.#discount(item)
+    }
+    // A block that is dropped whole stays unchanged, so clones and long reads need no copy of it.
+    if (end - start === block.count && low.length > 0) return this.#remove(low, number)
+    let rest = block
+    for (let at = end - 1; at >= start; at--)
+      rest = this.#resize({ number, at }, rest.sizeAt(at), 0)
+    if (rest.used < BLOCK_BYTES_MIN) this.#merge(low, number)
   }
 
   /** Stores an item whose key is above all others, in a map that has been changed in no other way: for a snapshot that is loaded. */
@@ -339,6 +354,11 @@ export class PackedItems {
     return pair[1]
   }
 
+  #lowOf(key: Uint8Array): string {
+    this.#numberOf(key)
+    return this.#found[0]
+  }
+
   /** Returns the block with this number. A clone first rebuilds it if the original has changed it. */
   #blockOf(number: number): Block {
     const block = this.#blocks[number] as Block
@@ -351,7 +371,11 @@ export class PackedItems {
   }
 
   /** Calls Block.resize after preserving the old content for any clones. Returns the block, in which the caller may then overwrite the item. */
-  #resize({ number, at }: ItemLocation, before: number, after: number): Block {
+  #resize(
+    { number, at }: Pick<ItemLocation, 'number' | 'at'>,
+    before: number,
+    after: number,
+  ): Block {
     let block = this.#blockOf(number)
     block.thaw()
     if (!this.#clones.isEmpty) {

@@ -13,6 +13,8 @@ interface Step {
   readonly key: number
   /** A null value deletes the key. */
   readonly size: number | null
+  /** If it is above the key, a delete takes all keys up to this one. */
+  readonly to: number
   readonly on: number
   readonly clone: boolean
 }
@@ -26,6 +28,7 @@ const size = fc.oneof(
 const step: fc.Arbitrary<Step> = fc.record({
   key: fc.nat(120),
   size: fc.option(size, { freq: 3 }),
+  to: fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, fc.nat(120)),
   on: fc.nat(3),
   clone: fc.integer({ min: 0, max: 30 }).map((dice) => dice === 0),
 })
@@ -76,8 +79,21 @@ function expected(model: Pair['model'], from: Uint8Array = new Uint8Array(0)): s
     .map(({ key, rest }) => `${Buffer.from(key).toString('hex')}=${rest}`)
 }
 
-function perform({ items, model }: Pair, { key: number, size: bytes }: Step, at: number): void {
+function perform({ items, model }: Pair, { key: number, size: bytes, to }: Step, at: number): void {
   const key = keyOf(number)
+  if (bytes === null && to > number) {
+    const seen: number[] = []
+    const first = () =>
+      [...items.sorted.runs({ from: key, to: keyOf(to) })].find(({ start, end }) => start < end)
+    for (let run = first(); run; run = first())
+      items.deleteRun(run, (item) => seen.push(item.key[0] ?? 0))
+    const inRange = Array.from({ length: to - number }, (_, offset) => number + offset)
+    assert.equal(
+      seen,
+      inRange.filter((one) => model.delete(one)),
+    )
+    return
+  }
   if (bytes === null) {
     items.delete(items.find(key))
     model.delete(number)

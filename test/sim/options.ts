@@ -12,8 +12,8 @@ import { Dice } from '../../node/testing/dice.ts'
 import type { Weather } from '../../node/testing/sim-network.ts'
 import type { ModelLives } from './model.ts'
 
-/** `apps`: as `default`, with applications in each world. */
-export const PRESETS = ['lite', 'default', 'apps', 'hell'] as const
+/** `apps`: as `default`, with applications in each world. `hosts`: as `apps`, and they also host stateful functions. */
+export const PRESETS = ['lite', 'default', 'apps', 'hosts', 'hell'] as const
 export type Preset = (typeof PRESETS)[number]
 
 /** Faults of the world, each with a weight; 0: not in this world. */
@@ -98,6 +98,8 @@ export interface AppOptions {
   readonly isCrowded: boolean
   /** The state may be full, also at the end. */
   readonly hasQuota: boolean
+  /** They also act as hosts of stateful functions (app-hosts.ts). */
+  readonly areHosts: boolean
 }
 
 /** Somebody who changes the members. */
@@ -207,7 +209,7 @@ function withLogOnDisk(options: SimOptions, dice: Dice): SimOptions {
 
 function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptions {
   const dice = new Dice(seed)
-  const severity = { lite: 1, default: 2, apps: 2, hell: 4 }[preset]
+  const severity = { lite: 1, default: 2, apps: 2, hosts: 2, hell: 4 }[preset]
   const expect = nodes ?? dice.pick([1, 2, 3, 3, 3, 4, 5, 5, 5, 5])
   // In some worlds founding itself is what is tried: as many blank nodes as there may be, and trouble from the first moment on.
   const isFounding = nodes === null && expect > 1 && dice.below(6) === 0
@@ -312,7 +314,8 @@ function withQuota(options: SimOptions, dice: Dice): SimOptions {
 
 function withApps(options: SimOptions, seed: number): SimOptions {
   const dice = new Dice(seed + APPS_DICE)
-  if (dice.below(8) !== 0 && options.preset !== 'apps') return options
+  const areHosts = options.preset === 'hosts'
+  if (dice.below(8) !== 0 && options.preset !== 'apps' && !areHosts) return options
   const apps = {
     count: dice.between(1, 3),
     pauseMsMax: dice.magnitude(2000, 20_000),
@@ -322,6 +325,7 @@ function withApps(options: SimOptions, seed: number): SimOptions {
     hasShortHistory: options.clients.valueBytesMax > 0,
     isCrowded: dice.below(4) === 0,
     hasQuota: options.maxStateBytes !== null,
+    areHosts,
   }
   return { ...options, apps }
 }
@@ -425,7 +429,7 @@ function drawMembers(
   const hasAutopilot = dice.below(2) === 0
   const pauseUsMin = dice.magnitude(SECOND_US / 10, 2 * SECOND_US)
   const operator = {
-    works: dice.below(4) < { lite: 1, default: 2, apps: 2, hell: 3 }[preset],
+    works: dice.below(4) < { lite: 1, default: 2, apps: 2, hosts: 2, hell: 3 }[preset],
     pauseUsMin,
     pauseUsMax: pauseUsMin + dice.magnitude(SECOND_US, 8 * SECOND_US),
     timeoutMs: dice.pick([2000, 10_000]),

@@ -50,7 +50,8 @@ for (const line of found.slice(-newest)) {
 replay('each line is a seed or a comment', () => {
   const lines = readFileSync(SEEDS, 'utf8').trimEnd().split('\n')
   assert.ok(lines.length > 0)
-  for (const line of lines) assert.match(line, /^(#|\d+ (lite|default|apps|hell) (\d+|-) # .+)/)
+  for (const line of lines)
+    assert.match(line, /^(#|\d+ (lite|default|apps|hosts|hell) (\d+|-) # .+)/)
 })
 
 const worlds = suite('worlds')

@@ -12,6 +12,7 @@ import type { AppOptions } from '../options.ts'
 import { App } from './app.ts'
 import { type AppContext, pause } from './app-context.ts'
 import { countUp } from './app-counts.ts'
+import { host } from './app-hosts.ts'
 import { AppLinks } from './app-links.ts'
 import { LockJudge } from './app-locks.ts'
 import { RunJudge, WorkError } from './app-runs.ts'
@@ -128,6 +129,7 @@ export class Apps {
       this.#persist(() => this.#watches.watch(context)),
       this.#persist(() => this.#runs.schedule(context)),
       this.#persist(() => this.#locks.observe(context)),
+      this.#host(context),
     ])
     db.close()
   }
@@ -148,6 +150,12 @@ export class Apps {
       ])
       await work().catch((error) => this.#expect(error))
     }
+  }
+
+  async #host(context: AppContext): Promise<void> {
+    const { options } = this.#world
+    while (options?.areHosts && !this.#isOver)
+      await this.#persist(() => host(context, options.hasSoundClocks))
   }
 
   /** Again until it succeeds. Null: the world became kind before. */

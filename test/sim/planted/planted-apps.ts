@@ -77,6 +77,16 @@ export const APP_BUGS: readonly PlantedBug[] = [
     breaks: 'docs/guide/keys.md, watches',
     check: 'progress',
   },
+  // --- hosts of stateful functions --------------------------------------------------------------------------------
+  {
+    name: "a host's gate stays open beyond its lease",
+    file: 'functions/workerd/cluster/lease.ts',
+    find: 'const SAFE_SHARE = 0.9\n',
+    replace: 'const SAFE_SHARE = 1.3\n',
+    preset: 'hosts',
+    breaks: 'docs/internals/workerd.md, takeover',
+    check: 'gate',
+  },
   // --- locks and elections ----------------------------------------------------------------------------------------
   {
     name: 'the signal of a lock comes when the lease has ended',
@@ -133,8 +143,8 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a range delete removes claims',
     file: 'node/state/kv/multi-key.ts',
-    find: 'if (!keyspace.isProtected(item)) keys.push',
-    replace: 'keys.push',
+    find: 'let { start } = run\n',
+    replace: 'let { start } = run\n    if (start < run.end) return run\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, claims',
   },

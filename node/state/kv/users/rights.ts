@@ -1,5 +1,5 @@
 /** The keys that one user may read and write: its own grants and those of its roles, merged into sorted ranges. Pure. */
-import { compareBytes } from '../../../../protocol/bytes.ts'
+import { compareBytes, equalBytes, startsWith } from '../../../../protocol/bytes.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import type { ObjectRights } from '../../../../protocol/objects.ts'
 import { type KeyRange, rangeOf, unionOf } from '../../../../protocol/protocol.ts'
@@ -11,14 +11,26 @@ const NAME_SPACES = ['lock/', 'election/', 'once/', 'schedule/']
 /** The range of all keys. It can start at the zero byte, because no key is empty. */
 const ALL_KEYS: KeyRange = { from: Uint8Array.of(0), to: null }
 
+interface GrantedRange extends KeyRange {
+  /** It is null unless the range holds exactly the keys with one prefix. */
+  readonly prefix: Uint8Array | null
+}
+
+function isPrefix({ from, to }: KeyRange): boolean {
+  const end = rangeOf(from).to
+  return to === null || end === null ? to === end : equalBytes(to, end)
+}
+
 export class KeySet {
   /** Invariant: the ranges are sorted, not empty, and neither overlap nor touch. */
-  readonly #ranges: readonly KeyRange[]
+  readonly #ranges: readonly GrantedRange[]
+  /** The prefix that granted the last key, because a user's requests come in runs. Invariant: all keys with it are in the set. */
+  #lastPrefix: Uint8Array | null = null
 
   constructor(ranges: readonly KeyRange[]) {
     this.#ranges = unionOf(
       ranges.filter(({ from, to }) => to === null || compareBytes(from, to) < 0),
-    )
+    ).map(({ from, to }) => ({ from, to, prefix: isPrefix({ from, to }) ? from : null }))
   }
 
   get isEmpty(): boolean {
@@ -30,7 +42,10 @@ export class KeySet {
   }
 
   has(key: Uint8Array): boolean {
-    return this.#rangeAround(key) !== null
+    if (this.#lastPrefix !== null && startsWith(key, this.#lastPrefix)) return true
+    const range = this.#rangeAround(key)
+    this.#lastPrefix = range?.prefix ?? null
+    return range !== null
   }
 
   covers({ from, to }: KeyRange): boolean {
@@ -40,10 +55,10 @@ export class KeySet {
     )
   }
 
-  #rangeAround(key: Uint8Array): KeyRange | null {
+  #rangeAround(key: Uint8Array): GrantedRange | null {
     for (let low = 0, high = this.#ranges.length; low < high; ) {
       const middle = (low + high) >>> 1
-      const range = this.#ranges[middle] as KeyRange
+      const range = this.#ranges[middle] as GrantedRange
       if (compareBytes(key, range.from) < 0) high = middle
       else if (range.to === null || compareBytes(key, range.to) < 0) return range
       else low = middle + 1

@@ -1,6 +1,8 @@
 /** The table of users caches the rights of recent envelopes. */
+import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { KeySet } from '../../../../node/state/kv/users/rights.ts'
 import { Users } from '../../../../node/state/kv/users/users.ts'
 import { BY_NAME, envelopeOf } from '../../../../protocol/users.ts'
 
@@ -19,6 +21,24 @@ test('each of more users than the cache has slots gets its own rights, and none 
   for (let run = 0; run < 3; run++) assert.is(users.rightsIn(last)?.id, ids.at(-1))
   assert.is(users.apply({ action: 'revoke', of: 'user', name: 'team-4999' }), 'done')
   assert.is(users.rightsIn(last), null)
+})
+
+test('a set of ranges has exactly their keys, whichever key was asked before', () => {
+  const key = fc
+    .array(fc.constantFrom(0, 1, 2, 255), { maxLength: 3 })
+    .map((bytes) => Buffer.from(bytes))
+  const ranges = fc.array(fc.record({ from: key, to: fc.option(key) }), { maxLength: 3 })
+  const agrees = fc.property(ranges, fc.array(key, { minLength: 30 }), (given, keys) => {
+    const set = new KeySet(given)
+    return keys.every(
+      (one) =>
+        set.has(one) ===
+        given.some(
+          ({ from, to }) => one.compare(from) >= 0 && (to === null || one.compare(to) < 0),
+        ),
+    )
+  })
+  fc.assert(agrees, { seed: 1, numRuns: 500 })
 })
 
 test.run()

@@ -2,7 +2,8 @@
  * Briefly delays those Appends to one follower that no write is waiting for, and merges them with the next ones. Each Append costs both ends
  * a wake-up, and the follower an fsync. To Raft this is a network that delays a message. Three kinds of message are held:
  *
- * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append tells the same a moment later.
+ * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append tells the same a moment later. If a
+ * client reads after each of its writes, as workerd does, the notice leaves with the heartbeat of that read.
  *
  * Entries are held for a *spare* follower (one that the last commit did not need) while they arrive in quick succession. Example: n1 leads,
  * and committed entry 7 with n2 before n3 answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append. If n2 stops, entry 8 is
@@ -20,6 +21,8 @@ import type { Append, Heartbeat } from '../raft/messages.ts'
 
 /** The length of one wait (see WAITS_MAX). A link counts as busy when an Append with entries follows a commit notice within this time. */
 export const HOLD_MS = 4
+/** If a heartbeat followed the last notice within HOLD_MS, the next entries may come this late, and the link still counts as busy. */
+const READ_BACK_MS_MAX = 40
 /** An Append is held for at most this many waits. Another wait follows if the commit index still rose in the second half of the last one. */
 const WAITS_MAX = 3
 /** A larger Append gains nothing from being merged, and is sent at once. */
@@ -46,6 +49,7 @@ export class HeldAppends {
   #commit = 0
   #commitMs = Number.NEGATIVE_INFINITY
   #isBusy = false
+  #wasReadBack = false
 
   constructor(timers: Timers, send: (frames: readonly PeerFrame[]) => void) {
     this.#timers = timers
@@ -83,6 +87,7 @@ export class HeldAppends {
     if (this.#heartbeat !== null) mark('heartbeats: a held one is replaced by the next')
     this.#heartbeat = heartbeat
     this.#heartbeatMs = nowMs
+    this.#wasReadBack ||= nowMs - this.#noticeMs < HOLD_MS
     if (mayWait) this.#wait()
     else this.#release([])
   }
@@ -103,7 +108,10 @@ export class HeldAppends {
   #note({ entries, commit }: Append, nowMs: number): void {
     if (commit > this.#commit) this.#commitMs = nowMs
     this.#commit = commit
-    this.#isBusy = entries.length > 0 && nowMs - this.#noticeMs < HOLD_MS
+    this.#isBusy =
+      entries.length > 0 &&
+      nowMs - this.#noticeMs < (this.#wasReadBack ? READ_BACK_MS_MAX : HOLD_MS)
+    this.#wasReadBack = false
     if (entries.length > 0) this.#entriesMs = nowMs
     else this.#noticeMs = nowMs
   }

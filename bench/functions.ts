@@ -21,7 +21,7 @@ process.env.RAFT_P2P_DHT = 'private'
 const [seconds = 1.5, rounds = 3] = process.argv.slice(2).map(Number)
 const CONNECTIONS = 32
 /** Until then the compiler takes much of the time. */
-const WARM_UP_REQUESTS = 10_000
+const WARM_UP_REQUESTS = 40_000
 const IDLE_FUNCTIONS = 20
 const BODY = 'hello, world'
 

@@ -31,7 +31,8 @@ process.env.RAFT_P2P_DHT = 'private'
 const rounds = Number(process.argv[2] ?? 5)
 const parts = process.argv[3] ?? 'deploys,writes,takeover'
 const TURN_MS = 2000
-const WARM_UP_MS = 8000
+/** At some hundred writes a second, V8 compiles for about this long. */
+const WARM_UP_MS = 20_000
 
 /** Sends each URL in a closed loop until `over` settles. */
 async function load(

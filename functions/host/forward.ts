@@ -56,7 +56,8 @@ export class Forwarder {
     headers.push(...added(incoming))
     const hasBody = isChunked || length !== undefined
     const isPlain = method === 'GET' && !hasBody && incoming.headers.upgrade === undefined
-    if (isPlain && this.#gets !== null) return this.#gets.get(path, headers, outgoing, done)
+    if (isPlain && this.#gets !== null)
+      return this.#gets.get(headOf(incoming, headers), outgoing, done)
     if (!hasBody && !WITHOUT_BODY.includes(method)) headers.push('content-length', '0')
     const mayClose = 'path' in target && (isChunked || Number(length) > 0)
     let isAnswered = false
@@ -101,9 +102,8 @@ export class Forwarder {
     const { target, added, dropped = [], gate } = this.#parts
     const headers = without(incoming.rawHeaders, [PEER_HEADER, ...dropped])
     headers.push(...added(incoming))
-    const lines = headers.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join('')
     const hop = connect({ ...target, noDelay: true })
-    hop.write(`${incoming.method} ${incoming.url} HTTP/1.1\r\n${lines}\r\n`, 'latin1')
+    hop.write(headOf(incoming, headers), 'latin1')
     hop.write(head)
     const answers = gate === undefined ? new PassThrough() : gated(gate)
     socket.pipe(hop).pipe(answers, { end: false }).pipe(socket, { end: false })
@@ -118,6 +118,13 @@ export class Forwarder {
       else refuseOn(socket, 502, ENDED)
     })
   }
+}
+
+/** Returns the head of a request in Latin-1. Its parts have passed the server's parser, so none holds a line end. */
+function headOf({ method, url }: IncomingMessage, headers: readonly string[]): string {
+  let head = `${method} ${url} HTTP/1.1\r\n`
+  for (let at = 0; at < headers.length; at += 2) head += `${headers[at]}: ${headers[at + 1]}\r\n`
+  return `${head}\r\n`
 }
 
 /** workerd closes the connection when it answers before the end of an upload. A failed write would discard that answer unread, so only reads can fail. */

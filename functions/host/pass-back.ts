@@ -23,7 +23,7 @@ export function refuse(outgoing: ServerResponse, status: number, text: string): 
 /** Answers a request for which the process has sent no usable head. */
 export function refuseAfter({ code = '' }: NodeJS.ErrnoException, outgoing: ServerResponse): void {
   const tooLarge = `the headers of a response must total at most ${HEAD_BYTES_MAX} bytes, but the function sent more`
-  refuse(outgoing, 502, /HEADERS?_OVERFLOW/.test(code) ? tooLarge : ENDED)
+  refuse(outgoing, 502, code.endsWith('HEADER_OVERFLOW') ? tooLarge : ENDED)
 }
 
 /** Sends the head as soon as the gate is open, and returns the stream that takes the body. */

@@ -1,33 +1,60 @@
-/** Forwards plain GET requests to workerd with undici, which takes much less CPU time than `node:http`. Bun and Deno do not use it. */
+/**
+ * Forwards plain GET requests to workerd over kept-alive Unix sockets, without an HTTP client library: docs/internals/workerd.md gives the gain.
+ * Bun and Deno do not use it.
+ */
 import type { ServerResponse } from 'node:http'
-import { createRequire } from 'node:module'
+import { connect, type Socket } from 'node:net'
 import type { Writable } from 'node:stream'
-import type { Dispatcher, Pool } from 'undici'
-import { HEAD_BYTES_MAX } from '../http-server.ts'
+import { type AnswerEvents, AnswerParser } from './answer-parser.ts'
 import type { Gate } from './gate.ts'
-import { type Head, passBack, passWhole, refuseAfter } from './pass-back.ts'
+import { ENDED, type Head, passBack, passWhole, refuseAfter } from './pass-back.ts'
+
+interface Connection {
+  readonly socket: Socket
+  exchange: Exchange | null
+  /** When its last request was sent. workerd cannot have seen it idle since an earlier time. */
+  sentMs: number
+}
 
 export class PooledGets {
-  readonly #pool: Pool
+  readonly #socketPath: string
+  readonly #idleMs: number
   readonly #gate: Gate | undefined
+  readonly #idle: Connection[] = []
 
   constructor(socketPath: string, idleMs: number, gate: Gate | undefined) {
-    // Only a host with a function on workerd loads the package.
-    const undici: typeof import('undici') = createRequire(import.meta.url)('undici')
+    this.#socketPath = socketPath
+    this.#idleMs = idleMs
     this.#gate = gate
-    this.#pool = new undici.Pool('http://localhost', {
-      socketPath,
-      keepAliveTimeout: idleMs,
-      keepAliveMaxTimeout: idleMs,
-      maxHeaderSize: HEAD_BYTES_MAX,
-      headersTimeout: 0,
-      bodyTimeout: 0,
-    })
   }
 
-  /** Calls `done` once, when the exchange with the process is over. */
-  get(path: string, headers: string[], outgoing: ServerResponse, done: () => void): void {
-    this.#pool.dispatch({ method: 'GET', path, headers }, new Exchange(outgoing, this.#gate, done))
+  /** Sends the head of a request that has no body. Calls `done` once, when the exchange with the process is over. */
+  get(head: string, outgoing: ServerResponse, done: () => void): void {
+    const connection = this.#take()
+    const { socket } = connection
+    connection.sentMs = performance.now()
+    connection.exchange = new Exchange(socket, outgoing, this.#gate, (isReusable) => {
+      connection.exchange = null
+      if (isReusable) this.#idle.push(connection)
+      else socket.destroy()
+      done()
+    })
+    socket.write(head, 'latin1')
+  }
+
+  #take(): Connection {
+    for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
+      if (idle.socket.readable && performance.now() - idle.sentMs < this.#idleMs) return idle
+      idle.socket.destroy()
+    }
+    const socket = connect(this.#socketPath).unref()
+    const connection: Connection = { socket, exchange: null, sentMs: 0 }
+    socket.on('data', (bytes: Buffer) =>
+      connection.exchange === null ? socket.destroy() : connection.exchange.receive(bytes),
+    )
+    // The event `close` follows each error.
+    socket.on('error', () => {}).on('close', () => connection.exchange?.fail(new Error(ENDED)))
+    return connection
   }
 }
 
@@ -39,68 +66,78 @@ function flushArrived(): void {
 }
 
 /** Holds an answer's head and first piece until the end of the event-loop turn. Most answers are complete by then, and need no stream. */
-class Exchange implements Dispatcher.DispatchHandler {
+class Exchange implements AnswerEvents {
+  readonly #parser = new AnswerParser(this)
+  readonly #socket: Socket
   readonly #outgoing: ServerResponse
   readonly #gate: Gate | undefined
-  readonly #done: () => void
-  #held: { readonly head: Head; readonly resume: () => void; piece: Buffer | undefined } | null =
-    null
+  readonly #ended: (isReusable: boolean) => void
+  #held: { readonly head: Head; piece: Buffer | undefined } | null = null
   #body: Writable | null = null
+  /** From then on the socket may belong to another exchange. */
   #isOver = false
 
-  constructor(outgoing: ServerResponse, gate: Gate | undefined, done: () => void) {
+  constructor(
+    socket: Socket,
+    outgoing: ServerResponse,
+    gate: Gate | undefined,
+    ended: (isReusable: boolean) => void,
+  ) {
+    this.#socket = socket
     this.#outgoing = outgoing
     this.#gate = gate
-    this.#done = done
+    this.#ended = ended
+    outgoing.on('close', () => this.#isOver || socket.destroy())
   }
 
-  onConnect(abort: () => void): void {
-    if (this.#outgoing.destroyed) abort()
-    else this.#outgoing.on('close', () => this.#isOver || abort())
+  receive(bytes: Buffer): void {
+    try {
+      this.#parser.push(bytes)
+    } catch (error) {
+      return this.fail(error as Error)
+    }
+    if (this.#parser.isComplete) {
+      this.#end(this.#parser.keepsAlive)
+      this.#body?.end()
+    } else if (this.#body?.writableNeedDrain) this.#socket.pause()
   }
 
-  onHeaders(statusCode: number, raw: Buffer[], resume: () => void, statusText: string): boolean {
-    const rawHeaders = raw.map((bytes) => bytes.toString('latin1'))
-    const statusMessage =
-      statusText === 'OK' ? statusText : Buffer.from(statusText).toString('latin1')
-    this.#held = { head: { statusCode, statusMessage, rawHeaders }, resume, piece: undefined }
+  head(head: Head): void {
+    this.#held = { head, piece: undefined }
     if (arrived.push(this) === 1) setImmediate(flushArrived)
-    return true
   }
 
-  onData(bytes: Buffer): boolean {
+  piece(bytes: Buffer): void {
     if (this.#held !== null && this.#held.piece === undefined) {
       this.#held.piece = bytes
-      return true
+      return
     }
     this.flush()
-    return this.#body?.write(bytes) === true
+    this.#body?.write(bytes)
   }
 
-  onComplete(): void {
-    this.#end()
-    this.#body?.end()
-  }
-
-  onError(error: Error): void {
+  fail(error: Error): void {
     // The held part must begin a stream, so that it does not look like a complete answer.
     this.flush()
-    this.#end()
+    this.#end(false)
     if (this.#body === null) refuseAfter(error, this.#outgoing)
     else this.#outgoing.destroy()
   }
 
   flush(): void {
     if (this.#held === null) return
-    const { head, piece, resume } = this.#held
+    const { head, piece } = this.#held
     this.#held = null
     if (this.#isOver) return passWhole(head, piece, this.#outgoing, this.#gate)
-    this.#body = passBack(head, this.#outgoing, this.#gate).on('drain', resume)
+    this.#body = passBack(head, this.#outgoing, this.#gate).on(
+      'drain',
+      () => this.#isOver || this.#socket.resume(),
+    )
     if (piece !== undefined) this.#body.write(piece)
   }
 
-  #end(): void {
+  #end(isReusable: boolean): void {
     this.#isOver = true
-    this.#done()
+    this.#ended(isReusable)
   }
 }

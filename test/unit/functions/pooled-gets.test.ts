@@ -4,6 +4,7 @@ import { createServer as createHttpServer, get, type IncomingMessage } from 'nod
 import { createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { buffer, text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
@@ -20,7 +21,7 @@ async function ask(gate?: Gate, done = () => {}) {
   const path = join(temporaryDirectory(), 's')
   const server = createServer().listen(path)
   const gets = new PooledGets(path, 1000, gate)
-  const host = createHttpServer((_, outgoing) => gets.get('/', [], outgoing, done))
+  const host = createHttpServer((_, outgoing) => gets.get('GET / HTTP/1.1\r\n\r\n', outgoing, done))
   const request = get({ host: '127.0.0.1', port: await listenOnLoopback(host), agent: false })
   const answer = once(request, 'response').then(([one]) => one as IncomingMessage)
   const [far] = (await once(server, 'connection')) as [Socket]
@@ -69,6 +70,17 @@ test('the first piece of a stream does not wait for the next, and a caller that 
   assert.is(`${await once(stream, 'data')}`, 'one')
   stream.destroy()
   await once(far, 'close')
+})
+
+test('a caller that does not read holds the process back, and then gets everything', async () => {
+  const size = 64_000_000
+  const { far, answer } = await ask()
+  far.write(sized(size))
+  far.write(Buffer.alloc(size))
+  const stream = await answer
+  await sleep(500)
+  assert.ok(far.writableLength > 0)
+  assert.is((await buffer(stream)).length, size)
 })
 
 test('an answer that is cut short does not look complete', async () => {

@@ -1,4 +1,5 @@
 /** Parses one HTTP/1.1 answer to a GET (RFC 9112, 6.3). Its only peer is workerd, so it refuses whatever is unusual. Trailers are dropped. */
+import { MalformedError } from '../../protocol/bytes.ts'
 import { HEAD_BYTES_MAX } from '../http-server.ts'
 import type { Head } from './pass-back.ts'
 
@@ -115,5 +116,5 @@ function match(pattern: RegExp, text: string, required: string): RegExpExecArray
 }
 
 function malformed(required: string, found: string): Error {
-  return new Error(`an answer must have ${required}, but has "${found.slice(0, 100)}"`)
+  return new MalformedError(`an answer must have ${required}, but has "${found.slice(0, 100)}"`)
 }

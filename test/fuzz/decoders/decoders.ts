@@ -9,6 +9,7 @@ import { CLIENT_DECODERS } from './decoders-client.ts'
 import { DISCOVERY_DECODERS } from './decoders-discovery.ts'
 import { DISK_DECODERS } from './decoders-disk.ts'
 import { ETCD_DECODERS } from './decoders-etcd.ts'
+import { FUNCTION_DECODERS } from './decoders-functions.ts'
 import { GATEWAY_DECODERS } from './decoders-gateway.ts'
 import { LINK_DECODERS } from './decoders-links.ts'
 import { OBJECT_DECODERS } from './decoders-objects.ts'
@@ -36,6 +37,7 @@ export const DECODERS: readonly AnyRow[] = [
   ...ETCD_DECODERS,
   ...USER_DECODERS,
   ...OBJECT_DECODERS,
+  ...FUNCTION_DECODERS,
   ...TEXT_DECODERS,
   ...TRANSFER_DECODERS,
 ]

@@ -21,7 +21,7 @@ export type Choices = Partial<
 const HANDLERS = ['fetch', 'scheduled', 'changed']
 
 /**
- * Checks the project and stores it as a new version. A failed check throws UsageError before anything is written. `migrated` holds the bindings to
+ * Checks the project and stores it as a new version. A failed check throws UsageError, and adds no version. `migrated` holds the bindings to
  * which the project's class migrations were applied.
  */
 export async function release(

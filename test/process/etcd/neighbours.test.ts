@@ -7,6 +7,7 @@ import { type IncomingMessage, request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { memoryMb } from '../../../bench/machine.ts'
 import { Watch } from '../../../bench/neighbours/calls.ts'
 import { fill } from '../../../bench/neighbours/loads.ts'
 import { connect } from '../../../client/node.ts'
@@ -20,6 +21,7 @@ import {
   type NodeProcess,
   raft,
   startCluster,
+  statusOf,
   TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
@@ -177,9 +179,10 @@ watches(
 
 watches.run()
 
-const reads = suite<{ url: string }>('reads beside a noisy neighbour')
+const reads = suite<{ url: string; pid: number }>('reads beside a noisy neighbour')
 reads.before(async (context) => {
-  context.url = (await start(1, { env: { NODE_OPTIONS: '--max-old-space-size=256' } })).url
+  const { url, node } = await start(1, { env: { NODE_OPTIONS: '--max-old-space-size=256' } })
+  Object.assign(context, { url, pid: node.pid })
   await fill(context.url, { prefix: 'k', count: 1_000_000, valueBytes: 16 })
   await fill(context.url, { prefix: 'large', count: 1000, valueBytes: 100_000 })
 })
@@ -201,6 +204,21 @@ async function sizeOf(response: AsyncIterable<Buffer>, isSlow = () => false): Pr
   }
   return bytes
 }
+
+// It comes first, because memory that another read has freed would hide the rise.
+reads('a page of 100 MB is encoded as the client reads it', async ({ url, pid }) => {
+  await eventually('the end of a snapshot', async () => {
+    return ((await statusOf(url)).snapshot?.state ?? 'idle') === 'idle'
+  })
+  const beforeMb = memoryMb(pid)
+  const { raw, status } = rawCall(url, 'KV/Range', { ...under('large'), limit: 1000 })
+  await once(raw, 'response')
+  await statusOf(url)
+  const riseMb = memoryMb(pid) - beforeMb
+  assert.ok((await sizeOf(raw)) > 1e8)
+  assert.is((await status).code, 0)
+  assert.ok(riseMb < 50, `the node took ${riseMb} MB for an answer that nobody had read`)
+})
 
 reads('gets and new clients are served while 100 MB are read slowly', async ({ url }) => {
   const { raw, status } = rawCall(url, 'KV/Range', under('large'))
@@ -245,7 +263,6 @@ const LOADS = [
   ['128 last keys', 'KV/Txn', inTxn({ ...first(50_000), sort_order: 2, limit: 1, min_mod_revision: 1 }, 128), 5000],
   ['a sorted Range', 'KV/Range', { ...first(300_000), sort_order: 2, sort_target: 3 }, 1e7],
   ['the newest key', 'KV/Range', { ...first(1_000_000), sort_order: 2, sort_target: 2, limit: 1 }, 50],
-  ['a page of 100 MB', 'KV/Range', { ...under('large'), limit: 1000 }, 1e8],
   ['a Range in a Txn', 'KV/Txn', inTxn(first(300_000)), 1e7],
   ['a million keys in a Txn, with a heap of 256 MB', 'KV/Txn', inTxn(under('k')), 3e7],
   ['a DeleteRange', 'KV/DeleteRange', first(600_000), 10],
@@ -262,7 +279,8 @@ for (const [name, method, message, bytesMin] of LOADS) {
     for (; !hasBegun; answered++) await Promise.all([http(url, '/healthz'), sleep(2)])
     assert.equal(await status, { code: 0, message: '' })
     assert.ok((await size) > bytesMin)
-    assert.ok(answered > 8, `it answered ${answered} probes`)
+    // A node that does the work in one turn answers about ten, and one that slices it over sixty.
+    assert.ok(answered > 20, `it answered ${answered} probes`)
   })
 }
 

@@ -36,15 +36,12 @@ import type { Encoded, PackedItem } from '../packed-item.ts'
 import { Deletions } from './deletions.ts'
 import { blocksFrom, EventBlock, EventCursor } from './event-block.ts'
 import { Retention } from './retention.ts'
+import { SPARE_TIMES_MAX, SpareArrays } from './spare-arrays.ts'
 
 /** Used when the cluster's settings name no limit. */
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
 /** A block fits into one piece of a snapshot (pieces.ts). A larger event has a block of its own. */
 const BLOCK_BYTES = 60 * 1024
-/** A spare array is reused only if it is at most this many times the needed size, because the limit does not count the excess. */
-const SPARE_TIMES_MAX = 1.25
-/** Retention drops several blocks at once, so one spare array is too few. No array is added once the spares have this size. */
-const SPARE_BYTES_MAX = 1024 * 1024
 const NOTHING = new Uint8Array(0)
 
 const ALL_KEYS: KeyRange = { from: NOTHING, to: null }
@@ -85,9 +82,7 @@ export class History implements KnownEvents {
   /** In a clone, the token that the original got when the clone was made. Null in an original. */
   readonly #ownerOfOriginal: object | null = null
   readonly #clones: Clones
-  /** The arrays of dropped blocks, reused for the next ones: allocating would cost more than all the rest of the work. */
-  readonly #spares: Uint8Array[] = []
-  #spareBytes = 0
+  readonly #spares = new SpareArrays()
   /** The newest block, which takes the next event. */
   #open: ByteWriter
   #openDeletedBytes = 0
@@ -201,6 +196,7 @@ export class History implements KnownEvents {
   /** Advances the clock by which retained blocks expire. */
   tick(elapsedMs: number): void {
     this.#retention.nowMs += elapsedMs
+    this.#spares.tick(elapsedMs)
     this.#trimRetained()
   }
 
@@ -279,11 +275,7 @@ export class History implements KnownEvents {
     this.#openDeletedBytes = 0
     this.#blocks.push(block)
     this.#blockHashes.push(this.#openHash.lanes)
-    const wanted = Math.max(BLOCK_BYTES, nextBytes)
-    const spare = this.#spares.pop() ?? NOTHING
-    this.#spareBytes -= spare.length
-    const fits = spare.length >= wanted && spare.length <= wanted * SPARE_TIMES_MAX
-    this.#open = new ByteWriter(fits ? spare : wanted)
+    this.#open = new ByteWriter(this.#spares.take(Math.max(BLOCK_BYTES, nextBytes)))
     this.#openHash = new MultisetHash()
   }
 
@@ -306,7 +298,7 @@ export class History implements KnownEvents {
     // Retention counts only the events, so a block with much unused room moves into an array of the exact size.
     if (!block.isFrozen && bytes.buffer.byteLength > bytes.length * SPARE_TIMES_MAX) {
       block.moveTo(bytes.slice())
-      if (this.#spareBytes < SPARE_BYTES_MAX) this.#keepAsSpare(bytes)
+      this.#spares.add(bytes)
     }
     this.#retention.add(block)
   }
@@ -318,17 +310,11 @@ export class History implements KnownEvents {
       if (block === null) return
       this.oldestRevision = block.lastRevision + 1
       const { bytes, owner, isFrozen } = block
-      const hasRoom = this.#spareBytes < SPARE_BYTES_MAX
-      if (!hasRoom || isFrozen || bytes.buffer.byteLength < BLOCK_BYTES) continue
+      if (!this.#spares.hasRoom || isFrozen || bytes.buffer.byteLength < BLOCK_BYTES) continue
       const isShared = owner !== null && owner !== this.#owner && !this.#clones.isEmpty
       if (isShared) block.moveTo(this.#clones.copyOf(bytes))
-      this.#keepAsSpare(bytes)
+      this.#spares.add(bytes)
     }
-  }
-
-  #keepAsSpare({ buffer }: Uint8Array): void {
-    this.#spares.push(new Uint8Array(buffer))
-    this.#spareBytes += buffer.byteLength
   }
 
   // --- snapshots ------------------------------------------------------------------------------------------------

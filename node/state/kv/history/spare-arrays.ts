@@ -1,0 +1,46 @@
+/**
+ * The arrays of the history's dropped blocks, kept for the next blocks: allocating one costs more than filling it. Pure.
+ *
+ * Retention allows more bytes during a pause in the writes, and drops them all at once in the next burst. So the pool is large, and is emptied
+ * when the node is idle.
+ */
+
+/** An array is reused only if it is at most this many times the needed size, because the history's limit does not count the excess. */
+export const SPARE_TIMES_MAX = 1.25
+/** No array is added once the pool has this size. */
+const BYTES_MAX = 16 * 1024 * 1024
+const IDLE_MS = 10_000
+
+export class SpareArrays {
+  #buffers: ArrayBufferLike[] = []
+  #bytes = 0
+  #idleMs = 0
+
+  get hasRoom(): boolean {
+    return this.#bytes < BYTES_MAX && this.#idleMs < IDLE_MS
+  }
+
+  /** Takes over the whole buffer of the view, if there is room. */
+  add({ buffer }: Uint8Array): void {
+    if (!this.hasRoom) return
+    this.#buffers.push(buffer)
+    this.#bytes += buffer.byteLength
+  }
+
+  /** Returns an array of at least this size, with any content. A spare that does not fit is dropped, so that the pool follows the sizes in use. */
+  take(bytes: number): Uint8Array {
+    this.#idleMs = 0
+    const buffer = this.#buffers.pop()
+    if (buffer === undefined) return new Uint8Array(bytes)
+    this.#bytes -= buffer.byteLength
+    const fits = buffer.byteLength >= bytes && buffer.byteLength <= bytes * SPARE_TIMES_MAX
+    return fits ? new Uint8Array(buffer) : new Uint8Array(bytes)
+  }
+
+  tick(elapsedMs: number): void {
+    this.#idleMs += elapsedMs
+    if (this.#idleMs < IDLE_MS || this.#bytes === 0) return
+    this.#buffers = []
+    this.#bytes = 0
+  }
+}

@@ -1,0 +1,47 @@
+/** The pool of the history's dropped arrays. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { SpareArrays } from '../../../../node/state/kv/history/spare-arrays.ts'
+
+const MIB = 1024 * 1024
+
+function filled(count: number) {
+  const spares = new SpareArrays()
+  const buffers = Array.from({ length: count }, () => new ArrayBuffer(MIB))
+  for (const buffer of buffers) spares.add(new Uint8Array(buffer, 0, 10))
+  const reused = (takes: number, bytes = MIB) =>
+    Array.from({ length: takes }, () => spares.take(bytes)).filter(({ buffer }) =>
+      buffers.includes(buffer as ArrayBuffer),
+    )
+  return { spares, reused }
+}
+
+test('it keeps 16 MiB, and gives each array out whole and once', () => {
+  const arrays = filled(20).reused(20)
+  assert.is(new Set(arrays.map(({ buffer }) => buffer)).size, 16)
+  assert.equal(
+    arrays.map(({ length }) => length),
+    Array(16).fill(MIB),
+  )
+})
+
+test('an array that is too small or much too large is not reused', () => {
+  const counts = [MIB + 1, MIB * 0.875, MIB * 0.75].map(
+    (bytes) => filled(1).reused(1, bytes).length,
+  )
+  assert.equal(counts, [0, 1, 0])
+})
+
+test('it survives pauses, and is empty while the node is idle', () => {
+  const { spares, reused } = filled(3)
+  for (let burst = 0; burst < 2; burst++) {
+    spares.tick(9000)
+    assert.is(reused(1).length, 1)
+  }
+  spares.tick(10_000)
+  assert.not.ok(spares.hasRoom)
+  assert.is(reused(1).length, 0)
+  assert.ok(spares.hasRoom)
+})
+
+test.run()

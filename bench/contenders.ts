@@ -52,6 +52,8 @@ export interface StartOptions {
   readonly profiles: string | null
   /** Another checkout of this project, which is built, or null. */
   readonly base: string | null
+  /** The built checkout that runs as `raft-p2p` or `grpc`; by default this one. */
+  readonly root?: string | undefined
   /** The gRPC load goes to all members in turn, not only to the leader. */
   readonly spread?: boolean
   /** More environment variables for the nodes of raft-p2p. */
@@ -292,7 +294,7 @@ export function serves(name: ContenderName, one: Case): boolean {
 
 /** Returns the contender, or in one sentence why it can not take part. */
 export function start(name: ContenderName, options: StartOptions): Promise<Contender | string> {
-  if (name === 'raft-p2p' || name === 'grpc') return startRaft(name, ROOT, options)
+  if (name === 'raft-p2p' || name === 'grpc') return startRaft(name, options.root ?? ROOT, options)
   if (name === 'bun' || name === 'deno') return startRaft(name, ROOT, options)
   if (name === 'base') return startRaft(name, options.base ?? ROOT, options)
   if (name === 'etcd') return startEtcd(options)

@@ -1,0 +1,87 @@
+/**
+ * Compares this checkout's throughput with another's, finely enough to show a few percent. `npx tsx bench/against.ts DIR`, after both are
+ * built. The DHT is private: nothing leaves this machine.
+ *
+ * A machine's speed drifts within seconds, so the two clusters alternate in short rounds. One process can also stay several percent faster than
+ * its twin for its whole life, so the comparison is repeated with new processes.
+ *
+ *   --cases LIST   as for `npm run bench`; by default its standard set, which needs wrk
+ *   --grpc         loads both through the etcd API
+ *   --starts 3     how often both clusters are started
+ *   --rounds 16    for each case and start
+ */
+import { resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { cleanUp } from '../test/process/harness.ts'
+import { readCase, SETS, STANDARD_SET } from './cases.ts'
+import { type Contender, start } from './contenders.ts'
+import { median, percentile } from './figures.ts'
+import type { LoadCase } from './load.ts'
+
+type Times = Pick<LoadCase, 'warmUpMs' | 'measureMs'>
+
+const FIRST_ROUND: Times = { warmUpMs: 1500, measureMs: 100 }
+const ROUND: Times = { warmUpMs: 80, measureMs: 250 }
+
+process.env.RAFT_P2P_DHT = 'private'
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    cases: { type: 'string' },
+    grpc: { type: 'boolean', default: false },
+    starts: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '16' },
+  },
+})
+if (positionals.length !== 1)
+  throw new Error(`one folder of another checkout is required, but ${positionals.length} are given`)
+const base = resolve(positionals[0] as string)
+const cases = values.cases?.split(',') ?? SETS[STANDARD_SET] ?? []
+
+async function started(root: string | undefined): Promise<Contender> {
+  const options = { nodes: 3, profiles: null, base: null, root }
+  const contender = await start(values.grpc ? 'grpc' : 'raft-p2p', options)
+  if (typeof contender === 'string') throw new Error(contender)
+  return contender
+}
+
+/** Returns our throughput as a ratio to the other's, for each round. */
+async function ratiosOf(name: string, ours: Contender, other: Contender): Promise<number[]> {
+  const one = readCase(name)
+  const rate = async (contender: Contender, times: Times): Promise<number> => {
+    const { perSecond, errors } = await contender.measure({ ...one, ...times }, () => {})
+    if (errors.length > 0) throw new Error(`${name}: clients got ${errors.join(', ')}`)
+    return perSecond
+  }
+  for (const contender of [ours, other]) await rate(contender, FIRST_ROUND)
+  const ratios: number[] = []
+  for (let round = 0; round < Number(values.rounds); round++) {
+    const rates = new Map<Contender, number>()
+    for (const contender of round % 2 === 0 ? [ours, other] : [other, ours])
+      rates.set(contender, await rate(contender, ROUND))
+    ratios.push((rates.get(ours) as number) / (rates.get(other) as number))
+  }
+  return ratios
+}
+
+const ratios = new Map<string, number[][]>(cases.map((name) => [name, []]))
+for (let count = 0; count < Number(values.starts); count++) {
+  try {
+    const [ours, other] = [await started(undefined), await started(base)]
+    const keys = Math.max(...cases.map((name) => readCase(name).keys))
+    const filling = { ...readCase('put:256/32'), keys, warmUpMs: 0, measureMs: 0 }
+    for (const contender of [ours, other]) await contender.fill(filling, 0)
+    for (const [name, all] of ratios) all.push(await ratiosOf(name, ours, other))
+    for (const contender of [ours, other]) contender.close()
+  } finally {
+    await cleanUp()
+  }
+}
+for (const [name, starts] of ratios) {
+  const all = starts.flat().sort((a, b) => a - b)
+  const quartiles = [0.25, 0.75].map((share) => percentile(all, share).toFixed(2)).join(' and ')
+  const each = starts.map((ofStart) => median(ofStart).toFixed(2)).join(', ')
+  console.log(
+    `${name.padEnd(24)}${median(all).toFixed(3)}  quartiles ${quartiles}; by start ${each}`,
+  )
+}

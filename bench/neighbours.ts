@@ -142,7 +142,8 @@ async function rssRiseDuring(
 /** Starts the load's process, whose start-up is not measured. The returned function runs the load and records it in `row`. */
 async function readyLoad(load: string, url: string, row: Row): Promise<() => Promise<void>> {
   const args = ['bench/neighbours/noisy-client.ts', load, url, String(keys), String(windowMs)]
-  const command = [process.execPath, ...process.execArgv, ...args]
+  // A real client has a machine of its own. This one shares the nodes' cores, so V8 gets one helper thread instead of four.
+  const command = [process.execPath, '--v8-pool-size=1', ...process.execArgv, ...args]
   const noisy = new Running({ command, cwd: ROOT, stdin: true })
   await noisy.waitForEvent('ready')
   return async () => {

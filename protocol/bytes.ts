@@ -109,6 +109,12 @@ export class ByteWriter {
     return this.u32(bytes.length).raw(bytes)
   }
 
+  /** Makes room for this many more bytes. Without it, a small field after a large one would double the buffer. */
+  expect(bytes: number): this {
+    if (this.#length + bytes > this.#bytes.length) this.#grow(this.#length + bytes)
+    return this
+  }
+
   /** Overwrites an u32 written earlier, for lengths known only later. */
   patchU32(at: number, value: number): void {
     if (value >>> 0 !== value) throw outOfRange(value, 32)

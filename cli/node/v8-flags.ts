@@ -1,5 +1,5 @@
 /**
- * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs nothing but a raft-p2p node. The executable cannot
+ * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs nothing but a node or a host of functions. The executable cannot
  * choose its own startup flags, so it uses only flags that V8 rereads at run time.
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
@@ -26,10 +26,18 @@ const EARLY_OPTIMISATION =
         '--minimum-invocations-after-ic-update=100',
       ]
 
-export function tuneV8(): void {
-  if ('Bun' in globalThis || 'Deno' in globalThis) return
+/** Sets the flags that suit any server, such as the host of functions. Returns null on Bun and Deno. */
+export function tuneCompilers(): V8Flags | null {
+  if ('Bun' in globalThis || 'Deno' in globalThis) return null
   const flags = new V8Flags([...process.execArgv, process.env.NODE_OPTIONS].join(' '))
   flags.start()
+  return flags
+}
+
+/** Also adapts the garbage collector to a node's load. */
+export function tuneV8(): void {
+  const flags = tuneCompilers()
+  if (flags === null) return
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({
     bufferBytes: () => getHeapStatistics().external_memory,
@@ -94,15 +102,16 @@ export class V8Flags {
   }
 
   /**
-   * Called after each full collection. While those are frequent, it raises the heap's headroom (the growth that triggers the next one) to about
+   * Called after each full collection. While those are frequent, it raises the heap's headroom (the growth that triggers the next one) to at least
    * HEAP_ROOM_BYTES. V8 counts new buffers against the headroom, which by default is about 8 MiB for a small heap with few new objects. With that
    * default, V8 would collect after every fifty writes of 64 KiB, which takes half of a node's CPU time.
    */
   collectedFully(atMs: number, heapBytes: number): void {
     const isFrequent = atMs - this.#collectedFullyMs < GAP_MS_MIN
     this.#collectedFullyMs = atMs
-    // 0 restores V8's default. The formula also gives 0 for a heap larger than HEAP_ROOM_BYTES.
-    const percent = isFrequent ? 100 * Math.floor(HEAP_ROOM_BYTES / heapBytes) : 0
+    const needsRoom = isFrequent && heapBytes < HEAP_ROOM_BYTES
+    // 0 restores V8's default.
+    const percent = needsRoom ? 100 * Math.ceil(HEAP_ROOM_BYTES / heapBytes) : 0
     if (percent === this.#percent) return
     this.#percent = percent
     this.#set('heap-growing', `--heap-growing-percent=${percent}`)

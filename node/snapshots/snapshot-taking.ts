@@ -28,7 +28,7 @@ import { loadState } from './snapshot-fetching.ts'
  */
 const PACE = 8
 /** The most bytes of pieces that one event-loop turn produces, which takes a few milliseconds. */
-const TURN_BYTES_MAX = 4 * 1024 * 1024
+const TURN_BYTES_MAX = 2 * 1024 * 1024
 
 export interface TakingParts {
   readonly storage: SnapshotStorage

@@ -80,12 +80,16 @@ export function decodeEtcdRequest(bytes: Uint8Array): EtcdRequest {
   return request
 }
 
+/** Room for the other fields of a put, and for the rest of a usual transaction. */
+const AFTER_PUT_BYTES = 256
+
 function writeRequest(writer: ByteWriter, request: EtcdRequest): unknown {
   writer.u8(KINDS[request.type].code)
   switch (request.type) {
     case 'range':
       return writeRange(writer, request)
     case 'put':
+      writer.expect(request.key.length + request.value.length + AFTER_PUT_BYTES)
       writeInt64(writer.bytes(request.key).bytes(request.value), request.lease)
       return writer.u8(+request.prevKv).u8(+request.ignoreValue).u8(+request.ignoreLease)
     case 'deleteRange':

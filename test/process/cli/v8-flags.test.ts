@@ -41,7 +41,7 @@ test('the heap gets more room only while it is small and full collections are fr
   flags.collectedFully(5100, 100 * MIB)
   assert.equal(set, [])
   for (const atMs of [5200, 5300, 9000]) flags.collectedFully(atMs, 20 * MIB)
-  assert.equal(set, ['--heap-growing-percent=300', '--heap-growing-percent=0'])
+  assert.equal(set, ['--heap-growing-percent=400', '--heap-growing-percent=0'])
 })
 
 test('what an operator has set stays', () => {

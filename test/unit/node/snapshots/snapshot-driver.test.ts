@@ -469,7 +469,7 @@ taking('one piece is made at a time, and only when the one before is written', (
   assert.is(made, 2)
 })
 
-taking('pieces are made eight times as fast as the log grows, and at most 4 MiB at a time', () => {
+taking('pieces are made eight times as fast as the log grows, and at most 2 MiB at a time', () => {
   const later = new Later()
   let made = 0
   let logBytes = 0
@@ -494,7 +494,7 @@ taking('pieces are made eight times as fast as the log grows, and at most 4 MiB 
   later.step(9)
   assert.is(made, 1 + 10, 'the last of them is not written yet')
   later.step(1)
-  assert.is(made, 1 + 10 + 65)
+  assert.is(made, 1 + 10 + 33)
 })
 
 taking('the file is not whole before the log of this node is durable up to it', () => {

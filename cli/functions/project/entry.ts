@@ -84,11 +84,14 @@ function moduleEntry({ path: main, name, environment, touch }: EntryRequest): En
   }
 }
 
+export function ownerOf(path: string): number | undefined {
+  return statSync(path, { throwIfNoEntry: false })?.uid
+}
+
 /** Searches from the module's folder up to the root of its package or repository. */
 function wranglerFileAbove(main: string, touch: Touch): string | null {
   if (/^\/(dev\/(stdin|fd)|proc)\b/.test(main)) return null
   // A wrangler file can run a build command, so a stranger's file in a shared folder such as /tmp does not count.
-  const ownerOf = (path: string) => statSync(path, { throwIfNoEntry: false })?.uid
   const owners = [process.getuid?.(), ownerOf(main)]
   for (let folder = dirname(resolve(main)); ; folder = dirname(folder)) {
     const paths = WRANGLER_NAMES.map((name) => join(folder, name))

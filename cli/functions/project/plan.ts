@@ -1,7 +1,7 @@
 /** The first step of a build, which is the same for both engines: it reads and checks the project, and runs its build command. It needs no cluster. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { delimiter, dirname, join, resolve } from 'node:path'
 import { encodeJson } from '../../../base/json.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import { checkName } from '../names.ts'
@@ -9,7 +9,7 @@ import { type AssetFiles, assetFilesIn } from './asset-files.ts'
 import { type Job, mainModule } from './compile.ts'
 import { bindingNamesOf, type Config } from './config.ts'
 import { checkCron } from './cron.ts'
-import { type Entry, type EntryRequest, entryOf, isFolder, namesModule } from './entry.ts'
+import { type Entry, type EntryRequest, entryOf, isFolder, namesModule, ownerOf } from './entry.ts'
 import { productsOf } from './workerd-config.ts'
 import type { Touch } from './wrangler-file.ts'
 
@@ -70,6 +70,18 @@ function checkBindings(config: Config): void {
   }
 }
 
+/** Returns the PATH with the project's programs first, as `npm run` does. Build commands expect that, because wrangler is started that way. */
+function pathFor(cwd: string): string {
+  // A stranger's programs in a shared folder such as /tmp do not count.
+  const owners = [process.getuid?.(), ownerOf(cwd)]
+  const folders: string[] = []
+  for (let folder = cwd; ; folder = dirname(folder)) {
+    const programs = join(folder, 'node_modules/.bin')
+    if (isFolder(programs) && owners.includes(ownerOf(programs))) folders.push(programs)
+    if (folder === dirname(folder)) return folders.concat(process.env.PATH ?? []).join(delimiter)
+  }
+}
+
 /** Runs the project's build command. Its output goes to stderr, so that stdout holds only the result of `--json`. */
 function runBuildCommand(
   { command, cwd, watched }: NonNullable<Config['build']>,
@@ -82,6 +94,7 @@ function runBuildCommand(
   }
   const { status, signal, error } = spawnSync(command, {
     cwd,
+    env: { ...process.env, PATH: pathFor(cwd) },
     shell: true,
     stdio: ['ignore', 2, 2],
   })

@@ -77,6 +77,16 @@ projects('every key of the configuration is used, harmless, or refused by name',
   assert.match(warnings.join(), '"odd" has no effect')
 })
 
+projects("a build command finds the project's programs, also from a subfolder", async () => {
+  const command = 'chmod +x ../node_modules/.bin/make-index && make-index > ../index.ts'
+  const { source } = await build({
+    'wrangler.jsonc': { ...APP, build: { command, cwd: 'tools' } },
+    'tools/empty': '',
+    'node_modules/.bin/make-index': `#!/bin/sh\necho 'export default { made: "by the tool" }'`,
+  })
+  assert.match(JSON.stringify(source), 'by the tool')
+})
+
 projects('an environment has its own name and bindings, in TOML with a BOM too', async () => {
   const toml = `\ufeffname = "app"\r\nmain = "index.ts"\r\nvars = { A = 1, B = 2 }
     [env.test]\nvars = { A = [true] }\nkv_namespaces = [{ binding = "KV", id = "7" }]`

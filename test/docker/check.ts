@@ -8,7 +8,7 @@ import { strict as assert } from 'node:assert'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import type { NodeStatus } from '../../node/service.ts'
 import { deriveTopic, randomTopic } from '../../options/topic.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../support/network/certificate.ts'
@@ -181,6 +181,22 @@ async function assertHealthyWhenChanged(): Promise<void> {
   await until('a healthy container', () => health() === 'healthy')
 }
 
+/** The container is confined as in the Compose file. */
+async function assertStatefulFunction(): Promise<void> {
+  docker('rm', '--force', '--volumes', SINGLE)
+  docker(
+    ...['run', '--detach', '--name', SINGLE, '--read-only', '--tmpfs', '/tmp', '--network', 'none'],
+    ...['--cap-drop', 'ALL', '-v', `${resolve('test/fixtures/stateful-app')}:/project:ro`, IMAGE],
+    ...['join', randomTopic(), '--expect', '1', '--dht', 'off', '--functions'],
+  )
+  const logs = () => spawnSync('docker', ['logs', SINGLE], { encoding: 'utf8' })
+  await until('the host of functions', () => /\/fn\//.test(logs().output.join()))
+  docker('exec', SINGLE, 'raft-p2p', 'deploy', '/project')
+  const script = `fetch('http://127.0.0.1:7790/fn/stateful/object-increment/a').then((a) => a.text()).then(console.log)`
+  const counts = [1, 2].map(() => Number(docker('exec', SINGLE, 'node', '-e', script)))
+  assert.deepEqual(counts, [1, 2])
+}
+
 /** The container with the first slot leaves: after a restart the others must still find theirs. */
 async function assertLeaveLasts(all: readonly string[]): Promise<void> {
   const logOf = (one: string) => spawnSync('docker', ['logs', one], { encoding: 'utf8' }).stderr
@@ -224,8 +240,6 @@ for (const container of containers) assertConfined(container)
 await assertSecret(containers)
 assertAddressAndToken(first)
 assertS3(first)
-const workerd = docker('exec', first, 'node', '-p', "require('workerd').default")
-assert.match(docker('exec', first, workerd.trim(), '--version'), /workerd/)
 assertNoTopicInImage()
 console.log('a random topic, no rights, and no way in without a token')
 
@@ -250,3 +264,5 @@ await assertLeaveLasts(names(COUNT + 1))
 console.log('a node that has left stays away')
 await assertHealthyWhenChanged()
 console.log('healthy with TLS on another port, and with --machine-exec on a read-only root')
+await assertStatefulFunction()
+console.log('a Durable Object runs in the image')

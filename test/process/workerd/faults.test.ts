@@ -2,7 +2,8 @@
 // long
 // alone
 /**
- * A counter and a register, in a Durable Object and in D1, and a queue, in three homes behind NAT. Each fault hits the home that runs the register.
+ * A counter and a register, in a Durable Object and in D1, and a queue, in three homes behind NAT. The faults hit the home that runs the register's
+ * object, and then the one that runs the database.
  * `BALLAST_MB=100` makes the register's object and the database that large.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,6 +15,7 @@ import { cleanUp } from '../harness.ts'
 import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
 import { useAllState } from './all-state.ts'
 import { type AppNode, ownerOf, signalAll, startApps } from './app-cluster.ts'
+import { databaseOwnerOf } from './database-owner.ts'
 
 const BALLAST_MB = Number(process.env.BALLAST_MB ?? 3)
 const KINDS = ['object', 'd1']
@@ -123,6 +125,21 @@ for (const [at, [name, begin]] of Object.entries(FAULTS).entries()) {
     await end()
     assert.is.not((await read).text, '"old"')
     assert.is(await owner.until(`object-read/quiet-${at}`), 'new')
+  })
+}
+
+for (const name of ['a partition', 'a frozen instance', 'a killed machine']) {
+  inLab(`the database moves after ${name}, and its old owner serves no stale read`, async () => {
+    const owner = await databaseOwnerOf(apps)
+    const other = apps.find((app) => app !== owner) as AppNode
+    await owner.until('d1-write/moved?old')
+    const end = FAULTS[name]?.(owner)
+    await other.until('d1-write/moved?new')
+    const read = owner.send('d1-read/moved')
+    await end?.()
+    assert.is.not((await read).text, '"old"')
+    assert.is(await owner.until('d1-read/moved'), 'new')
+    assert.is.not(await databaseOwnerOf(apps), owner)
   })
 }
 

@@ -3,7 +3,14 @@
 /** Functions on workerd on two machines: what they may connect to, and a loopback port that one machine lacks. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, list } from '../harness.ts'
+import {
+  AUTHORITY,
+  CERTIFICATE,
+  CERTIFICATE_KEY,
+  LOCAL_CERTIFICATE,
+} from '../../support/network/certificate.ts'
+import { writeFiles } from '../../support/project-files.ts'
+import { cleanUp, eventually, list, temporaryDirectory } from '../harness.ts'
 import { createNatLab, LAB_PORT, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
 import { type AppNode, projectOf, STATEFUL_APP, startApps } from './app-cluster.ts'
 
@@ -30,7 +37,11 @@ inLab(
     const [server, home] = lab.hosts as [NatHost, NatHost]
     const neighbour = home.addNeighbour()
     await serveOn(neighbour, LAB_PORT)
-    ;[n1, n2] = (await startApps(lab.hosts.map((machine) => ({ machine })))) as [AppNode, AppNode]
+    const env = {
+      NODE_EXTRA_CA_CERTS: `${writeFiles(temporaryDirectory(), { 'ca.pem': AUTHORITY })}/ca.pem`,
+    }
+    const apps = await startApps(lab.hosts.map((machine) => ({ machine, env })))
+    ;[n1, n2] = apps as [AppNode, AppNode]
     const code = `export default {
     fetch: ({ url }) => fetch('http://' + url.split('?')[1] + ':${LAB_PORT}/readyz').then(() => new Response('true'), () => new Response('false')),
   }`
@@ -47,6 +58,25 @@ inLab(
     )
   },
 )
+
+inLab("a function's TLS trusts the node's extra authority, and no other", async () => {
+  const neighbour = (lab.hosts[1] as NatHost).addNeighbour()
+  const servers = [LOCAL_CERTIFICATE, { cert: CERTIFICATE, key: CERTIFICATE_KEY }]
+  const script = `${JSON.stringify(servers)}.forEach((pair, at) => require('https')
+    .createServer(pair, (_, out) => out.end()).listen(8443 + at, () => console.log('up' + at)))`
+  const server = neighbour.run([process.execPath, '-e', script])
+  await eventually('the servers', () => /up0/.test(server.stdout) && /up1/.test(server.stdout))
+  // The certificates are for localhost, so the name is given apart from the address.
+  const code = `import { connect } from 'cloudflare:sockets'
+    export default { async fetch({ url }) {
+      const socket = connect(url.split('?')[1], { secureTransport: 'starttls' }).startTls({ expectedServerHostname: 'localhost' })
+      socket.writable.getWriter().write(new TextEncoder().encode('GET / HTTP/1.0\\r\\n\\r\\n')).catch(() => {})
+      return Response.json(await new Response(socket.readable).text().then((text) => text.includes('200 OK'), () => false))
+    } }`
+  await n1.raft('deploy', projectOf('secure', code))
+  const asked = [8443, 8444].map((port) => n2.ask(`?${neighbour.address}:${port}`, 'secure'))
+  assert.equal(await Promise.all(asked), [true, false])
+})
 
 inLab(
   'an instance moves to another port if a program has its port on another machine',

@@ -1,6 +1,6 @@
 /** The first step of a build, which is the same for both engines: it reads and checks the project, and runs its build command. It needs no cluster. */
 import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { encodeJson } from '../../../base/json.ts'
 import { CommandError, UsageError } from '../../command.ts'
@@ -77,7 +77,7 @@ function pathFor(cwd: string): string {
   const folders: string[] = []
   for (let folder = cwd; ; folder = dirname(folder)) {
     const programs = join(folder, 'node_modules/.bin')
-    if (isFolder(programs) && owners.includes(ownerOf(programs))) folders.push(programs)
+    if (existsSync(programs) && owners.includes(ownerOf(programs))) folders.push(programs)
     if (folder === dirname(folder)) return folders.concat(process.env.PATH ?? []).join(delimiter)
   }
 }

@@ -7,6 +7,7 @@
  *   --loads a,b            by default all. They share a cluster, so a load may reuse memory that an earlier one took: run it
  *                          by itself for its full RSS rise
  *   --with raft-p2p,etcd   etcd is taken from the PATH
+ *   --own-core ROLE        the leader or a follower gets a core to itself, and only its stalls count. It needs `taskset`
  *   --seconds 5            the shortest window. A load repeats for that long, except a delete, and always runs to its end
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -17,6 +18,7 @@ import { memoryMb } from './machine.ts'
 import { messageOf, withClient, within } from './neighbours/calls.ts'
 import { fill, workload } from './neighbours/loads.ts'
 import { MachinePauses, type Span } from './neighbours/machine-pauses.ts'
+import { giveOwnCore } from './neighbours/own-core.ts'
 import { type QuietResult, runQuietClient } from './neighbours/quiet-client.ts'
 
 const STALL_MS_MAX = 100
@@ -55,6 +57,7 @@ const { values } = parseArgs({
     keys: { type: 'string', default: '1000000' },
     loads: { type: 'string' },
     with: { type: 'string', default: 'raft-p2p,etcd' },
+    'own-core': { type: 'string' },
     seconds: { type: 'string', default: '5' },
   },
 })
@@ -64,6 +67,9 @@ if (!Number.isInteger(keys) || keys < 1)
   throw new Error(`--keys must be an integer of at least 1, but is ${values.keys}`)
 if (!(windowMs > 0)) throw new Error(`--seconds must be positive, but is ${values.seconds}`)
 const { small, loads } = workload(keys)
+const ownCore = values['own-core']
+if (ownCore !== undefined && ownCore !== 'leader' && ownCore !== 'follower')
+  throw new Error(`--own-core must be leader or follower, but is ${ownCore}`)
 const loadNames = selected(values.loads, Object.keys(loads))
 /** Its processes end with each cluster. */
 let pauses: MachinePauses
@@ -165,21 +171,31 @@ async function readyLoad(load: string, url: string, row: Row): Promise<() => Pro
   }
 }
 
+/** Returns the nodes whose stalls count. */
+function arrangeCores(members: readonly Member[], leaderUrl: string): readonly Member[] {
+  if (ownCore === undefined) return members
+  const chosen = members.find(({ url }) => (url === leaderUrl) === (ownCore === 'leader')) as Member
+  const others = members.filter((one) => one !== chosen).map(({ running }) => running.pid)
+  giveOwnCore(chosen.running.pid, others)
+  return [chosen]
+}
+
 /** Fills `row` step by step, so that it keeps the earlier figures if a step throws. */
 async function measure(name: Name, members: readonly Member[], load: string, row: Row) {
   if (name === 'raft-p2p') await snapshotsDone(members)
   const { url, term } = await leadership(members)
+  const probed = arrangeCores(members, url)
   const quietly = (work: () => Promise<unknown>) =>
     withClient(url, (client) => runQuietClient(client, work))
   if (load === ALONE) await quietly(() => sleep(WARM_UP_MS))
   const run = load === ALONE ? null : await readyLoad(load, url, row)
-  if (name === 'raft-p2p') await takeStall(members)
+  if (name === 'raft-p2p') await takeStall(probed)
   const quiet = await quietly(async () => {
     row.rssRiseMb = await rssRiseDuring(members, () => Promise.all([run?.(), sleep(windowMs)]))
   })
   Object.assign(row, quiet)
   row.elections = (await leadership(members)).term - term
-  if (name === 'raft-p2p') Object.assign(row, await takeStall(members))
+  if (name === 'raft-p2p') Object.assign(row, await takeStall(probed))
 }
 
 async function startMembers(name: Name): Promise<readonly Member[]> {

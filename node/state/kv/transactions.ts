@@ -70,7 +70,10 @@ function planOf(
     case 'deleteRange':
       return () => runMultiKey(keyspace, step, revision)
     default: {
-      const after = valueAfter(keyspace, step, keyspace.items.find(step.key).item, attached)
+      // A put without a lease depends on the present item only if that is a claim.
+      const isBlind = step.type === 'put' && !step.lease && keyspace.claims.size === 0
+      const present = isBlind ? null : keyspace.items.find(step.key).item
+      const after = valueAfter(keyspace, step, present, attached)
       if (typeof after === 'string') return after
       return () => {
         const place = keyspace.items.find(step.key)

@@ -7,8 +7,8 @@
  *
  *   --cases LIST   as for `npm run bench`; by default its standard set, which needs wrk
  *   --grpc         loads both through the etcd API
- *   --starts 3     how often both clusters are started
- *   --rounds 16    for each case and start
+ *   --starts 4     how often both clusters are started; use an even number
+ *   --rounds 12    for each case and start
  */
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -29,8 +29,8 @@ const { values, positionals } = parseArgs({
   options: {
     cases: { type: 'string' },
     grpc: { type: 'boolean', default: false },
-    starts: { type: 'string', default: '3' },
-    rounds: { type: 'string', default: '16' },
+    starts: { type: 'string', default: '4' },
+    rounds: { type: 'string', default: '12' },
   },
 })
 if (positionals.length !== 1)
@@ -45,34 +45,38 @@ async function started(root: string | undefined): Promise<Contender> {
   return contender
 }
 
-/** Returns our throughput as a ratio to the other's, for each round. */
-async function ratiosOf(name: string, ours: Contender, other: Contender): Promise<number[]> {
+/** Returns the first one's throughput as a ratio to the second's, for each round. */
+async function ratiosOf(name: string, first: Contender, second: Contender): Promise<number[]> {
   const one = readCase(name)
   const rate = async (contender: Contender, times: Times): Promise<number> => {
     const { perSecond, errors } = await contender.measure({ ...one, ...times }, () => {})
     if (errors.length > 0) throw new Error(`${name}: clients got ${errors.join(', ')}`)
     return perSecond
   }
-  for (const contender of [ours, other]) await rate(contender, FIRST_ROUND)
+  for (const contender of [first, second]) await rate(contender, FIRST_ROUND)
   const ratios: number[] = []
   for (let round = 0; round < Number(values.rounds); round++) {
     const rates = new Map<Contender, number>()
-    for (const contender of round % 2 === 0 ? [ours, other] : [other, ours])
+    for (const contender of round % 2 === 0 ? [first, second] : [second, first])
       rates.set(contender, await rate(contender, ROUND))
-    ratios.push((rates.get(ours) as number) / (rates.get(other) as number))
+    ratios.push((rates.get(first) as number) / (rates.get(second) as number))
   }
   return ratios
 }
 
 const ratios = new Map<string, number[][]>(cases.map((name) => [name, []]))
 for (let count = 0; count < Number(values.starts); count++) {
+  // The cluster that is filled first can be slower for many rounds, so each is first equally often.
+  const isOursFirst = count % 2 === 0
   try {
-    const [ours, other] = [await started(undefined), await started(base)]
+    const first = await started(isOursFirst ? undefined : base)
+    const second = await started(isOursFirst ? base : undefined)
     const keys = Math.max(...cases.map((name) => readCase(name).keys))
     const filling = { ...readCase('put:256/32'), keys, warmUpMs: 0, measureMs: 0 }
-    for (const contender of [ours, other]) await contender.fill(filling, 0)
-    for (const [name, all] of ratios) all.push(await ratiosOf(name, ours, other))
-    for (const contender of [ours, other]) contender.close()
+    for (const contender of [first, second]) await contender.fill(filling, 0)
+    for (const [name, all] of ratios)
+      all.push((await ratiosOf(name, first, second)).map((one) => (isOursFirst ? one : 1 / one)))
+    for (const contender of [first, second]) contender.close()
   } finally {
     await cleanUp()
   }

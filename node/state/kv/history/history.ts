@@ -195,7 +195,7 @@ export class History implements KnownEvents {
 
   /** Advances the clock by which retained blocks expire. */
   tick(elapsedMs: number): void {
-    this.#retention.nowMs += elapsedMs
+    this.#retention.tick(elapsedMs, this.#bytesMax)
     this.#spares.tick(elapsedMs)
     this.#trimRetained()
   }

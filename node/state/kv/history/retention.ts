@@ -8,6 +8,7 @@
  *   2.5 MiB more           per second that the oldest block has been retained, so 1 MB/s of writes is kept for a minute, and a flood adds little
  *   128 MiB                at most; while a client pages through a list, this limit applies whatever the blocks' age
  *
+ * A pause in the writes saves up at most 8 MiB of that growth. Otherwise each flood after a pause would allocate memory only to drop it again.
  * Deletes are not counted, because the state has given up as much memory as their events take. So a watch can read a range delete of any size.
  */
 import type { EventBlock } from './event-block.ts'
@@ -18,8 +19,13 @@ const FULL_HISTORY_BYTES = 16 * MIB
 const BYTES_MIN = 32 * MIB
 const BYTES_PER_MS = (2.5 * MIB) / 1000
 const BYTES_MAX = 128 * MIB
+const SAVED_BYTES_MAX = 8 * MIB
 /** A block expires this long after it was retained or last read by a watch. Each page of a list also raises the limit to BYTES_MAX for this long. */
 export const RETAINED_MS = 75_000
+
+function shareOf(historyBytes: number): number {
+  return Math.min(1, historyBytes / FULL_HISTORY_BYTES)
+}
 
 export class Retention {
   /** The oldest block comes first. The replicated history continues after the last one. */
@@ -29,6 +35,15 @@ export class Retention {
   /** Invariant: it is the total size of the put events in `blocks`. */
   #putBytes = 0
   #pagedUntilMs = 0
+  /** How far `#putBytes` may have grown by now. */
+  #grownBytes = 0
+
+  tick(elapsedMs: number, historyBytes: number): void {
+    const share = shareOf(historyBytes)
+    const grown = Math.max(this.#grownBytes, BYTES_MIN * share) + BYTES_PER_MS * share * elapsedMs
+    this.nowMs += elapsedMs
+    this.#grownBytes = Math.min(grown, this.#putBytes + SAVED_BYTES_MAX * share)
+  }
 
   add(block: EventBlock): void {
     block.retainedMs = this.nowMs
@@ -46,9 +61,10 @@ export class Retention {
   takeSurplus(historyBytes: number): EventBlock | null {
     const [oldest] = this.blocks
     if (oldest === undefined) return null
-    const earned = BYTES_MIN + BYTES_PER_MS * (this.nowMs - oldest.retainedMs)
-    const full = this.nowMs < this.#pagedUntilMs ? BYTES_MAX : Math.min(earned, BYTES_MAX)
-    const fits = this.#putBytes < full * Math.min(1, historyBytes / FULL_HISTORY_BYTES)
+    const share = shareOf(historyBytes)
+    const byAge = Math.min(BYTES_MIN + BYTES_PER_MS * (this.nowMs - oldest.retainedMs), BYTES_MAX)
+    const earned = Math.min(byAge * share, Math.max(this.#grownBytes, BYTES_MIN * share))
+    const fits = this.#putBytes < (this.nowMs < this.#pagedUntilMs ? BYTES_MAX * share : earned)
     if (fits && this.nowMs < oldest.readMs + RETAINED_MS) return null
     this.blocks.shift()
     this.#putBytes -= oldest.bytes.length - oldest.deletedBytes

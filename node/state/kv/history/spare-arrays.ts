@@ -1,7 +1,7 @@
 /**
  * The arrays of the history's dropped blocks, kept for the next blocks: allocating one costs more than filling it. Pure.
  *
- * Retention allows more bytes during a pause in the writes, and drops them all at once in the next burst. So the pool is large, and is emptied
+ * Retention allows more bytes after a pause in the writes, and drops them all at once in the next burst. So the pool is large, and is emptied
  * when the node is idle.
  */
 

@@ -2,7 +2,9 @@
  * The `proxy` check of `doctor`. By default a node requires no token from local programs of its own OS user. A reverse proxy that runs as that user
  * therefore lets all its callers in, unless it adds a header such as X-Forwarded-For.
  */
-import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
+
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { ownerOf } from '../../base/file-owner.ts'
 import { step } from '../../diagnosis/diagnosis.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -54,10 +56,6 @@ async function demandsToken(node: NodeDirectory, timeoutMs: number): Promise<boo
   } catch (error) {
     return error instanceof RaftError && error.code === 'unauthorised'
   }
-}
-
-function ownerOf(path: string): number | undefined {
-  return statSync(path, { throwIfNoEntry: false })?.uid
 }
 
 /** Lists the running proxies, without those that are the parent of another: the nginx master runs as root and forwards nothing. */

@@ -1,6 +1,8 @@
 /** Pairs a main module with its wrangler file, when the command names only one of them. */
+
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
+import { ownerOf } from '../../../base/file-owner.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../../../base/text/read.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import { bindingNamesOf, type Config, configOf } from './config.ts'
@@ -82,10 +84,6 @@ function moduleEntry({ path: main, name, environment, touch }: EntryRequest): En
     if (environment !== null || !(error instanceof CommandError)) throw error
     return { ...alone(`its wrangler file: ${error.message}`), configError: error }
   }
-}
-
-export function ownerOf(path: string): number | undefined {
-  return statSync(path, { throwIfNoEntry: false })?.uid
 }
 
 /** Searches from the module's folder up to the root of its package or repository. */

@@ -1,7 +1,9 @@
 /** The first step of a build, which is the same for both engines: it reads and checks the project, and runs its build command. It needs no cluster. */
+
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
+import { ownerOf } from '../../../base/file-owner.ts'
 import { encodeJson } from '../../../base/json.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import { checkName } from '../names.ts'
@@ -9,7 +11,7 @@ import { type AssetFiles, assetFilesIn } from './asset-files.ts'
 import { type Job, mainModule } from './compile.ts'
 import { bindingNamesOf, type Config } from './config.ts'
 import { checkCron } from './cron.ts'
-import { type Entry, type EntryRequest, entryOf, isFolder, namesModule, ownerOf } from './entry.ts'
+import { type Entry, type EntryRequest, entryOf, isFolder, namesModule } from './entry.ts'
 import { productsOf } from './workerd-config.ts'
 import type { Touch } from './wrangler-file.ts'
 
@@ -70,6 +72,9 @@ function checkBindings(config: Config): void {
   }
 }
 
+/** A shell searches these folders when no PATH is set. */
+const PATH_DEFAULT = '/usr/local/bin:/usr/bin:/bin'
+
 /** Returns the PATH with the project's programs first, as `npm run` does. Build commands expect that, because wrangler is started that way. */
 function pathFor(cwd: string): string {
   // A stranger's programs in a shared folder such as /tmp do not count.
@@ -78,7 +83,8 @@ function pathFor(cwd: string): string {
   for (let folder = cwd; ; folder = dirname(folder)) {
     const programs = join(folder, 'node_modules/.bin')
     if (existsSync(programs) && owners.includes(ownerOf(programs))) folders.push(programs)
-    if (folder === dirname(folder)) return folders.concat(process.env.PATH ?? []).join(delimiter)
+    if (folder === dirname(folder))
+      return [...folders, process.env.PATH ?? PATH_DEFAULT].join(delimiter)
   }
 }
 

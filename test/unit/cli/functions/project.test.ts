@@ -87,6 +87,16 @@ projects("a build command finds the project's programs, also from a subfolder", 
   assert.match(JSON.stringify(source), 'by the tool')
 })
 
+projects("a build command finds the system's programs when no PATH is set", async () => {
+  const { PATH } = process.env
+  delete process.env.PATH
+  const refusal = await refusalOf({
+    'wrangler.jsonc': { ...APP, build: { command: 'ls index.ts' } },
+  })
+  process.env.PATH = PATH
+  assert.is(refusal, 'accepted')
+})
+
 projects('an environment has its own name and bindings, in TOML with a BOM too', async () => {
   const toml = `\ufeffname = "app"\r\nmain = "index.ts"\r\nvars = { A = 1, B = 2 }
     [env.test]\nvars = { A = [true] }\nkv_namespaces = [{ binding = "KV", id = "7" }]`

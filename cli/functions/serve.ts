@@ -6,7 +6,7 @@ import { findCluster } from '../../locate/find-cluster.ts'
 import { parseHostPort } from '../../options/addresses.ts'
 import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
-import { tuneCompilers } from '../node/v8-flags.ts'
+import { tuneV8ForServer } from '../node/v8-flags.ts'
 import { onEndingSignal } from '../signals.ts'
 import { hostSettings } from './host-settings.ts'
 
@@ -21,7 +21,7 @@ export const serve: Run = async (invocation) => {
   const hasPort = /(^|:)\d+$/.test(text)
   const listen = parseHostPort(hasPort ? text : `${text}:0`, null)
   if (listen === null) throw new UsageError(`--listen takes HOST or HOST:PORT, not "${text}"`)
-  tuneCompilers()
+  tuneV8ForServer()
   const { FunctionHost } = await import('../../functions/host/host.ts')
   const { urls, tls = {} } = await findCluster(invocation)
   const { io } = invocation

@@ -27,7 +27,7 @@ const EARLY_OPTIMISATION =
       ]
 
 /** Sets the flags that suit any server, such as the host of functions. Returns null on Bun and Deno. */
-export function tuneCompilers(): V8Flags | null {
+export function tuneV8ForServer(): V8Flags | null {
   if ('Bun' in globalThis || 'Deno' in globalThis) return null
   const flags = new V8Flags([...process.execArgv, process.env.NODE_OPTIONS].join(' '))
   flags.start()
@@ -36,7 +36,7 @@ export function tuneCompilers(): V8Flags | null {
 
 /** Also adapts the garbage collector to a node's load. */
 export function tuneV8(): void {
-  const flags = tuneCompilers()
+  const flags = tuneV8ForServer()
   if (flags === null) return
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({

@@ -8,7 +8,7 @@
  *   2.5 MiB more           per second that the oldest block has been retained, so 1 MB/s of writes is kept for a minute, and a flood adds little
  *   128 MiB                at most; while a client pages through a list, this limit applies whatever the blocks' age
  *
- * A pause in the writes saves up at most 8 MiB of that growth. Otherwise each flood after a pause would allocate memory only to drop it again.
+ * The growing limit stays within 8 MiB of what is retained. Otherwise a flood after a pause would allocate memory only to drop it again.
  * Deletes are not counted, because the state has given up as much memory as their events take. So a watch can read a range delete of any size.
  */
 import type { EventBlock } from './event-block.ts'
@@ -19,7 +19,7 @@ const FULL_HISTORY_BYTES = 16 * MIB
 const BYTES_MIN = 32 * MIB
 const BYTES_PER_MS = (2.5 * MIB) / 1000
 const BYTES_MAX = 128 * MIB
-const SAVED_BYTES_MAX = 8 * MIB
+const AHEAD_BYTES_MAX = 8 * MIB
 /** A block expires this long after it was retained or last read by a watch. Each page of a list also raises the limit to BYTES_MAX for this long. */
 export const RETAINED_MS = 75_000
 
@@ -35,14 +35,14 @@ export class Retention {
   /** Invariant: it is the total size of the put events in `blocks`. */
   #putBytes = 0
   #pagedUntilMs = 0
-  /** How far `#putBytes` may have grown by now. */
+  /** A second limit on `#putBytes`. It rises with time, but stays within AHEAD_BYTES_MAX of `#putBytes`. */
   #grownBytes = 0
 
   tick(elapsedMs: number, historyBytes: number): void {
     const share = shareOf(historyBytes)
     const grown = Math.max(this.#grownBytes, BYTES_MIN * share) + BYTES_PER_MS * share * elapsedMs
     this.nowMs += elapsedMs
-    this.#grownBytes = Math.min(grown, this.#putBytes + SAVED_BYTES_MAX * share)
+    this.#grownBytes = Math.min(grown, this.#putBytes + AHEAD_BYTES_MAX * share)
   }
 
   add(block: EventBlock): void {

@@ -18,7 +18,8 @@ import {
   SNAPSHOT_FOLDER,
 } from './file-names.ts'
 import { membershipIn } from './identity-file.ts'
-import { acquireLock, type DirectoryLock, isLocked } from './lock.ts'
+import { acquireLock, type DirectoryLock, liveLockEntry } from './lock.ts'
+import { holderWrote } from './lock-holder.ts'
 import { StorageError } from './storage-error.ts'
 
 /** A marker file in a data directory, which says that its node has left the cluster for good. */
@@ -52,6 +53,8 @@ const isEndpoint = objectOf({
   url: (value): value is string => text(SMALL_FILE_BYTES_MAX)(value) && /^wss?:\/\//.test(value),
   nodeKey: hex(64),
   pid: integer(0),
+  /** The name of the node's directory lock. Versions before 0.3.0 do not write this field. */
+  lock: optional(text(SMALL_FILE_BYTES_MAX)),
   adminToken: optional(text(SMALL_FILE_BYTES_MAX)),
   /** Version 0.1.0 does not write this field. */
   writeToken: optional(text(SMALL_FILE_BYTES_MAX)),
@@ -151,8 +154,8 @@ function makeDataDirectory(disk: HostDisk, path: string): void {
 }
 
 /**
- * Takes the lock and removes a stale endpoint file. A killed node's endpoint would look live under the new lock, and commands would send its token
- * to whoever has that port now.
+ * Takes the lock and removes a stale endpoint file. To commands before 0.3.0, a killed node's endpoint looks live under the new lock, and they
+ * would send its token to whoever has that port now.
  */
 async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
   const lock = await acquireLock(disk, path)
@@ -210,8 +213,10 @@ export async function directoryAt(
   path: string,
   location: { readonly discovery: string; readonly slot: number | null },
 ): Promise<NodeDirectory> {
-  const live = await isLocked(disk, path)
-  const endpoint = live ? readEndpoint(disk, path) : null
+  const entry = await liveLockEntry(disk, path)
+  const live = entry !== null
+  const written = live ? readEndpoint(disk, path) : null
+  const endpoint = live && written !== null && holderWrote(disk, entry, written) ? written : null
   return { path, ...location, live, left: hasLeft(disk, path), endpoint }
 }
 

@@ -4,7 +4,7 @@
  * id decides, and a holder whose id is unknown counts as dead. In any other doubt it counts as alive.
  */
 import { uptime } from 'node:os'
-import { basename, dirname } from 'node:path'
+import { basename, dirname, parse } from 'node:path'
 import { decodeJsonObject } from '../base/json.ts'
 import type { HostDisk } from './disk.ts'
 
@@ -49,11 +49,37 @@ function isListed(disk: HostDisk, table: string, path: string): boolean {
 
 /** Returns the holder's process id, or null when it is unknown: version 0.1.0 records it only in endpoint.json, once the node listens. */
 function pidOf(disk: HostDisk, path: string): number | null {
-  const named = /^(\d+)-/.exec(basename(path))?.[1]
-  if (named !== undefined) return Number(named)
-  const endpoint = disk.read(`${dirname(dirname(path))}/endpoint.json`)
+  const named = pidInName(path)
+  if (named !== null) return named
+  const endpoint = disk.read(endpointBeside(path))
   const pid = endpoint === null ? null : decodeJsonObject(endpoint)?.pid
   return typeof pid === 'number' && Number.isInteger(pid) && pid > 0 ? pid : null
+}
+
+function pidInName(path: string): number | null {
+  const named = /^(\d+)-/.exec(basename(path))?.[1]
+  return named === undefined ? null : Number(named)
+}
+
+function endpointBeside(path: string): string {
+  return `${dirname(dirname(path))}/endpoint.json`
+}
+
+/**
+ * Whether the process that made this entry of a lock folder also wrote the endpoint. A killed node's endpoint file is still there when the next
+ * process takes the lock, and commands must not send its tokens to the program that has that port now.
+ */
+export function holderWrote(
+  disk: HostDisk,
+  path: string,
+  endpoint: { readonly pid: number; readonly lock?: string | undefined },
+): boolean {
+  if (endpoint.lock !== undefined) return endpoint.lock === parse(path).name
+  const pid = pidInName(path)
+  if (pid !== null) return pid === endpoint.pid
+  // A lock of 0.1.0 names no process. Neither sign suffices alone: the pid may be another container's, and the clock may have been set back.
+  const modifiedMs = (file: string): number => disk.inode(file)?.modifiedMs ?? Number.NaN
+  return processExists(endpoint.pid) || modifiedMs(endpointBeside(path)) >= modifiedMs(path)
 }
 
 /** Whether a process with this id exists, whichever user owns it. */

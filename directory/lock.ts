@@ -30,6 +30,8 @@ const ROUNDS_MAX = 1_000
 
 export interface DirectoryLock {
   readonly directory: string
+  /** The name of the lock's entries, without their extensions. It differs each time that the lock is taken. */
+  readonly name: string
   /** Idempotent. The lock is also released when the process ends without calling this. */
   release(): Promise<void>
 }
@@ -82,11 +84,16 @@ export async function acquireLock(disk: HostDisk, directory: string): Promise<Di
 
 /** Whether a live process holds the directory. Changes nothing. */
 export async function isLocked(disk: HostDisk, directory: string): Promise<boolean> {
+  return (await liveLockEntry(disk, directory)) !== null
+}
+
+/** Returns the path of the live holder's socket or guard, or null when no process holds the directory. Changes nothing. */
+export async function liveLockEntry(disk: HostDisk, directory: string): Promise<string | null> {
   const lock = `${resolve(directory)}/${LOCK_FOLDER}`
   for (const name of entries(disk, lock)) {
-    if ((await probe(disk, `${lock}/${name}`)) === 'live') return true
+    if ((await probe(disk, `${lock}/${name}`)) === 'live') return `${lock}/${name}`
   }
-  return false
+  return null
 }
 
 function locked(dataPath: string): StorageError {
@@ -102,6 +109,7 @@ function holding(disk: HostDisk, dataPath: string, candidate: Candidate): Direct
   let release: Promise<void> | null = null
   return {
     directory: dataPath,
+    name: candidate.name,
     release() {
       release ??= (async () => {
         const path = `${dataPath}/${LOCK_FOLDER}/${candidate.name}`

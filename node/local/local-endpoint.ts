@@ -18,7 +18,7 @@ import type { Log } from '../../options/log.ts'
 import type { SideFiles } from '../runtime/side-files.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
 
-export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid'> {
+export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid' | 'lock'> {
   readonly listener: { readonly host: string; readonly port: number }
   /** The discovery key of the topic, in hex. */
   readonly discoveryKey: string
@@ -26,13 +26,19 @@ export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid'> {
   readonly sideFiles: Pick<SideFiles, 'write'>
 }
 
-export function leaveEndpoint({ path, slot }: DataDirectory, left: LocalEndpoint): void {
+export function leaveEndpoint({ path, slot, lock }: DataDirectory, left: LocalEndpoint): void {
   const { listener, discoveryKey, log, sideFiles, ...endpoint } = left
   const host = isWildcard(listener.host) ? LOOPBACK : listener.host
   const scheme = endpoint.fingerprint === undefined ? 'ws' : 'wss'
   const url = urlOf({ host, port: listener.port }, scheme)
   const pidNamespace = ownPidNamespace()
-  const own = { url, pid: process.pid, ...(pidNamespace && { pidNamespace }), ...endpoint }
+  const own = {
+    url,
+    pid: process.pid,
+    lock: lock.name,
+    ...(pidNamespace && { pidNamespace }),
+    ...endpoint,
+  }
   sideFiles.write('endpoint.json', () => writeEndpoint(nodeDisk, path, own))
   if (slot !== null) return
   const record = (): void => {

@@ -10,7 +10,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connectTo } from '../../../client/connect-to.ts'
 import { clientUrl } from '../../../client/connection/addresses.ts'
-import { takeDirectory } from '../../../directory/directory.ts'
+import { acquireLock } from '../../../directory/lock.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../support/network/certificate.ts'
 import { haveRelease } from '../../support/release.ts'
@@ -165,8 +165,8 @@ onMac("no token goes to another address, or to a program on a dead node's port",
   await node.kill()
   const heir = await startStranger(Number(new URL(url).port))
   await eventually('both are dialled', () => heir.offers.length > 2 && other.offers.length > 2)
-  // As while the next node starts: the lock is held again.
-  const { lock } = await takeDirectory(nodeDisk, { data })
+  // As while the next node starts: the lock is held again, and the old endpoint file is still there.
+  const lock = await acquireLock(nodeDisk, data)
   assert.equal(await rolesOf([`'${url}'`, ''], env), ['unauthorised', 'unreachable'])
   await lock.release()
   const shown = [...heir.offers, ...other.offers].join()

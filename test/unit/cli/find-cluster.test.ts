@@ -27,7 +27,11 @@ finding('members are asked before one that waits for admission, whatever its slo
     const identity = openIdentity(nodeDisk, path, { makeKeyPair: newKeyPair })
     identity.update({ memberId })
     const { publicKey: nodeKey } = identity.record
-    writeEndpoint(nodeDisk, path, { url: `ws://127.0.0.1:${7000 + (slot ?? 0)}`, nodeKey, pid: 1 })
+    writeEndpoint(nodeDisk, path, {
+      url: `ws://127.0.0.1:${7000 + (slot ?? 0)}`,
+      nodeKey,
+      pid: process.pid,
+    })
   }
   const { urls } = await findCluster({ flags: { topic }, io: { env } })
   assert.equal(

@@ -221,7 +221,7 @@ slots('the lowest free slot of the topic is taken, and a restart finds its own',
   assert.is(one.path, `${root}/raft-p2p/${'a'.repeat(16)}/1`)
   assert.is(fs.statSync(one.path).mode & 0o777, 0o700)
   await two.lock.release()
-  const endpoint = { url: 'ws://127.0.0.1:7700', nodeKey: 'c'.repeat(64), pid: 7 }
+  const endpoint = { url: 'ws://127.0.0.1:7700', nodeKey: 'c'.repeat(64), pid: process.pid }
   writeEndpoint(nodeDisk, one.path, endpoint)
   writeEndpoint(nodeDisk, two.path, endpoint)
   const shown = (await listSlots(nodeDisk, root)).map((slot) => [
@@ -231,7 +231,7 @@ slots('the lowest free slot of the topic is taken, and a restart finds its own',
     slot.endpoint?.pid ?? null,
   ])
   assert.equal(shown, [
-    ['a', 1, true, 7],
+    ['a', 1, true, process.pid],
     ['a', 2, false, null],
     ['a', 3, true, null],
     ['b', 1, true, null],

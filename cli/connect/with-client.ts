@@ -7,6 +7,7 @@ import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
 import { findCluster, localNodes, type Target } from '../../locate/find-cluster.ts'
 import { stillStarting } from '../../locate/known-cluster.ts'
+import { adminAccess } from '../../locate/local-pass.ts'
 import { timeoutOf } from '../../locate/wanted.ts'
 import { CommandError, type Invocation } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
@@ -49,15 +50,14 @@ export async function openClient(target: ClientTarget): Promise<Client> {
  * Connects to the node of this data directory, and verifies its key. Containers that share a volume see each other's directories and record the
  * same loopback address, so without the check a command such as `stop` could hit the wrong node.
  */
-export async function openNode(
-  { path, endpoint }: NodeDirectory,
-  timeoutMs: number,
-): Promise<Client> {
+export async function openNode(node: NodeDirectory, timeoutMs: number): Promise<Client> {
+  const { path, endpoint } = node
   if (endpoint === null) throw stillStarting(path)
   const { url, adminToken, nodeKey, fingerprint } = endpoint
   const client = await openClient({
     ...{ urls: [url], token: adminToken ?? null, role: 'admin', timeoutMs },
     tls: { fingerprints: fingerprint === undefined ? [] : [fingerprint] },
+    local: adminAccess([node]),
     followLeader: false,
     operator: true,
   })

@@ -8,8 +8,10 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { openNode } from '../../../cli/connect/with-client.ts'
 import { connectTo } from '../../../client/connect-to.ts'
 import { clientUrl } from '../../../client/connection/addresses.ts'
+import { directoryAt } from '../../../directory/directory.ts'
 import { acquireLock } from '../../../directory/lock.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../support/network/certificate.ts'
@@ -171,6 +173,16 @@ onMac("no token goes to another address, or to a program on a dead node's port",
   await lock.release()
   const shown = [...heir.offers, ...other.offers].join()
   assert.not(shown.includes(adminToken) || shown.includes(writeToken), shown)
+})
+
+onMac('`stop` and `leave` send no token once the node that they looked up has ended', async () => {
+  const { node, url, data } = await startNode()
+  const found = await directoryAt(nodeDisk, data, { discovery: '', slot: null })
+  assert.ok(found.endpoint?.adminToken)
+  await node.kill()
+  const heir = await startStranger(Number(new URL(url).port))
+  const outcome = await openNode(found, 500).catch((error) => error.code)
+  assert.equal([outcome, heir.offers], ['unreachable', []])
 })
 
 test('no token goes to a program that takes the port between the look-up and the dial', async () => {

@@ -28,7 +28,7 @@ import { loadState } from './snapshot-fetching.ts'
  */
 const PACE = 8
 /** The most bytes of pieces that one event-loop turn produces, which takes a few milliseconds. */
-const TURN_BYTES_MAX = 2 * 1024 * 1024
+const TURN_BYTES_MAX = 8 * PIECE_BYTES_MAX
 
 export interface TakingParts {
   readonly storage: SnapshotStorage
@@ -59,7 +59,7 @@ interface Taking {
   bytes: number
   /** The number of appended pieces whose callback has not run yet. */
   unanswered: number
-  /** The size of the applied log when the last pieces were made. */
+  /** The size of the applied log that the pieces so far keep pace with. */
   logBytes: number
   /** Whether every piece is written and the file waits to be finished, until this node's log is durable up to the snapshot's index. */
   complete: boolean
@@ -118,11 +118,11 @@ export class SnapshotTaking {
     this.#taking = null
   }
 
-  /** Appends at least one piece, and more in proportion to the growth of the log since the last call. */
+  /** Appends at least one piece, and more in proportion to the growth of the log. What exceeds a turn's limit stays due. */
   #next(taking: Taking): void {
     const logBytes = this.#parts.logBytes()
     const dueBytes = Math.min(PACE * (logBytes - taking.logBytes), TURN_BYTES_MAX)
-    taking.logBytes = logBytes
+    taking.logBytes += dueBytes / PACE
     for (let left = Math.max(1, Math.ceil(dueBytes / PIECE_BYTES_MAX)); left > 0; left--) {
       const piece = this.#nextPiece(taking)
       if (piece === null) break

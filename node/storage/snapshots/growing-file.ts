@@ -32,12 +32,14 @@ export class GrowingFile {
   readonly #spares: Uint8Array[] = []
   /** The bytes that were appended and whose write has not ended. Invariant: 0 <= `#unwrittenBytes` <= UNWRITTEN_BYTES_MAX. */
   #unwrittenBytes = 0
-  /** A write takes parts until it has this many bytes. */
+  /** A write takes parts until it has this many bytes. `append` answers while fewer are unwritten. */
   readonly #writeBytes: number
   /** Whether the file is being opened or written. Invariant: at most one disk operation is in flight. */
   #isBusy = true
   /** The callbacks of `append`, which wait until the buffer has room (backpressure). */
   readonly #waiters: Done[] = []
+  /** Whether a call to `#waiters` is scheduled. A second one would answer, in the same turn, the appends that the first one caused. */
+  #isAnswerDue = false
   /** The callbacks of `flush`, which wait until everything is durable. */
   readonly #flushers: Done[] = []
   /** The first error. Invariant: it is never cleared, and no write starts after it. */
@@ -80,7 +82,12 @@ export class GrowingFile {
       for (const part of parts) this.#parts.push(this.#copyOf(part))
       this.#write(GATHERED_BYTES)
     }
-    if (this.#hasRoom) this.#disk.soon(() => this.#answer(this.#waiters))
+    if (this.#isAnswerDue || !this.#hasRoom) return
+    this.#isAnswerDue = true
+    this.#disk.soon(() => {
+      this.#isAnswerDue = false
+      if (this.#hasRoom) this.#answer(this.#waiters)
+    })
   }
 
   /** Calls `done` in a later turn, when everything appended is durable or a write has failed. */
@@ -106,7 +113,7 @@ export class GrowingFile {
   }
 
   get #hasRoom(): boolean {
-    return this.#error !== null || this.#unwrittenBytes < GATHERED_BYTES
+    return this.#error !== null || this.#unwrittenBytes < this.#writeBytes
   }
 
   #copyOf(part: Uint8Array): Uint8Array {
@@ -151,7 +158,9 @@ export class GrowingFile {
     if (this.#closing !== 'no') return
     if (this.#error !== null) this.#parts = []
     this.#write(this.#flushers.length > 0 ? 1 : GATHERED_BYTES)
-    if (this.#hasRoom) this.#answer(this.#waiters)
+    // A scheduled answer is brought forward only for a flush, which must be answered after the appends.
+    if (this.#hasRoom && (!this.#isAnswerDue || this.#flushers.length > 0))
+      this.#answer(this.#waiters)
     const isWritten = !this.#isBusy && this.#parts.length === 0
     if (this.#error !== null || isWritten) this.#answer(this.#flushers)
   }

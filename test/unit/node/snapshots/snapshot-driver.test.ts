@@ -469,7 +469,7 @@ taking('one piece is made at a time, and only when the one before is written', (
   assert.is(made, 2)
 })
 
-taking('pieces are made eight times as fast as the log grows, and at most 2 MiB at a time', () => {
+taking('pieces are made eight times as fast as the log grows, and at most 512 KiB at once', () => {
   const later = new Later()
   let made = 0
   let logBytes = 0
@@ -487,14 +487,18 @@ taking('pieces are made eight times as fast as the log grows, and at most 2 MiB 
       for (;;) yield Uint8Array.of(++made)
     },
   })
-  logBytes += 80_000
+  logBytes += 40_000
   later.step(1)
-  assert.is(made, 1 + 10)
-  logBytes += 80_000_000
-  later.step(9)
-  assert.is(made, 1 + 10, 'the last of them is not written yet')
+  assert.is(made, 1 + 5)
+  logBytes += 88_000
+  later.step(4)
+  assert.is(made, 1 + 5, 'the last of them is not written yet')
   later.step(1)
-  assert.is(made, 1 + 10 + 33)
+  assert.is(made, 1 + 5 + 8)
+  later.step(8)
+  assert.is(made, 1 + 5 + 8 + 3, 'the rest stays due')
+  later.step(3)
+  assert.is(made, 1 + 5 + 8 + 3 + 1)
 })
 
 taking('the file is not whole before the log of this node is durable up to it', () => {

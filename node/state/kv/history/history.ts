@@ -82,7 +82,7 @@ export class History implements KnownEvents {
   /** In a clone, the token that the original got when the clone was made. Null in an original. */
   readonly #ownerOfOriginal: object | null = null
   readonly #clones: Clones
-  readonly #spares = new SpareArrays()
+  readonly #spares = new SpareArrays(BLOCK_BYTES)
   /** The newest block, which takes the next event. */
   #open: ByteWriter
   #openDeletedBytes = 0

@@ -12,9 +12,16 @@ const BYTES_MAX = 16 * 1024 * 1024
 const IDLE_MS = 10_000
 
 export class SpareArrays {
-  #buffers: ArrayBufferLike[] = []
+  readonly #usualBytes: number
+  /** Arrays of the usual size and larger ones are kept apart. In one stack, a small write between large ones would find no array that fits. */
+  readonly #usual: ArrayBufferLike[] = []
+  readonly #large: ArrayBufferLike[] = []
   #bytes = 0
   #idleMs = 0
+
+  constructor(usualBytes: number) {
+    this.#usualBytes = usualBytes
+  }
 
   get hasRoom(): boolean {
     return this.#bytes < BYTES_MAX && this.#idleMs < IDLE_MS
@@ -23,14 +30,14 @@ export class SpareArrays {
   /** Takes over the whole buffer of the view, if there is room. */
   add({ buffer }: Uint8Array): void {
     if (!this.hasRoom) return
-    this.#buffers.push(buffer)
+    this.#stackFor(buffer.byteLength).push(buffer)
     this.#bytes += buffer.byteLength
   }
 
   /** Returns an array of at least this size, with any content. A spare that does not fit is dropped, so that the pool follows the sizes in use. */
   take(bytes: number): Uint8Array {
     this.#idleMs = 0
-    const buffer = this.#buffers.pop()
+    const buffer = this.#stackFor(bytes).pop() ?? this.#surplus()
     if (buffer === undefined) return new Uint8Array(bytes)
     this.#bytes -= buffer.byteLength
     const fits = buffer.byteLength >= bytes && buffer.byteLength <= bytes * SPARE_TIMES_MAX
@@ -40,7 +47,16 @@ export class SpareArrays {
   tick(elapsedMs: number): void {
     this.#idleMs += elapsedMs
     if (this.#idleMs < IDLE_MS || this.#bytes === 0) return
-    this.#buffers = []
+    this.#usual.length = this.#large.length = 0
     this.#bytes = 0
+  }
+
+  #stackFor(bytes: number): ArrayBufferLike[] {
+    return bytes > this.#usualBytes ? this.#large : this.#usual
+  }
+
+  /** Gives up an array while the pool is over half full, so that sizes which are no longer written cannot keep the others out. */
+  #surplus(): ArrayBufferLike | undefined {
+    return this.#bytes > BYTES_MAX / 2 ? (this.#large.pop() ?? this.#usual.pop()) : undefined
   }
 }

@@ -4,9 +4,10 @@ import * as assert from 'uvu/assert'
 import { SpareArrays } from '../../../../node/state/kv/history/spare-arrays.ts'
 
 const MIB = 1024 * 1024
+const USUAL_BYTES = 60 * 1024
 
 function filled(count: number) {
-  const spares = new SpareArrays()
+  const spares = new SpareArrays(USUAL_BYTES)
   const buffers = Array.from({ length: count }, () => new ArrayBuffer(MIB))
   for (const buffer of buffers) spares.add(new Uint8Array(buffer, 0, 10))
   const reused = (takes: number, bytes = MIB) =>
@@ -30,6 +31,23 @@ test('an array that is too small or much too large is not reused', () => {
     (bytes) => filled(1).reused(1, bytes).length,
   )
   assert.equal(counts, [0, 1, 0])
+})
+
+test('small writes between large ones cost no large array', () => {
+  const { spares, reused } = filled(4)
+  const usual = new Uint8Array(USUAL_BYTES)
+  spares.add(usual)
+  assert.is(reused(1).length, 1)
+  assert.is(spares.take(USUAL_BYTES).buffer, usual.buffer)
+  assert.is(spares.take(USUAL_BYTES).length, USUAL_BYTES)
+  assert.is(reused(3).length, 3)
+})
+
+test('a pool that is full of large arrays makes room for the usual size', () => {
+  const { spares } = filled(16)
+  assert.not.ok(spares.hasRoom)
+  spares.take(USUAL_BYTES)
+  assert.ok(spares.hasRoom)
 })
 
 test('it survives pauses, and is empty while the node is idle', () => {

@@ -7,10 +7,12 @@
 const GROWTH_BYTES_MAX = 12 * 1024 * 1024
 const POLL_MS = 10
 /** Polling ends after this many polls without a collection, so that it costs nothing on an idle node or under small writes. */
-const QUIET_POLLS_MAX = 30
+const QUIET_POLLS_MAX = 100
 
 export interface Heap {
   bufferBytes(): number
+  /** Whether a full collection is under way. A young collection would then finish it in one long pause. */
+  isMarking(): boolean
   collectYoung(): void
 }
 
@@ -32,10 +34,12 @@ export class DeadBuffers {
   wake(): void {
     this.#quietPolls = 0
     this.#lowestBytes = this.#heap.bufferBytes()
-    this.#timer ??= setInterval(() => this.poll(), POLL_MS).unref()
+    // Node reports the start of a full collection just before the immediates run, so only there is `isMarking` current.
+    this.#timer ??= setInterval(() => setImmediate(() => this.poll()), POLL_MS).unref()
   }
 
   poll(): void {
+    if (this.#heap.isMarking()) return
     const bytes = this.#heap.bufferBytes()
     this.#lowestBytes = Math.min(this.#lowestBytes, bytes)
     if (bytes - this.#lowestBytes > GROWTH_BYTES_MAX) {

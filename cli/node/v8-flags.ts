@@ -2,17 +2,27 @@
  * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs nothing but a node or a host of functions. The executable cannot
  * choose its own startup flags, so it uses only flags that V8 rereads at run time.
  */
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
+import {
+  constants,
+  type NodeGCPerformanceDetail,
+  type PerformanceEntry,
+  PerformanceObserver,
+} from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { DeadBuffers } from './dead-buffers.ts'
 
 /** The cap on each of the young generation's two semi-spaces. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
-/** How far the heap may grow before the next full collection. A higher value would not help: V8 collects after 64 MiB of new buffers anyway. */
-const HEAP_ROOM_BYTES = 64 * 1024 * 1024
+/**
+ * How far the heap may grow before the next full collection, to which V8 adds a semi-space. The sum must stay below 64 MiB: after that many new
+ * buffers V8 collects anyway, and then marks on the main thread at every further allocation, which stalls the event loop.
+ */
+const HEAP_ROOM_BYTES = 36 * 1024 * 1024
+/** The growth of a larger heap is left to V8. */
+const SMALL_HEAP_BYTES_MAX = 64 * 1024 * 1024
 /** If full collections are further apart than this, heap growth is left to V8. */
-const GAP_MS_MIN = 2000
+const GAP_MS_MIN = 30_000
 /**
  * V8 optimises a function once enough of its bytecode has run. A node takes short paths through long functions in each event-loop turn, so they
  * would stay unoptimised for a long time. These flags lower the thresholds; their names changed in V8 12 (Node 22).
@@ -41,21 +51,30 @@ export function tuneV8(): void {
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({
     bufferBytes: () => getHeapStatistics().external_memory,
+    isMarking() {
+      observe(observer.takeRecords())
+      return isMarking
+    },
     collectYoung() {
       collect ??= exposeCollector()
       flags.collectYoung(collect)
     },
   })
-  new PerformanceObserver((list) => {
+  let isMarking = false
+  const observe = (entries: readonly PerformanceEntry[]): void => {
     const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
     if (space !== undefined) flags.collected(space.space_used_size + space.space_available_size)
-    for (const entry of list.getEntries()) {
+    for (const entry of entries) {
       const { kind } = (entry as { detail?: unknown }).detail as NodeGCPerformanceDetail
+      if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isMarking = true
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
+      isMarking = false
       flags.collectedFully(entry.startTime, getHeapStatistics().used_heap_size)
       deadBuffers.wake()
     }
-  }).observe({ entryTypes: ['gc'] })
+  }
+  const observer = new PerformanceObserver((list) => observe(list.getEntries()))
+  observer.observe({ entryTypes: ['gc'] })
 }
 
 type Collect = (options: { readonly type: 'minor' }) => void
@@ -102,16 +121,16 @@ export class V8Flags {
   }
 
   /**
-   * Called after each full collection. While those are frequent, it raises the heap's headroom (the growth that triggers the next one) to at least
+   * Called after each full collection. While those are frequent, it raises the heap's headroom (the growth that triggers the next one) to
    * HEAP_ROOM_BYTES. V8 counts new buffers against the headroom, which by default is about 8 MiB for a small heap with few new objects. With that
    * default, V8 would collect after every fifty writes of 64 KiB, which takes half of a node's CPU time.
    */
   collectedFully(atMs: number, heapBytes: number): void {
     const isFrequent = atMs - this.#collectedFullyMs < GAP_MS_MIN
     this.#collectedFullyMs = atMs
-    const needsRoom = isFrequent && heapBytes < HEAP_ROOM_BYTES
+    const needsRoom = isFrequent && heapBytes < SMALL_HEAP_BYTES_MAX
     // 0 restores V8's default.
-    const percent = needsRoom ? 100 * Math.ceil(HEAP_ROOM_BYTES / heapBytes) : 0
+    const percent = needsRoom ? Math.ceil((100 * HEAP_ROOM_BYTES) / heapBytes) : 0
     if (percent === this.#percent) return
     this.#percent = percent
     this.#set('heap-growing', `--heap-growing-percent=${percent}`)

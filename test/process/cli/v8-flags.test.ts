@@ -37,11 +37,11 @@ test('the young generation stops growing at its bound, and may grow again after 
 
 test('the heap gets more room only while it is small and full collections are frequent', () => {
   const { flags, set } = lab()
-  for (const atMs of [0, 5000]) flags.collectedFully(atMs, 20 * MIB)
-  flags.collectedFully(5100, 100 * MIB)
+  for (const atMs of [0, 50_000]) flags.collectedFully(atMs, 20 * MIB)
+  flags.collectedFully(50_100, 100 * MIB)
   assert.equal(set, [])
-  for (const atMs of [5200, 5300, 9000]) flags.collectedFully(atMs, 20 * MIB)
-  assert.equal(set, ['--heap-growing-percent=400', '--heap-growing-percent=0'])
+  for (const atMs of [50_200, 70_000, 110_000]) flags.collectedFully(atMs, 20 * MIB)
+  assert.equal(set, ['--heap-growing-percent=180', '--heap-growing-percent=0'])
 })
 
 test('what an operator has set stays', () => {

@@ -11,6 +11,7 @@ test('it collects after 12 MiB of growth, and stops polling when there is none',
   let [liveBytes, deadBytes, collections] = [500 * MIB, 0, 0]
   const buffers = new DeadBuffers({
     bufferBytes: () => liveBytes + deadBytes,
+    isMarking: () => false,
     collectYoung() {
       deadBytes = 0
       collections++
@@ -29,8 +30,24 @@ test('it collects after 12 MiB of growth, and stops polling when there is none',
   // Buffers that stay alive cause one collection for each 12 MiB too, not one for each poll.
   poll(26, { live: MIB })
   assert.is(collections, 22)
-  poll(30)
+  poll(100)
   assert.equal([collections, buffers.isPolling], [22, false])
+})
+
+test('it waits for a full collection that is under way', () => {
+  let [bytes, isMarking, collections] = [0, true, 0]
+  const buffers = new DeadBuffers({
+    bufferBytes: () => bytes,
+    isMarking: () => isMarking,
+    collectYoung: () => collections++,
+  })
+  buffers.poll()
+  bytes = 50 * MIB
+  buffers.poll()
+  assert.is(collections, 0)
+  isMarking = false
+  buffers.poll()
+  assert.is(collections, 1)
 })
 
 test('the collector runs a young collection, and leaves no global', async () => {

@@ -21,6 +21,8 @@ import { type ClusterView, type Host, propose } from '../host.ts'
 import type { Throttle } from './throttle.ts'
 
 const SHARDS = Array.from({ length: 256 }, (_, shard) => shard.toString(16).padStart(2, '0'))
+/** Empty shards need no I/O, so a pass yields to the event loop after this many. */
+const TURN_SHARDS = 16
 const PAGE_CHUNKS = 500
 /** The pause after a pass, for each chunk. It keeps comparing at a few percent of the time. */
 const PAUSE_MS_PER_CHUNK = 0.1
@@ -66,7 +68,8 @@ export class Repair {
     this.#seen = state
     this.#seenMs = host.nowMs()
     let count = 0
-    for (const shard of SHARDS) {
+    for (const [at, shard] of SHARDS.entries()) {
+      if ((at + 1) % TURN_SHARDS === 0) await host.sleep(0)
       await this.#tendAll([...suspects])
       // The copies in a folder that cannot be listed are checked one by one.
       const files = folders.has(shard)

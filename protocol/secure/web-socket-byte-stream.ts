@@ -5,12 +5,15 @@
  */
 import { EventEmitter } from 'node:events'
 import type { WebSocket } from 'ws'
+import { TurnBudget } from '../../base/turn-budget.ts'
 import { BinaryFrames } from './binary-frames.ts'
 import type { ByteStream } from './noise-channel.ts'
 
 /** The size limit of one WebSocket message, in both directions. */
 export const MESSAGE_BYTES_MAX = 64 * 1024
 const HIGH_WATER_BYTES = 256 * 1024
+/** Smaller writes do not count against the turn's budget, so they never delay the next message. */
+const BULK_BYTES_MIN = 32 * 1024
 /** The interval for polling `bufferedAmount`, for runtimes such as Bun that report a message as sent while it is still buffered. */
 const DRAIN_POLL_MS = 5
 
@@ -24,6 +27,10 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   #full = false
   #drainTimer: NodeJS.Timeout | null = null
   #destroyed = false
+  /** Whether the consumer has paused the stream. The socket also pauses while `#reading` is spent. */
+  #isPaused = false
+  readonly #reading = new TurnBudget(() => this.#isPaused || this.resume())
+  readonly #writing = new TurnBudget(() => this.#drained())
 
   /** Create the stream as soon as the socket opens. */
   constructor(socket: WebSocket) {
@@ -54,12 +61,12 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
       )
       return true
     }
+    if (chunk.length >= BULK_BYTES_MIN) this.#writing.spend(chunk.length)
     if (this.#frames === null) this.#sendByWs(chunk)
-    else {
-      if (this.#frames.send(chunk, (error) => this.#sent(chunk.length, error))) return true
+    else if (!this.#frames.send(chunk, (error) => this.#sent(chunk.length, error))) {
       this.#unsentBytes += chunk.length
-    }
-    this.#full = this.#unsentBytes > HIGH_WATER_BYTES || this.#buffered
+    } else if (!this.#writing.isSpent) return true
+    this.#full = this.#writing.isSpent || this.#unsentBytes > HIGH_WATER_BYTES || this.#buffered
     if (this.#full) this.#pollDrain()
     return !this.#full
   }
@@ -74,11 +81,13 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   }
 
   pause(): void {
+    this.#isPaused = true
     this.#socket.pause?.()
   }
 
   resume(): void {
-    if (this.#socket.isPaused) this.#socket.resume?.()
+    this.#isPaused = false
+    if (!this.#reading.isSpent && this.#socket.isPaused) this.#socket.resume?.()
   }
 
   end(): void {
@@ -111,8 +120,10 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
 
   #received(chunk: Buffer): void {
     if (this.#destroyed || chunk.length === 0) return
-    if (this.#early !== null) this.#early.push(chunk)
-    else this.emit('data', chunk)
+    if (this.#early !== null) return void this.#early.push(chunk)
+    this.#reading.spend(chunk.length)
+    if (this.#reading.isSpent) this.#socket.pause?.()
+    this.emit('data', chunk)
   }
 
   #sent(bytes: number, error?: Error | null): void {
@@ -125,7 +136,7 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   }
 
   #drained(): void {
-    if (!this.#full || this.#destroyed) return
+    if (!this.#full || this.#destroyed || this.#writing.isSpent) return
     if (this.#unsentBytes > HIGH_WATER_BYTES / 2 || this.#buffered) return
     this.#full = false
     this.emit('drain')

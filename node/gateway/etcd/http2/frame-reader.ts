@@ -1,5 +1,6 @@
 /** Splits a client's bytes into frames. It pauses while the client does not read the replies (backpressure), and limits its work per event-loop turn. */
 import type { Socket } from 'node:net'
+import { TurnBudget } from '../../../../base/turn-budget.ts'
 import {
   ConnectionError,
   FRAME_HEAD_BYTES,
@@ -9,9 +10,8 @@ import {
   WINDOW_MAX,
 } from './frames.ts'
 
-/** After this many bytes the reader yields to the event loop. Each frame counts as `FRAME_COST_BYTES` more. */
-const TURN_BYTES = 512 * 1024
-const FRAME_COST_BYTES = 512
+/** Each frame counts as this many more bytes against the turn's budget. */
+const FRAME_COST_BYTES = 256
 const NOTHING = Buffer.alloc(0)
 
 export interface FrameEvents {
@@ -26,7 +26,7 @@ export class FrameReader {
   readonly #socket: Socket
   readonly #events: FrameEvents
   #rest: Buffer = NOTHING
-  #turnBytes = 0
+  readonly #turn = new TurnBudget(() => this.#state === 'yielding' && this.#goOn())
   #state: 'reading' | 'clogged' | 'yielding' | 'stopped' = 'reading'
   #hasPreface = false
 
@@ -43,6 +43,11 @@ export class FrameReader {
 
   resume(): void {
     if (this.#state === 'clogged') this.#goOn()
+  }
+
+  /** Counts work on bytes of earlier frames against this turn. */
+  charge(bytes: number): void {
+    this.#turn.spend(bytes)
   }
 
   /** Stops parsing. Bytes that still arrive are discarded. */
@@ -92,7 +97,7 @@ export class FrameReader {
         )
       const end = at + FRAME_HEAD_BYTES + length
       if (end > bytes.length) break
-      this.#turnBytes += FRAME_COST_BYTES + length
+      this.#turn.spend(FRAME_COST_BYTES + length)
       this.#events.frame({
         type: lengthAndType & 0xff,
         flags: bytes[at + 4] as number,
@@ -107,12 +112,8 @@ export class FrameReader {
   #mayRead(): boolean {
     if (this.#state === 'stopped') return false
     if (this.#events.isClogged()) this.#state = 'clogged'
-    else if (this.#turnBytes < TURN_BYTES) return true
-    else {
-      this.#state = 'yielding'
-      this.#turnBytes = 0
-      setImmediate(() => this.#state === 'yielding' && this.#goOn())
-    }
+    else if (this.#turn.isSpent) this.#state = 'yielding'
+    else return true
     this.#socket.pause()
     return false
   }

@@ -60,6 +60,9 @@ async function foreign(index: number): Promise<Foreign> {
   return kept
 }
 
+/** Calls back when the disk of the running process has had time for a write. */
+let pause: (then: () => void) => void
+
 class Machine {
   readonly disk: SimDisk
   readonly #timeline = new Timeline()
@@ -94,6 +97,7 @@ class Machine {
       },
       later: (delayUs, later) => void this.#timeline.after(delayUs + 10, () => alive && later()),
     })
+    pause = (then) => void this.#timeline.after(1000, () => alive && then())
     run()
     this.#timeline.runUntil(this.#timeline.nowUs + 60_000_000)
     if (alive) disk.detach(how)
@@ -115,7 +119,8 @@ function write(
   const next = (error: StorageError | null): void => {
     const piece = left.shift()
     if (error !== null || piece === undefined) return writer.finish(done)
-    writer.append(piece, next)
+    // Without the pause, all pieces would share one write.
+    writer.append(piece, (failure) => pause(() => next(failure)))
   }
   next(null)
 }

@@ -62,6 +62,7 @@ export function tuneV8(): void {
   })
   let isMarking = false
   const observe = (entries: readonly PerformanceEntry[]): void => {
+    if (entries.length === 0) return
     const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
     if (space !== undefined) flags.collected(space.space_used_size + space.space_available_size)
     for (const entry of entries) {
@@ -121,7 +122,7 @@ export class V8Flags {
   }
 
   /**
-   * Called after each full collection. While those are frequent, it raises the heap's headroom (the growth that triggers the next one) to
+   * Called after each full collection. While those are frequent, it sets the heap's headroom (the growth that triggers the next one) to
    * HEAP_ROOM_BYTES. V8 counts new buffers against the headroom, which by default is about 8 MiB for a small heap with few new objects. With that
    * default, V8 would collect after every fifty writes of 64 KiB, which takes half of a node's CPU time.
    */

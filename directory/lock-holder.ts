@@ -1,5 +1,7 @@
 /**
- * Decides whether the holder of a lock is alive although its socket refuses connections. On macOS a live socket refuses them while its listen
+ * Inspects the holder of a lock: whether it wrote the endpoint file, and whether it is alive although its socket refuses connections.
+ *
+ * On macOS a live socket refuses connections while its listen
  * backlog is full, which soon happens to a suspended process. On Linux the kernel's list of open sockets decides. Elsewhere the holder's process
  * id decides, and a holder whose id is unknown counts as dead. In any other doubt it counts as alive.
  */

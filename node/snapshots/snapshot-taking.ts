@@ -27,7 +27,7 @@ import { loadState } from './snapshot-fetching.ts'
  * overwritten values until the snapshot is written, so a slow snapshot costs memory.
  */
 const PACE = 8
-/** The most bytes of pieces that one event-loop turn produces, which takes a few milliseconds. */
+/** The most bytes of pieces in one batch, which takes a few milliseconds. A turn makes one batch, or two after a wait for the disk. */
 const TURN_BYTES_MAX = 8 * PIECE_BYTES_MAX
 
 export interface TakingParts {

@@ -20,8 +20,8 @@ export const LIMITS = {
   /** The limit on the bytes of applied entries kept in memory. For a follower that needs older entries, the leader reads them from its disk. */
   appliedBytesMax: 256 * 1024,
 
-  /** The size limit of one Append message. At least one entry is always sent, so that a large value gets through. */
-  appendBytesMax: 1024 * 1024,
+  /** The size limit of one Append message, which is encrypted in one event-loop turn. At least one entry is always sent, so that a large value gets through. */
+  appendBytesMax: 256 * 1024,
   /**
    * The time budget for applying entries in one event-loop turn. Size does not predict cost: a range delete has a few bytes, and a custom state
    * machine may do anything. With 20 ms of other work per turn, applying still gets half of the time.

@@ -3,6 +3,7 @@
  * those before snapshots and streams. To keep little data ahead of a heartbeat, a window (send-window.ts) limits these two lower priorities, and a
  * large frame leaves in parts if the peer can read them. It must never reorder the frames of one lane.
  */
+import { TURN_BYTES } from '../../../base/turn-budget.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { Clock } from '../clock.ts'
 import { encodeBatch, FRAMES_MAX, frameBytes, type WireFrame } from './codec.ts'
@@ -184,7 +185,11 @@ export class SendQueue {
     let bytes = 0
     for (const lane of [this.#bulk, this.#chunks]) {
       if (bytes === 0) this.#splitFirst(lane, pieceBytes)
-      bytes += this.#take(lane, taken, Math.min(pieceBytes, batchBytesMax - urgentBytes) - bytes)
+      bytes += this.#take(
+        lane,
+        taken,
+        Math.min(pieceBytes, TURN_BYTES, batchBytesMax - urgentBytes) - bytes,
+      )
       if (lane.length > 0) break
     }
     window.wrote(bytes)

@@ -153,7 +153,7 @@ batches('a turn with many bytes makes several entries, and a large write has its
     })
     for (const id of ids) assert.is(revisionIn(cluster.answerOf(leader, id)), id - 100)
   }
-  write(200_000, 200_000, 200_000, 10)
+  write(100_000, 100_000, 100_000, 10)
   write(10, BATCH_BYTES_MAX + 1, 10)
   assert.equal(commandsIn(leader), [1, 2, 2, 1, 1, 1])
 })

@@ -16,9 +16,13 @@ const SMALL: WireFrame = { type: 'removed' }
 function carried(
   frames: readonly WireFrame[],
   maySplit: boolean,
-): { types: string[]; read: WireFrame[] } {
+): { types: string[]; read: WireFrame[]; sizes: number[] } {
   const written: WireFrame[] = []
-  const write = (bytes: Uint8Array): boolean => written.push(...decodeBatch(bytes).frames) > 0
+  const sizes: number[] = []
+  const write = (bytes: Uint8Array): boolean => {
+    sizes.push(bytes.length)
+    return written.push(...decodeBatch(bytes).frames) > 0
+  }
   const clock = { nowMs: () => 0, later: () => () => {} }
   const queue = new SendQueue({ write, pendingBytes: 0 } as Channel, {
     clock,
@@ -35,7 +39,7 @@ function carried(
     else read.push(...(frame.type === 'part' ? (joiner.add(frame)?.frames ?? []) : [frame]))
   }
   assert.is(queue.bytes, 0)
-  return { types: written.map(({ type }) => type), read }
+  return { types: written.map(({ type }) => type), read, sizes }
 }
 
 test('urgent frames pass between the parts, and each lane keeps its order', () => {
@@ -55,6 +59,12 @@ test('a heartbeat is repeated between data, but not once its sender has resigned
     new Array(read.length - 1).fill(heartbeat),
   )
   assert.equal(carried([heartbeat, resigned, LARGE], true).read, [heartbeat, resigned, LARGE])
+})
+
+test('a wide window joins frames only up to 256 KiB', () => {
+  const frame: WireFrame = { type: 'founding', body: body.subarray(0, 60_000) }
+  const { read, sizes } = carried(Array(400).fill(frame), true)
+  assert.equal([read.length, Math.floor(Math.max(...sizes) / 60_000)], [400, 4])
 })
 
 test('a peer of feature level 1 gets no parts', () => {

@@ -2,6 +2,8 @@
 
 /** Encrypting, copying and saving this much takes a few milliseconds. */
 export const TURN_BYTES = 256 * 1024
+/** A smaller message is not bulk data, and never waits for a turn on account of its own size. */
+export const BULK_BYTES_MIN = 32 * 1024
 
 export class TurnBudget {
   readonly #renewed: () => void

@@ -1,7 +1,6 @@
 /** Moves the bytes of one HTTP request and its answer. Its time limits measure a client's lack of progress, so a slow transfer is not cut off. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { setImmediate as nextTurn } from 'node:timers/promises'
-import { TURN_BYTES } from '../../base/turn-budget.ts'
+import type { TurnQueue } from '../../base/turn-queue.ts'
 import { ObjectError } from '../errors.ts'
 import type { Answer, AnswerHeaders } from './request.ts'
 import { defined } from './values.ts'
@@ -16,10 +15,17 @@ export class Exchange {
   /** The headers of any answer, errors included. */
   readonly headers: AnswerHeaders = { vary: 'Origin', 'x-content-type-options': 'nosniff' }
   readonly #response: ServerResponse
+  readonly #turns: TurnQueue
   #awaitsContinue: boolean
   #isGone = false
 
-  constructor(request: IncomingMessage, response: ServerResponse, awaitsContinue: boolean) {
+  constructor(
+    request: IncomingMessage,
+    response: ServerResponse,
+    awaitsContinue: boolean,
+    turns: TurnQueue,
+  ) {
+    this.#turns = turns
     this.request = request
     this.#response = response
     this.#awaitsContinue = awaitsContinue
@@ -35,17 +41,12 @@ export class Exchange {
     if (this.#awaitsContinue) this.#response.writeContinue()
     this.#awaitsContinue = false
     let isWaiting = true
-    let turnBytes = 0
     const timer = setTimeout(() => isWaiting && request.socket.destroy(), SILENCE_MS_MAX)
     try {
       for await (const piece of request.iterator({ destroyOnReturn: false })) {
         isWaiting = false
+        await this.#turns.wait(piece.length)
         yield piece
-        turnBytes += piece.length
-        if (turnBytes >= TURN_BYTES) {
-          turnBytes = 0
-          await nextTurn()
-        }
         isWaiting = true
         timer.refresh()
       }

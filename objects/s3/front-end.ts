@@ -1,6 +1,7 @@
 /** Answers S3 requests: it parses, authenticates, runs the operation, and prints its answer or error. */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { TurnQueue } from '../../base/turn-queue.ts'
 import { errorOfOutcome, invalid, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
 import type { ObjectStore, OpenObject } from '../store.ts'
@@ -16,6 +17,8 @@ import { xmlDocument } from './xml.ts'
 export const HEAD_BYTES_MAX = 32 * 1024
 /** The most requests that one connection may send ahead of their answers. */
 const PIPELINED_MAX = 64
+/** Authenticating and answering a small request takes about as long as storing this many bytes of an upload. */
+const REQUEST_COST_BYTES = 16 * 1024
 
 export interface FrontEndParts {
   readonly store: ObjectStore
@@ -31,17 +34,19 @@ export interface FrontEndParts {
 export function serveS3(http: Server, parts: FrontEndParts): void {
   const queues = new WeakMap<Duplex, { length: number; last: Promise<void> }>()
   const idPrefix = parts.store.host.randomId().slice(0, 8)
+  const turns = new TurnQueue()
   let count = 0
   const listener =
     (awaitsContinue: boolean) =>
     (request: IncomingMessage, response: ServerResponse): void => {
       const { socket } = request
-      const exchange = new Exchange(request, response, awaitsContinue)
+      const exchange = new Exchange(request, response, awaitsContinue, turns)
       exchange.headers['x-amz-request-id'] = idPrefix + (count++).toString(16).padStart(8, '0')
       const queue = queues.get(socket) ?? { length: 0, last: Promise.resolve() }
       queues.set(socket, queue)
       if (queue.length++ >= PIPELINED_MAX) return void socket.destroy()
       queue.last = queue.last.then(async () => {
+        await turns.wait(REQUEST_COST_BYTES)
         await respond(parts, exchange).catch((error) => {
           parts.failed(error)
           socket.destroy()

@@ -5,15 +5,13 @@
  */
 import { EventEmitter } from 'node:events'
 import type { WebSocket } from 'ws'
-import { TurnBudget } from '../../base/turn-budget.ts'
+import { BULK_BYTES_MIN, TurnBudget } from '../../base/turn-budget.ts'
 import { BinaryFrames } from './binary-frames.ts'
 import type { ByteStream } from './noise-channel.ts'
 
 /** The size limit of one WebSocket message, in both directions. */
 export const MESSAGE_BYTES_MAX = 64 * 1024
 const HIGH_WATER_BYTES = 256 * 1024
-/** Smaller writes do not count against the turn's budget, so they never delay the next message. */
-const BULK_BYTES_MIN = 32 * 1024
 /** The interval for polling `bufferedAmount`, for runtimes such as Bun that report a message as sent while it is still buffered. */
 const DRAIN_POLL_MS = 5
 

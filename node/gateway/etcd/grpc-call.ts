@@ -1,4 +1,5 @@
 /** One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses and then at most one status. */
+import { BULK_BYTES_MIN } from '../../../base/turn-budget.ts'
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
 import type { Job } from '../requests/long-reads.ts'
@@ -165,6 +166,7 @@ export class GrpcCall implements StreamListener {
     this.#call = call
     this.#state = 'running'
     try {
+      if (bytes.length >= BULK_BYTES_MIN) await call.bulkTurn(bytes.length)
       const decoded = call.convert('read', bytes.length, () =>
         decodeMessage(requestType, bytes, limits),
       )

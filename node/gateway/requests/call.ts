@@ -153,6 +153,11 @@ export class Call {
     }, false)
   }
 
+  /** Waits for the turn of a large request, one of at least BULK_BYTES_MIN. */
+  bulkTurn(sizeBytes: number): Promise<void> {
+    return this.wait((resolve) => this.reader.queueBulk(sizeBytes, resolve), false)
+  }
+
   /** Runs `work`, a conversion of `sizeBytes` from or to the front end's format: at once if that is small, and otherwise in the read budget. */
   convert<T>(effect: Effect, sizeBytes: number, work: () => T): T | Promise<T> {
     if (sizeBytes <= BRIEF_BYTES_MAX) return work()

@@ -20,6 +20,7 @@
  *   next turn           a2      2            2 2 2  -
  */
 import { Chain, type Link } from '../../../base/pure/chain.ts'
+import { TurnQueue } from '../../../base/turn-queue.ts'
 
 export const READ_LIMITS = {
   /** No further read or slice begins once this many bytes were produced on a turn's budget. This bounds how long reads can delay a heartbeat. */
@@ -64,6 +65,8 @@ export type Slices = Iterator<number, void>
 
 export class ReadScheduler {
   readonly limits: ReadLimits
+  /** The large requests of all clients wait here, because a write costs far more per byte than a read. */
+  readonly bulk = new TurnQueue()
   readonly #now: () => number
   readonly #isReadable: IsReadable
   readonly #readers = new Chain<Reader>()
@@ -310,6 +313,11 @@ export class Reader {
   /** Charges received bytes of a large request to the turn. Returns false when the connection should not be read again in this turn. */
   received(bytes: number): boolean {
     return this.#scheduler.received(bytes)
+  }
+
+  /** Calls `begin` when it is the turn of a large request that has arrived whole, even if the account is closed by then. */
+  queueBulk(bytes: number, begin: () => void): void {
+    this.#scheduler.bulk.run(bytes, begin)
   }
 
   /** Records that an answer of any kind was handed to the connection. */

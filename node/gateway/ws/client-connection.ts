@@ -41,6 +41,7 @@ import { ALL_KEYS, PERMISSION_DENIED, type User } from '../requests/users/user-s
 import { answerWatch, type Push, pushWithin } from '../requests/watch-answers.ts'
 import { ClientBackup } from './client-backup.ts'
 import { type ClientSocket, ClientWriter } from './client-writer.ts'
+import { pacedInOrder } from './paced-in-order.ts'
 import { type Asked, CROWDED, RequestBatches } from './request-batches.ts'
 
 /** WebSocket close codes. 4401 is HTTP's 401, moved into the range for applications. */
@@ -141,10 +142,13 @@ export class ClientConnection {
         this.#closeIfExpired()
       },
     })
-    socket.on('message', (frame, isBinary) => this.#receive(frame, isBinary))
+    const inOrder = pacedInOrder(this.#reader)
+    socket.on('message', (frame, isBinary) =>
+      inOrder(frame.length, () => this.#receive(frame, isBinary)),
+    )
     // `close` always follows, with the reason. A frame over the limit closes with 1009.
     socket.on('error', () => {})
-    socket.on('close', () => this.#end())
+    socket.on('close', () => inOrder(0, () => this.#end()))
   }
 
   send(answer: Answer): void {

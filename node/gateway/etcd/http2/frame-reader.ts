@@ -45,11 +45,6 @@ export class FrameReader {
     if (this.#state === 'clogged') this.#goOn()
   }
 
-  /** Counts work on bytes of earlier frames against this turn. */
-  charge(bytes: number): void {
-    this.#turn.spend(bytes)
-  }
-
   /** Stops parsing. Bytes that still arrive are discarded. */
   stop(): void {
     this.#state = 'stopped'

@@ -146,8 +146,6 @@ export class Http2Session {
     const data = contentOf(frame, 0)
     this.#receivedBytes += frame.payload.length
     if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 4) this.#renewWindow(this.#receivedBytes)
-    // The last frame starts the work on the whole request, and clients interleave their streams, so many last frames can follow each other.
-    if (stream && has(frame, FLAG.endStream)) this.#reader.charge(stream.receivedBytes)
     stream?.receive(data, frame.payload.length, has(frame, FLAG.endStream))
   }
 

@@ -47,11 +47,6 @@ export class Http2Stream implements Sender {
     return this.#isEnded
   }
 
-  /** How much of the request body has arrived. */
-  get receivedBytes(): number {
-    return this.#receivedBytes
-  }
-
   /** Raises the receive window to `bytes`, if it is smaller. Without such calls the client can send 64 KiB in all. */
   allow(bytes: number): void {
     if (this.#isEnded || this.#isClosed || bytes <= this.#receiveWindow) return

@@ -1,5 +1,6 @@
 /** A request and its answer on node:http: bodies that come in pieces, `100 Continue`, early answers, and streams. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import { BULK_BYTES_MIN } from '../../../../base/turn-budget.ts'
 import type { ErrorBody } from '../../../../protocol/protocol.ts'
 import type { Call } from '../../requests/call.ts'
 import { refuse, tooLarge } from '../../requests/refusal.ts'
@@ -75,7 +76,7 @@ export class Wire {
     // Fast path: a small body usually arrives with the headers, and is read from the buffer without stream events.
     const { readableLength } = request
     const isWhole = readableLength === Number(request.headers['content-length'])
-    if (isWhole && readableLength <= SMALL_BODY_BYTES) return request.read(readableLength)
+    if (isWhole && readableLength < BULK_BYTES_MIN) return request.read(readableLength)
     return call.wait((resolve, reject, onAbandon) => {
       const chunks: Uint8Array[] = []
       let length = 0
@@ -94,7 +95,9 @@ export class Wire {
       }
       const onEnd = (): void => {
         stop()
-        resolve(Buffer.concat(chunks, length))
+        const finish = (): void => resolve(Buffer.concat(chunks, length))
+        if (length < BULK_BYTES_MIN) finish()
+        else call.reader.queueBulk(length, finish)
       }
       const onBroken = (): void => {
         stop()

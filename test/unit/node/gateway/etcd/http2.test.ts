@@ -244,26 +244,6 @@ http2('a flood of opened and reset streams leaves turns to others', async () => 
   assert.is(opened, 5000)
 })
 
-http2('large requests that end together are taken in separate turns', async () => {
-  const order: string[] = []
-  const peer = new Peer((stream) => {
-    stream.allow(1e6)
-    const ended = () => {
-      order.push('request')
-      process.nextTick(() => order.push('yield'))
-    }
-    stream.listener = { received() {}, ended, closed() {} }
-  })
-  const ids = [1, 3, 5]
-  await peer.send(
-    ...ids.map((id) => frame(HEADERS, 4, id, POST)),
-    ...ids.flatMap((id) => Array(20).fill(frame(DATA, 0, id, Buffer.alloc(16_000)))),
-    ...ids.map((id) => frame(DATA, 1, id, '00')),
-  )
-  for (let turns = 0; turns < 20; turns++) await turn()
-  assert.is(order.join(' '), 'request yield request yield request yield')
-})
-
 http2('a draining connection finishes its streams, refuses new ones, and ends', async () => {
   const peer = await new Peer().send(frame(HEADERS, 4, 1, POST))
   peer.session.drain()

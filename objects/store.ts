@@ -29,6 +29,8 @@ import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
 import type { Caller, Host } from './host.ts'
 
+const SHORT_PAGE_ENTRIES_MAX = 250
+
 /** The data of a PUT or a part. */
 export interface Payload {
   /** The size, if it is known before the data is read. */
@@ -126,9 +128,15 @@ export class ObjectStore {
     const isAllowed = (catalog: Catalog): boolean =>
       covers(caller.rights().read, bucket, prefix) || catalog.bucket(bucket)?.isListable === true
     await this.host.catchUp()
-    // A page takes milliseconds to read and print. Each gets its own event-loop turn, so that many at once do not delay heartbeats.
-    await this.#listings.run(() => this.host.sleep(0))
-    return this.#readApplied(bucket, isAllowed, (catalog) => listObjects(catalog, request))
+    // A long page takes milliseconds to read, and as many to print. Each step gets its own event-loop turn, so that heartbeats are not delayed.
+    return this.#listings.run(async () => {
+      await this.host.sleep(0)
+      const page = await this.#readApplied(bucket, isAllowed, (catalog) =>
+        listObjects(catalog, request),
+      )
+      if (page.entries.length > SHORT_PAGE_ENTRIES_MAX) await this.host.sleep(0)
+      return page
+    })
   }
 
   open(caller: Caller, { bucket, key }: ObjectPath): Promise<OpenObject> {

@@ -5,7 +5,7 @@
 import { type ClaimRequest, queueLengthOf } from '../../protocol/protocol.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { packBytes, unpackBytes } from '../state/sessions/kept-reply.ts'
-import { MATCHED_CHANGES_MAX } from './watch-history.ts'
+import { matchedChangesMax } from './watch-history.ts'
 
 /** After this time a caller is told that it is still waiting, which shows it that the node is alive. */
 const WAIT_MS = 20_000
@@ -64,7 +64,7 @@ export class ClaimWaiters {
     if (changes === null) return this.#wake(this.#all().filter(isDue))
     /** For each queue with waiters, the leases whose claims were added or removed. */
     const changed = new Map<string, number[]>()
-    let left = MATCHED_CHANGES_MAX
+    let left = matchedChangesMax(this.#count)
     for (const { key } of changes) {
       if (left-- === 0) return this.#wake(this.#all().filter(isDue))
       const length = queueLengthOf(key)

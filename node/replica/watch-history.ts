@@ -31,8 +31,8 @@ import { packBytes } from '../state/sessions/kept-reply.ts'
 
 /** An answer ends with the event that brings it to this size. */
 const ANSWER_BYTES = 256 * 1024
-/** Beyond this many changes in one turn, every waiter is woken to look for its own, instead of each change being matched against the waiters. */
-export const MATCHED_CHANGES_MAX = 20_000
+/** A read for an etcd watch also ends after this many events, because the node decodes and encodes each of them again. */
+const SCOPED_EVENTS_MAX = 512
 /** A read stops at the next revision boundary once it has scanned this many bytes of events. Those that `changesIn` skips are not counted. */
 const SCAN_BYTES = 1024 * 1024
 /** An idle watch is woken after this time, so that its cursor stays recent and the client sees that the node is alive. */
@@ -82,6 +82,14 @@ interface AppliedChanges {
   readonly byName: ReadonlyMap<string, readonly Change[]>
 }
 
+/**
+ * Beyond this many changes in one turn, every waiter is woken to look for its own, instead of each change being matched against the waiters.
+ * The fewer the waiters, the sooner that is the cheaper way.
+ */
+export function matchedChangesMax(waiters: number): number {
+  return Math.min(20_000, 2000 + 200 * waiters)
+}
+
 export class Watches {
   /** The waiting watches, by the name of their target (see `nameOf`). */
   readonly #waiting = new Map<string, Set<Waiting>>()
@@ -104,7 +112,7 @@ export class Watches {
     return this.#latest.revision
   }
 
-  /** Returns the events from the cursor on, up to ANSWER_BYTES and SCAN_BYTES, or null when the history has dropped one of them. */
+  /** Returns the events from the cursor on, up to the limits of one read, or null when the history has dropped one of them. */
   read(history: ChangeHistory, cursor: WatchCursor, scope?: WatchScope): WatchRead | null {
     const { revision } = history
     const target = nameOf(cursor)
@@ -117,7 +125,7 @@ export class Watches {
     const { first, revision: latestRevision, byName } = this.#latest
     const isInLatest = revision === latestRevision && cursor.from >= first
     const changes = isInLatest ? byName.get(target) : undefined
-    const read = readChanges(history, cursor, scope?.range ?? rangeOfCursor(cursor), changes)
+    const read = readChanges(history, cursor, scope, changes)
     if (read !== null) this.#last = { name, revision, read }
     return read
   }
@@ -150,7 +158,7 @@ export class Watches {
     const changes = history.changesFrom(first)
     // The history does not reach back to the previous call, as after a snapshot has replaced the state, so wake every watch.
     if (changes === null) return this.#wakeWhere(() => true, first)
-    let left = MATCHED_CHANGES_MAX
+    let left = matchedChangesMax(this.#count)
     for (const change of changes) {
       if (left-- === 0) {
         byName.clear()
@@ -231,10 +239,12 @@ export class Watches {
 function readChanges(
   history: ChangeHistory,
   cursor: WatchCursor,
-  range: KeyRange,
+  scope: WatchScope | undefined,
   known?: readonly Change[],
 ): WatchRead | null {
   const { hasPrevious, skip } = cursor
+  const range = scope?.range ?? rangeOfCursor(cursor)
+  let eventsLeft = scope === undefined ? Number.POSITIVE_INFINITY : SCOPED_EVENTS_MAX
   const { revision: lastRevision } = history
   const from = cursor.from === 0 ? lastRevision + 1 : cursor.from
   const events = new ByteWriter(256)
@@ -251,7 +261,11 @@ function readChanges(
     const isNext = change.revision !== revision
     if (isNext) count = 0
     revision = change.revision
-    if (events.length >= ANSWER_BYTES || (isNext && scannedBytes >= SCAN_BYTES)) {
+    if (
+      eventsLeft === 0 ||
+      events.length >= ANSWER_BYTES ||
+      (isNext && scannedBytes >= SCAN_BYTES)
+    ) {
       return found({ from: revision, skip: count }, events, scannedBytes, false)
     }
     scannedBytes += change.event.length
@@ -259,6 +273,7 @@ function readChanges(
     count++
     if (revision === from && count <= cursor.skip) continue
     events.bytes(hasPrevious ? change.event : change.alone)
+    eventsLeft--
   }
   return found({ from: lastRevision + 1, skip: 0 }, events, scannedBytes, true)
 }

@@ -235,5 +235,37 @@ waiting('whatever changes, watches that wait and read see each change once', () 
   )
 })
 
+function withChanges(count: number): KvMachine {
+  const machine = new KvMachine()
+  for (let at = 0; at < count; at++) put(machine, `k${at}`)
+  return machine
+}
+
+cursors('a read of an etcd watch ends after 512 events, and a native one does not', () => {
+  const machine = withChanges(1000)
+  const scope = { range: { from: bytes('k'), to: null }, isPatient: false }
+  const reads = [scope, undefined].map((one) => new Watches().read(machine, cursorAt('k', 1), one))
+  assert.equal(
+    reads.map((read) => [read?.from, read?.isCurrent]),
+    [
+      [513, false],
+      [1001, true],
+    ],
+  )
+})
+
+waiting('after thousands of changes few watches look for their own, and many are matched', () => {
+  const machine = withChanges(5000)
+  const woken = [2, 100].map((count) => {
+    const watches = new Watches()
+    const froms: number[] = []
+    for (let at = 0; at < count; at++)
+      watches.wait(cursorAt('quiet', 1), (from) => froms.push(from))
+    watches.applied(machine)
+    return froms
+  })
+  assert.equal(woken, [[1, 1], []])
+})
+
 cursors.run()
 waiting.run()

@@ -183,4 +183,25 @@ test('long lists of leases, of their keys, of deleted values and of events arriv
   )
 })
 
+test('revisions around the size of one read arrive whole, and in order', async () => {
+  const { client } = await filled()
+  const watch = (more = {}) =>
+    client.open('Watch/Watch').send({ create_request: { ...ALL, ...more } })
+  const live = watch()
+  const start_revision = Number((await live.next()).header.revision) + 1
+  const ends = [511, 1023, 1536, 1537, 2561]
+  for (const end of ends)
+    await client.ask('KV/DeleteRange', { ...ALL, range_end: b(KEYS[end] ?? '') })
+  const replay = watch({ start_revision })
+  await replay.next()
+  for (const stream of [live, replay]) {
+    const keys: string[] = []
+    while (keys.length < 2561) {
+      keys.push(...keysOf((await stream.next()).events.map(({ kv }: Message) => kv)))
+      assert.ok(ends.includes(keys.length), `a response ends after ${keys.length} events`)
+    }
+    assert.equal(keys, KEYS.slice(0, 2561))
+  }
+})
+
 test.run()

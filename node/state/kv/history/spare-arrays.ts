@@ -4,6 +4,7 @@
  * Retention allows more bytes after a pause in the writes, and drops them all at once in the next burst. So the pool is large, and is emptied
  * when the node is idle.
  */
+/// <reference lib="es2023.array" />
 
 /** An array is reused only if it is at most this many times the needed size, because the history's limit does not count the excess. */
 export const SPARE_TIMES_MAX = 1.25
@@ -13,7 +14,7 @@ const IDLE_MS = 10_000
 
 export class SpareArrays {
   readonly #usualBytes: number
-  /** Arrays of the usual size and larger ones are kept apart. In one stack, a small write between large ones would find no array that fits. */
+  /** Arrays of the usual size and larger ones are kept apart, so that a small write need not search. */
   readonly #usual: ArrayBufferLike[] = []
   readonly #large: ArrayBufferLike[] = []
   #bytes = 0
@@ -27,21 +28,23 @@ export class SpareArrays {
     return this.#bytes < BYTES_MAX && this.#idleMs < IDLE_MS
   }
 
-  /** Takes over the whole buffer of the view, if there is room. */
+  /** Takes over the whole buffer of the view, if there is room and a block fits into it. */
   add({ buffer }: Uint8Array): void {
-    if (!this.hasRoom) return
+    if (!this.hasRoom || buffer.byteLength < this.#usualBytes) return
     this.#stackFor(buffer.byteLength).push(buffer)
     this.#bytes += buffer.byteLength
   }
 
-  /** Returns an array of at least this size, with any content. A spare that does not fit is dropped, so that the pool follows the sizes in use. */
+  /** Returns an array of at least this size, with any content. */
   take(bytes: number): Uint8Array {
     this.#idleMs = 0
-    const buffer = this.#stackFor(bytes).pop() ?? this.#surplus()
-    if (buffer === undefined) return new Uint8Array(bytes)
-    this.#bytes -= buffer.byteLength
-    const fits = buffer.byteLength >= bytes && buffer.byteLength <= bytes * SPARE_TIMES_MAX
-    return fits ? new Uint8Array(buffer) : new Uint8Array(bytes)
+    const stack = this.#stackFor(bytes)
+    const at = stack.findLastIndex(
+      ({ byteLength }) => byteLength >= bytes && byteLength <= bytes * SPARE_TIMES_MAX,
+    )
+    const [buffer] = at === -1 ? [] : stack.splice(at, 1)
+    this.#bytes -= (buffer ?? this.#surplus())?.byteLength ?? 0
+    return buffer === undefined ? new Uint8Array(bytes) : new Uint8Array(buffer)
   }
 
   tick(elapsedMs: number): void {
@@ -55,8 +58,8 @@ export class SpareArrays {
     return bytes > this.#usualBytes ? this.#large : this.#usual
   }
 
-  /** Gives up an array while the pool is over half full, so that sizes which are no longer written cannot keep the others out. */
+  /** Gives up an old array while the pool is over half full, so that sizes which are no longer written cannot keep the others out. */
   #surplus(): ArrayBufferLike | undefined {
-    return this.#bytes > BYTES_MAX / 2 ? (this.#large.pop() ?? this.#usual.pop()) : undefined
+    return this.#bytes > BYTES_MAX / 2 ? (this.#large.shift() ?? this.#usual.shift()) : undefined
   }
 }

@@ -43,6 +43,14 @@ test('small writes between large ones cost no large array', () => {
   assert.is(reused(3).length, 3)
 })
 
+test('large arrays of several sizes are reused in any order', () => {
+  const { spares, reused } = filled(2)
+  const double = new Uint8Array(2 * MIB)
+  spares.add(double)
+  assert.is(reused(2).length, 2)
+  assert.is(spares.take(2 * MIB).buffer, double.buffer)
+})
+
 test('a pool that is full of large arrays makes room for the usual size', () => {
   const { spares } = filled(16)
   assert.not.ok(spares.hasRoom)

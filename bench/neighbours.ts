@@ -229,7 +229,7 @@ async function runContender(name: Name): Promise<Rows> {
   const filled = new Set<string>()
   let members: readonly Member[] | null = null
   for (const load of [ALONE, ...loadNames]) {
-    if (name === 'etcd' && loads[load]?.needsS3) continue
+    if (name === 'etcd' && loads[load]?.isOursOnly) continue
     const row: Row = {
       ...{ outcome: '', failures: [], errors: [], seconds: NaN, p99Ms: NaN },
       ...{

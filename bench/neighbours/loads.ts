@@ -6,14 +6,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/process/harness.ts'
 import type { GrpcClient } from '../../test/support/grpc.ts'
 import { type KeyRange, Watch, withClient, within } from './calls.ts'
-import { moveLargeObject, putAndListSmallObjects } from './objects.ts'
+import { putByGrpc, putByHttp, putByLibrary } from './large-puts.ts'
+import { moveLargeObject, putAndListSmallObjects, putParallelObjects } from './objects.ts'
 
 /** Both are within etcd's default limits for a transaction. */
 const BATCH_PUTS_MAX = 128
 const BATCH_BYTES_MAX = 500_000
 const FILLERS = 16
 const FILL_ATTEMPTS = 10
-const WRITERS = 32
 const DESCEND = 2
 const SORT_BY = { key: 0, create: 2, mod: 3 }
 const UNTHROTTLED = Number.POSITIVE_INFINITY
@@ -31,8 +31,8 @@ export interface Load {
   readonly needs: KeySet
   /** It deletes its data, and so cannot repeat. */
   readonly runsOnce?: true
-  /** It uses the S3 API, and so does not run against etcd. */
-  readonly needsS3?: true
+  /** It uses an API that etcd does not have. */
+  readonly isOursOnly?: true
   /** Returns what it received or did. Throws if the answer is a refusal, or incomplete. */
   run(client: GrpcClient, url: string): Promise<string>
 }
@@ -121,16 +121,6 @@ function jsonRead(keys: KeySet, mbitPerSecond: number): Load['run'] {
   }
 }
 
-async function putLarge(client: GrpcClient, putsEach: number): Promise<string> {
-  const value = Buffer.alloc(100_000, 'v')
-  const writers = Array.from({ length: WRITERS }, async (_, writer) => {
-    const key = keyAt('written', writer)
-    for (let done = 0; done < putsEach; done++) await client.ask('KV/Put', { key, value })
-  })
-  await Promise.all(writers)
-  return `${WRITERS * putsEach} puts`
-}
-
 async function deleteAll(client: GrpcClient, keys: KeySet): Promise<string> {
   const { deleted = 0 } = await client.ask('KV/DeleteRange', rangeOf(keys))
   if (Number(deleted) !== keys.count) throw new Error(`deleted ${deleted} of ${keys.count} keys`)
@@ -179,9 +169,12 @@ export function workload(keys: number): { small: KeySet; loads: Readonly<Record<
     // In base64 these values are 73 MB.
     'slow-json': read(large, jsonRead(first(548, large), 100)),
     'large-page': read(large, grpcRead('KV/Range', { ...rangeOf(large), limit: large.count }, large)),
-    'large-puts': { kind: 'write', needs: small, run: (client) => putLarge(client, scaled(10)) },
-    's3-large': { kind: 'write', needs: small, needsS3: true, run: (_, url) => moveLargeObject(url, scaled(256)) },
-    's3-small': { kind: 'write', needs: small, needsS3: true, run: (_, url) => putAndListSmallObjects(url) },
+    'large-puts': { kind: 'write', needs: small, run: (client) => putByGrpc(client, scaled(10)) },
+    'native-puts': { kind: 'write', needs: small, isOursOnly: true, run: (_, url) => putByLibrary(url, scaled(10)) },
+    'http-puts': { kind: 'write', needs: small, isOursOnly: true, run: (_, url) => putByHttp(url, scaled(10)) },
+    's3-large': { kind: 'write', needs: small, isOursOnly: true, run: (_, url) => moveLargeObject(url, scaled(256)) },
+    's3-parallel': { kind: 'write', needs: small, isOursOnly: true, run: (_, url) => putParallelObjects(url) },
+    's3-small': { kind: 'write', needs: small, isOursOnly: true, run: (_, url) => putAndListSmallObjects(url) },
     'delete-prefix': { kind: 'write', needs: watched, runsOnce: true, run: (client) => deleteWatched(client, watched) },
     // It comes last, because the other loads need the keys that it deletes.
     'delete-range': { kind: 'write', needs: small, runsOnce: true, run: (client) => deleteAll(client, many) },

@@ -6,6 +6,8 @@ import { addUser, raw } from '../../test/process/objects/s3-cluster.ts'
 import { rateOf, roundTrip, type Target } from '../objects/clients.ts'
 
 const SMALL_OBJECTS = 2000
+/** The AWS CLI uploads this many parts of this size at once. */
+const PARALLEL = { count: 10, bytes: 8 * 1024 * 1024 }
 let target: Promise<Target> | undefined
 
 async function openBucket(url: string): Promise<Target> {
@@ -21,6 +23,15 @@ export async function moveLargeObject(url: string, megabytes: number): Promise<s
   target ??= openBucket(url)
   await roundTrip(await target, '/noise/large', megabytes)
   return `${megabytes} MB up and down`
+}
+
+export async function putParallelObjects(url: string): Promise<string> {
+  target ??= openBucket(url)
+  const body = randomBytes(PARALLEL.bytes)
+  await rateOf(await target, { count: PARALLEL.count }, (send, at) =>
+    send('PUT', `/noise/parallel-${at}`, body),
+  )
+  return `${PARALLEL.count} uploads at once`
 }
 
 export async function putAndListSmallObjects(url: string): Promise<string> {

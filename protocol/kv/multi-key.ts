@@ -212,25 +212,37 @@ export function needsLogTime(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.needsTime === true || hasTtl(operation)
 }
 
-/** Whether the operation is a put with `ttlMs`, or a transaction with one. It runs for every write, so it scans the bytes without decoding them. */
+/** Whether the operation is a put with `ttlMs`, or a transaction with one. */
 function hasTtl(operation: Uint8Array): boolean {
   if (operation[0] !== OPERATIONS.transaction.code) return isPutWithTtl(operation, 0)
-  const reader = new ByteReader(operation)
-  const hasInSteps = (): boolean => {
+  return someStep(operation, 0, (at) => at !== null && isPutWithTtl(operation, at))
+}
+
+/**
+ * Whether `test` holds for a step of the encoded transaction that begins at `start`. It gets the offset of a single-key operation, and null for any
+ * other step. This runs for every transaction, so it decodes nothing. The scan ends where the bytes are truncated.
+ */
+export function someStep(
+  bytes: Uint8Array,
+  start: number,
+  test: (operationAt: number | null) => boolean,
+): boolean {
+  const reader = new ByteReader(bytes, start)
+  const isInBranch = (): boolean => {
     for (let left = reader.u16(); left > 0; left--) {
       const kind = reader.u8()
       const length = reader.u32()
-      if (kind === OPERATION_STEP && isPutWithTtl(operation, reader.at)) return true
+      if (test(kind === OPERATION_STEP ? reader.at : null)) return true
       reader.skip(length)
     }
     return false
   }
-  const has = orNull(() => {
+  const isFound = orNull(() => {
     reader.u8()
     for (let left = reader.u16(); left > 0; left--) skipComparison(reader)
-    return hasInSteps() || hasInSteps()
+    return isInBranch() || isInBranch()
   })
-  return has === true
+  return isFound === true
 }
 
 // --- the steps of a transaction -------------------------------------------------------------------------------------
@@ -356,7 +368,8 @@ export type TransactionResult = Readonly<ReturnType<typeof decodeTransactionResu
 export function encodeTransactionResult(result: TransactionResult): Uint8Array {
   const { succeeded, refused, revision, results } = result
   if (refused === 'malformed') return MALFORMED_RESULT
-  const writer = new ByteWriter(256).u8(RESULTS.indexOf(refused ?? (succeeded ? 'done' : 'failed')))
+  const writer = new ByteWriter(results.reduce((sum, one) => sum + 4 + one.length, 1 + 8 + 2))
+  writer.u8(RESULTS.indexOf(refused ?? (succeeded ? 'done' : 'failed')))
   writer.u64(revision).u16(results.length)
   for (const one of results) writer.bytes(one)
   return writer.finish()

@@ -1,11 +1,14 @@
 /** Estimates what an operation would cost if it ran now: its growth in bytes towards `max-state`, and its extra work in single-key writes. Pure. */
 import {
+  ETCD_CODE,
   ITEM_HEADER_BYTES,
+  mayTakeLong,
   OPERATIONS,
   type Operation,
   type OperationType,
   type OperationTypeWith,
   rangeOf,
+  someStep,
   TRANSACTION_ANSWER_BYTES_MAX,
   type TransactionStep,
 } from '../../../protocol/protocol.ts'
@@ -25,6 +28,13 @@ export function growthOf(keyspace: Keyspace, operation: Operation | TransactionS
     return steps.reduce((sum, step) => sum + growthOf(keyspace, step), 0)
   })
   return Math.max(...growths)
+}
+
+/** Returns false if the encoded operation at `start` certainly has no extra work. Most writes have none, and need not be decoded. */
+export function mayHaveExtraWork(bytes: Uint8Array, start: number): boolean {
+  const code = bytes[start] ?? 0
+  if (code !== OPERATIONS.transaction.code) return code === ETCD_CODE || mayTakeLong(code)
+  return someStep(bytes, start, (at) => at === null || mayTakeLong(bytes[at] ?? 0))
 }
 
 export function extraWorkOf(keyspace: Keyspace, operation: Operation | TransactionStep): number {

@@ -37,10 +37,8 @@ import {
   type KvQuery,
   levelOfKvOperation,
   MALFORMED_RESULT,
-  mayTakeLong,
   needsLogTime,
   OPERATIONS,
-  QUERIES,
   rowOfCode,
   type WatchPosition,
 } from '../../../protocol/protocol.ts'
@@ -55,9 +53,9 @@ import {
   USER_CHANGE_CODE,
   USERS_LEVEL,
 } from '../../../protocol/users.ts'
-import { hashBytes, hashItem, MultisetHash } from '../hash.ts'
+import { hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, LongRead, StateMachine } from '../machine.ts'
-import { extraWorkOf, growthOf } from './costs.ts'
+import { extraWorkOf, growthOf, mayHaveExtraWork } from './costs.ts'
 import { extraWorkOfEtcd, growthOfEtcd } from './etcd/costs.ts'
 import { beginLongRead, queryEtcd } from './etcd/queries.ts'
 import { applyEtcd } from './etcd/requests.ts'
@@ -65,6 +63,7 @@ import type { Change } from './history/history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
 import { runMultiKey } from './multi-key.ts'
+import { keyHashesOfOperations, keyHashesOfQueries } from './prefetch-hints.ts'
 import { answer, rangePageOf } from './queries.ts'
 import { claimStatusOf, queuesOf } from './queues.ts'
 import { hasLostChanges } from './reading/lost-changes.ts'
@@ -283,12 +282,12 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   prefetch(operations: readonly Uint8Array[]): void {
     if (this.size < PREFETCH_KEYS_MIN) return
-    this.#keyspace.items.prefetch(operations.map(hashOfPlainKey))
+    this.#keyspace.items.prefetch(keyHashesOfOperations(operations))
   }
 
   prefetchQueries(queries: readonly Uint8Array[]): void {
     if (this.size < PREFETCH_KEYS_MIN) return
-    this.#keyspace.items.prefetch(queries.map(hashOfGetKey))
+    this.#keyspace.items.prefetch(keyHashesOfQueries(queries))
   }
 
   /** Decodes an etcd request. Returns null for any other operation, for a malformed request, and below ETCD_LEVEL. */
@@ -318,9 +317,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   extraWork(given: Uint8Array): number {
-    // Most writes are puts, which have no extra work and need not be decoded.
-    const code = given[headBytesOf(given)] ?? 0
-    const operation = code === ETCD_CODE || mayTakeLong(code) ? this.#allowed(given) : null
+    const operation = mayHaveExtraWork(given, headBytesOf(given)) ? this.#allowed(given) : null
     if (operation === null) return 0
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return extraWorkOfEtcd(this.#keyspace, request)
@@ -438,24 +435,4 @@ export class KvMachine implements StateMachine, ChangeHistory {
 function isPlainPut(given: Uint8Array): boolean {
   const start = headBytesOf(given)
   return given[start] === OPERATIONS.put.code && given[start + 1] === 0
-}
-
-/**
- * Returns a prefetch hint: the hash of the key of an operation without a condition or attributes (protocol/kv/kv-operations.ts), or of a
- * transaction's first comparison. For any other operation, or a key over 255 bytes, the result is meaningless.
- */
-function hashOfPlainKey(operation: Uint8Array): number {
-  const start = headBytesOf(operation)
-  const isTransaction = operation[start] === OPERATIONS.transaction.code
-  const keyAt = start + (isTransaction ? 1 + 2 + 2 + 4 : 1 + 1 + 4)
-  const end = keyAt + (operation[keyAt - 1] ?? 0)
-  return operation[start + 1] === 0 && end <= operation.length
-    ? hashBytes(operation, keyAt, end).a
-    : 0
-}
-
-/** Returns a prefetch hint: the hash of the key of a get, or 0 for any other query. */
-function hashOfGetKey(query: Uint8Array): number {
-  const start = headBytesOf(query)
-  return query[start] === QUERIES.get.code ? hashBytes(query, start + 1, query.length).a : 0
 }

@@ -39,6 +39,10 @@ const NOTHING = new Uint8Array(0)
 const INDEX_BITS = 10
 const INDEX_MASK = (1 << INDEX_BITS) - 1
 const NO_BLOCK = new Block({})
+const PREFETCHED_MAX = 160
+/** The scratch space of `prefetch`: for each key the number of its block, and the index and then the offset of its item. */
+const NUMBERS = new Int32Array(PREFETCHED_MAX)
+const OFFSETS = new Int32Array(PREFETCHED_MAX)
 /** The memory that it takes to remember one frozen block. */
 const FROZEN_BLOCK_BYTES = 64
 
@@ -186,19 +190,21 @@ export class PackedItems {
    * misses, one after the other. Here each step is a short loop over all keys, whose misses overlap.
    */
   prefetch(hashes: readonly number[]): void {
+    const count = Math.min(hashes.length, PREFETCHED_MAX)
+    const blocks = this.#blocks
     let sum = 0
-    for (const hash of hashes) sum ^= this.#locations.touch(hash)
-    const locations = hashes.map((hash) => this.#locations.get(hash))
-    const blocks = locations.map((location) => this.#blocks[location >>> INDEX_BITS] as Block)
-    for (const { count } of blocks) sum ^= count
-    for (const { bytes } of blocks) sum ^= bytes.length
-    const starts = blocks.map((block, i) => block.startOf((locations[i] as number) & INDEX_MASK))
-    for (let i = 0; i < blocks.length; i++) sum ^= (blocks[i] as Block).touch(starts[i] as number)
-    for (let i = 0; i < blocks.length; i++) {
-      sum ^= (blocks[i] as Block).touchBehind(starts[i] as number)
+    for (let i = 0; i < count; i++) sum ^= this.#locations.touch(hashes[i] as number)
+    for (let i = 0; i < count; i++) {
+      const location = this.#locations.get(hashes[i] as number)
+      NUMBERS[i] = location >>> INDEX_BITS
+      OFFSETS[i] = location & INDEX_MASK
     }
-    // Creating a view of an item reads the ArrayBuffer object, so that is prefetched too.
-    for (const { bytes } of blocks) sum ^= bytes.buffer.byteLength
+    const blockAt = (i: number): Block => blocks[NUMBERS[i] as number] as Block
+    for (let i = 0; i < count; i++) sum ^= blockAt(i).count ^ blockAt(i).readers
+    for (let i = 0; i < count; i++) sum ^= blockAt(i).bytes.length
+    for (let i = 0; i < count; i++) OFFSETS[i] = blockAt(i).startOf(OFFSETS[i] as number)
+    for (let i = 0; i < count; i++) sum ^= blockAt(i).touch(OFFSETS[i] as number)
+    for (let i = 0; i < count; i++) sum ^= blockAt(i).touchBehind(OFFSETS[i] as number)
     this.#prefetched[0] = sum
   }
 

@@ -34,7 +34,10 @@ export function* transact(keyspace: Keyspace, transaction: Transaction): Sliced<
   /** How many more keys the range deletes may remove. */
   let deletable = DELETED_KEYS_MAX
   const attached = new Map<number, number>()
-  for (const step of succeeded ? transaction.do : transaction.else) {
+  const steps = succeeded ? transaction.do : transaction.else
+  // In a generator, `for of` would allocate a result for each step.
+  for (let at = 0; at < steps.length; at++) {
+    const step = steps[at] as TransactionStep
     if (step.type === 'deleteRange') deletable -= deletableIn(keyspace, step, deletable)
     const plan = deletable < 0 ? 'too-many' : planOf(keyspace, step, revision, attached)
     if (typeof plan === 'string') return refusedTransaction(plan)
@@ -43,7 +46,8 @@ export function* transact(keyspace: Keyspace, transaction: Transaction): Sliced<
     plans.push(plan)
   }
   const results: Uint8Array[] = []
-  for (const plan of plans) {
+  for (let at = 0; at < plans.length; at++) {
+    const plan = plans[at] as Plan
     const { copiedBytes } = keyspace
     const result = typeof plan === 'function' ? plan() : plan
     results.push(result instanceof Uint8Array ? result : yield* result)

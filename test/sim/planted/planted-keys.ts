@@ -78,7 +78,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   {
     name: 'expiry: a put in a transaction counts from the last time entry',
     file: 'protocol/kv/multi-key.ts',
-    find: 'return hasInSteps() || hasInSteps()',
+    find: 'return someStep(operation, 0, (at) => at !== null && isPutWithTtl(operation, at))',
     replace: 'return false',
     breaks: 'docs/guide/keys.md, keys that expire',
     check: 'ends-early',

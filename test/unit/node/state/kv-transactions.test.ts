@@ -296,6 +296,9 @@ test('the work of an operation is what it touches besides the keys that it names
   assert.is(machine.extraWork(encodeKvOperation({ ...put('long', 'x'), type: 'append' })), 14)
   assert.is(workOf(deleteRange('k')), 1000)
   assert.is(workOf({ type: 'transaction', if: [], do: steps, else: [deleteRange('k1')] }), 11 + 111)
+  const append = { ...put('long', 'x'), type: 'append' } as const
+  assert.is(workOf({ type: 'transaction', if: [], do: [put('a')], else: [put('b'), append] }), 14)
+  assert.is(workOf({ type: 'transaction', if: [], do: [put('a'), put('long')], else: [] }), 0)
   const listed = (prefix: string, limit: number) => {
     const range = { prefix: Buffer.from(prefix), after: null, limit, keysOnly: false }
     return workOf({ type: 'transaction', if: [], do: [{ type: 'list', ...range }], else: [] })

@@ -8,7 +8,8 @@
  *   2.5 MiB more           per second that the oldest block has been retained, so 1 MB/s of writes is kept for a minute, and a flood adds little
  *   128 MiB                at most; while a client pages through a list, this limit applies whatever the blocks' age
  *
- * The growing limit stays within 8 MiB of what is retained. Otherwise a flood after a pause would allocate memory only to drop it again.
+ * The growing limit stays within 8 MiB of what is retained, and does not grow while the puts outrun it by more than that. Otherwise a flood after a
+ * pause would allocate memory only to drop it again.
  * Deletes are not counted, because the state has given up as much memory as their events take. So a watch can read a range delete of any size.
  */
 import type { EventBlock } from './event-block.ts'
@@ -37,19 +38,28 @@ export class Retention {
   #pagedUntilMs = 0
   /** A second limit on `#putBytes`. It rises with time, but stays within AHEAD_BYTES_MAX of `#putBytes`. */
   #grownBytes = 0
+  /** A leaky bucket: the added puts fill it, and it drains at BYTES_PER_MS. */
+  #recentBytes = 0
 
   tick(elapsedMs: number, historyBytes: number): void {
     const share = shareOf(historyBytes)
-    const grown = Math.max(this.#grownBytes, BYTES_MIN * share) + BYTES_PER_MS * share * elapsedMs
+    const aheadBytes = AHEAD_BYTES_MAX * share
+    const stepBytes = BYTES_PER_MS * share * elapsedMs
+    // The cap lets growth resume about three seconds after a flood of any length.
+    this.#recentBytes = Math.max(0, Math.min(this.#recentBytes, 2 * aheadBytes) - stepBytes)
+    const isFlooded = this.#recentBytes > aheadBytes
+    const grown = Math.max(this.#grownBytes, BYTES_MIN * share) + (isFlooded ? 0 : stepBytes)
     this.nowMs += elapsedMs
-    this.#grownBytes = Math.min(grown, this.#putBytes + AHEAD_BYTES_MAX * share)
+    this.#grownBytes = Math.min(grown, this.#putBytes + aheadBytes)
   }
 
   add(block: EventBlock): void {
     block.retainedMs = this.nowMs
     block.readMs = this.nowMs
     this.blocks.push(block)
-    this.#putBytes += block.bytes.length - block.deletedBytes
+    const putBytes = block.bytes.length - block.deletedBytes
+    this.#putBytes += putBytes
+    this.#recentBytes += putBytes
   }
 
   /** Records that a client got a page of a list, and may ask for the next one at the same revision. */

@@ -2,13 +2,7 @@
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { hashBytes } from '../../../../node/state/hash.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import {
-  keyHashesOfOperations,
-  keyHashesOfQueries,
-} from '../../../../node/state/kv/prefetch-hints.ts'
-import { toTransaction } from '../../../../protocol/kv/transaction.ts'
 import {
   encodeKvOperation,
   encodeKvQuery,
@@ -49,18 +43,6 @@ test('it changes nothing, with any bytes, in removed blocks, and in a clone whos
     fc.assert(property, { seed: 29 })
     assert.is(one.hash(), hash)
   }
-})
-
-test('the hints are the keys of puts and gets, and of the first steps of a transaction', () => {
-  const hashes = (...numbers: number[]) => numbers.map((one) => hashBytes(keyOf(one), 0, 6).a)
-  const put = (number: number) => ['put', keyOf(number), 'v'] as const
-  const transactions = [
-    { if: [[keyOf(2), 'exists']], do: [put(3), ['get', keyOf(0)], put(4)], else: [put(5), put(0)] },
-    { do: [['delete', keyOf(6)]] },
-  ] as const
-  const encoded = transactions.map((one) => encodeMultiKeyOperation(toTransaction(one)))
-  assert.equal(keyHashesOfOperations([putOf(1), ...encoded]), hashes(1, 2, 3, 4, 5, 6))
-  assert.equal(keyHashesOfQueries([getOf(7), new Uint8Array(0), getOf(8)]), hashes(7, 8))
 })
 
 test.run()

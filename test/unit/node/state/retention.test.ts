@@ -33,6 +33,12 @@ for (const historyMib of [16, 1]) {
     const flood = [500, 40_000] as const
     assert.equal([peakOf([flood]), peakOf([flood, flood])], [31, 38])
   })
+
+  test(`with a history of ${historyMib} MiB, the limit grows only after a flood has ended`, () => {
+    const flood = [[40, 30_000] as const, ...Array(100).fill([1, 100])]
+    assert.is(peakOf(flood), 41)
+    assert.ok(peakOf([...flood, ...Array(60).fill([2, 1000])]) >= 120)
+  })
 }
 
 test.run()

@@ -1,9 +1,11 @@
 /** Large writes that arrive together on many connections reach the log over several event-loop turns, whole. */
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { createConnection } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../../client/node.ts'
-import { http, TOKENS } from '../../../support/gateway-lab.ts'
+import { TOKENS } from '../../../support/gateway-lab.ts'
 import { b, closeEtcd, type EtcdLab, openEtcd } from './etcd/lab.ts'
 
 const VALUE_BYTES = 60_000
@@ -18,9 +20,15 @@ const WRITERS: Record<string, (lab: EtcdLab) => Promise<Put>> = {
     const client = lab.connect()
     return (key, value) => client.ask('KV/Put', { key: b(key), value })
   },
-  async HTTP(lab) {
-    const headers = { authorization: `Bearer ${TOKENS.write}` }
-    return (key, body) => http(lab, `/v1/kv/${key}`, { method: 'PUT', headers, body })
+  // A bare socket sends its request at once, where an HTTP client would spread the requests over turns by itself.
+  async HTTP({ port }) {
+    const socket = createConnection(port, '127.0.0.1')
+    opened.push({ close: () => socket.destroy() })
+    return async (key, body) => {
+      const headers = `host: 127.0.0.1\r\nauthorization: Bearer ${TOKENS.write}\r\ncontent-length: ${body.length}`
+      socket.write(Buffer.concat([b(`PUT /v1/kv/${key} HTTP/1.1\r\n${headers}\r\n\r\n`), body]))
+      assert.match(String(await once(socket, 'data')), /^HTTP\/1.1 20/)
+    }
   },
   async WebSocket({ port, service }) {
     service.info = { ...service.info, leaderUrl: `ws://127.0.0.1:${port}` }

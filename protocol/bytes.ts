@@ -250,6 +250,11 @@ export class ByteReader {
     return this.#bytes[this.#take(1)] as number
   }
 
+  /** Returns the next byte without reading past it, or 0 at the end. */
+  peek(): number {
+    return this.#at < this.#end ? (this.#bytes[this.#at] as number) : 0
+  }
+
   /** Reads a byte that must be 0 or 1. Anything else is malformed, so that each value has only one encoding. */
   flag(): boolean {
     const byte = this.u8()

@@ -114,7 +114,11 @@ export function writeKvOperation(writer: ByteWriter, operation: KvOperation): vo
 
 /** Keys and values are views of the input. Throws MalformedError. */
 export function decodeKvOperation(bytes: Uint8Array, start = 0): KvOperation {
-  const reader = new ByteReader(bytes, start)
+  return kvOperationFrom(new ByteReader(bytes, start))
+}
+
+/** Like `decodeKvOperation`, for the remaining bytes of a reader. */
+export function kvOperationFrom(reader: ByteReader): KvOperation {
   const code = reader.u8()
   const type = KV_TYPE_BY_CODE.get(code)
   if (type === undefined) throw unknownCode('operation', code)

@@ -25,6 +25,7 @@ import {
   decodeKvOperation,
   isPutWithTtl,
   type KvOperation,
+  kvOperationFrom,
   partsOfKvOperation,
   writeKvOperation,
 } from './kv-operations.ts'
@@ -276,17 +277,17 @@ function writeStep(writer: ByteWriter, step: TransactionStep): void {
 
 function readStep(reader: ByteReader): TransactionStep {
   const kind = reader.u8()
-  const bytes = reader.bytes()
+  const step = reader.part()
   // The type is checked before the step is decoded, or nested transactions could overflow the stack.
-  const type = (kind === QUERY_STEP ? QUERY_BY_CODE : OPERATION_BY_CODE).get(bytes[0] ?? 0)
+  const type = (kind === QUERY_STEP ? QUERY_BY_CODE : OPERATION_BY_CODE).get(step.peek())
   if (type === undefined || !isStepType(type) || kind > QUERY_STEP) {
     throw new MalformedError(
       'unknown step of a transaction: its code is neither an operation nor a query that a transaction may have',
     )
   }
-  if (kind === QUERY_STEP) return decodeKvQuery(bytes) as TransactionStep
-  if (kind === MULTI_KEY_STEP) return decodeMultiKeyOperation(bytes) as TransactionStep
-  const operation = decodeKvOperation(bytes)
+  if (kind === QUERY_STEP) return decodeKvQuery(step.rest()) as TransactionStep
+  if (kind === MULTI_KEY_STEP) return decodeMultiKeyOperation(step.rest()) as TransactionStep
+  const operation = kvOperationFrom(step)
   if (operation.condition.type !== 'none') {
     throw new MalformedError(
       "a step of a transaction must not have a condition of its own: put it among the transaction's comparisons",
@@ -380,11 +381,9 @@ export function decodeTransactionResult(bytes: Uint8Array) {
   const reader = new ByteReader(bytes)
   const { status, reason } = readStatus(reader)
   const succeeded = status === 'done'
-  const result =
-    status === 'malformed'
-      ? { revision: 0, results: [] }
-      : { revision: reader.u64(), results: readMany(reader, (each) => each.bytes()) }
-  return only(reader, { succeeded, ...result, ...reason })
+  const revision = status === 'malformed' ? 0 : reader.u64()
+  const results = status === 'malformed' ? [] : readMany(reader, (each) => each.bytes())
+  return only(reader, { succeeded, revision, results, ...reason })
 }
 
 /** `ttlMs` is the remaining time in log time, and 0 for a revoked lease. */

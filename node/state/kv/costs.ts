@@ -19,6 +19,9 @@ import { extraWorkOfMultiKey, growthOfMultiKey } from './multi-key.ts'
 /** The most items that a list in a transaction can return, and how many listed items take as long as one write. */
 const LISTED_MAX = TRANSACTION_ANSWER_BYTES_MAX / ITEM_HEADER_BYTES
 const LISTED_PER_WRITE = 8
+/** The size bounds a short transaction's comparisons. Its steps are counted, because each may replace a large value. */
+const SHORT_BYTES_MAX = 4096
+const SHORT_STEPS_MAX = 4
 
 export function growthOf(keyspace: Keyspace, operation: Operation | TransactionStep): number {
   if (!mayGrow(operation)) return 0
@@ -34,7 +37,18 @@ export function growthOf(keyspace: Keyspace, operation: Operation | TransactionS
 export function mayHaveExtraWork(bytes: Uint8Array, start: number): boolean {
   const code = bytes[start] ?? 0
   if (code !== OPERATIONS.transaction.code) return code === ETCD_CODE || mayTakeLong(code)
-  return someStep(bytes, start, (at) => at === null || mayTakeLong(bytes[at] ?? 0))
+  return someStep(bytes, start, (at) => mayStepTakeLong(bytes, at))
+}
+
+/** Whether the encoded operation is a transaction that takes no longer than a few single-key writes, so that slicing it would not pay. */
+export function isShortTransaction(bytes: Uint8Array): boolean {
+  if (bytes[0] !== OPERATIONS.transaction.code || bytes.length > SHORT_BYTES_MAX) return false
+  let steps = 0
+  return !someStep(bytes, 0, (at) => ++steps > SHORT_STEPS_MAX || mayStepTakeLong(bytes, at))
+}
+
+function mayStepTakeLong(bytes: Uint8Array, operationAt: number | null): boolean {
+  return operationAt === null || mayTakeLong(bytes[operationAt] ?? 0)
 }
 
 export function extraWorkOf(keyspace: Keyspace, operation: Operation | TransactionStep): number {

@@ -55,7 +55,7 @@ import {
 } from '../../../protocol/users.ts'
 import { hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, LongRead, StateMachine } from '../machine.ts'
-import { extraWorkOf, growthOf, mayHaveExtraWork } from './costs.ts'
+import { extraWorkOf, growthOf, isShortTransaction, mayHaveExtraWork } from './costs.ts'
 import { extraWorkOfEtcd, growthOfEtcd } from './etcd/costs.ts'
 import { beginLongRead, queryEtcd } from './etcd/queries.ts'
 import { applyEtcd } from './etcd/requests.ts'
@@ -63,12 +63,12 @@ import type { Change } from './history/history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
 import { runMultiKey } from './multi-key.ts'
-import { keyHashesOfOperations, keyHashesOfQueries } from './prefetch-hints.ts'
+import { hashOfGetKey, hashOfPlainKey } from './prefetch-hints.ts'
 import { answer, rangePageOf } from './queries.ts'
 import { claimStatusOf, queuesOf } from './queues.ts'
 import { hasLostChanges } from './reading/lost-changes.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
-import { transact } from './transactions.ts'
+import { transact, transactWhole } from './transactions.ts'
 import { authorize, authorizeDecoded } from './users/permissions.ts'
 import type { Rights } from './users/rights.ts'
 import type { UserDirectory } from './users/users.ts'
@@ -206,6 +206,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
    * blocks, never kept as views of the entry.
    */
   apply(given: Uint8Array): Uint8Array {
+    if (given[0] === OPERATIONS.transaction.code) return this.#transactWhole(given)
     if (this.mayPause(given)) return runWhole(this.applyInSlices(given))
     if (!this.#hasEnvelope(given)) return this.#applyToKey(given)
     const decoded = orNull(() => decodeKvOperation(given, headBytesOf(given)))
@@ -222,7 +223,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       code === ETCD_CODE ||
       code === USER_CHANGE_CODE ||
       code === OBJECTS_CODE ||
-      rowOfCode(code)?.scope === 'wide'
+      (rowOfCode(code)?.scope === 'wide' && !isShortTransaction(given))
     return isWide || this.#keyspace.copiedBytes > COPIED_BYTES_MAX
   }
 
@@ -280,14 +281,21 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(this.#keyspace, decoded))
   }
 
+  #transactWhole(operation: Uint8Array): Uint8Array {
+    const decoded = orNull(() => decodeMultiKeyOperation(operation))
+    return decoded?.type === 'transaction'
+      ? transactWhole(this.#keyspace, decoded)
+      : MALFORMED_RESULT
+  }
+
   prefetch(operations: readonly Uint8Array[]): void {
     if (this.size < PREFETCH_KEYS_MIN) return
-    this.#keyspace.items.prefetch(keyHashesOfOperations(operations))
+    this.#keyspace.items.prefetch(operations.map(hashOfPlainKey))
   }
 
   prefetchQueries(queries: readonly Uint8Array[]): void {
     if (this.size < PREFETCH_KEYS_MIN) return
-    this.#keyspace.items.prefetch(keyHashesOfQueries(queries))
+    this.#keyspace.items.prefetch(queries.map(hashOfGetKey))
   }
 
   /** Decodes an etcd request. Returns null for any other operation, for a malformed request, and below ETCD_LEVEL. */

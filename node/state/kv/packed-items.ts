@@ -39,7 +39,8 @@ const NOTHING = new Uint8Array(0)
 const INDEX_BITS = 10
 const INDEX_MASK = (1 << INDEX_BITS) - 1
 const NO_BLOCK = new Block({})
-const PREFETCHED_MAX = 160
+/** Further keys of one call are not prefetched. */
+const PREFETCHED_MAX = 32
 /** The scratch space of `prefetch`: for each key the number of its block, and the index and then the offset of its item. */
 const NUMBERS = new Int32Array(PREFETCHED_MAX)
 const OFFSETS = new Int32Array(PREFETCHED_MAX)
@@ -200,6 +201,7 @@ export class PackedItems {
       OFFSETS[i] = location & INDEX_MASK
     }
     const blockAt = (i: number): Block => blocks[NUMBERS[i] as number] as Block
+    // A Block can span two cache lines, so one of its first fields and its last are read.
     for (let i = 0; i < count; i++) sum ^= blockAt(i).count ^ blockAt(i).readers
     for (let i = 0; i < count; i++) sum ^= blockAt(i).bytes.length
     for (let i = 0; i < count; i++) OFFSETS[i] = blockAt(i).startOf(OFFSETS[i] as number)

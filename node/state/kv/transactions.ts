@@ -1,6 +1,6 @@
 /** Runs a transaction: its comparisons choose the `do` or the `else` steps, and either all of those run, at one revision, or none. Pure. */
 
-import type { Sliced } from '../../../base/pure/slices.ts'
+import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
 import { compareBytes } from '../../../protocol/bytes.ts'
 import {
   type Comparison,
@@ -22,11 +22,42 @@ import { answer, listOf } from './queries.ts'
 /** The answer of a step that reads, or a function that runs a step that writes. */
 type Plan = Uint8Array | (() => Uint8Array | Sliced<Uint8Array>)
 
+interface Planned {
+  readonly succeeded: boolean
+  /** The revision of the transaction's changes, if it makes any. */
+  readonly revision: number
+  readonly plans: readonly Plan[]
+}
+
+export function* transact(keyspace: Keyspace, transaction: Transaction): Sliced<Uint8Array> {
+  const planned = planAll(keyspace, transaction)
+  if (typeof planned === 'string') return refusedTransaction(planned)
+  const results: Uint8Array[] = []
+  for (const plan of planned.plans) {
+    const { copiedBytes } = keyspace
+    const result = typeof plan === 'function' ? plan() : plan
+    results.push(result instanceof Uint8Array ? result : yield* result)
+    if (keyspace.pace.isDue(keyspace.copiedBytes - copiedBytes)) yield
+  }
+  return resultOf(keyspace, planned, results)
+}
+
+/** Has the effect and result of `transact`, without the cost of a generator. */
+export function transactWhole(keyspace: Keyspace, transaction: Transaction): Uint8Array {
+  const planned = planAll(keyspace, transaction)
+  if (typeof planned === 'string') return refusedTransaction(planned)
+  const results = planned.plans.map((plan) => {
+    const result = typeof plan === 'function' ? plan() : plan
+    return result instanceof Uint8Array ? result : runWhole(result)
+  })
+  return resultOf(keyspace, planned, results)
+}
+
 /**
  * Checks every step before the first write runs, so that a refused step leaves no partial transaction behind. `get` and `list` steps are
  * answered during that check, so they do not see the transaction's writes.
  */
-export function* transact(keyspace: Keyspace, transaction: Transaction): Sliced<Uint8Array> {
+function planAll(keyspace: Keyspace, transaction: Transaction): Planned | ResultRefusal {
   const succeeded = transaction.if.every((one) => compares(one, keyspace.items.find(one.key).item))
   const revision = keyspace.revision + 1
   const plans: Plan[] = []
@@ -34,25 +65,22 @@ export function* transact(keyspace: Keyspace, transaction: Transaction): Sliced<
   /** How many more keys the range deletes may remove. */
   let deletable = DELETED_KEYS_MAX
   const attached = new Map<number, number>()
-  const steps = succeeded ? transaction.do : transaction.else
-  // In a generator, `for of` would allocate a result for each step.
-  for (let at = 0; at < steps.length; at++) {
-    const step = steps[at] as TransactionStep
+  for (const step of succeeded ? transaction.do : transaction.else) {
     if (step.type === 'deleteRange') deletable -= deletableIn(keyspace, step, deletable)
     const plan = deletable < 0 ? 'too-many' : planOf(keyspace, step, revision, attached)
-    if (typeof plan === 'string') return refusedTransaction(plan)
+    if (typeof plan === 'string') return plan
     if (typeof plan !== 'function') answerBytes += plan.length
-    if (answerBytes > TRANSACTION_ANSWER_BYTES_MAX) return refusedTransaction('too-long')
+    if (answerBytes > TRANSACTION_ANSWER_BYTES_MAX) return 'too-long'
     plans.push(plan)
   }
-  const results: Uint8Array[] = []
-  for (let at = 0; at < plans.length; at++) {
-    const plan = plans[at] as Plan
-    const { copiedBytes } = keyspace
-    const result = typeof plan === 'function' ? plan() : plan
-    results.push(result instanceof Uint8Array ? result : yield* result)
-    if (keyspace.pace.isDue(keyspace.copiedBytes - copiedBytes)) yield
-  }
+  return { succeeded, revision, plans }
+}
+
+function resultOf(
+  keyspace: Keyspace,
+  { succeeded, revision }: Planned,
+  results: Uint8Array[],
+): Uint8Array {
   const changed = keyspace.revision === revision
   return encodeTransactionResult({ succeeded, revision: changed ? revision : 0, results })
 }

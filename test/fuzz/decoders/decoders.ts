@@ -147,6 +147,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'protocol/kv/queries.ts#isQuery': 'looks up a type that was read before',
   'protocol/kv/comparisons.ts#readComparison': 'a part of decodeMultiKeyOperation, which has a row',
   'protocol/kv/expiry.ts#isSharedLease': 'compares a number that was read before',
+  'node/state/kv/costs.ts#isShortTransaction':
+    'decodes nothing; kv-machine-model.test.ts gives it damaged transactions',
   'protocol/kv/kv-operations.ts#isPutWithTtl': 'looks at two bytes',
   'client/coordination/retry.ts#isUnsupported': 'compares the code of an error',
   'protocol/kv/claims.ts#isClaim': 'compares a key with a pattern; the model of claims judges it',

@@ -5,7 +5,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   {
     name: 'a transaction runs up to the step that is refused',
     file: 'node/state/kv/transactions.ts',
-    find: "    if (typeof plan === 'string') return refusedTransaction(plan)\n",
+    find: "    if (typeof plan === 'string') return plan\n",
     replace: "    if (typeof plan === 'string') break\n",
     breaks: 'docs/guide/keys.md, transactions',
   },

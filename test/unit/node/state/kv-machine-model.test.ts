@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { runWhole } from '../../../../base/pure/slices.ts'
 import { ITEM_OVERHEAD_BYTES } from '../../../../node/state/kv/key-operations.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { LEASE_BYTES, leasedKeyBytes } from '../../../../node/state/kv/leases.ts'
@@ -92,8 +93,14 @@ models('any operations in any order, on the origin and on its copies', () => {
           assert.is(other.hash(), machine.hash())
           machines.push({ machine: other, model: new KvModel(model) })
         }
-        if (passMs === 0) assert.equal(machine.apply(bytes), model.apply(bytes))
-        else {
+        if (passMs === 0) {
+          // Both entry points must match the model, so the revision's parity chooses one.
+          const result =
+            machine.revision % 2 === 0
+              ? machine.apply(bytes)
+              : runWhole(machine.applyInSlices(bytes))
+          assert.equal(result, model.apply(bytes))
+        } else {
           model.advance(model.timeMs + passMs)
           machine.advance(model.timeMs)
         }
@@ -127,5 +134,29 @@ models('a list goes on exactly behind any key, page by page', () => {
     { numRuns: 300 },
   )
 })
+
+models(
+  'a damaged transaction does the same whole and in slices, and its estimates do not throw',
+  () => {
+    const transaction = wideOperations(parts).filter(({ type }) => type === 'transaction')
+    const damaged = fc
+      .tuple(transaction, fc.nat(), fc.nat(4), fc.boolean())
+      .map(([one, position, byte, isCut]) => {
+        const bytes = encodeMultiKeyOperation(one)
+        const at = 1 + (position % (bytes.length - 1))
+        return isCut ? bytes.subarray(0, at) : bytes.fill(byte, at, at + 1)
+      })
+    const property = fc.property(fc.array(damaged), (all) => {
+      const [whole, sliced] = [new KvMachine(), new KvMachine()]
+      for (const bytes of all) {
+        assert.type(whole.mayPause(bytes), 'boolean')
+        assert.ok(whole.extraWork(bytes) >= 0)
+        assert.equal(whole.apply(bytes), runWhole(sliced.applyInSlices(bytes)))
+      }
+      assert.is(whole.hash(), sliced.hash())
+    })
+    fc.assert(property, { seed: 38, numRuns: 300 })
+  },
+)
 
 models.run()

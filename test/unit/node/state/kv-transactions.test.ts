@@ -308,6 +308,24 @@ test('the work of an operation is what it touches besides the keys that it names
   assert.is(workOf({ type: 'keepLease', lease: id }), 0)
 })
 
+test('only a transaction of a few small single-key writes is applied without slices', () => {
+  const mayPause = (steps: TransactionStep[]) =>
+    new KvMachine().mayPause(
+      encodeMultiKeyOperation({ type: 'transaction', if: [], do: [put('a')], else: steps }),
+    )
+  const three = [put('b'), remove('c'), increment('d', '1')]
+  const append = { ...put('b'), type: 'append' } as const
+  assert.not.ok(mayPause(three))
+  for (const steps of [
+    [...three, put('e')],
+    [deleteRange('b')],
+    [query('b')],
+    [append],
+    [put('b', 'x'.repeat(4096))],
+  ])
+    assert.ok(mayPause(steps))
+})
+
 test('the range of a prefix that is a Buffer ends behind it, and leaves it as it is', () => {
   const prefix = Buffer.from('ab')
   const { from, to } = rangeOf(prefix)

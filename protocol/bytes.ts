@@ -250,7 +250,7 @@ export class ByteReader {
     return this.#bytes[this.#take(1)] as number
   }
 
-  /** Returns the next byte without reading past it, or 0 at the end. */
+  /** Returns the next byte without consuming it, or 0 at the end. */
   peek(): number {
     return this.#at < this.#end ? (this.#bytes[this.#at] as number) : 0
   }

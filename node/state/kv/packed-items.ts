@@ -39,7 +39,7 @@ const NOTHING = new Uint8Array(0)
 const INDEX_BITS = 10
 const INDEX_MASK = (1 << INDEX_BITS) - 1
 const NO_BLOCK = new Block({})
-/** Further keys of one call are not prefetched. */
+/** One call of `prefetch` loads at most this many keys, the size of its callers' groups. */
 const PREFETCHED_MAX = 32
 /** The scratch space of `prefetch`: for each key the number of its block, and the index and then the offset of its item. */
 const NUMBERS = new Int32Array(PREFETCHED_MAX)

@@ -8,8 +8,8 @@
  *   2.5 MiB more           per second that the oldest block has been retained, so 1 MB/s of writes is kept for a minute, and a flood adds little
  *   128 MiB                at most; while a client pages through a list, this limit applies whatever the blocks' age
  *
- * The growing limit stays within 8 MiB of what is retained, and does not grow while the puts outrun it by more than that. Otherwise a flood after a
- * pause would allocate memory only to drop it again.
+ * The growing limit stays within 8 MiB of what is retained, and stops growing while recent puts exceed 2.5 MiB/s by more than 8 MiB in all.
+ * Otherwise a flood after a pause would allocate memory only to drop it again.
  * Deletes are not counted, because the state has given up as much memory as their events take. So a watch can read a range delete of any size.
  */
 import type { EventBlock } from './event-block.ts'

@@ -2,6 +2,7 @@
  * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs nothing but a node or a host of functions. The executable cannot
  * choose its own startup flags, so it uses only flags that V8 rereads at run time.
  */
+import { availableParallelism } from 'node:os'
 import {
   constants,
   type NodeGCPerformanceDetail,
@@ -23,18 +24,27 @@ const HEAP_ROOM_BYTES = 36 * 1024 * 1024
 const SMALL_HEAP_BYTES_MAX = 64 * 1024 * 1024
 /** If full collections are further apart than this, heap growth is left to V8. */
 const GAP_MS_MIN = 30_000
+const IS_OLD_V8 = Number(process.versions.v8.split('.')[0]) < 12
 /**
  * V8 optimises a function once enough of its bytecode has run. A node takes short paths through long functions in each event-loop turn, so they
  * would stay unoptimised for a long time. These flags lower the thresholds; their names changed in V8 12 (Node 22).
  */
-const EARLY_OPTIMISATION =
-  Number(process.versions.v8.split('.')[0]) < 12
-    ? ['--interrupt-budget=9000']
-    : [
-        '--invocation-count-for-maglev=100',
-        '--invocation-count-for-turbofan=120',
-        '--minimum-invocations-after-ic-update=100',
-      ]
+const EARLY_OPTIMISATION = IS_OLD_V8
+  ? ['--interrupt-budget=9000']
+  : [
+      '--invocation-count-for-maglev=100',
+      '--invocation-count-for-turbofan=120',
+      '--minimum-invocations-after-ic-update=100',
+    ]
+/** Node gives V8 this many helper threads, whatever the number of cores. */
+const HELPER_THREADS = 4
+/**
+ * A new kind of load makes V8 compile on all helper threads at once. With fewer cores than that, the event loop then waits for a core, so each
+ * compiler gets one thread. Node 20 lacks these flags.
+ */
+const ONE_COMPILER_THREAD = IS_OLD_V8
+  ? []
+  : ['--concurrent-maglev-max-threads=1', '--concurrent-turbofan-max-threads=1']
 
 /** Sets the flags that suit any server, such as the host of functions. Returns null on Bun and Deno. */
 export function tuneV8ForServer(): V8Flags | null {
@@ -104,11 +114,12 @@ export class V8Flags {
     this.#setFlag = setFlag
   }
 
-  start(): void {
+  start(cores = availableParallelism()): void {
     // The objects of clients' writes are long-lived during a log replay or a burst. V8 would then allocate all later ones in the old generation
     // (pretenuring), where they would keep their buffers alive until a full collection.
     this.#set('pretenuring', '--no-allocation-site-pretenuring')
-    for (const flag of EARLY_OPTIMISATION) this.#set(flag.slice(0, flag.indexOf('=')), flag)
+    const compiling = EARLY_OPTIMISATION.concat(cores < HELPER_THREADS ? ONE_COMPILER_THREAD : [])
+    for (const flag of compiling) this.#set(flag.slice(0, flag.indexOf('=')), flag)
   }
 
   /**

@@ -15,7 +15,7 @@ function lab(given = '') {
 }
 
 function setAll(flags: V8Flags): void {
-  flags.start()
+  flags.start(2)
   flags.collected(16 * MIB)
   flags.collectedFully(0, 20 * MIB)
   flags.collectedFully(100, 20 * MIB)
@@ -42,6 +42,16 @@ test('the heap gets more room only while it is small and full collections are fr
   assert.equal(set, [])
   for (const atMs of [50_200, 70_000, 110_000]) flags.collectedFully(atMs, 20 * MIB)
   assert.equal(set, ['--heap-growing-percent=180', '--heap-growing-percent=0'])
+})
+
+test('each compiler gets one thread only with fewer than four cores, from Node 22 on', () => {
+  const limitsWith = (cores: number) => {
+    const { flags, set } = lab()
+    flags.start(cores)
+    return set.filter((flag) => flag.endsWith('-max-threads=1')).length
+  }
+  const limits = process.versions.node.startsWith('20.') ? 0 : 2
+  assert.equal([1, 3, 4, 64].map(limitsWith), [limits, limits, 0, 0])
 })
 
 test('what an operator has set stays', () => {

@@ -8,6 +8,7 @@ import type { GrpcClient } from '../../test/support/grpc.ts'
 import { type KeyRange, Watch, withClient, within } from './calls.ts'
 import { putByGrpc, putByHttp, putByLibrary } from './large-puts.ts'
 import { moveLargeObject, putAndListSmallObjects, putParallelObjects } from './objects.ts'
+import { getWithoutKeepAlive } from './short-connections.ts'
 
 /** Both are within etcd's default limits for a transaction. */
 const BATCH_PUTS_MAX = 128
@@ -169,6 +170,7 @@ export function workload(keys: number): { small: KeySet; loads: Readonly<Record<
     // In base64 these values are 73 MB.
     'slow-json': read(large, jsonRead(first(548, large), 100)),
     'large-page': read(large, grpcRead('KV/Range', { ...rangeOf(large), limit: large.count }, large)),
+    connections: read(small, (_, url) => getWithoutKeepAlive(url, keyAt(small.prefix, 0), scaled(40))),
     'large-puts': { kind: 'write', needs: small, run: (client) => putByGrpc(client, scaled(10)) },
     'native-puts': { kind: 'write', needs: small, isOursOnly: true, run: (_, url) => putByLibrary(url, scaled(10)) },
     'http-puts': { kind: 'write', needs: small, isOursOnly: true, run: (_, url) => putByHttp(url, scaled(10)) },

@@ -2,8 +2,10 @@
  * Finds the socket at the other end of a loopback connection in the kernel's tables of TCP sockets: which user it belongs to, and its
  * inode. In every unclear case the answer is null: without tables (macOS, a sandbox), without a matching line, or with several sockets.
  */
-import { readFile } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import type { Socket } from 'node:net'
+import { TURN_BYTES } from '../../../base/turn-budget.ts'
+import { TurnQueue } from '../../../base/turn-queue.ts'
 
 export interface PeerSocket {
   readonly uid: number
@@ -14,25 +16,42 @@ export interface PeerSocket {
 export type FindPeerSocket = (socket: Socket) => Promise<PeerSocket | null>
 
 const TABLES = ['/proc/net/tcp', '/proc/net/tcp6']
+const READ_BYTES = 64 * 1024
+/** Hundreds of connections can wait for the same read. This many of them go on in one event-loop turn. */
+const CONNECTIONS_PER_TURN = 16
 /**
  * The table is not read atomically: a line can be missed when its neighbour disappears during the read, which is common in a flood of connections.
  * So a missing line causes another read, up to this many in all. Another user's connection has a line too, and needs no second read.
  */
 const ATTEMPTS_MAX = 8
+/**
+ * Matches a line, `sl: local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode`. A line with inode 0 belongs to a socket that its
+ * process has closed, and the kernel shows user 0 for it, whichever user it had. So it does not match.
+ */
+const OPEN_SOCKET = /: ([0-9A-F:]+ [0-9A-F:]+) [0-9A-F]{2} \S+ \S+ \S+ +(\d+) +\d+ +([1-9]\d*) /g
 
-/** `readTables` returns the concatenated text of the kernel's TCP tables, or '' if none can be read. */
+/** The open sockets by their two ends, `local_address rem_address`. */
+type SocketIndex = ReadonlyMap<string, readonly PeerSocket[]>
+
+/** `readTables` yields the text of the kernel's TCP tables, in pieces of any size. */
 export function createFindPeerSocket(readTables = readSystemTables): FindPeerSocket {
-  const fresh = shareReads(readTables)
+  const fresh = shareReads(() => indexOf(readTables()))
+  const turns = new TurnQueue()
   const answers = new WeakMap<Socket, Promise<PeerSocket | null>>()
 
   const find = async (socket: Socket): Promise<PeerSocket | null> => {
-    const pattern = lineOfPeer(socket)
-    if (pattern === null) return null
+    const ends = endsOfPeer(socket)
+    if (ends === null) return null
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const [found, ...others] = socketsIn(await fresh(), pattern)
+      const index = await fresh()
+      await turns.wait(TURN_BYTES / CONNECTIONS_PER_TURN)
+      const [found, ...others] = ends.flatMap((form) => index.get(form) ?? [])
       // Check this after the read: as long as this connection was open, no other process could have had the peer's port.
       if (!isConnected(socket)) return null
-      if (found !== undefined) return others.length === 0 ? found : null
+      if (found === undefined) continue
+      // The kernel may show the same socket twice when others come and go during the read.
+      const isClear = others.every(({ uid, inode }) => uid === found.uid && inode === found.inode)
+      return isClear ? found : null
     }
     return null
   }
@@ -46,18 +65,33 @@ export function createFindPeerSocket(readTables = readSystemTables): FindPeerSoc
   }
 }
 
-async function readSystemTables(): Promise<string> {
-  const texts = await Promise.all(TABLES.map((path) => readFile(path, 'latin1').catch(() => '')))
-  return texts.join('')
+async function* readSystemTables(): AsyncIterable<string> {
+  const buffer = Buffer.allocUnsafe(READ_BYTES)
+  for (const path of TABLES) {
+    try {
+      const file = await open(path)
+      try {
+        for (;;) {
+          const { bytesRead } = await file.read(buffer, 0, READ_BYTES, null)
+          if (bytesRead === 0) break
+          yield buffer.toString('latin1', 0, bytesRead)
+        }
+      } finally {
+        await file.close()
+      }
+    } catch {
+      // A system may lack a table, or both. Its connections then have no line.
+    }
+  }
 }
 
 /**
  * Coalesces reads: one runs at a time, and serves every connection that asked before it began. So a flood of connections never causes
  * concurrent reads.
  */
-function shareReads(read: () => Promise<string>): () => Promise<string> {
-  let running: Promise<string> = Promise.resolve('')
-  let next: Promise<string> | null = null
+function shareReads(read: () => Promise<SocketIndex>): () => Promise<SocketIndex> {
+  let running: Promise<SocketIndex> = Promise.resolve(new Map())
+  let next: Promise<SocketIndex> | null = null
   return () => {
     next ??= running.then(() => {
       next = null
@@ -68,31 +102,31 @@ function shareReads(read: () => Promise<string>): () => Promise<string> {
   }
 }
 
-/**
- * The sockets at the peer's end, each once: the kernel may show the same line twice when others come and go while it is read. A line
- * without an inode belongs to a socket that its process has closed; the kernel shows user 0 for it, whichever user it had.
- */
-function socketsIn(tables: string, pattern: RegExp): PeerSocket[] {
-  const sockets = new Map<string, PeerSocket>()
-  for (const [, uid, inode] of tables.matchAll(pattern)) {
-    if (inode === '0') continue
-    sockets.set(`${uid} ${inode}`, { uid: Number(uid), inode: Number(inode) })
+/** Scans the tables piece by piece, once for all waiting connections. They can have megabytes, because a closed connection stays in them for a minute. */
+async function indexOf(pieces: AsyncIterable<string>): Promise<SocketIndex> {
+  const index = new Map<string, PeerSocket[]>()
+  let rest = ''
+  for await (const piece of pieces) {
+    const text = rest + piece
+    const end = text.lastIndexOf('\n') + 1
+    rest = text.slice(end)
+    for (const [, ends = '', uid, inode] of text.slice(0, end).matchAll(OPEN_SOCKET)) {
+      const sockets = index.get(ends) ?? []
+      sockets.push({ uid: Number(uid), inode: Number(inode) })
+      index.set(ends, sockets)
+    }
   }
-  return [...sockets.values()]
+  return index
 }
 
-/** Returns a pattern for the peer's line, `local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode`, or null without IP addresses. */
-function lineOfPeer(socket: Socket): RegExp | null {
+/** Returns the ways in which the tables may write the two ends of the peer's socket, or null without IP addresses. */
+function endsOfPeer(socket: Socket): string[] | null {
   const { remoteAddress, remotePort, localAddress, localPort } = socket
   const peer = endIn(remoteAddress, remotePort)
   const own = endIn(localAddress, localPort)
   if (peer === null || own === null) return null
   // An IPv4 connection may be listed in either table: in tcp, or in tcp6 with IPv4-mapped addresses if the peer uses an IPv6 socket.
-  const pairs = peer.flatMap((one, form) => (own[form] === undefined ? [] : `${one} ${own[form]}`))
-  return new RegExp(
-    `: (?:${pairs.join('|')}) [0-9A-F]{2} \\S+ \\S+ \\S+ +(\\d+) +\\d+ +(\\d+) `,
-    'g',
-  )
+  return peer.flatMap((one, form) => (own[form] === undefined ? [] : `${one} ${own[form]}`))
 }
 
 /** Returns the ways in which the tables may write an address with its port: two for IPv4, one for `::1`, and null for any other address. */

@@ -47,7 +47,10 @@ function socketAt(ends: Partial<Record<'remoteAddress' | 'localAddress', string>
 }
 
 function sameUser(readTables: () => Promise<string>, uid: number | null = UID) {
-  return createSameUser({ findPeerSocket: createFindPeerSocket(readTables), uid })
+  const findPeerSocket = createFindPeerSocket(async function* () {
+    yield await readTables()
+  })
+  return createSameUser({ findPeerSocket, uid })
 }
 
 const user = suite('same user')
@@ -141,6 +144,31 @@ user('many connections share one look at the tables, and each asks once', async 
   assert.is(reads, 3)
   await Promise.all(asked.map(isSameUser))
   assert.is(reads, 3)
+})
+
+user('a line counts whole, wherever the pieces of the table end', async () => {
+  const text =
+    line('0100007F:0001 0100007F:1E14') +
+    line('0100007F:ABCD 0100007F:1E14', { uid: 1234, inode: 5678 })
+  for (let at = 0; at <= text.length; at++) {
+    const find = createFindPeerSocket(async function* () {
+      yield* [text.slice(0, at), text.slice(at)]
+    })
+    assert.equal(await find(socketAt({})), { uid: 1234, inode: 5678 }, `cut at ${at}`)
+  }
+})
+
+user('the connections that waited for one read go on over several turns', async () => {
+  const isSameUser = sameUser(async () => line('0100007F:ABCD 0100007F:1E14'))
+  let admitted = 0
+  for (let count = 0; count < 40; count++)
+    void isSameUser(socketAt({})).then((isSame) => (admitted += Number(isSame)))
+  const counts = new Set<number>()
+  for (let turn = 0; turn < 5; turn++) {
+    await new Promise(setImmediate)
+    counts.add(admitted)
+  }
+  assert.equal([...counts], [16, 32, 40])
 })
 
 user.run()

@@ -20,7 +20,8 @@ import type { LoadCase } from './load.ts'
 
 type Times = Pick<LoadCase, 'warmUpMs' | 'measureMs'>
 
-const FIRST_ROUND: Times = { warmUpMs: 1500, measureMs: 100 }
+/** The middle round of `npm run bench` also begins after 5 s of load. Until then, V8's compilers take a tenth of the CPU time. */
+const FIRST_ROUND: Times = { warmUpMs: 5000, measureMs: 100 }
 const ROUND: Times = { warmUpMs: 80, measureMs: 250 }
 
 process.env.RAFT_P2P_DHT = 'private'

@@ -24,6 +24,8 @@ const HEAP_ROOM_BYTES = 36 * 1024 * 1024
 const SMALL_HEAP_BYTES_MAX = 64 * 1024 * 1024
 /** If full collections are further apart than this, heap growth is left to V8. */
 const GAP_MS_MIN = 30_000
+/** The old generation is compacted only while it has at least this much unused space. */
+const COMPACTED_BYTES_MIN = 16 * 1024 * 1024
 const IS_OLD_V8 = Number(process.versions.v8.split('.')[0]) < 12
 /**
  * V8 optimises a function once enough of its bytecode has run. A node takes short paths through long functions in each event-loop turn, so they
@@ -75,14 +77,17 @@ export function tuneV8(): void {
   let isMarking = false
   const observe = (entries: readonly PerformanceEntry[]): void => {
     if (entries.length === 0) return
-    const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
-    if (space !== undefined) flags.collected(space.space_used_size + space.space_available_size)
+    const spaces = getHeapSpaceStatistics()
+    const young = spaces.find(({ space_name }) => space_name === 'new_space')
+    const old = spaces.find(({ space_name }) => space_name === 'old_space')
+    if (young !== undefined) flags.collected(young.space_used_size + young.space_available_size)
     for (const entry of entries) {
       const { kind } = (entry as { detail?: unknown }).detail as NodeGCPerformanceDetail
       if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isMarking = true
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
       isMarking = false
       flags.collectedFully(entry.startTime, getHeapStatistics().used_heap_size)
+      if (old !== undefined) flags.adaptCompaction(old.space_size - old.space_used_size)
       deadBuffers.wake()
     }
   }
@@ -105,6 +110,7 @@ export class V8Flags {
   readonly #given: string
   readonly #setFlag: (flag: string) => void
   #mayGrow = true
+  #mayCompact = true
   #percent = 0
   #collectedFullyMs = Number.NEGATIVE_INFINITY
 
@@ -148,6 +154,17 @@ export class V8Flags {
     if (percent === this.#percent) return
     this.#percent = percent
     this.#set('heap-growing', `--heap-growing-percent=${percent}`)
+  }
+
+  /**
+   * Called after each full collection, with the unused space of the old generation. Compaction is about half of the pause when V8 shrinks the
+   * heap of a quiet node, so it is allowed only while it can free much memory.
+   */
+  adaptCompaction(unusedBytes: number): void {
+    const mayCompact = unusedBytes >= COMPACTED_BYTES_MIN
+    if (mayCompact === this.#mayCompact) return
+    this.#mayCompact = mayCompact
+    this.#set('compact', mayCompact ? '--compact' : '--no-compact')
   }
 
   /** Runs a young collection on this thread alone. Few objects survive it, so helper threads would cost more CPU time than they save. */

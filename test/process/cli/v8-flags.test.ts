@@ -19,11 +19,12 @@ function setAll(flags: V8Flags): void {
   flags.collected(16 * MIB)
   flags.collectedFully(0, 20 * MIB)
   flags.collectedFully(100, 20 * MIB)
+  flags.adaptCompaction(0)
 }
 
 function run(program: string) {
   const module = pathToFileURL(join(ROOT, 'cli/node/v8-flags.ts')).href
-  const source = `import { tuneV8, V8Flags } from '${module}'\n${program}`
+  const source = `import { exposeCollector, tuneV8, V8Flags } from '${module}'\n${program}`
   const args = ['--import', 'tsx', '--input-type=module', '--eval', source]
   const env = { ...process.env, NODE_OPTIONS: '' }
   return spawnSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' })
@@ -42,6 +43,12 @@ test('the heap gets more room only while it is small and full collections are fr
   assert.equal(set, [])
   for (const atMs of [50_200, 70_000, 110_000]) flags.collectedFully(atMs, 20 * MIB)
   assert.equal(set, ['--heap-growing-percent=180', '--heap-growing-percent=0'])
+})
+
+test('compaction is allowed only while the old generation has much unused space', () => {
+  const { flags, set } = lab()
+  for (const mib of [40, 3, 15, 16, 100, 0]) flags.adaptCompaction(mib * MIB)
+  assert.equal(set, ['--no-compact', '--compact', '--no-compact'])
 })
 
 test('each compiler gets one thread only with fewer than four cores, from Node 22 on', () => {
@@ -104,6 +111,29 @@ test('objects that survive do not grow the young generation beyond 32 MiB', () =
   assert.is(stderr, '')
   const mib = Number(stdout) / MIB
   assert.ok(mib >= 16 && mib <= 33, `${mib} MiB`)
+})
+
+test('a heap that becomes sparse is compacted again', () => {
+  const { stdout, stderr } = run(`
+    import { getHeapSpaceStatistics } from 'node:v8'
+    const collect = exposeCollector()
+    const mibAfterCollections = async () => {
+      for (let count = 0; count < 12; count++) {
+        collect()
+        await new Promise((resolve) => setTimeout(resolve, 10))
+      }
+      return getHeapSpaceStatistics().find((one) => one.space_name === 'old_space').space_size / ${MIB}
+    }
+    tuneV8()
+    await mibAfterCollections()
+    let kept = Array.from({ length: 200_000 }, () => Array(64).fill(0))
+    const full = await mibAfterCollections()
+    kept = kept.filter((_, at) => at % 50 === 0)
+    console.log(JSON.stringify([full, await mibAfterCollections(), kept.length]))
+  `)
+  assert.is(stderr, '')
+  const [full, sparse] = JSON.parse(stdout)
+  assert.ok(full > 100 && sparse < full - 40, `${full} MiB, then ${sparse} MiB`)
 })
 
 test.run()

@@ -40,10 +40,7 @@ const EARLY_OPTIMISATION = IS_OLD_V8
     ]
 /** Node gives V8 this many helper threads, whatever the number of cores. */
 const HELPER_THREADS = 4
-/**
- * A new kind of load makes V8 compile on all helper threads at once. With fewer cores than that, the event loop then waits for a core, so each
- * compiler gets one thread. Node 20 lacks these flags.
- */
+/** Node 20 lacks these flags. */
 const ONE_COMPILER_THREAD = IS_OLD_V8
   ? []
   : ['--concurrent-maglev-max-threads=1', '--concurrent-turbofan-max-threads=1']
@@ -60,6 +57,7 @@ export function tuneV8ForServer(): V8Flags | null {
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
+  flags.limitCompilers(availableParallelism())
   // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without this, that would be under load, after a snapshot.
   new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined
@@ -120,12 +118,16 @@ export class V8Flags {
     this.#setFlag = setFlag
   }
 
-  start(cores = availableParallelism()): void {
+  start(): void {
     // The objects of clients' writes are long-lived during a log replay or a burst. V8 would then allocate all later ones in the old generation
     // (pretenuring), where they would keep their buffers alive until a full collection.
     this.#set('pretenuring', '--no-allocation-site-pretenuring')
-    const compiling = EARLY_OPTIMISATION.concat(cores < HELPER_THREADS ? ONE_COMPILER_THREAD : [])
-    for (const flag of compiling) this.#set(flag.slice(0, flag.indexOf('=')), flag)
+    this.#setEach(EARLY_OPTIMISATION)
+  }
+
+  /** A new kind of load makes V8 compile on all its helper threads at once. With fewer cores than helpers, the event loop would wait for a core. */
+  limitCompilers(cores: number): void {
+    if (cores < HELPER_THREADS) this.#setEach(ONE_COMPILER_THREAD)
   }
 
   /**
@@ -172,6 +174,10 @@ export class V8Flags {
     this.#set('parallel-scavenge', '--no-parallel-scavenge')
     collect({ type: 'minor' })
     this.#set('parallel-scavenge', '--parallel-scavenge')
+  }
+
+  #setEach(flags: readonly string[]): void {
+    for (const flag of flags) this.#set(flag.replace(/^--|=.*/g, ''), flag)
   }
 
   #set(subject: string, flag: string): void {

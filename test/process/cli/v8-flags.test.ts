@@ -15,7 +15,8 @@ function lab(given = '') {
 }
 
 function setAll(flags: V8Flags): void {
-  flags.start(2)
+  flags.start()
+  flags.limitCompilers(2)
   flags.collected(16 * MIB)
   flags.collectedFully(0, 20 * MIB)
   flags.collectedFully(100, 20 * MIB)
@@ -54,8 +55,8 @@ test('compaction is allowed only while the old generation has much unused space'
 test('each compiler gets one thread only with fewer than four cores, from Node 22 on', () => {
   const limitsWith = (cores: number) => {
     const { flags, set } = lab()
-    flags.start(cores)
-    return set.filter((flag) => flag.endsWith('-max-threads=1')).length
+    flags.limitCompilers(cores)
+    return set.length
   }
   const limits = process.versions.node.startsWith('20.') ? 0 : 2
   assert.equal([1, 3, 4, 64].map(limitsWith), [limits, limits, 0, 0])

@@ -2,7 +2,6 @@
  * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs nothing but a node or a host of functions. The executable cannot
  * choose its own startup flags, so it uses only flags that V8 rereads at run time.
  */
-import { availableParallelism } from 'node:os'
 import {
   constants,
   type NodeGCPerformanceDetail,
@@ -26,24 +25,18 @@ const SMALL_HEAP_BYTES_MAX = 64 * 1024 * 1024
 const GAP_MS_MIN = 30_000
 /** The old generation is compacted only while it has at least this much unused space. */
 const COMPACTED_BYTES_MIN = 16 * 1024 * 1024
-const IS_OLD_V8 = Number(process.versions.v8.split('.')[0]) < 12
 /**
  * V8 optimises a function once enough of its bytecode has run. A node takes short paths through long functions in each event-loop turn, so they
  * would stay unoptimised for a long time. These flags lower the thresholds; their names changed in V8 12 (Node 22).
  */
-const EARLY_OPTIMISATION = IS_OLD_V8
-  ? ['--interrupt-budget=9000']
-  : [
-      '--invocation-count-for-maglev=100',
-      '--invocation-count-for-turbofan=120',
-      '--minimum-invocations-after-ic-update=100',
-    ]
-/** Node gives V8 this many helper threads, whatever the number of cores. */
-const HELPER_THREADS = 4
-/** Node 20 lacks these flags. */
-const ONE_COMPILER_THREAD = IS_OLD_V8
-  ? []
-  : ['--concurrent-maglev-max-threads=1', '--concurrent-turbofan-max-threads=1']
+const EARLY_OPTIMISATION =
+  Number(process.versions.v8.split('.')[0]) < 12
+    ? ['--interrupt-budget=9000']
+    : [
+        '--invocation-count-for-maglev=100',
+        '--invocation-count-for-turbofan=120',
+        '--minimum-invocations-after-ic-update=100',
+      ]
 
 /** Sets the flags that suit any server, such as the host of functions. Returns null on Bun and Deno. */
 export function tuneV8ForServer(): V8Flags | null {
@@ -57,7 +50,6 @@ export function tuneV8ForServer(): V8Flags | null {
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
-  flags.limitCompilers(availableParallelism())
   // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without this, that would be under load, after a snapshot.
   new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined
@@ -122,12 +114,7 @@ export class V8Flags {
     // The objects of clients' writes are long-lived during a log replay or a burst. V8 would then allocate all later ones in the old generation
     // (pretenuring), where they would keep their buffers alive until a full collection.
     this.#set('pretenuring', '--no-allocation-site-pretenuring')
-    this.#setEach(EARLY_OPTIMISATION)
-  }
-
-  /** A new kind of load makes V8 compile on all its helper threads at once. With fewer cores than helpers, the event loop would wait for a core. */
-  limitCompilers(cores: number): void {
-    if (cores < HELPER_THREADS) this.#setEach(ONE_COMPILER_THREAD)
+    for (const flag of EARLY_OPTIMISATION) this.#set(flag.slice(0, flag.indexOf('=')), flag)
   }
 
   /**
@@ -174,10 +161,6 @@ export class V8Flags {
     this.#set('parallel-scavenge', '--no-parallel-scavenge')
     collect({ type: 'minor' })
     this.#set('parallel-scavenge', '--parallel-scavenge')
-  }
-
-  #setEach(flags: readonly string[]): void {
-    for (const flag of flags) this.#set(flag.replace(/^--|=.*/g, ''), flag)
   }
 
   #set(subject: string, flag: string): void {

@@ -16,7 +16,6 @@ function lab(given = '') {
 
 function setAll(flags: V8Flags): void {
   flags.start()
-  flags.limitCompilers(2)
   flags.collected(16 * MIB)
   flags.collectedFully(0, 20 * MIB)
   flags.collectedFully(100, 20 * MIB)
@@ -50,16 +49,6 @@ test('compaction is allowed only while the old generation has much unused space'
   const { flags, set } = lab()
   for (const mib of [40, 3, 15, 16, 100, 0]) flags.adaptCompaction(mib * MIB)
   assert.equal(set, ['--no-compact', '--compact', '--no-compact'])
-})
-
-test('each compiler gets one thread only with fewer than four cores, from Node 22 on', () => {
-  const limitsWith = (cores: number) => {
-    const { flags, set } = lab()
-    flags.limitCompilers(cores)
-    return set.length
-  }
-  const limits = process.versions.node.startsWith('20.') ? 0 : 2
-  assert.equal([1, 3, 4, 64].map(limitsWith), [limits, limits, 0, 0])
 })
 
 test('what an operator has set stays', () => {

@@ -35,7 +35,7 @@ type SocketIndex = ReadonlyMap<string, readonly PeerSocket[]>
 
 /** `readTables` yields the text of the kernel's TCP tables, in pieces of any size. */
 export function createFindPeerSocket(readTables = readSystemTables): FindPeerSocket {
-  const fresh = shareReads(() => indexOf(readTables()))
+  const fresh = shareReads(() => indexSockets(readTables()))
   const turns = new TurnQueue()
   const answers = new WeakMap<Socket, Promise<PeerSocket | null>>()
 
@@ -103,7 +103,7 @@ function shareReads(read: () => Promise<SocketIndex>): () => Promise<SocketIndex
 }
 
 /** Scans the tables piece by piece, once for all waiting connections. They can have megabytes, because a closed connection stays in them for a minute. */
-async function indexOf(pieces: AsyncIterable<string>): Promise<SocketIndex> {
+async function indexSockets(pieces: AsyncIterable<string>): Promise<SocketIndex> {
   const index = new Map<string, PeerSocket[]>()
   let rest = ''
   for await (const piece of pieces) {

@@ -11,6 +11,7 @@ import {
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { DeadBuffers } from './dead-buffers.ts'
+import { lowerV8ThreadPriority } from './v8-threads.ts'
 
 /** The cap on each of the young generation's two semi-spaces. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
@@ -46,10 +47,11 @@ export function tuneV8ForServer(): V8Flags | null {
   return flags
 }
 
-/** Also adapts the garbage collector to a node's load. */
+/** Also adapts the garbage collector and V8's threads to a node's load. */
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
+  lowerV8ThreadPriority()
   // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without this, that would be under load, after a snapshot.
   new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined

@@ -126,4 +126,31 @@ test('a heap that becomes sparse is compacted again', () => {
   assert.ok(full > 100 && sparse < full - 40, `${full} MiB, then ${sparse} MiB`)
 })
 
+const namesThreads =
+  process.platform === 'linux' && Number.parseInt(process.versions.node, 10) >= 24
+if (!namesThreads) console.log("SKIP the priority of V8's threads needs Linux and Node 24")
+
+for (const [own, ofHelpers] of namesThreads
+  ? [
+      [12, 17],
+      [17, 19],
+    ]
+  : []) {
+  test(`at priority ${own}, V8's helper threads get ${ofHelpers}, and no other thread changes`, () => {
+    const { stdout, stderr } = run(`
+      import { readdirSync, readFileSync } from 'node:fs'
+      import { getPriority, setPriority } from 'node:os'
+      const threads = readdirSync('/proc/self/task').map(Number)
+      for (const id of threads) setPriority(id, ${own})
+      tuneV8()
+      const isHelper = (id) => readFileSync('/proc/self/task/' + id + '/comm', 'latin1').includes('V8')
+      console.log(JSON.stringify([threads.filter(isHelper), threads.filter((id) => !isHelper(id))].map(
+        (ids) => [...new Set(ids.map((id) => getPriority(id)))],
+      )))
+    `)
+    assert.is(stderr, '')
+    assert.equal(JSON.parse(stdout), [[ofHelpers], [own]])
+  })
+}
+
 test.run()

@@ -55,6 +55,12 @@ export function answerOfFailure(error: unknown): Uint8Array {
   throw error
 }
 
+export function keyValueOf({ leaseIds }: Source, item: KvItem, keysOnly: boolean): KeyValue {
+  const { key, createRevision, revision: modRevision, version } = item
+  const value = keysOnly ? NOTHING : item.value
+  return { key, value, createRevision, modRevision, version, lease: leaseIds.shown(item.lease) }
+}
+
 export class Answer {
   readonly writer: ByteWriter = beginEtcdResult()
   /** A long read's lists of items, in the order of the answer. `writer` holds an empty list in place of each. */
@@ -103,28 +109,15 @@ export class Answer {
     }
     if (!isLong) return
     this.#requireRoom(0)
-    const keyValueAt = (at: number): KeyValue => this.#keyValueOf(items.at(at), keysOnly)
+    const keyValueAt = (at: number): KeyValue => keyValueOf(this.#source, items.at(at), keysOnly)
     this.longLists.push(longList(items.length, () => keyValueAt, bytesOfKeyValue))
   }
 
   item(item: KvItem, keysOnly = false): void {
-    const kv = this.#keyValueOf(item, keysOnly)
+    const kv = keyValueOf(this.#source, item, keysOnly)
     this.#listed++
     this.#requireRoom(bytesOfKeyValue(kv))
     writeKeyValue(this.writer, kv)
-  }
-
-  #keyValueOf(item: KvItem, keysOnly: boolean): KeyValue {
-    const { key, createRevision, revision: modRevision, version } = item
-    const lease = this.#source.leaseIds.shown(item.lease)
-    return {
-      key,
-      value: keysOnly ? NOTHING : item.value,
-      createRevision,
-      modRevision,
-      version,
-      lease,
-    }
   }
 
   #requireRoom(bytes: number): void {

@@ -4,19 +4,28 @@
  */
 import { type LongList, longList } from '../../../../base/pure/long-list.ts'
 import { runWhole, type Sliced } from '../../../../base/pure/slices.ts'
-import type { KvRequest, LeaseStatus, Span } from '../../../../protocol/etcd/messages.ts'
+import type {
+  KvRequest,
+  LeaseStatus,
+  RangeRequest,
+  Span,
+} from '../../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import {
+  beginEtcdResult,
   encodeEtcdFailure,
   encodeLeaseIds,
   encodeLeaseStatus,
   encodeRevisions,
+  writeHead,
+  writeKeyValue,
 } from '../../../../protocol/etcd/results.ts'
 import type { LongAnswer, LongRead } from '../../machine.ts'
 import { unpackBytes } from '../../sessions/kept-reply.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { freeze } from '../reading/source.ts'
-import { ALLOWANCES, Answer, answerOfFailure } from './answer.ts'
+import { ALLOWANCES, Answer, answerOfFailure, keyValueOf } from './answer.ts'
+import { asksForOneItem } from './ranges.ts'
 import { queryKv } from './transactions.ts'
 
 /** A query fails as `long` beyond BRIEF_SLICES_MAX slices, or BRIEF_LIST_MAX leases or keys of a lease. Each is about a millisecond of work. */
@@ -36,6 +45,7 @@ export function queryEtcd(
   if (revision === 0) return encodeEtcdFailure('misrouted')
   switch (request.type) {
     case 'range':
+      return asksForOneItem(request) ? getAlone(keyspace, request) : queryBriefly(keyspace, request)
     case 'txn':
       return queryBriefly(keyspace, request)
     case 'revisions':
@@ -55,6 +65,16 @@ export function queryEtcd(
     default:
       return encodeEtcdFailure('misrouted')
   }
+}
+
+/** The fast path for the present item of one key, which most reads ask for. It needs no View. */
+function getAlone(keyspace: Keyspace, { key, keysOnly }: RangeRequest): Uint8Array {
+  const item = keyspace.itemOf(key)
+  const count = item === null ? 0 : 1
+  const writer = writeHead(beginEtcdResult(), 'range', keyspace.revision)
+  writer.u8(0).u64(count).u32(count)
+  if (item !== null) writeKeyValue(writer, keyValueOf(keyspace, item, keysOnly))
+  return writer.finishBriefly()
 }
 
 function queryBriefly(keyspace: Keyspace, request: KvRequest): Uint8Array {

@@ -31,6 +31,12 @@ export function itemsIn(view: Items, span: Span): Iterable<KvItem | null> {
   return item === null ? [] : [item]
 }
 
+/** Whether the request's answer is the present item of one key, if there is one. A limit or a sort order cannot change such an answer. */
+export function asksForOneItem(request: RangeRequest): boolean {
+  const { rangeEnd, revision, countOnly } = request
+  return rangeEnd.length === 0 && revision <= 0 && !countOnly && !hasFilter(request)
+}
+
 /** Returns how many items from the start of the range are enough to select the request's items, or Infinity if all may be needed. */
 export function leadingItemsOf(request: RangeRequest): number {
   if (request.countOnly) return 1

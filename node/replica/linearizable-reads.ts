@@ -18,12 +18,17 @@ export interface ReadParts {
   /** This node cannot confirm the read, because it does not lead or too many reads wait. The read must be retried. */
   readonly refuse: (requester: Requester) => void
   readonly serve: (read: Pending) => void
+  /** Hints that these queries are about to run, so that the state machine can load their data into the CPU cache. */
+  readonly prefetch?: (queries: readonly Uint8Array[]) => void
 }
 
 /** Limits the ReadIndex requests that pile up on a leader that cannot commit. A healthy leader never has this many. */
 export const ROUNDS_MAX = 16_384
 /** Reads whose client has given up are dropped when the waiting list has doubled since the last sweep and is at least this long. */
 export const SWEEP_MIN = 1024
+/** Queries are prefetched in groups of this size. The data of more than PREFETCHED_MAX would leave the CPU cache before it is read. */
+const PREFETCHED_GROUP = 32
+const PREFETCHED_MAX = 256
 
 export class LinearizableReads {
   readonly #parts: ReadParts
@@ -82,9 +87,21 @@ export class LinearizableReads {
     const { appliedIndex } = raft.log
     this.#waiting = this.#waiting.filter(({ index, reads }) => {
       if (index > appliedIndex) return true
+      this.#prefetch(reads)
       for (const read of reads) if (read.isOpen) serve(read)
       return false
     })
+  }
+
+  /** Prefetches for the requests with a single query. The gateway does so itself for a batch of queries, which only it can split. */
+  #prefetch(reads: readonly Pending[]): void {
+    const queries: Uint8Array[] = []
+    for (const { request } of reads) {
+      if (request.type === 'query' && request.reads === undefined) queries.push(request.query)
+      if (queries.length === PREFETCHED_MAX) break
+    }
+    for (let at = 0; at < queries.length; at += PREFETCHED_GROUP)
+      this.#parts.prefetch?.(queries.slice(at, at + PREFETCHED_GROUP))
   }
 
   /** Drops abandoned reads. A node that is far behind may apply nothing for minutes, while its clients time out and ask again. */

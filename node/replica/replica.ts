@@ -146,6 +146,7 @@ export class Replica {
       tell: (requester, index) => this.#answers.reply(requester, 'done', index),
       refuse: (requester) => this.#redirect(requester),
       serve: (read) => this.#answerQuery(read),
+      prefetch: this.#prefetch,
     })
     const everyTicks = options.leaderViewTicks
     this.#staleness = new Staleness(this.#raft)

@@ -63,6 +63,18 @@ export function beginsLeaseTime(request: Uint8Array): boolean {
   return request[1] === KINDS.grant.code || request[1] === KINDS.keepAlive.code
 }
 
+/**
+ * Returns the offset of the first key of the encoded request that begins at `start`, or 0 if its kind has no key. The key's u32 length precedes
+ * it. For a transaction this is the key of the first comparison, so the result is meaningless if it has none.
+ */
+export function firstKeyAt(request: Uint8Array, start: number): number {
+  const code = request[start + 1]
+  if (code === KINDS.txn.code) return start + 1 + 1 + 4 + 4
+  const hasKey =
+    code === KINDS.range.code || code === KINDS.put.code || code === KINDS.deleteRange.code
+  return hasKey ? start + 1 + 1 + 4 : 0
+}
+
 /** Do not keep the result: it is a view that retains a larger shared buffer (`encodeBriefly`). */
 export function encodeEtcdRequest(request: EtcdRequest): Uint8Array {
   return encodeBriefly((writer) => writeRequest(writer.u8(ETCD_CODE), request), request)

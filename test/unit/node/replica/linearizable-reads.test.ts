@@ -14,13 +14,15 @@ function lab() {
   const asked: number[] = []
   const refused: number[] = []
   const served: number[] = []
+  const prefetched: number[] = []
   const reads = new LinearizableReads({
     raft: { log, readIndex: (id) => asked.push(id) > 0 },
     tell: () => {},
     refuse: (requester) => refused.push(requester.requestId),
     serve: ({ requestId }) => served.push(requestId),
+    prefetch: (queries) => prefetched.push(queries.length),
   })
-  return { log, asked, refused, served, reads }
+  return { log, asked, refused, served, prefetched, reads }
 }
 
 function read(requestId: number): Pending {
@@ -89,6 +91,28 @@ reads(
     pending.confirmed(asked.at(-1) as number, 0)
     pending.serveDue()
     assert.equal(served, [ROUNDS_MAX + 9])
+  },
+)
+
+reads(
+  'of the reads that are due together, the first 256 are prefetched, and all are served',
+  () => {
+    const { log, served, prefetched, reads: pending } = lab()
+    pending.wait(
+      1,
+      Array.from({ length: 40 }, (_, id) => read(id)),
+    )
+    pending.wait(
+      2,
+      Array.from({ length: 300 }, (_, id) => read(id)),
+    )
+    log.appliedIndex = 1
+    pending.serveDue()
+    assert.equal(prefetched.splice(0), [32, 8])
+    log.appliedIndex = 2
+    pending.serveDue()
+    assert.equal(prefetched, Array(8).fill(32))
+    assert.is(served.length, 340)
   },
 )
 

@@ -2,12 +2,17 @@
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { hashBytes } from '../../../../node/state/hash.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
+import { hashOfGetKey, hashOfPlainKey } from '../../../../node/state/kv/prefetch-hints.ts'
+import { encodeEtcdRequest } from '../../../../protocol/etcd/requests.ts'
 import {
   encodeKvOperation,
   encodeKvQuery,
   encodeMultiKeyOperation,
 } from '../../../../protocol/protocol.ts'
+
+import { range } from '../../../support/etcd-requests.ts'
 
 const KEYS = 40_000
 const keyOf = (number: number) => new TextEncoder().encode(String(number).padStart(6, '0'))
@@ -42,6 +47,27 @@ test('it changes nothing, with any bytes, in removed blocks, and in a clone whos
     })
     fc.assert(property, { seed: 29 })
     assert.is(one.hash(), hash)
+  }
+})
+
+test('the hint for an etcd request is the hash of its first key, and 0 once that key is cut off', () => {
+  const [key, none] = [keyOf(7), new Uint8Array(0)]
+  const flags = { prevKv: false, ignoreValue: false, ignoreLease: false }
+  const compare = { key, rangeEnd: none, result: 0, target: 2, value: none, number: 5n }
+  const requests = [
+    { type: 'put', key, value: keyOf(8), lease: 0n, ...flags },
+    { type: 'deleteRange', key, rangeEnd: none, prevKv: false },
+    { type: 'txn', compare: [compare], success: [], failure: [] },
+    range({ key, rangeEnd: none }),
+  ] as const
+  for (const hint of [hashOfPlainKey, hashOfGetKey]) {
+    for (const request of requests) {
+      const bytes = encodeEtcdRequest(request)
+      assert.is(hint(bytes), hashBytes(key, 0, key.length).a, request.type)
+      const keyEnd = Buffer.from(bytes).indexOf(key) + key.length
+      for (let length = 0; length < keyEnd; length++) assert.is(hint(bytes.slice(0, length)), 0)
+    }
+    assert.is(hint(encodeEtcdRequest({ type: 'revoke', id: 1n })), 0)
   }
 })
 

@@ -28,7 +28,7 @@ const LATE = new Status(
 type Kind = 'unary' | 'streaming' | 'stranger'
 
 interface Judged {
-  readonly headers: RequestHeaders
+  headers: RequestHeaders
   caller: Caller | Promise<Caller>
 }
 
@@ -139,8 +139,10 @@ export class GrpcConnection {
   }
 
   #callerOf(headers: RequestHeaders): Caller | Promise<Caller> {
-    if (this.#known !== null && haveSameClaim(this.#known.headers, headers))
+    if (this.#known !== null && haveSameClaim(this.#known.headers, headers)) {
+      this.#known.headers = headers
       return this.#known.caller
+    }
     const socket = this.#socket
     this.#parts.connections.asked(socket)
     // The access rules take HTTP/1.0 as a sign of a proxy. Such a proxy cannot forward gRPC, so report 1.1, which they accept.
@@ -209,6 +211,7 @@ export class GrpcConnection {
 
 /** Returns whether the headers are equal apart from the path and the timeout, which change from call to call. */
 function haveSameClaim(known: RequestHeaders, given: RequestHeaders): boolean {
+  if (given === known) return true
   for (const name of given.keys()) {
     if (name !== ':path' && name !== TIMEOUT && given.get(name) !== known.get(name)) return false
   }

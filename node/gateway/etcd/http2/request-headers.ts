@@ -15,8 +15,32 @@ const OF_HTTP_1 = new Set([
 const NAME = /^[!-9;-@[-~]+$/
 const BREAKS_VALUE = /[\0\r\n]/
 
-/** Returns null when the headers are malformed. */
-export function requestHeadersOf(fields: readonly HeaderField[]): RequestHeaders | null {
+/** Checks the headers of one connection's requests. A client usually repeats them, and then gets the same map again. */
+export class RequestHeaderChecker {
+  #fields: readonly HeaderField[] = []
+  #headers: RequestHeaders | null = null
+
+  /** Returns null when the headers are malformed. */
+  check(fields: readonly HeaderField[]): RequestHeaders | null {
+    if (!areEqual(fields, this.#fields)) {
+      this.#fields = fields
+      this.#headers = requestHeadersOf(fields)
+    }
+    return this.#headers
+  }
+}
+
+function areEqual(fields: readonly HeaderField[], others: readonly HeaderField[]): boolean {
+  return (
+    fields.length === others.length &&
+    fields.every((field, at) => {
+      const other = others[at] as HeaderField
+      return field[0] === other[0] && field[1] === other[1]
+    })
+  )
+}
+
+function requestHeadersOf(fields: readonly HeaderField[]): RequestHeaders | null {
   const headers = new Map<string, string>()
   let mayBePseudo = true
   for (const field of fields) {

@@ -21,7 +21,7 @@ import {
   WINDOW_MAX,
 } from './frames.ts'
 import { HEADER_LIST_BYTES_MAX, HeaderDecoder, tooManyHeaders } from './hpack.ts'
-import { requestHeadersOf } from './request-headers.ts'
+import { RequestHeaderChecker } from './request-headers.ts'
 import { Http2Stream } from './stream.ts'
 
 /** The receive window of the whole connection. It is renewed as data arrives, since the windows of the streams bound the memory. */
@@ -54,6 +54,7 @@ export class Http2Session {
   readonly #writer: Http2Writer
   readonly #reader: FrameReader
   readonly #decoder = new HeaderDecoder()
+  readonly #checker = new RequestHeaderChecker()
   readonly #streams = new ChurnMap<number, Http2Stream>()
   #openBlock: OpenBlock | null = null
   #lastStreamId = 0
@@ -185,7 +186,7 @@ export class Http2Session {
     this.#lastStreamId = streamId
     if (this.#finalStreamId !== null || this.#streams.size >= this.#streamsMax)
       return this.#refuse(streamId, 'refusedStream')
-    const headers = requestHeadersOf(fields)
+    const headers = this.#checker.check(fields)
     if (headers === null) return this.#refuse(streamId, 'protocol')
     const stream = new Http2Stream(streamId, headers, this.#writer, this.#forget)
     this.#streams.set(streamId, stream)

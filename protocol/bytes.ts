@@ -196,7 +196,8 @@ export function setU32(bytes: Uint8Array, at: number, value: number): void {
 const BLOCK_BYTES = 16 * 1024
 /** The least free space for an encoding in the shared block. Most requests fit into it. */
 const ROOM_BYTES_MIN = 1024
-const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
+/** A larger encoding would leave much of a shared block unused. */
+export const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
 let block = new ByteWriter(BLOCK_BYTES)
 /**
  * `encodeBriefly` starts a new shared block when less than this is free, because growing a block would copy it. The value estimates the size of the

@@ -22,6 +22,7 @@ export class Tracker {
   #quorum: Quorum = { incoming: [], outgoing: [] }
   /** All other members, voters and learners. */
   #peers: readonly PeerId[] = []
+  #selfIsVoter = false
 
   constructor(self: PeerId, silentTicksMax = Number.POSITIVE_INFINITY) {
     this.self = self
@@ -46,7 +47,7 @@ export class Tracker {
   }
 
   get selfIsVoter(): boolean {
-    return this.#quorum.incoming.includes(this.self) || this.#quorum.outgoing.includes(this.self)
+    return this.#selfIsVoter
   }
 
   /** The size of a majority of the voters (of the new ones in a joint configuration); `status` shows it as quorum.needed. */
@@ -64,6 +65,7 @@ export class Tracker {
       outgoing: peersOf(this.#configuration.votersOutgoing),
     }
     this.#peers = [...byId.values()].filter((peer) => peer !== this.self)
+    this.#selfIsVoter = this.voters.includes(this.self)
   }
 
   /** Creates a Progress for every peer. With `keep`, as after a membership change, peers keep the one that they have. */

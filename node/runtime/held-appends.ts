@@ -137,7 +137,7 @@ function joined(first: Append, second: Append): Append | null {
   const { term, prevIndex, prevTerm, entries } = first
   if (second.term !== term || second.prevIndex !== prevIndex + entries.length) return null
   mark('appends: a held Append is joined with the next')
-  const all = entries.concat(second.entries)
+  const all = [...entries, ...second.entries]
   return { type: 'append', term, prevIndex, prevTerm, entries: all, commit: second.commit }
 }
 

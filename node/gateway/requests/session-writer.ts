@@ -3,11 +3,13 @@
  * share one session at a time, which is opened when a write needs it. A write that timed out gives up its sequence, so that the cluster
  * can refuse it if it arrives later (section 6.3 of the Raft thesis). Knows nothing of HTTP.
  */
+import { BRIEF_BYTES_MAX, encodeBriefly } from '../../../protocol/bytes.ts'
 import {
   decodeOutcome,
   decodeSessionId,
   type ErrorBody,
   encodeCommand,
+  writeCommand,
 } from '../../../protocol/protocol.ts'
 import {
   newSessionKey,
@@ -180,7 +182,8 @@ export class SessionWriter {
   #send(session: Session, write: Write): void {
     const numbered = session.admit(write.operation)
     const { sequence } = numbered
-    const command = encodeCommand(numbered)
+    const isSmall = write.operation.length <= BRIEF_BYTES_MAX
+    const command = isSmall ? encodeBriefly(writeCommand, numbered) : encodeCommand(numbered)
     const timeoutMs = this.#remainingMs(write)
     const cancelRequest = this.#service.request(
       { type: 'command', command, timeoutMs },

@@ -193,7 +193,8 @@ export class EtcdStore {
           body = read().value
           return finish(body)
         }
-        printed = await call.whenRoom('read', answer, () => body.length)
+        const given = call.whenRoom('read', answer, () => body.length)
+        printed = given instanceof Promise ? await given : given
         if (printed === LONG) printed = await this.#readLong(call, encoded, print, sendLong)
       }
       if (printed !== MISROUTED && printed !== LONG) return printed

@@ -3,7 +3,8 @@
  * built. The DHT is private: nothing leaves this machine.
  *
  * A machine's speed drifts within seconds, so the two clusters alternate in short rounds. One process can also stay several percent faster than
- * its twin for its whole life, so the comparison is repeated with new processes.
+ * its twin for its whole life, so the comparison is repeated with new processes. The result is the geometric mean of the starts' medians, with
+ * its standard error.
  *
  *   --cases LIST   as for `npm run bench`; by default its standard set, which needs wrk
  *   --grpc         loads both through the etcd API
@@ -15,13 +16,17 @@ import { parseArgs } from 'node:util'
 import { cleanUp } from '../test/process/harness.ts'
 import { readCase, SETS, STANDARD_SET } from './cases.ts'
 import { type Contender, start } from './contenders.ts'
-import { median, percentile } from './figures.ts'
+import { median } from './figures.ts'
 import type { LoadCase } from './load.ts'
 
 type Times = Pick<LoadCase, 'warmUpMs' | 'measureMs'>
 
-/** The middle round of `npm run bench` also begins after 5 s of load. Until then, V8's compilers take a tenth of the CPU time. */
-const FIRST_ROUND: Times = { warmUpMs: 5000, measureMs: 100 }
+/**
+ * The middle round of `npm run bench` also begins after 5 s of load. Until then, V8's compilers take a tenth of the CPU time. The clusters warm up
+ * in alternation, because one that has idled for seconds is slower for many rounds.
+ */
+const WARM_UP: Times = { warmUpMs: 450, measureMs: 50 }
+const WARM_UPS = 10
 const ROUND: Times = { warmUpMs: 80, measureMs: 250 }
 
 process.env.RAFT_P2P_DHT = 'private'
@@ -54,7 +59,8 @@ async function ratiosOf(name: string, first: Contender, second: Contender): Prom
     if (errors.length > 0) throw new Error(`${name}: clients got ${errors.join(', ')}`)
     return perSecond
   }
-  for (const contender of [first, second]) await rate(contender, FIRST_ROUND)
+  for (let count = 0; count < WARM_UPS; count++)
+    for (const contender of [first, second]) await rate(contender, WARM_UP)
   const ratios: number[] = []
   for (let round = 0; round < Number(values.rounds); round++) {
     const rates = new Map<Contender, number>()
@@ -63,6 +69,10 @@ async function ratiosOf(name: string, first: Contender, second: Contender): Prom
     ratios.push((rates.get(first) as number) / (rates.get(second) as number))
   }
   return ratios
+}
+
+function meanOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, one) => sum + one, 0) / numbers.length
 }
 
 const ratios = new Map<string, number[][]>(cases.map((name) => [name, []]))
@@ -83,10 +93,14 @@ for (let count = 0; count < Number(values.starts); count++) {
   }
 }
 for (const [name, starts] of ratios) {
-  const all = starts.flat().sort((a, b) => a - b)
-  const quartiles = [0.25, 0.75].map((share) => percentile(all, share).toFixed(2)).join(' and ')
-  const each = starts.map((ofStart) => median(ofStart).toFixed(2)).join(', ')
+  // The rounds of one start share its luck, so each start counts as one sample.
+  const medians = starts.map(median)
+  const logs = medians.map(Math.log)
+  const mean = meanOf(logs)
+  const error = Math.sqrt(meanOf(logs.map((one) => (one - mean) ** 2)) / (logs.length - 1))
+  const result = `${Math.exp(mean).toFixed(3)} ± ${error.toFixed(3)}`
+  const each = medians.map((one) => one.toFixed(2)).join(', ')
   console.log(
-    `${name.padEnd(24)}${median(all).toFixed(3)}  quartiles ${quartiles}; by start ${each}`,
+    `${name.padEnd(24)}${result}  median of all rounds ${median(starts.flat()).toFixed(3)}; by start ${each}`,
   )
 }

@@ -25,7 +25,7 @@ import { unpackBytes } from '../../sessions/kept-reply.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { freeze } from '../reading/source.ts'
 import { ALLOWANCES, Answer, answerOfFailure, keyValueOf } from './answer.ts'
-import { asksForOneItem } from './ranges.ts'
+import { selectsOneItem } from './ranges.ts'
 import { queryKv } from './transactions.ts'
 
 /** A query fails as `long` beyond BRIEF_SLICES_MAX slices, or BRIEF_LIST_MAX leases or keys of a lease. Each is about a millisecond of work. */
@@ -45,7 +45,7 @@ export function queryEtcd(
   if (revision === 0) return encodeEtcdFailure('misrouted')
   switch (request.type) {
     case 'range':
-      return asksForOneItem(request) ? getAlone(keyspace, request) : queryBriefly(keyspace, request)
+      return selectsOneItem(request) ? getAlone(keyspace, request) : queryBriefly(keyspace, request)
     case 'txn':
       return queryBriefly(keyspace, request)
     case 'revisions':

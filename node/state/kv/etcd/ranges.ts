@@ -32,7 +32,7 @@ export function itemsIn(view: Items, span: Span): Iterable<KvItem | null> {
 }
 
 /** Whether the request's answer is the present item of one key, if there is one. A limit or a sort order cannot change such an answer. */
-export function asksForOneItem(request: RangeRequest): boolean {
+export function selectsOneItem(request: RangeRequest): boolean {
   const { rangeEnd, revision, countOnly } = request
   return rangeEnd.length === 0 && revision <= 0 && !countOnly && !hasFilter(request)
 }

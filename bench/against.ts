@@ -23,7 +23,7 @@ type Times = Pick<LoadCase, 'warmUpMs' | 'measureMs'>
 
 /**
  * The middle round of `npm run bench` also begins after 5 s of load. Until then, V8's compilers take a tenth of the CPU time. The clusters warm up
- * in alternation, because one that has idled for seconds is slower for many rounds.
+ * in alternation, so that neither has idled longer than the other.
  */
 const WARM_UP: Times = { warmUpMs: 450, measureMs: 50 }
 const WARM_UPS = 10
@@ -98,7 +98,7 @@ for (const [name, starts] of ratios) {
   const logs = medians.map(Math.log)
   const mean = meanOf(logs)
   const error = Math.sqrt(meanOf(logs.map((one) => (one - mean) ** 2)) / (logs.length - 1))
-  const result = `${Math.exp(mean).toFixed(3)} ± ${error.toFixed(3)}`
+  const result = Math.exp(mean).toFixed(3) + (logs.length > 1 ? ` ± ${error.toFixed(3)}` : '')
   const each = medians.map((one) => one.toFixed(2)).join(', ')
   console.log(
     `${name.padEnd(24)}${result}  median of all rounds ${median(starts.flat()).toFixed(3)}; by start ${each}`,

@@ -26,8 +26,9 @@ export interface ReadParts {
 export const ROUNDS_MAX = 16_384
 /** Reads whose client has given up are dropped when the waiting list has doubled since the last sweep and is at least this long. */
 export const SWEEP_MIN = 1024
-/** Queries are prefetched in groups of this size. The data of more than PREFETCHED_MAX would leave the CPU cache before it is read. */
+/** The state machine prefetches at most this many queries in one call. */
 const PREFETCHED_GROUP = 32
+/** All queries are prefetched before the first one runs, so their data must fit into the CPU cache together. */
 const PREFETCHED_MAX = 256
 
 export class LinearizableReads {

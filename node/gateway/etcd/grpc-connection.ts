@@ -140,6 +140,7 @@ export class GrpcConnection {
 
   #callerOf(headers: RequestHeaders): Caller | Promise<Caller> {
     if (this.#known !== null && haveSameClaim(this.#known.headers, headers)) {
+      // The next call probably has this very map, which is the cheapest to compare.
       this.#known.headers = headers
       return this.#known.caller
     }

@@ -145,7 +145,7 @@ export class Gateway {
   readonly #upgraded = new WeakSet<Duplex>()
   #closing: Promise<void> | null = null
   #isDraining = false
-  #warned = false
+  readonly #warned = new Set<string>()
 
   constructor(options: GatewayOptions) {
     this.#options = options
@@ -396,6 +396,12 @@ export class Gateway {
       shares: this.#clients.shares,
       traces: this.#options.traces,
       failed,
+      withheldMembers: () =>
+        this.#warnOnce('etcd.members-withheld', {
+          detail:
+            'Patroni asked for the members before it authenticated, and knows only this node. It may demote its primary if this node fails',
+          advice: 'set `use_proxies: true` in its etcd3 section, or use Patroni 4.1.1 or later',
+        }),
     })
   }
 
@@ -535,13 +541,21 @@ export class Gateway {
   }
 
   #warnOfClearText(host: string): void {
-    if (this.#warned || this.#options.tls || isLoopbackHost(host)) return
-    this.#warned = true
-    this.#options.log('warn', 'gateway.clear-text', {
+    if (this.#options.tls || isLoopbackHost(host)) return
+    this.#warnOnce('gateway.clear-text', {
       host,
       detail: 'clients that are not on this machine send their tokens in clear',
       advice: 'give --tls-cert and --tls-key, or put a proxy with TLS in front',
     })
+  }
+
+  #warnOnce(
+    event: 'etcd.members-withheld' | 'gateway.clear-text',
+    fields: Readonly<Record<string, string>>,
+  ): void {
+    if (this.#warned.has(event)) return
+    this.#warned.add(event)
+    this.#options.log('warn', event, fields)
   }
 }
 

@@ -35,6 +35,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'objects.warning':
     'A chunk could not be read or written, or background work on objects has failed. Each `what` is logged at most once a minute.',
   functions: 'A line of output from the host of deployed functions, or its failure to start.',
+  'etcd.members-withheld':
+    'A Patroni without credentials was told only of this node: see [Patroni](../guide/etcd.md#patroni-30). It is logged once.',
   'gateway.clear-text':
     'The port is open to other machines without TLS: tokens travel in clear text.',
   'gateway.failed': 'The listening socket reported an error.',

@@ -38,8 +38,9 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
     try {
       caller = await callerOf(parts.access, request)
     } catch (error) {
-      if (error === NO_CREDENTIALS && isPatroniStarting(exchange, path)) return echoMember(exchange)
-      throw error
+      if (error !== NO_CREDENTIALS || !isPatroniStarting(exchange, path)) throw error
+      parts.withheldMembers()
+      return echoMember(exchange)
     }
     if (exchange.answered) return
     exchange.identify(caller)
@@ -91,7 +92,7 @@ async function sendLong(
   return null
 }
 
-/** Recognises Patroni's request for the members. Patroni sends it before it authenticates, and does not start without an answer. */
+/** Recognises Patroni's request for the members. Versions before 4.1.1 send it before they authenticate, and do not start without an answer. */
 function isPatroniStarting({ request }: Exchange, path: string): boolean {
   return path === 'cluster/member/list' && /^Patroni\//.test(request.headers['user-agent'] ?? '')
 }

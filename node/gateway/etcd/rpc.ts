@@ -39,6 +39,8 @@ export interface FrontParts {
   readonly shares: RequestShares
   readonly traces: Traces | undefined
   readonly failed: (error: unknown) => void
+  /** Is called when a Patroni without credentials has been told of one member only. */
+  readonly withheldMembers: () => void
 }
 
 export interface Rpc {

@@ -6,7 +6,16 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GrpcClient, type Message } from '../../support/grpc.ts'
-import { cleanUp, eventually, http, Running, raft, TOPIC, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  eventually,
+  http,
+  type NodeProcess,
+  Running,
+  raft,
+  TOPIC,
+  temporaryDirectory,
+} from '../harness.ts'
 import { areInstalled, freePort, leading, startEndpoints, succeed } from './programs.ts'
 
 /** The least that later versions of Patroni accept. */
@@ -38,13 +47,13 @@ const test = areInstalled('patroni', 'initdb') ? judge : judge.skip
 let cluster: Awaited<ReturnType<typeof startEndpoints>>
 const databases: Database[] = []
 
-async function startDatabase(name: string, password: string): Promise<Database> {
+async function startDatabase(name: string, login: object): Promise<Database> {
   const home = temporaryDirectory()
   chmodSync(home, 0o777)
   const [api, port, data] = [`127.0.0.1:${await freePort()}`, await freePort(), join(home, 'data')]
   const config = {
     ...{ scope: 'db', name, restapi: { listen: api, connect_address: api } },
-    etcd3: { hosts: cluster.urls.map((url) => new URL(url).host), username: 'patroni', password },
+    etcd3: { hosts: cluster.urls.map((url) => new URL(url).host), username: 'patroni', ...login },
     bootstrap: {
       dcs: { ttl: TTL_SECONDS, loop_wait: 1, retry_timeout: 9 },
       initdb: ['no-sync', { auth: 'trust' }],
@@ -116,6 +125,16 @@ async function leaders(): Promise<string[]> {
   return names.filter((name, at) => name !== names[at - 1])
 }
 
+const warnings = (): number =>
+  cluster.nodes.filter(({ running }) =>
+    /etcd\.members-withheld/.test(running.stdout + running.stderr),
+  ).length
+
+function nodeUsedBy({ patroni }: Database): NodeProcess {
+  const url = patroni.stderr.match(/(?<=Selected new etcd server )\S+/g)?.at(-1)
+  return cluster.nodes[cluster.urls.indexOf(url as string)] as NodeProcess
+}
+
 judge.after(async () => {
   await Promise.allSettled(databases.map(kill))
   await cleanUp()
@@ -126,29 +145,34 @@ test('one server becomes the primary, and the other one its replica', async () =
   const token = (
     await raft(['token', '--topic', TOPIC, '--connect', cluster.urls[0] as string])
   ).stdout.trim()
-  const primary = await startDatabase('p1', token)
+  const primary = await startDatabase('p1', { password: token, use_proxies: true })
   await becomes(primary, 'primary')
   await sql(primary, 'create table rows (n int)')
-  await becomes(await startDatabase('p2', token), 'replica')
+  assert.is(warnings(), 0)
+  // The replica shows that Patroni also starts without the setting that the guide asks for.
+  await becomes(await startDatabase('p2', { password: token }), 'replica')
+  assert.is(warnings(), 1)
 })
 
-test('killing the leader of raft-p2p causes no failover', async () => {
+test('killing the node that the primary uses, or the leader, causes no failover', async () => {
   const [primary, replica] = databases as [Database, Database]
   const startedAt = await sql(primary, 'select pg_postmaster_start_time()')
-  for (let round = 0; round < 3; round++) {
+  for (let round = 0; round < 4; round++) {
     const leader = await leading(cluster.nodes)
-    await leader.kill()
+    const victim = round === 0 ? nodeUsedBy(primary) : leader
+    await victim.kill()
     await sql(primary, `insert into rows values (${round})`)
     // Together longer than the lease: it must have been renewed.
     await new Promise((resolve) => setTimeout(resolve, TTL_SECONDS * 400))
-    leader.restart()
+    victim.restart()
   }
+  // Patroni looks for members only after it has tried every address that it knows.
+  assert.equal(primary.patroni.stderr.match(/.*(Failed to get list of machines|demot).*/gi), null)
   assert.equal(await leaders(), ['p1'])
   assert.is(await sql(primary, 'select pg_postmaster_start_time()'), startedAt)
-  assert.not.match(primary.patroni.stderr, /demot/i)
   await eventually(
     'the rows',
-    async () => (await sql(replica, 'select count(*) from rows')) === '3',
+    async () => (await sql(replica, 'select count(*) from rows')) === '4',
   )
 })
 
@@ -160,7 +184,7 @@ test('killing the primary causes exactly one', async () => {
     'the promotion',
     async () => (await sql(replica, 'select pg_is_in_recovery()')) === 'f',
   )
-  assert.is(await sql(replica, 'insert into rows values (3); select count(*) from rows'), '4')
+  assert.is(await sql(replica, 'insert into rows values (4); select count(*) from rows'), '5')
   assert.equal(await leaders(), ['p1', '', 'p2'])
 })
 

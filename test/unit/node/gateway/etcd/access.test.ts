@@ -113,6 +113,21 @@ access('before it authenticates, Patroni learns only the address that it has use
   assert.equal(json, { members: [{ clientURLs: ['http://db:7700'] }] })
 })
 
+access('the node warns once that such a Patroni knows only one node', async () => {
+  const lab = await openEtcd({ requireToken: true })
+  const ask = (headers = {}) =>
+    lab.post('cluster/member/list', {}, { 'user-agent': 'Patroni/3.0.2', ...headers })
+  assert.is((await ask({ authorization: TOKENS.read })).status, 200)
+  assert.equal(lab.logged, [])
+  await ask()
+  await ask()
+  assert.equal(
+    lab.logged.map(({ level, event }) => [level, event]),
+    [['warn', 'etcd.members-withheld']],
+  )
+  assert.match(String(lab.logged[0]?.fields.advice), 'use_proxies: true')
+})
+
 access(
   'only a valid certificate of the named authority counts, also after a renewal of the own one',
   async () => {

@@ -7,8 +7,8 @@ import type { Plan } from './plan.ts'
 import type { Finished } from './run-file.ts'
 
 /** Reasons for which a test may be skipped in CI. Anything else skipped there is a failure: it would go unseen. */
-const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
-  /^network namespaces: not permitted here$/,
+export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
+  /^(network namespaces|namespaces of process ids): not permitted here$/,
   /^tmpfs mount: not permitted here$/,
   /^nftables with NAT is not available here$/,
   /^Prometheus is not installed here$/,
@@ -24,6 +24,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
   /^the frameworks (need a newer Node|cannot be installed here)$/,
+  /^the priority of V8's threads needs Linux and Node 24$/,
   /^this is no git checkout$/,
   /^no browser is installed here$/,
   /^another user: not permitted here$/,

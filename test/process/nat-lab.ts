@@ -116,7 +116,7 @@ export async function createNatLab(kinds: readonly NatKind[], dhtNodes = 5): Pro
     ip(internet, ...dhtHosts.map((host) => `addr add ${host}/24 dev br0`))
     const command = [...inside(internet), process.execPath, '-e', DHT_SCRIPT, ...dhtHosts]
     const dht = new Running({ command, cwd: ROOT, stdin: true })
-    site.processes.push(() => dht.child)
+    site.processes.push(() => dht)
     const hosts = kinds.map((kind, index) => addHost(site, internet, kind, index))
     site.bootstrap = await eventually(
       () => `the lab's DHT\n${dht.tail()}`,
@@ -132,12 +132,16 @@ export async function createNatLab(kinds: readonly NatKind[], dhtNodes = 5): Pro
 
 /** All that one lab has made, so that it can be removed, also when a test fails. */
 class Site {
-  readonly processes: (() => ChildProcess)[] = []
+  readonly processes: (() => Running | ChildProcess)[] = []
   bootstrap = ''
   readonly #name = `rp${process.pid}-nat${labs++}`
   readonly #namespaces: string[] = []
   readonly #remove = (): void => {
-    for (const child of this.processes.splice(0)) child().kill('SIGKILL')
+    for (const one of this.processes.splice(0).map((current) => current())) {
+      // `signal` notes a node's function host, so that `cleanUp` waits for it.
+      if (one instanceof Running) one.signal('SIGKILL')
+      else one.kill('SIGKILL')
+    }
     for (const name of this.#namespaces.splice(0)) spawnSync('ip', ['netns', 'del', name])
   }
 
@@ -155,7 +159,9 @@ class Site {
 
   async close(): Promise<void> {
     process.removeListener('exit', this.#remove)
-    const children = this.processes.map((child) => child())
+    const children = this.processes
+      .map((current) => current())
+      .map((one) => (one instanceof Running ? one.child : one))
     const living = children.filter((child) => child.exitCode === null && child.signalCode === null)
     this.#remove()
     await Promise.all(living.map((child) => once(child, 'exit')))
@@ -259,13 +265,13 @@ function machineIn(site: Site, name: string, address: string): NatMachine {
       const args = ['--bootstrap', site.bootstrap, ...(options.args ?? [])]
       const place = { prefix, listen: `0.0.0.0:${LAB_PORT}` }
       const node = new LabNode({ ...place, ...options, args, env: { ...env, ...options.env } })
-      site.processes.push(() => node.running.child)
+      site.processes.push(() => node.running)
       return node
     },
     run(command, more = {}) {
       const options = { command: [...prefix, ...command], env: { ...env, ...more }, stdin: true }
       const running = new Running(options)
-      site.processes.push(() => running.child)
+      site.processes.push(() => running)
       return running
     },
   }

@@ -32,8 +32,8 @@ export interface Finished {
   readonly exitCode: number | null
   readonly signal: string | null
   readonly timedOut: boolean
-  /** Processes of the group were still there after the grace time, and were killed. */
-  readonly leftover: boolean
+  /** The command lines of the group's processes that were still there after the grace time, and were killed. */
+  readonly leftovers: readonly string[]
   readonly durationMs: number
   /** Of the file's process and of those that it waited for. 0 where there is no /proc. */
   readonly processorMs: number
@@ -153,45 +153,49 @@ export async function runFile(
     child.once('exit', (code, signal) => resolve({ code, signal, processorMs: endedProcessorMs() }))
   })
   clearTimeout(timer)
-  const leftover = !timedOut && !(await emptyWithin(group, LEFTOVER_GRACE_MS))
+  const leftovers = timedOut ? [] : await livingAfter(group, LEFTOVER_GRACE_MS)
   signalGroup(group, 'SIGKILL')
-  await emptyWithin(group, LEFTOVER_GRACE_MS)
+  await livingAfter(group, LEFTOVER_GRACE_MS)
   running.delete(group)
   rmSync(directory, { recursive: true, force: true })
   return {
     exitCode: end.code,
     signal: end.signal,
     timedOut,
-    leftover,
+    leftovers,
     durationMs: Date.now() - startedMs,
     processorMs: end.processorMs,
     output: readFileSync(log, 'utf8'),
   }
 }
 
-async function emptyWithin(group: number, graceMs: number): Promise<boolean> {
+/** Waits until the group is empty, for at most `graceMs`. Returns the command lines of what is left. */
+async function livingAfter(group: number, graceMs: number): Promise<string[]> {
   const deadlineMs = Date.now() + graceMs
-  while (hasLiving(group)) {
-    if (Date.now() > deadlineMs) return false
+  for (;;) {
+    const living = livingIn(group)
+    if (living.length === 0 || Date.now() > deadlineMs) return living
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
-  return true
 }
 
 /** A zombie that its adopter has not reaped yet still answers to signal 0, but it holds nothing: it does not count. */
-function hasLiving(group: number): boolean {
-  if (!signalGroup(group, 0)) return false
-  if (!existsSync('/proc/self/stat')) return true
-  return readdirSync('/proc').some((pid) => {
-    if (!/^\d+$/.test(pid)) return false
+function livingIn(group: number): string[] {
+  if (!signalGroup(group, 0)) return []
+  if (!existsSync('/proc/self/stat')) return [`process group ${group}`]
+  return readdirSync('/proc').flatMap((pid) => {
+    if (!/^\d+$/.test(pid)) return []
     try {
       // After the name in parentheses: state, ppid, pgrp.
       const [state, , pgrp] = readFileSync(`/proc/${pid}/stat`, 'utf8')
         .replace(/^.*\) /s, '')
         .split(' ')
-      return Number(pgrp) === group && state !== 'Z' && state !== 'X'
+      if (Number(pgrp) !== group || state === 'Z' || state === 'X') return []
+      return readFileSync(`/proc/${pid}/cmdline`, 'utf8')
+        .replace(/[\0\s]+/g, ' ')
+        .trim()
     } catch {
-      return false
+      return []
     }
   })
 }

@@ -61,7 +61,7 @@ const SILENT: readonly (readonly [string, RegExp])[] = [
   ['skipped-silently', /ran no test/],
   ['server-leaks', /did not end within 3 s/],
   ['hangs-with-child', /did not end within 3 s/],
-  ['process-leaks', /left processes behind/],
+  ['process-leaks', /left processes behind; killed \S+ -e setTimeout/],
 ]
 
 whole('every silent pass is caught, and what passed beside it still counts', () => {
@@ -190,7 +190,7 @@ parts('a skipped part of a passing file is counted and listed', () => {
       exitCode: 0,
       signal: null,
       timedOut: false,
-      leftover: false,
+      leftovers: [],
       durationMs: 1,
       processorMs: 1,
       output,

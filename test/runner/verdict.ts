@@ -107,7 +107,10 @@ function processProblems(plan: Plan, finished: Finished): string[] {
   const problems: string[] = []
   if (finished.signal !== null) problems.push(`ended by ${finished.signal}`)
   else if (finished.exitCode !== 0) problems.push(`exit code ${finished.exitCode}`)
-  if (finished.leftover) problems.push('left processes behind; killed')
+  if (finished.leftovers.length > 0) {
+    const commands = finished.leftovers.map((command) => command.slice(0, REASON_CHARS))
+    problems.push(`left processes behind; killed ${commands.join(', ')}`)
+  }
   return problems
 }
 

@@ -2,19 +2,18 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../client/client.ts'
-import { answerWatch } from '../../node/gateway/requests/watch-answers.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import { SimMachine } from '../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'
 import { Timeline } from '../../node/testing/timeline.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import type { WatchCursor } from '../../protocol/protocol.ts'
 import { rounds } from '../support/short-run.ts'
 import { App } from './apps/app.ts'
 import { pause } from './apps/app-context.ts'
 import { AppLinks } from './apps/app-links.ts'
 import { ProgressCheck, type ProgressWorld } from './apps/app-progress.ts'
+import { type NodeStream, streamAt } from './apps/node-stream.ts'
 import { VirtualGlobals } from './apps/virtual-globals.ts'
 import {
   MANNERS,
@@ -108,23 +107,9 @@ class Lab implements ProgressWorld {
     this.timeline.after(0, () => void live().catch(this.failed), app)
   }
 
-  /** Asks again after each answer, as the HTTP stream does, until there is an error. */
-  stream({ process }: SimMachine, from = 1): { error: string | null } {
-    const service = process?.runtime
-    assert.ok(service)
-    const reader = {
-      ask: (_: number, read: (bytesMax: number) => number | null) => (read(Infinity) ?? 0) >= 0,
-    }
-    const watch = { target: Uint8Array.of(0), isKey: true, hasPrevious: false, isBrief: false }
-    const seen: { error: string | null } = { error: null }
-    const ask = (cursor: WatchCursor): void => {
-      answerWatch({ service, reader, timeoutMs: 10_000 }, cursor, (given) => {
-        if ('code' in given) seen.error = given.code
-        else this.timeline.after(1, () => ask({ ...cursor, from: given.from }))
-      })
-    }
-    ask({ ...watch, from, skip: 0 })
-    return seen
+  stream({ process }: SimMachine, from = 1): NodeStream {
+    assert.ok(process?.runtime)
+    return streamAt(process.runtime, this.timeline, Uint8Array.of(0), from)
   }
 
   /** A client that knows only this node. */

@@ -18,6 +18,7 @@ import type { SimOptions } from '../options.ts'
 import { App } from './app.ts'
 import { pause } from './app-context.ts'
 import { AppLinks, type LinkWorld } from './app-links.ts'
+import { type NodeStream, streamAt } from './node-stream.ts'
 
 export interface ProgressWorld extends LinkWorld {
   readonly network: SimNetwork
@@ -99,6 +100,7 @@ export class ProgressCheck {
       this.#start(`a watch at ${place}`, start, (db, name) => this.#watch(db, name))
       this.#start(`a caller of a lock at ${place}`, start, (db, name) => this.#lock(db, name))
     }
+    const stream = this.#startStream()
     await until(timeline.nowUs + dice.between(1_000_000, 2_000_000))
     strikeMinority(network, this.#fault)
     const struckMs = timeline.nowMs
@@ -111,7 +113,7 @@ export class ProgressCheck {
       if (workingMs > struckMs + MAJORITY_MS_MAX) this.#late('the majority does not work')
       if (nowMs - workingMs <= SERVED_MS_MAX) continue
       this.#checkCalls()
-      if (nowMs > struckMs + stayMs) this.#checkWatches()
+      if (nowMs > struckMs + stayMs) this.#checkWatches(stream)
       const calmMs = Math.max(workingMs, struckMs + stayMs)
       if (nowMs <= calmMs + TURN_MS_MAX) continue
       for (const [name, sinceMs] of this.#turnsMs) {
@@ -141,12 +143,27 @@ export class ProgressCheck {
     }
   }
 
-  #checkWatches(): void {
-    for (const [name, seen] of this.#watched) {
-      for (const [count, atMs] of this.#acknowledgedMs) {
-        if (count > seen && this.#isOld(atMs)) this.#late(`${name} is silent`)
-      }
+  #checkWatches(stream: NodeStream | null): void {
+    for (const [name, seen] of this.#watched) this.#checkSeen(name, seen)
+    if (stream === null || stream.error !== null) return
+    this.#checkSeen('a stream at a broken node', countOf(stream.last?.item.value))
+  }
+
+  #checkSeen(name: string, seen: number): void {
+    for (const [count, atMs] of this.#acknowledgedMs) {
+      if (count > seen && this.#isOld(atMs)) this.#late(`${name} is silent`)
     }
+  }
+
+  /**
+   * The library leaves a node that knows no leader, so only a stream shows whether the node itself ends its watches. Returns null for a frozen
+   * node, which cannot end them, and for one that still receives entries, which may lag without ending them.
+   */
+  #startStream(): NodeStream | null {
+    const { victims, manner } = this.#fault
+    const service = victims[0]?.process?.runtime
+    if (!service || manner === 'frozen' || manner === 'outbound') return null
+    return streamAt(service, this.#world.timeline, new TextEncoder().encode(KEY), 0)
   }
 
   #isOld(sinceMs: number): boolean {
@@ -226,11 +243,15 @@ export class ProgressCheck {
 
   async #follow(db: Client, name: string): Promise<void> {
     for await (const { value, isInitial } of db.watch({ key: KEY }, { initial: true })) {
-      const [count, seen = 0] = [Number(new TextDecoder().decode(value)), this.#watched.get(name)]
+      const [count, seen = 0] = [countOf(value), this.#watched.get(name)]
       if (!isInitial && count !== seen + 1) wrong('watch', `${name} hears ${count} after ${seen}`)
       this.#watched.set(name, count)
     }
   }
+}
+
+function countOf(value: Uint8Array | undefined): number {
+  return Number(new TextDecoder().decode(value))
 }
 
 /** In true time, by the slowest of their clocks. */

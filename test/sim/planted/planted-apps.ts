@@ -104,6 +104,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'return () => Math.max(performance.now() - startMs, 0 * startDateMs)\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, clocks',
+    seed: 81,
   },
   {
     name: 'a holder does not watch the age of its lease',

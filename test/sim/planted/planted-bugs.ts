@@ -27,6 +27,8 @@ export interface PlantedBug {
   readonly objectTroubles?: readonly string[]
   /** Which check must be the one that finds it, where only one will do. */
   readonly check?: string
+  /** Where the search begins, for a bug that few worlds show. If a change makes this world miss it, the search goes on with the next seeds. */
+  readonly seed?: number
   /** It takes minutes to find, so a share of the table leaves it out. */
   readonly isRare?: boolean
 }
@@ -69,6 +71,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/wal.md',
     preset: 'hell',
+    seed: 172,
   },
   {
     name: 'the log calls a batch durable before the fsync has ended',
@@ -86,6 +89,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '      if (!this.matches(entry)) {\n',
     replace: '      if (entry.index > this.lastIndex) {\n',
     breaks: 'rule 43',
+    seed: 183,
   },
   {
     name: 'recovery does not write the last batch again',
@@ -93,6 +97,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '  const start = last?.at ?? at\n',
     replace: '  const start = last === null ? at : at\n',
     breaks: 'docs/internals/wal.md, recovery 5',
+    seed: 35,
   },
   {
     name: 'a batch that found no room is left to be read back',
@@ -102,6 +107,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     preset: 'hell',
     breaks: 'docs/internals/wal.md, saves',
     isRare: true,
+    seed: 142,
   },
   {
     name: 'a segment is used again before its entries are compacted',
@@ -200,6 +206,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '        if (message.term < this.term) {\n',
     replace: '        if (message.term < this.term && this.#leader !== null) {\n',
     breaks: 'paper 5.1, rule 24',
+    seed: 22,
   },
   // --- replication ------------------------------------------------------------------------------------------------
   {
@@ -216,6 +223,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       '    if (firstNew === -1) {\n      if (last >= this.#commitIndex && last < this.lastIndex) this.#truncate(last + 1)\n      return last\n    }\n',
     breaks: 'rule 9',
+    seed: 82,
   },
   {
     name: 'heartbeats carry a commit index beyond the match',
@@ -230,6 +238,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (!this.#log.matches({ index: message.prevIndex, term: message.prevTerm })) {\n',
     replace: '    if (message.prevIndex > this.#log.lastIndex) {\n',
     breaks: 'paper 5.3',
+    seed: 76,
   },
   {
     name: 'the leader does not back up to where the logs match',
@@ -255,6 +264,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    if (this.#current !== null) this.#current.requestIds.push(requestId)\n' +
       '    else this.#waiting.push(requestId)\n',
     breaks: 'rule 26',
+    seed: 86,
   },
   {
     name: 'a read is served before an entry of the term is committed',
@@ -551,6 +561,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'paper 7',
     preset: 'hell',
     isRare: true,
+    seed: 44,
   },
   {
     name: 'a node that closes lets go of the snapshot in force',

@@ -35,6 +35,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     check: 'stream',
+    seed: 55,
   },
   {
     name: 'carriers: a link closes before the other end has left it',
@@ -59,6 +60,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: 'isDoubtful ? reason : reason',
     breaks: 'rule 17',
     check: 'election',
+    seed: 55,
   },
   {
     name: 'carriers: a relay hides the end of the leader',
@@ -67,5 +69,6 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     breaks,
     check: 'failover',
+    seed: 55,
   },
 ]

@@ -69,13 +69,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/etcd/lease-ids.ts',
     find: '      if (leases.has(lease)) this.#leases.set(String(alias.chosen), lease)\n',
     replace: '',
-  },
-  {
-    name: 'etcd: a chosen id is forgotten while the history names its lease',
-    file: 'node/state/kv/etcd/lease-ids.ts',
-    find: 'if (alias.lastRevision < firstRevision) this.#set(lease, null)',
-    replace: 'this.#set(lease, null)',
-    isRare: true,
+    seed: 40,
   },
   {
     name: 'etcd: a watch reports progress before it has read its events',

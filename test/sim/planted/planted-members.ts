@@ -26,6 +26,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
       '    const half = { incoming: this.#quorum.incoming, outgoing: [] }\n' +
       "    return voteResult(half, (peer) => peer === this.self || echoed(peer)) === 'won'\n",
     breaks: 'rule 5',
+    seed: 254,
   },
   {
     name: 'a configuration is in force only when it is committed',
@@ -143,5 +144,6 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/access.md',
     check: 'revoked',
+    seed: 107,
   },
 ]

@@ -11,6 +11,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'isFull',
     breaks,
     check: 'tolerance',
+    seed: 198,
   },
   {
     name: 'operated: empty disks are taken for stopped nodes',
@@ -28,6 +29,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     breaks,
     check: 'remedy',
     isRare: true,
+    seed: 114,
   },
   {
     name: 'operated: a refused copy forgets it at a restart',

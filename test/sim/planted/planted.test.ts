@@ -60,7 +60,6 @@ found('a few of each kind are found', async () => {
   assert.is(bugs.length, HUNTED.length)
   const hunts = await huntAll(bugs, {
     seconds: SECONDS * patience(),
-    from: 1,
     told: (hunt) => console.log(row(hunt)),
   })
   assert.equal(

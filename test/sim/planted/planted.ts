@@ -27,7 +27,8 @@ interface News {
 
 interface Search {
   readonly seconds: number
-  readonly from: number
+  /** The first seed. By default it is the bug's own, or 1. */
+  readonly from?: number | undefined
 }
 
 export interface Hunt {
@@ -75,7 +76,7 @@ function programFor(bug: PlantedBug): Parameters<typeof bundleProgram>[0] {
   return bug.isForFuzz === true ? 'fuzz.ts' : 'worker.ts'
 }
 
-function argumentsFor(bug: PlantedBug, { seconds, from }: Search): string[] {
+function argumentsFor(bug: PlantedBug, { seconds, from = bug.seed ?? 1 }: Search): string[] {
   if (programFor(bug) !== 'worker.ts') {
     const troubles = bug.objectTroubles?.flatMap((name) => ['--trouble', name]) ?? []
     return ['--json', '--from', `${from}`, '--minutes', `${seconds / 60}`, ...troubles]
@@ -94,9 +95,9 @@ function argumentsFor(bug: PlantedBug, { seconds, from }: Search): string[] {
 }
 
 export function row({ bug, found, seeds, seconds }: Hunt): string {
-  const by = found === null ? 'NOT FOUND' : `${found.kind}: ${found.check}`
+  const by = found === null ? 'NOT FOUND' : `seed ${found.seed}, ${found.kind}: ${found.check}`
   const effort = `${String(seeds).padStart(6)} seeds ${seconds.toFixed(1).padStart(6)} s`
-  return `${effort}  ${by.slice(0, 44).padEnd(44)}  ${bug.name} (${bug.breaks})`
+  return `${effort}  ${by.slice(0, 52).padEnd(52)}  ${bug.name} (${bug.breaks})`
 }
 
 /** All of them, on all cores. */
@@ -131,7 +132,7 @@ async function main(): Promise<number> {
     options: {
       seconds: { type: 'string', default: '120' },
       only: { type: 'string', default: '' },
-      from: { type: 'string', default: '1' },
+      from: { type: 'string' },
       share: { type: 'string', default: '1' },
       draw: { type: 'string', default: String(randomInt(2 ** 32)) },
     },
@@ -141,7 +142,7 @@ async function main(): Promise<number> {
   const bugs = shareOf(chosen, Number(values.share), Number(values.draw))
   const hunts = await huntAll(bugs, {
     seconds: Number(values.seconds),
-    from: Number(values.from),
+    from: values.from === undefined ? undefined : Number(values.from),
     told: (done) => console.log(row(done)),
   })
   const missed = hunts.filter(({ found }) => found === null)

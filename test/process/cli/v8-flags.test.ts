@@ -22,10 +22,10 @@ function setAll(flags: V8Flags): void {
   flags.adaptCompaction(0)
 }
 
-function run(program: string, ...flags: string[]) {
+function run(program: string) {
   const module = pathToFileURL(join(ROOT, 'cli/node/v8-flags.ts')).href
   const source = `import { exposeCollector, tuneV8, V8Flags } from '${module}'\n${program}`
-  const args = [...flags, '--import', 'tsx', '--input-type=module', '--eval', source]
+  const args = ['--import', 'tsx', '--input-type=module', '--eval', source]
   const env = { ...process.env, NODE_OPTIONS: '' }
   return spawnSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' })
 }
@@ -85,21 +85,22 @@ test('a buffer that shrinks later invalidates no optimised code', () => {
 })
 
 test('objects that survive do not grow the young generation beyond 32 MiB', () => {
-  const program = `
+  const { stdout, stderr } = run(`
     import { getHeapSpaceStatistics } from 'node:v8'
     tuneV8()
     const kept = []
     let largest = 0
+    let used = 0
     for (let turn = 0; turn < 1500; turn++) {
       kept[turn % 500] = Array.from({ length: 3000 }, (_, at) => ({ at }))
       await new Promise(setImmediate)
       const space = getHeapSpaceStatistics().find((one) => one.space_name === 'new_space')
-      largest = Math.max(largest, space.space_size)
+      // V8 13 adds pages to the young generation while it marks the old one, so the size counts only after a collection.
+      if (space.space_used_size < used) largest = Math.max(largest, space.space_size)
+      used = space.space_used_size
     }
     console.log(String(largest))
-  `
-  // While it marks the old generation, V8 13 adds pages to the young one, and releases them afterwards. How many depends on the machine's load.
-  const { stdout, stderr } = run(program, '--no-incremental-marking')
+  `)
   assert.is(stderr, '')
   const mib = Number(stdout) / MIB
   assert.ok(mib >= 16 && mib <= 33, `${mib} MiB`)

@@ -13,7 +13,7 @@
  */
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { cleanUp } from '../test/process/harness.ts'
+import { cleanUp } from '../test/support/process/harness.ts'
 import { readCase, SETS, STANDARD_SET } from './cases.ts'
 import { type Contender, start } from './contenders.ts'
 import { median } from './figures.ts'

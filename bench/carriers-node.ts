@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
-import { ROOT } from '../test/process/harness.ts'
+import { ROOT } from '../test/support/process/harness.ts'
 import { median } from './figures.ts'
 
 const { transferLeadership }: typeof import('../client/node.ts') = await import(

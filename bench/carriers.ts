@@ -12,8 +12,13 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { randomTopic } from '../options/topic.ts'
 import { CARRIERS, type Carrier } from '../protocol/carriers.ts'
-import { cleanUp, eventually, ROOT, type Running } from '../test/process/harness.ts'
-import { createNatLab, LAB_PORT, type NatHost, natLabAllowed } from '../test/process/nat-lab.ts'
+import { cleanUp, eventually, ROOT, type Running } from '../test/support/process/harness.ts'
+import {
+  createNatLab,
+  LAB_PORT,
+  type NatHost,
+  natLabAllowed,
+} from '../test/support/process/nat-lab.ts'
 import { median } from './figures.ts'
 
 const MEASUREMENTS = ['stream, MB/s', 'round trip, ms', 'puts/s', 'put, ms']

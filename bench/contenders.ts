@@ -13,7 +13,7 @@ import {
   runtimeCommand,
   startCluster,
   temporaryDirectory,
-} from '../test/process/harness.ts'
+} from '../test/support/process/harness.ts'
 import { type Case, isHttp, VALUE_BYTES } from './cases.ts'
 import type { LoadCase, LoadOutcome, LoadReport, LoadRequest } from './load.ts'
 import { measureWithWrk } from './wrk.ts'

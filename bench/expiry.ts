@@ -7,7 +7,12 @@ import { connect } from '../client/node.ts'
 import { KvMachine } from '../node/state/kv/kv.ts'
 import { type PutAttributes, toPut } from '../protocol/kv/transaction.ts'
 import { encodeKvOperation } from '../protocol/protocol.ts'
-import { agreed, cleanUp, NodeProcess, temporaryDirectory } from '../test/process/harness.ts'
+import {
+  agreed,
+  cleanUp,
+  NodeProcess,
+  temporaryDirectory,
+} from '../test/support/process/harness.ts'
 import { memoryMb } from './machine.ts'
 
 process.env.RAFT_P2P_DHT = 'private'

@@ -20,7 +20,7 @@ import {
   type NodeProcess,
   put,
   startCluster,
-} from '../test/process/harness.ts'
+} from '../test/support/process/harness.ts'
 
 type Mode = 'kill' | 'stop'
 

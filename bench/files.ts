@@ -10,8 +10,13 @@ import { linkSync, readFileSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { cleanUp, eventually, Running, temporaryDirectory } from '../test/process/harness.ts'
 import { hashOf, StoreMachine } from '../test/process/machines/file-store.ts'
+import {
+  cleanUp,
+  eventually,
+  Running,
+  temporaryDirectory,
+} from '../test/support/process/harness.ts'
 import { median } from './figures.ts'
 
 const FILE_MB = 48

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROOT } from '../test/process/harness.ts'
+import { ROOT } from '../test/support/process/harness.ts'
 import { type Case, readCase, SETS } from './cases.ts'
 import { barChart, lineOf, type Run, TITLES } from './report.ts'
 

@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { connect } from '../client/node.ts'
-import { cleanUp, eventually, http, ROOT, Running } from '../test/process/harness.ts'
+import { cleanUp, eventually, http, ROOT, Running } from '../test/support/process/harness.ts'
 import { type ContenderName, start } from './contenders.ts'
 import { median } from './figures.ts'
 

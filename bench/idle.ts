@@ -3,7 +3,7 @@
  * `npx tsx bench/idle.ts [seconds]` after `npm run build`. The DHT is private: nothing leaves this machine.
  */
 import { spawn } from 'node:child_process'
-import { agreed, cleanUp, startCluster } from '../test/process/harness.ts'
+import { agreed, cleanUp, startCluster } from '../test/support/process/harness.ts'
 import { cpuMs, memoryMb } from './machine.ts'
 
 process.env.RAFT_P2P_DHT = 'private'

@@ -9,7 +9,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { cleanUp, eventually, statusOf } from '../test/process/harness.ts'
+import { cleanUp, eventually, statusOf } from '../test/support/process/harness.ts'
 import { readCase } from './cases.ts'
 import { start } from './contenders.ts'
 import { median } from './figures.ts'

@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { connect } from '../client/node.ts'
 import { floodWithReads } from '../test/process/gateway/unread-flood.ts'
-import { agreed, cleanUp, startCluster } from '../test/process/harness.ts'
+import { agreed, cleanUp, startCluster } from '../test/support/process/harness.ts'
 import { memoryMb } from './machine.ts'
 
 const SETTLE_MS = 3000

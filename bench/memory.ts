@@ -4,7 +4,7 @@
  * `npx tsx bench/memory.ts [KEYS]` after `npm run build`. The DHT is private: nothing leaves this machine.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { cleanUp } from '../test/process/harness.ts'
+import { cleanUp } from '../test/support/process/harness.ts'
 import { readCase } from './cases.ts'
 import { start } from './contenders.ts'
 import { codeMb, memoryMb } from './machine.ts'

@@ -12,7 +12,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { cleanUp, eventually, ROOT, Running, statusOf } from '../test/process/harness.ts'
+import { cleanUp, eventually, ROOT, Running, statusOf } from '../test/support/process/harness.ts'
 import { type Member, start } from './contenders.ts'
 import { memoryMb } from './machine.ts'
 import { messageOf, withClient, within } from './neighbours/calls.ts'

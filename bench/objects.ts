@@ -8,8 +8,8 @@
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
-import { cleanUp } from '../test/process/harness.ts'
 import { startS3Cluster } from '../test/process/objects/s3-cluster.ts'
+import { cleanUp } from '../test/support/process/harness.ts'
 import { median } from './figures.ts'
 import { memoryMb, quiet } from './machine.ts'
 import { rateOf, roundTrip, type Send, type Target } from './objects/clients.ts'

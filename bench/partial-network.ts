@@ -21,8 +21,8 @@ import {
   ROOT,
   raft,
   temporaryDirectory,
-} from '../test/process/harness.ts'
-import { createLab, type LabHost } from '../test/process/netns.ts'
+} from '../test/support/process/harness.ts'
+import { createLab, type LabHost } from '../test/support/process/netns.ts'
 
 interface Host extends LabHost {
   readonly url: string

@@ -11,7 +11,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { connect } from '../client/node.ts'
-import { cleanUp, NodeProcess, temporaryDirectory } from '../test/process/harness.ts'
+import { cleanUp, NodeProcess, temporaryDirectory } from '../test/support/process/harness.ts'
 import { memoryMb } from './machine.ts'
 
 process.env.RAFT_P2P_DHT = 'private'

@@ -14,8 +14,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import type { Client } from '../client/client.ts'
 import { connect } from '../client/node.ts'
-import { startEmbedded } from '../test/process/embedded.ts'
-import { cleanUp, http, ROOT, statusOf } from '../test/process/harness.ts'
+import { startEmbedded } from '../test/support/process/embedded.ts'
+import { cleanUp, http, ROOT, statusOf } from '../test/support/process/harness.ts'
 
 const CASES: Record<string, (db: Client, key: string, lease: number) => Promise<unknown>> = {
   put: (db, key) => db.put(key, 'v'),

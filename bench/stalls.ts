@@ -5,7 +5,7 @@
 import { Agent, request } from 'node:http'
 import { parseArgs } from 'node:util'
 import { type Client, connect } from '../client/node.ts'
-import { cleanUp, NodeProcess, raft, temporaryDirectory } from '../test/process/harness.ts'
+import { cleanUp, NodeProcess, raft, temporaryDirectory } from '../test/support/process/harness.ts'
 import { cpuMs, memoryMb } from './machine.ts'
 
 const CALLERS = 100

@@ -5,7 +5,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { CLI, cleanUp, NodeProcess, temporaryDirectory } from '../test/process/harness.ts'
+import { CLI, cleanUp, NodeProcess, temporaryDirectory } from '../test/support/process/harness.ts'
 
 const ROUNDS = 20
 const NODE_ROUNDS = 5

@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { cleanUp, eventually, ROOT, temporaryDirectory } from '../test/process/harness.ts'
+import { cleanUp, eventually, ROOT, temporaryDirectory } from '../test/support/process/harness.ts'
 import { isHttp, readCase, SETS, STANDARD_SET } from './cases.ts'
 import { type Contender, type ContenderName, isProfiled, serves, start } from './contenders.ts'
 import { type Figures, figuresOf, medianFigures, type Sample } from './figures.ts'

@@ -4,7 +4,7 @@
  */
 import { parseArgs } from 'node:util'
 import type { Client } from '../client/node.ts'
-import { agreed, cleanUp, ROOT, startCluster, TOPIC } from '../test/process/harness.ts'
+import { agreed, cleanUp, ROOT, startCluster, TOPIC } from '../test/support/process/harness.ts'
 import { percentile } from './figures.ts'
 
 const [USERS, CONNECTIONS, CLIENTS, KEYS_PER_USER] = [1000, 32, 256, 1000]

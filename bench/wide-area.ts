@@ -18,6 +18,7 @@ import { execFileSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { connect } from '../client/node.ts'
+import { slowLines } from '../test/process/nat/slow-lines.ts'
 import {
   agreed,
   cleanUp,
@@ -26,9 +27,8 @@ import {
   leaderOf,
   type NodeProcess,
   runtimeCommand,
-} from '../test/process/harness.ts'
-import { slowLines } from '../test/process/nat/slow-lines.ts'
-import { createNatLab, type NatHost, type NatKind } from '../test/process/nat-lab.ts'
+} from '../test/support/process/harness.ts'
+import { createNatLab, type NatHost, type NatKind } from '../test/support/process/nat-lab.ts'
 
 const VALUE_BYTES = 1_000_000
 const PATIENCE_MS = 600_000

@@ -7,6 +7,14 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { findWorkerd } from '../functions/workerd/binary.ts'
 import { areInstalled } from '../test/process/etcd/programs.ts'
+import { freePort } from '../test/process/functions/function-node.ts'
+import {
+  type AppNode,
+  STATEFUL_APP,
+  signalAll,
+  startApps,
+} from '../test/process/functions/workerd/app-cluster.ts'
+import { raw } from '../test/process/objects/s3-cluster.ts'
 import {
   agreed,
   cleanUp,
@@ -15,16 +23,8 @@ import {
   ROOT,
   Running,
   temporaryDirectory,
-} from '../test/process/harness.ts'
-import { freePort } from '../test/process/machines/function-node.ts'
-import { createNatLab, type NatHost } from '../test/process/nat-lab.ts'
-import { raw } from '../test/process/objects/s3-cluster.ts'
-import {
-  type AppNode,
-  STATEFUL_APP,
-  signalAll,
-  startApps,
-} from '../test/process/workerd/app-cluster.ts'
+} from '../test/support/process/harness.ts'
+import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
 import { median } from './figures.ts'
 
 process.env.RAFT_P2P_DHT = 'private'

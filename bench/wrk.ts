@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually, Running, temporaryDirectory } from '../test/process/harness.ts'
+import { eventually, Running, temporaryDirectory } from '../test/support/process/harness.ts'
 import type { LoadCase, LoadOutcome } from './load.ts'
 
 /** Null: it is not installed. */

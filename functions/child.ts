@@ -1,17 +1,18 @@
 /** The program that runs one function, in a process of its own (function-process.ts). It emulates workerd, Cloudflare's Workers runtime. */
+
+import { allowBuiltIns } from './built-in/built-ins.ts'
+import { ExecutionContext, runEvent, workersModule } from './built-in/context.ts'
+import { acceptListeners, entrypointOf } from './built-in/entrypoint.ts'
+import { envOf } from './built-in/env.ts'
+import { guardFilesOnDeno, guardFilesOnNode } from './built-in/file-guards.ts'
+import { installGlobals } from './built-in/globals.ts'
+import { httpHandlers } from './built-in/http.ts'
+import { type Exports, linked } from './built-in/load.ts'
+import { connect } from './built-in/sockets.ts'
+import { mapStacks, reasonOf } from './built-in/stacks.ts'
 import { trustAlso } from './host/authorities.ts'
 import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
 import type { StartMessage } from './messages.ts'
-import { allowBuiltIns } from './worker/built-ins.ts'
-import { ExecutionContext, runEvent, workersModule } from './worker/context.ts'
-import { acceptListeners, entrypointOf } from './worker/entrypoint.ts'
-import { envOf } from './worker/env.ts'
-import { guardFilesOnDeno, guardFilesOnNode } from './worker/file-guards.ts'
-import { installGlobals } from './worker/globals.ts'
-import { httpHandlers } from './worker/http.ts'
-import { type Exports, linked } from './worker/load.ts'
-import { connect } from './worker/sockets.ts'
-import { mapStacks, reasonOf } from './worker/stacks.ts'
 
 // An uncaught error in one request must not end the process, and with it all other requests.
 process.on('uncaughtException', (error) => console.error('Uncaught', error))

@@ -103,7 +103,7 @@ async function installIfNeeded(
   console.log('packing and installing')
   const folder = join(scratch, 'installed')
   mkdirSync(folder)
-  const { install } = await import('./process/installed.ts')
+  const { install } = await import('./support/process/installed.ts')
   await install(folder)
   return folder
 }

@@ -1,8 +1,8 @@
 /** The noisy neighbour's puts of large values, through each API. */
 import { Agent, request } from 'node:http'
 import { connect } from '../../client/node.ts'
-import { TOPIC } from '../../test/process/harness.ts'
 import type { GrpcClient } from '../../test/support/grpc.ts'
+import { TOPIC } from '../../test/support/process/harness.ts'
 
 const WRITERS = 32
 const VALUE = Buffer.alloc(100_000, 'v')

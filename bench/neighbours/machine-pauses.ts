@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
-import { Running } from '../../test/process/harness.ts'
+import { Running } from '../../test/support/process/harness.ts'
 
 /** A span of the monotonic clock, which all processes share. */
 export type Span = readonly [fromMs: number, toMs: number]

@@ -1,7 +1,7 @@
 /** Starts three Garage nodes on loopback, with three copies and fsync. `garage` is taken from the PATH. */
 import { randomBytes } from 'node:crypto'
 import { fileWith, freePort, run, succeed } from '../../test/process/etcd/programs.ts'
-import { eventually, Running, temporaryDirectory } from '../../test/process/harness.ts'
+import { eventually, Running, temporaryDirectory } from '../../test/support/process/harness.ts'
 import type { Target } from './clients.ts'
 
 export async function startGarage(): Promise<Target & { readonly nodes: readonly Running[] }> {

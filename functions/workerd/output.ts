@@ -1,9 +1,9 @@
 /** Turns what workerd prints into the lines of a function's log: without secrets and workerd's own chatter, and with stack traces that name source files. */
 import { decodeJsonObject } from '../../base/json.ts'
+import { SourceLookup } from '../built-in/source-lookup.ts'
 import { redactorOf } from '../host/redaction.ts'
 import type { Variables } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
-import { SourceLookup } from '../worker/source-lookup.ts'
 
 import { CONTROL_SOCKET } from './config/config.ts'
 

@@ -6,10 +6,10 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, temporaryDirectory } from '../process/harness.ts'
-import { createLab, type Lab, namespacesAllowed } from '../process/netns.ts'
 import { Finder, freeUdpPort, type Kind, type Orders } from '../support/network/discovery-orders.ts'
 import { patience } from '../support/patience.ts'
+import { cleanUp, eventually, temporaryDirectory } from '../support/process/harness.ts'
+import { createLab, type Lab, namespacesAllowed } from '../support/process/netns.ts'
 
 const TOPIC = `contract ${process.pid}`
 /** Withdrawing takes at most 2 s; the rest is room for a loaded machine. */

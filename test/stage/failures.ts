@@ -7,9 +7,9 @@ import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
-import { putUntilAcknowledged, Running } from '../process/harness.ts'
-import { createLab } from '../process/netns.ts'
 import { EXPIRED_CERTIFICATE, LOCAL_CERTIFICATE } from '../support/network/certificate.ts'
+import { putUntilAcknowledged, Running } from '../support/process/harness.ts'
+import { createLab } from '../support/process/netns.ts'
 import type { Scene } from './scene.ts'
 
 type Mend = (finding: Finding) => Promise<void>

@@ -14,7 +14,7 @@ import {
   Running,
   runtimeCommand,
   temporaryDirectory,
-} from '../process/harness.ts'
+} from '../support/process/harness.ts'
 
 /** Alarms about refused peers stand for a minute. */
 const DEADLINE_MS = 120_000

@@ -1,6 +1,6 @@
 /** Real nodes behind the dashboard, for its tests and its screenshots. */
 import type { Page } from 'playwright-core'
-import { agreed, NodeProcess, raft, temporaryDirectory } from '../process/harness.ts'
+import { agreed, NodeProcess, raft, temporaryDirectory } from './process/harness.ts'
 
 export interface DashboardCluster {
   readonly nodes: readonly NodeProcess[]

@@ -16,8 +16,8 @@ import {
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { ROOT } from '../process/harness.ts'
-import { REGISTRY_TRUST } from '../process/installed.ts'
+import { ROOT } from './process/harness.ts'
+import { REGISTRY_TRUST } from './process/installed.ts'
 
 export const RELEASES = {
   '0.1.0': { commit: '531e752', featureLevel: 1 },

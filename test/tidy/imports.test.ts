@@ -108,7 +108,7 @@ imports('every package that the product imports is a dependency', () => {
   }
   // The build puts it into the program of a function, and emits that folder in no other form.
   const isBundled = (path: string, target: string): boolean =>
-    path.startsWith('functions/worker/') && target === '@hono/node-server'
+    path.startsWith('functions/built-in/') && target === '@hono/node-server'
   const undeclared = code.flatMap((path) =>
     importsOf(path, read(path))
       .filter(({ specifier, target }) => !/^(\.|node:)/.test(specifier) && !dependencies[target])

@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { errorBody } from '../../../protocol/protocol.ts'
 import { closeLabs, type Lab, openLab, TOKENS } from '../../support/gateway-lab.ts'
-import { CLI, cleanUp, Running, raft, temporaryDirectory } from '../harness.ts'
+import { CLI, cleanUp, Running, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { onTerminal } from './terminal.ts'
 
 const cli = suite('commands that change the cluster')

@@ -13,8 +13,8 @@ import {
   raft,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
-import { createLab, namespacesAllowed } from '../netns.ts'
+} from '../../support/process/harness.ts'
+import { createLab, namespacesAllowed } from '../../support/process/netns.ts'
 
 const demo = suite('the end of a demo')
 demo.after(async () => {

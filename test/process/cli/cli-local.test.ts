@@ -18,7 +18,7 @@ import {
   raft,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const KEY = /^[0-9a-f]{64}\n$/
 const TOPIC = 'rp1t6ib6gppeimmph5wrznui3i7uckuyyaekqo858k8xdfecewt3xijhausoo'

@@ -15,7 +15,7 @@ import {
   Running,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const ALONE = ['--expect', '1', '--no-lan']
 const root = temporaryDirectory()

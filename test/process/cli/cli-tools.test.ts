@@ -18,7 +18,7 @@ import {
   raft,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const folder = temporaryDirectory()
 const env = { PATH: `${folder}:${process.env.PATH}`, HOME: folder }

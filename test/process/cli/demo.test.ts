@@ -14,7 +14,7 @@ import {
   Running,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const demo = suite('demo')
 demo.after(cleanUp)

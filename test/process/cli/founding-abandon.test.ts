@@ -8,7 +8,13 @@ import { nodeDisk } from '../../../directory/node-disk.ts'
 import { blankRecord, makeOffer } from '../../../node/founding/record.ts'
 import { openIdentity } from '../../../node/storage/identity.ts'
 import { newKeyPair } from '../../../options/key-pair.ts'
-import { cleanUp, NodeProcess, QUICK_ELECTIONS, raft, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  NodeProcess,
+  QUICK_ELECTIONS,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { onTerminal } from './terminal.ts'
 
 const abandon = suite('founding abandon')

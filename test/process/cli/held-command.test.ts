@@ -18,7 +18,7 @@ import {
   runtimeCommand,
   startCluster,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const test = suite('a command under a lock')
 const cwd = temporaryDirectory()

@@ -6,7 +6,14 @@ import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CLI, cleanUp, NodeProcess, Running, raft, temporaryDirectory } from '../harness.ts'
+import {
+  CLI,
+  cleanUp,
+  NodeProcess,
+  Running,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 
 const ALONE = ['--expect', '1', '--no-lan']
 const local = suite('commands and the nodes of this machine')

@@ -13,7 +13,7 @@ import {
   raft,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const secrets = suite('secrets of a user')
 secrets.after(cleanUp)

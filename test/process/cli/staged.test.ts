@@ -8,7 +8,13 @@ import * as assert from 'uvu/assert'
 import type { Check } from '../../../cli/cluster/machine-checks.ts'
 import { FAILURES } from '../../stage/failures.ts'
 import { Scene } from '../../stage/scene.ts'
-import { eventually, Running, raft, runtimeCommand, temporaryDirectory } from '../harness.ts'
+import {
+  eventually,
+  Running,
+  raft,
+  runtimeCommand,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 
 const scene = new Scene()
 const staged = suite('staged failures')

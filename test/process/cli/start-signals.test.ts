@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { patience } from '../../support/patience.ts'
-import { cleanUp, NodeProcess, temporaryDirectory } from '../harness.ts'
+import { cleanUp, NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
 
 const starts = suite('signals during a start')
 starts.after(cleanUp)

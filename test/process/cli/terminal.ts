@@ -1,5 +1,5 @@
 /** Runs a command on a terminal, and answers its question as a person would. */
-import { CLI, eventually, Running } from '../harness.ts'
+import { CLI, eventually, Running } from '../../support/process/harness.ts'
 
 /** Resolves when the command has ended. `word`: what the question must ask for. */
 export async function onTerminal(

@@ -16,7 +16,13 @@ import {
   NAMED_CERTIFICATES,
 } from '../../support/network/certificate.ts'
 import { patience } from '../../support/patience.ts'
-import { cleanUp, eventually, NodeProcess, raft, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  eventually,
+  NodeProcess,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 
 const [NAMED, RENEWED] = NAMED_CERTIFICATES
 const SELF_SIGNED = { cert: CERTIFICATE, key: CERTIFICATE_KEY }

@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
-import { areInstalled, run, succeed } from '../etcd/programs.ts'
 import {
   agreed,
   cleanUp,
@@ -15,7 +14,8 @@ import {
   NodeProcess,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { areInstalled, run, succeed } from '../etcd/programs.ts'
 
 const test = suite('users')
 const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }

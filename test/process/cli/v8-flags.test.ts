@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { V8Flags } from '../../../cli/node/v8-flags.ts'
-import { ROOT } from '../harness.ts'
+import { ROOT } from '../../support/process/harness.ts'
 
 const MIB = 1024 * 1024
 

@@ -4,7 +4,14 @@
 import { chownSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, get, NodeProcess, Running, raft, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  get,
+  NodeProcess,
+  Running,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 
 /** Users of no name, as a unit with `DynamicUser=` has one. */
 const SERVICE = 61_234

@@ -13,7 +13,7 @@ import {
   QUICK_ELECTIONS,
   Running,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const LONG = { ttlMs: 3_600_000 }
 const closing = suite('closing a client')

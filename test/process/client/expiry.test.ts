@@ -8,9 +8,9 @@ import * as assert from 'uvu/assert'
 import { keyvStore } from '../../../client/keyv.ts'
 import type { KvItem } from '../../../client/node.ts'
 import { unstorageDriver } from '../../../client/unstorage.ts'
+import { agreed, cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { haveRelease, importRelease } from '../../support/release.ts'
 import { clientOf, commandOf, nodeOf, outputOf } from '../data/versions.ts'
-import { agreed, cleanUp, eventually, temporaryDirectory } from '../harness.ts'
 
 const DAY_MS = 86_400_000
 

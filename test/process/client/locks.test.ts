@@ -21,7 +21,7 @@ import {
   runtimeCommand,
   startCluster,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const CALLERS = 3
 const ROUNDS = 10

@@ -9,7 +9,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import type { Client, ConnectOptions } from '../../../client/node.ts'
-import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
 import {
   agreed,
   cleanUp,
@@ -20,7 +19,8 @@ import {
   QUICK_ELECTIONS,
   raft,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
 
 type Library = typeof import('../../../client/node.ts')
 

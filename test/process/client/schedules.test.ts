@@ -5,7 +5,6 @@ import { pathToFileURL } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type * as Library from '../../../client/node.ts'
-import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
 import {
   cleanUp,
   eventually,
@@ -14,7 +13,8 @@ import {
   Running,
   raft,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
 
 const test = suite('schedules of the built library')
 const withRelease = haveRelease('0.1.0') ? test : test.skip

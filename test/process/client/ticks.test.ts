@@ -1,8 +1,8 @@
 /** A short share of what `npm run soak` does for ten minutes, and the counting itself. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { cleanUp } from '../../support/process/harness.ts'
 import { rounds } from '../../support/short-run.ts'
-import { cleanUp } from '../harness.ts'
 import { countTicks, judge } from './ticks.ts'
 
 const KILLS = rounds('kills of the leader while a schedule runs', { short: 2, long: 5 })

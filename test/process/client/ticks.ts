@@ -16,7 +16,7 @@ import {
   Running,
   startCluster,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const COPIES = 3
 const TICK_MS = 1_000

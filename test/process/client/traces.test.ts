@@ -9,7 +9,7 @@ import {
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { createNode, type LocalNode } from '../../../node/node.ts'
-import { cleanUp, http, raft, temporaryDirectory } from '../harness.ts'
+import { cleanUp, http, raft, temporaryDirectory } from '../../support/process/harness.ts'
 
 const exporter = new InMemorySpanExporter()
 let leader: LocalNode

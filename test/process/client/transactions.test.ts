@@ -5,7 +5,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'
-import { rounds } from '../../support/short-run.ts'
 import {
   agreed,
   cleanUp,
@@ -14,7 +13,8 @@ import {
   leaderOf,
   QUICK_ELECTIONS,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { rounds } from '../../support/short-run.ts'
 
 const { connect }: typeof import('../../../client/node.ts') = await import(LIBRARY)
 

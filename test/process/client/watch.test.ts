@@ -4,7 +4,13 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect, type WatchEvent } from '../../../client/node.ts'
-import { agreed, cleanUp, leaderOf, QUICK_ELECTIONS, startCluster } from '../harness.ts'
+import {
+  agreed,
+  cleanUp,
+  leaderOf,
+  QUICK_ELECTIONS,
+  startCluster,
+} from '../../support/process/harness.ts'
 
 const LAST = 'w/last'
 

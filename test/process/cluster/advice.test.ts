@@ -6,7 +6,13 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Scene } from '../../stage/scene.ts'
-import { eventually, get, putUntilAcknowledged, Running, runtimeCommand } from '../harness.ts'
+import {
+  eventually,
+  get,
+  putUntilAcknowledged,
+  Running,
+  runtimeCommand,
+} from '../../support/process/harness.ts'
 import { mountDisk } from '../machines/file-store.ts'
 
 const advice = suite('advice')

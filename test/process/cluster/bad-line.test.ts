@@ -5,8 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Scene } from '../../stage/scene.ts'
-import { eventually, Running } from '../harness.ts'
-import { createLab, type Lab, namespacesAllowed } from '../netns.ts'
+import { eventually, Running } from '../../support/process/harness.ts'
+import { createLab, type Lab, namespacesAllowed } from '../../support/process/netns.ts'
 
 const line = suite('a bad line')
 const scene = new Scene()

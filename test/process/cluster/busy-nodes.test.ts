@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
-import { startEmbedded } from '../embedded.ts'
-import { cleanUp, eventually, http, ROOT, raft } from '../harness.ts'
+import { startEmbedded } from '../../support/process/embedded.ts'
+import { cleanUp, eventually, http, ROOT, raft } from '../../support/process/harness.ts'
 
 const busy = suite('busy nodes')
 busy.after.each(cleanUp)

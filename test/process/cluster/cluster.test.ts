@@ -16,7 +16,7 @@ import {
   statusOf,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const cluster = suite('cluster of processes')
 cluster.after(cleanUp)

@@ -3,7 +3,6 @@
 /** All nodes killed with -9 at once under load, again and again: every acknowledged write is still there. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { rounds } from '../../support/short-run.ts'
 import {
   agreed,
   cleanUp,
@@ -13,7 +12,8 @@ import {
   put,
   QUICK_ELECTIONS,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { rounds } from '../../support/short-run.ts'
 
 /** An argument when the file is run by hand for longer. */
 const ROUNDS = Number(process.argv[2] ?? rounds('rounds', { short: 3, long: 20 }))

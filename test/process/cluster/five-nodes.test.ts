@@ -15,7 +15,7 @@ import {
   putUntilAcknowledged,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const ELECTION_MS = 2100
 const FLAGS = `--no-lan --no-local --max-voters 3 --replace-after 2s --heartbeat 700ms --election ${ELECTION_MS}`

@@ -14,7 +14,7 @@ import {
   putUntilAcknowledged,
   QUICK_ELECTIONS,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const forged = suite('forged frames')
 forged.after(cleanUp)

@@ -11,7 +11,7 @@ import {
   Running,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const idle = suite('idle')
 idle.after(cleanUp)

@@ -16,7 +16,7 @@ import {
   startCluster,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const leaving = suite('leaving')
 leaving.after(cleanUp)

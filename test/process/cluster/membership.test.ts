@@ -13,7 +13,14 @@ import { type Client, connect, RaftError } from '../../../client/node.ts'
 import type { NodeStatus } from '../../../node/service.ts'
 import type { Operation } from '../../sim/history.ts'
 import { checkLinearizable, explain } from '../../sim/linear/linearizable.ts'
-import { agreed, cleanUp, eventually, NodeProcess, raft, temporaryDirectory } from '../harness.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  NodeProcess,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 
 const membership = suite('a cluster that grows, loses members and shrinks')
 membership.after(cleanUp)

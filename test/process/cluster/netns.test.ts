@@ -12,8 +12,8 @@ import {
   NodeProcess,
   Running,
   temporaryDirectory,
-} from '../harness.ts'
-import { createLab, type Lab, namespacesAllowed } from '../netns.ts'
+} from '../../support/process/harness.ts'
+import { createLab, type Lab, namespacesAllowed } from '../../support/process/netns.ts'
 
 const HOSTS = 3
 const PORT = 7700

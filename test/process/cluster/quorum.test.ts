@@ -19,7 +19,7 @@ import {
   statusOf,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const lost = suite('a lost quorum')
 lost.after(cleanUp)

@@ -22,8 +22,8 @@ import {
   raft,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
-import { createLab, namespacesAllowed } from '../netns.ts'
+} from '../../support/process/harness.ts'
+import { createLab, namespacesAllowed } from '../../support/process/netns.ts'
 
 const ALONE = ['--expect', '1', '--dht', 'off', '--no-lan', '--no-local', ...QUICK_ELECTIONS]
 let topic = ''

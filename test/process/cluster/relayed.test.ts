@@ -7,8 +7,6 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { haveRelease } from '../../support/release.ts'
-import { clientOf, nodeOf, outputOf, type Version } from '../data/versions.ts'
 import {
   agreed,
   cleanUp,
@@ -16,7 +14,9 @@ import {
   leaderOf,
   NodeProcess,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { haveRelease } from '../../support/release.ts'
+import { clientOf, nodeOf, outputOf, type Version } from '../data/versions.ts'
 
 const withRelease = haveRelease('0.1.0') ? test : test.skip
 test.after(cleanUp)

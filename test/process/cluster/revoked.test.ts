@@ -19,7 +19,7 @@ import {
   statusOf,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const revoked = suite('revoked')
 // A node of a later test would find the clusters of earlier ones on their common topic.

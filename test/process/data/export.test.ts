@@ -12,7 +12,7 @@ import {
   NodeProcess,
   QUICK_ELECTIONS,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import { output, shell } from './shell.ts'
 
 const YEAR_MS = 365 * 86_400_000

@@ -6,7 +6,13 @@ import { gunzipSync } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { contentsOf } from '../../fixtures/v2/contents.ts'
-import { cleanUp, http, QUICK_ELECTIONS, ROOT, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  http,
+  QUICK_ELECTIONS,
+  ROOT,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { clientOf, nodeOf, outputOf } from './versions.ts'
 
 const FIXTURES = join(ROOT, 'test/fixtures/v2')

@@ -20,7 +20,7 @@ import {
   statusOf,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const identities = suite('identities')
 // A node of a later test would find the clusters of earlier ones on their common topic.

@@ -14,7 +14,7 @@ import {
   QUICK_ELECTIONS,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import { output, shell, startShell } from './shell.ts'
 
 const ALONE = ['--no-lan', '--dht', 'off', '--expect', '1', ...QUICK_ELECTIONS]

@@ -8,7 +8,6 @@ import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
 import { createNode } from '../../../node/node.ts'
 import { randomTopic } from '../../../options/topic.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import {
   CLI,
   cleanUp,
@@ -18,7 +17,8 @@ import {
   Running,
   statusOf,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
 
 const TOPIC = randomTopic()
 const WARNING = 'formed by version 0.1.0'

@@ -8,7 +8,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { haveRelease, RELEASES, type Release } from '../../support/release.ts'
 import {
   agreed,
   cleanUp,
@@ -21,7 +20,8 @@ import {
   putUntilAcknowledged,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { haveRelease, RELEASES, type Release } from '../../support/release.ts'
 import { clientOf, commandOf, nodeOf, outputOf, type Version } from './versions.ts'
 
 const mixed = suite('mixed versions')

@@ -19,6 +19,13 @@ import { connect } from '../../../client/node.ts'
 import { createNode } from '../../../node/node.ts'
 import { deriveTopic } from '../../../options/topic.ts'
 import {
+  cleanUp,
+  NodeProcess,
+  put,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
+import {
   filesIn,
   listAll,
   listedByPreview,
@@ -28,7 +35,6 @@ import {
   previewDirectory,
   refusal,
 } from '../../support/storage/preview.ts'
-import { cleanUp, NodeProcess, put, raft, temporaryDirectory } from '../harness.ts'
 
 const preview = suite('data of the preview')
 preview.after.each(cleanUp)

@@ -14,7 +14,6 @@ import {
   SUBPROTOCOL,
   writeRequest,
 } from '../../../protocol/protocol.ts'
-import { SESSION_KEY } from '../../support/session-key.ts'
 import {
   cleanUp,
   get,
@@ -25,7 +24,8 @@ import {
   raft,
   statusOf,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { SESSION_KEY } from '../../support/session-key.ts'
 
 const HEAP_MB = 75
 /** Each reply took 250 bytes of heap, so that these took all of it. */

@@ -26,7 +26,7 @@ import {
   statusOf,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const recover = suite('recover')
 recover.after(cleanUp)

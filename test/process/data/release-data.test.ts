@@ -8,7 +8,6 @@ import { crc32 } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { haveRelease, RELEASES, type Release } from '../../support/release.ts'
 import {
   cleanUp,
   eventually,
@@ -16,7 +15,8 @@ import {
   QUICK_ELECTIONS,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { haveRelease, RELEASES, type Release } from '../../support/release.ts'
 import { clientOf, commandOf, nodeOf, outputOf, type Version } from './versions.ts'
 
 const data = suite('data of several versions')

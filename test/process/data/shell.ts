@@ -1,5 +1,10 @@
 /** Runs commands of the product in a shell, for pipes, redirections and limits. */
-import { type Exit, Running, type RuntimeName, runtimeCommand } from '../harness.ts'
+import {
+  type Exit,
+  Running,
+  type RuntimeName,
+  runtimeCommand,
+} from '../../support/process/harness.ts'
 
 export interface ShellOptions {
   readonly cwd: string

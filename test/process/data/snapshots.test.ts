@@ -16,7 +16,7 @@ import {
   QUICK_ELECTIONS,
   statusOf,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const snapshots = suite('snapshots')
 snapshots.after(cleanUp)

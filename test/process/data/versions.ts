@@ -2,8 +2,14 @@
 import * as assert from 'uvu/assert'
 import * as presentLibrary from '../../../client/node.ts'
 import { patience } from '../../support/patience.ts'
+import {
+  CLI,
+  DEADLINE_MS,
+  type NodeOptions,
+  NodeProcess,
+  Running,
+} from '../../support/process/harness.ts'
 import { importRelease, type Release, releaseCli } from '../../support/release.ts'
-import { CLI, DEADLINE_MS, type NodeOptions, NodeProcess, Running } from '../harness.ts'
 
 export type Version = Release | 'present'
 

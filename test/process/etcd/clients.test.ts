@@ -18,7 +18,7 @@ import {
   raft,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import {
   areInstalled,
   fileWith,

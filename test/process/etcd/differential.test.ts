@@ -12,7 +12,7 @@ import type { KvRequest, Span } from '../../../protocol/etcd/messages.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../support/etcd-requests.ts'
 import type { Message } from '../../support/grpc.ts'
-import { cleanUp, raft } from '../harness.ts'
+import { cleanUp, raft } from '../../support/process/harness.ts'
 import { CHOSEN_BY_SERVER, Judged } from './judged.ts'
 import { areInstalled, leading, startEndpoints, startEtcd } from './programs.ts'
 

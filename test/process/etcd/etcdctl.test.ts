@@ -22,7 +22,7 @@ import {
   Running,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import {
   areInstalled,
   fileWith,

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
-import { cleanUp, eventually, Running, temporaryDirectory } from '../harness.ts'
+import { cleanUp, eventually, Running, temporaryDirectory } from '../../support/process/harness.ts'
 import {
   areInstalled,
   fileWith,

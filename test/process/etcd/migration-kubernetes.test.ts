@@ -16,7 +16,7 @@ import {
   Running,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import {
   areInstalled,
   fileWith,

@@ -11,7 +11,13 @@ import * as assert from 'uvu/assert'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../protocol/protocol.ts'
 import { GrpcClient, type Message } from '../../support/grpc.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
-import { cleanUp, eventually, NodeProcess, raft, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  eventually,
+  NodeProcess,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { areInstalled, fileWith, freePort, startEtcd } from './programs.ts'
 
 const judge = suite('snapshot from-etcd')

@@ -24,7 +24,7 @@ import {
   statusOf,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const b = (text: string): Buffer => Buffer.from(text)
 const under = (prefix: string) => ({ key: b(`${prefix}/`), range_end: b(`${prefix}0`) })

@@ -17,7 +17,7 @@ import {
   Running,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import {
   areInstalled,
   fileWith,

@@ -15,7 +15,7 @@ import {
   raft,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import { areInstalled, freePort, leading, startEndpoints, succeed } from './programs.ts'
 
 /** The least that later versions of Patroni accept. */

@@ -21,7 +21,7 @@ import {
   type NodeProcess,
   type RuntimeName,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import { tlsFlags } from './programs.ts'
 
 const HEALTH = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n'

@@ -12,7 +12,7 @@ import {
   NodeProcess,
   Running,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 /** False after printing the reason for a skip. */
 export function areInstalled(...programs: readonly string[]): boolean {

@@ -3,7 +3,14 @@
 /** Two Vault servers in HA mode keep their data and their lock in three nodes. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, http, Running, raft, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  eventually,
+  http,
+  Running,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { areInstalled, fileWith, freePort, leading, startEndpoints } from './programs.ts'
 
 const judge = suite('Vault')

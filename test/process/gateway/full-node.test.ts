@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/node.ts'
 import { patience } from '../../support/patience.ts'
-import { cleanUp, NodeProcess, raft, temporaryDirectory } from '../harness.ts'
+import { cleanUp, NodeProcess, raft, temporaryDirectory } from '../../support/process/harness.ts'
 
 const CLIENTS_MAX = 2
 const ADMIN_RESERVE = 16

@@ -25,7 +25,7 @@ import {
   raft,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const PROGRAMS = join(ROOT, 'test/fixtures/http-clients')
 

@@ -16,7 +16,7 @@ import {
   putUntilAcknowledged,
   QUICK_ELECTIONS,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import { floodWithReads } from './unread-flood.ts'
 
 const reads = suite('large reads')

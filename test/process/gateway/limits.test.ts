@@ -12,8 +12,14 @@ import type { Client, RaftError } from '../../../client/client.ts'
 import { ByteWriter } from '../../../protocol/bytes.ts'
 import { encodeCommand, encodeMultiKeyOperation, writeRequest } from '../../../protocol/protocol.ts'
 import { bytes, http, TestClient } from '../../support/gateway-lab.ts'
+import {
+  cleanUp,
+  LIBRARY,
+  NodeProcess,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { SESSION_KEY } from '../../support/session-key.ts'
-import { cleanUp, LIBRARY, NodeProcess, raft, temporaryDirectory } from '../harness.ts'
 
 const MIB = 1024 * 1024
 const NESTED = '['.repeat(MIB - 8) + ']'.repeat(MIB - 8)

@@ -10,7 +10,6 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
-import { read } from '../../tidy/source.ts'
 import {
   agreed,
   cleanUp,
@@ -24,7 +23,8 @@ import {
   Running,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { read } from '../../tidy/source.ts'
 
 const page = read('docs/operating/metrics.md')
 const alerts = read('docs/metrics/alerts.yml')

@@ -20,7 +20,7 @@ import {
   raft,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import {
   type Call,
   eventsThrough,

@@ -7,7 +7,12 @@ import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { type IncomingHttpHeaders, request } from 'node:http'
 import { join } from 'node:path'
 import { WebSocket } from 'ws'
-import { DEADLINE_MS, eventually, Running, temporaryDirectory } from '../harness.ts'
+import {
+  DEADLINE_MS,
+  eventually,
+  Running,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 
 /** Debian keeps it where only root looks. */
 const PATH = `${process.env.PATH}:/usr/sbin:/usr/local/sbin`

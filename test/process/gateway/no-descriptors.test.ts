@@ -11,7 +11,7 @@ import {
   NodeProcess,
   putUntilAcknowledged,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 /** Discovery looks at the addresses of the machine every 5 s. */
 const WITHOUT_MS = 12_000

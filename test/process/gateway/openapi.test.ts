@@ -15,7 +15,7 @@ import {
   raft,
   startCluster,
   TOPIC,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const openapi = suite('openapi')
 openapi.after(cleanUp)

@@ -15,7 +15,7 @@ import {
   ROOT,
   Running,
   startCluster,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const DESCRIPTORS = 4096
 const CONNECTIONS = 10_000

@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/node.ts'
 import { OPERATIONS } from '../../../protocol/kv/operation-table.ts'
 import { DescribedNode, STORE_OPERATIONS } from '../../support/described-node.ts'
-import { agreed, cleanUp, NodeProcess, raft, TOPIC } from '../harness.ts'
+import { agreed, cleanUp, NodeProcess, raft, TOPIC } from '../../support/process/harness.ts'
 
 const store = suite('store')
 

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import WebSocket from 'ws'
 import { ByteWriter } from '../../../protocol/bytes.ts'
 import { encodeKvQuery, SUBPROTOCOL, writeRequest } from '../../../protocol/protocol.ts'
-import { type NodeProcess, putUntilAcknowledged } from '../harness.ts'
+import { type NodeProcess, putUntilAcknowledged } from '../../support/process/harness.ts'
 
 const READS = 1500
 const CLIENTS = 4

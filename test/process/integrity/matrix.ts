@@ -13,7 +13,6 @@ import { Dice } from '../../../node/testing/dice.ts'
 import { GrpcClient } from '../../support/grpc.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import { patience } from '../../support/patience.ts'
-import { rounds } from '../../support/short-run.ts'
 import {
   cleanUp,
   DEADLINE_MS,
@@ -26,7 +25,8 @@ import {
   startCluster,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { rounds } from '../../support/short-run.ts'
 import { addUser, asAdmin, type Credentials, endpointOf } from '../objects/s3-cluster.ts'
 import { DELIVERIES, type Delivery, relayTo } from './delivery.ts'
 import { HttpClient } from './http.ts'

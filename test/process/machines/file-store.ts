@@ -7,7 +7,13 @@ import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:ht
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { type Client, connect } from '../../../client/node.ts'
-import { CLI, eventually, Running, type RuntimeName, runtimeCommand } from '../harness.ts'
+import {
+  CLI,
+  eventually,
+  Running,
+  type RuntimeName,
+  runtimeCommand,
+} from '../../support/process/harness.ts'
 
 export interface StoreOptions {
   /** Machines with the same folder find each other. */

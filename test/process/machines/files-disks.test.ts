@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { patience } from '../../support/patience.ts'
-import { cleanUp, eventually, raft, temporaryDirectory } from '../harness.ts'
+import { cleanUp, eventually, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { hashOf, mountDisk, STORE_FOLDER, StoreMachine } from './file-store.ts'
 
 const MB = 1_000_000

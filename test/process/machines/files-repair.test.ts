@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, temporaryDirectory } from '../harness.ts'
+import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
 import { STORE_FOLDER } from './file-store.ts'
 
 const repair = suite('the repair of a file store')

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { appendFileSync, chmodSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { cleanUp, eventually, raft, temporaryDirectory } from '../harness.ts'
+import { cleanUp, eventually, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { hashOf, mountDisk, type StoreMachine } from './file-store.ts'
 import { Files, runTrial, type Trial } from './files-trial.ts'
 

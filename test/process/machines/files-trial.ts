@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { eventually, type RuntimeName } from '../harness.ts'
+import { eventually, type RuntimeName } from '../../support/process/harness.ts'
 import { hashOf, StoreMachine } from './file-store.ts'
 
 export interface Trial {

@@ -5,8 +5,8 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { cleanUp, eventually, Running, temporaryDirectory } from '../../support/process/harness.ts'
 import { haveRelease, releaseExample } from '../../support/release.ts'
-import { cleanUp, eventually, Running, temporaryDirectory } from '../harness.ts'
 import { hashOf, STORE_FOLDER, StoreMachine } from './file-store.ts'
 
 const upgrade = suite('the upgrade of a file store')

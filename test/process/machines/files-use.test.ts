@@ -9,7 +9,7 @@ import { request } from 'node:http'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, Running, temporaryDirectory } from '../harness.ts'
+import { cleanUp, Running, temporaryDirectory } from '../../support/process/harness.ts'
 import { filesCommand, hashOf, StoreMachine } from './file-store.ts'
 
 const CHUNK_BYTES = 1000

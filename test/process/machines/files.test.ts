@@ -6,7 +6,13 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { patience } from '../../support/patience.ts'
-import { cleanUp, ROOT, Running, type RuntimeName, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  ROOT,
+  Running,
+  type RuntimeName,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { filesCommand, type StoreMachine } from './file-store.ts'
 import { runTrial } from './files-trial.ts'
 

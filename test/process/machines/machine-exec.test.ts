@@ -25,7 +25,7 @@ import {
   Running,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const test = suite('--machine-exec')
 const programs: Program[] = []

@@ -12,7 +12,7 @@ import {
   NodeProcess,
   ROOT,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const HOSTS = [
   { runtime: 'node', NODE_ENV: 'production', TZ: 'Asia/Kolkata', LC_ALL: 'sv_SE.UTF-8' },

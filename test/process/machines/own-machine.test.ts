@@ -16,7 +16,7 @@ import {
   raft,
   startCluster,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const own = suite('a state machine on the command line')
 own.after(cleanUp)

@@ -11,8 +11,8 @@ import {
   put,
   putUntilAcknowledged,
   type RuntimeName,
-} from '../harness.ts'
-import type { NatHost } from '../nat-lab.ts'
+} from '../../support/process/harness.ts'
+import type { NatHost } from '../../support/process/nat-lab.ts'
 
 /** Between requests during waits that take seconds. */
 const PAUSE_MS = 250

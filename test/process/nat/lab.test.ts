@@ -2,8 +2,14 @@
 /** The lab's routers behave as their kinds say. Otherwise the tests that use it would prove nothing. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, http } from '../harness.ts'
-import { createNatLab, LAB_PORT, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
+import { cleanUp, eventually, http } from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  LAB_PORT,
+  type NatHost,
+  type NatLab,
+  natLabAllowed,
+} from '../../support/process/nat-lab.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
 let lab: NatLab | undefined

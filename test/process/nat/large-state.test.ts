@@ -13,8 +13,13 @@ import {
   leaderOf,
   putUntilAcknowledged,
   runtimeCommand,
-} from '../harness.ts'
-import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
+} from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  type NatHost,
+  type NatLab,
+  natLabAllowed,
+} from '../../support/process/nat-lab.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
 /** More than the 16 MiB of log that stay behind a snapshot: the new members need the snapshot. */

@@ -3,9 +3,14 @@
 /** Homes with other runtimes, with 0.1.0, and with a DHT that is too small to tell the kind of a router. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { agreed, cleanUp, get, type NodeProcess } from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  type NatHost,
+  type NatLab,
+  natLabAllowed,
+} from '../../support/process/nat-lab.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
-import { agreed, cleanUp, get, type NodeProcess } from '../harness.ts'
-import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
 import { formCluster, hasCarriers } from './homes.ts'
 
 const isAllowed = natLabAllowed()

@@ -19,8 +19,13 @@ import {
   runtimeCommand,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
-import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
+} from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  type NatHost,
+  type NatLab,
+  natLabAllowed,
+} from '../../support/process/nat-lab.ts'
 import { formCluster, hasCarriers, Writer } from './homes.ts'
 import { shareFile, withS3 } from './shared-file.ts'
 

@@ -3,8 +3,19 @@
 /** An open server, and two homes whose routers randomise ports: the homes are linked through the server. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, DEADLINE_MS, type NodeProcess, runtimeCommand, TOPIC } from '../harness.ts'
-import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
+import {
+  cleanUp,
+  DEADLINE_MS,
+  type NodeProcess,
+  runtimeCommand,
+  TOPIC,
+} from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  type NatHost,
+  type NatLab,
+  natLabAllowed,
+} from '../../support/process/nat-lab.ts'
 import { formCluster, hasCarriers, Writer } from './homes.ts'
 import { shareFile, withS3 } from './shared-file.ts'
 

@@ -10,8 +10,8 @@ import {
   type NodeOptions,
   type NodeProcess,
   temporaryDirectory,
-} from '../harness.ts'
-import type { NatMachine } from '../nat-lab.ts'
+} from '../../support/process/harness.ts'
+import type { NatMachine } from '../../support/process/nat-lab.ts'
 import { addUser, asAdmin, chunkFilesOf, type RawRequest, raw } from '../objects/s3-cluster.ts'
 
 const CHUNKS = 3

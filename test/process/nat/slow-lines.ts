@@ -4,8 +4,8 @@
  */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { eventually, ROOT, Running } from '../harness.ts'
-import type { NatLab } from '../nat-lab.ts'
+import { eventually, ROOT, Running } from '../../support/process/harness.ts'
+import type { NatLab } from '../../support/process/nat-lab.ts'
 
 export interface LineQuality {
   /** Between two hosts. */

@@ -3,8 +3,8 @@
  *
  *   npm run soak:nat -- [RUNS] [KIND,KIND,KIND]...
  */
-import { cleanUp } from '../harness.ts'
-import { createNatLab, type NatKind, natLabAllowed } from '../nat-lab.ts'
+import { cleanUp } from '../../support/process/harness.ts'
+import { createNatLab, type NatKind, natLabAllowed } from '../../support/process/nat-lab.ts'
 import { formCluster } from './homes.ts'
 
 const MEDIAN_MS_MAX = 10_000

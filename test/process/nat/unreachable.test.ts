@@ -13,8 +13,14 @@ import {
   type NodeProcess,
   putUntilAcknowledged,
   runtimeCommand,
-} from '../harness.ts'
-import { createNatLab, LAB_PORT, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
+} from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  LAB_PORT,
+  type NatHost,
+  type NatLab,
+  natLabAllowed,
+} from '../../support/process/nat-lab.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
 const REMEDY = new RegExp(

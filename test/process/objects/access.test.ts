@@ -7,7 +7,7 @@ import { askFiles } from '../../../client/file-requests.ts'
 import { connect } from '../../../client/node.ts'
 import { REQUEST_FIELDS } from '../../../objects/native/file-session.ts'
 import { ROUTES } from '../../../objects/s3/routes.ts'
-import { cleanUp, eventually, http, type NodeProcess } from '../harness.ts'
+import { cleanUp, eventually, http, type NodeProcess } from '../../support/process/harness.ts'
 import {
   addUser,
   asAdmin,

@@ -5,7 +5,7 @@ import { Readable } from 'node:stream'
 import { ChecksumAlgorithm, type ListObjectsV2Output, type S3 } from '@aws-sdk/client-s3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, list } from '../harness.ts'
+import { cleanUp, eventually, list } from '../../support/process/harness.ts'
 import { chunkFilesOf, raw, sdkClient, startS3Cluster } from './s3-cluster.ts'
 
 const api = suite('the S3 API')

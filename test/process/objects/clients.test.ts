@@ -13,8 +13,14 @@ import type { S3 } from '@aws-sdk/client-s3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
+import {
+  cleanUp,
+  DEADLINE_MS,
+  eventually,
+  Running,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { areInstalled, fileWith, leading } from '../etcd/programs.ts'
-import { cleanUp, DEADLINE_MS, eventually, Running, temporaryDirectory } from '../harness.ts'
 import { type FailoverRelay, openFailoverRelay } from './failover-relay.ts'
 import { sdkClient, startS3Cluster } from './s3-cluster.ts'
 

@@ -9,7 +9,6 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
-import { onTerminal } from '../cli/terminal.ts'
 import {
   agreed,
   cleanUp,
@@ -19,7 +18,8 @@ import {
   runtimeCommand,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { onTerminal } from '../cli/terminal.ts'
 import { asAdmin, chunkFilesOf, raw, sdkClient, startS3Cluster } from './s3-cluster.ts'
 
 const MIB = 1024 * 1024

@@ -1,8 +1,8 @@
 /** One S3 endpoint for a cluster, as a load balancer gives it, which kills the leader in the middle of a client's upload. */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import type { NodeProcess } from '../../support/process/harness.ts'
 import { leading } from '../etcd/programs.ts'
-import type { NodeProcess } from '../harness.ts'
 import { endpointOf } from './s3-cluster.ts'
 
 export interface FailoverRelay {

@@ -17,7 +17,7 @@ import {
   type NodeProcess,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import { mountDisk } from '../machines/file-store.ts'
 import { flipBit, readIfPresent } from './chunk-damage.ts'
 import {

@@ -9,8 +9,13 @@ import aws4 from 'aws4'
 import { askFiles } from '../../../client/file-requests.ts'
 import { type Client, connect } from '../../../client/node.ts'
 import { AUTHORITY } from '../../support/network/certificate.ts'
+import {
+  type NodeOptions,
+  NodeProcess,
+  TOPIC,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { freePort, leading } from '../etcd/programs.ts'
-import { type NodeOptions, NodeProcess, TOPIC, temporaryDirectory } from '../harness.ts'
 
 process.env.AWS_EC2_METADATA_DISABLED = 'true'
 

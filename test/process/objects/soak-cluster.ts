@@ -6,8 +6,8 @@ import { execFileSync } from 'node:child_process'
 import { appendFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Client, connect } from '../../../client/node.ts'
-import { eventually, NodeProcess, temporaryDirectory } from '../harness.ts'
-import { createLab, type Lab } from '../netns.ts'
+import { eventually, NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
+import { createLab, type Lab } from '../../support/process/netns.ts'
 import { Disk } from './soak-disk.ts'
 
 const MACHINES = 5

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, mkdirSync, rmSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
-import { temporaryDirectory } from '../harness.ts'
+import { temporaryDirectory } from '../../support/process/harness.ts'
 
 /**
  * Calls EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, as xfstests does to imitate a power cut. It refuses a folder that is not a mount point,

@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { BaselineConnection } from '../../../bench/baseline/client.ts'
 import { start } from '../../../bench/contenders.ts'
 import { wrkVersion } from '../../../bench/wrk.ts'
-import { cleanUp, ROOT, Running, temporaryDirectory } from '../harness.ts'
+import { cleanUp, ROOT, Running, temporaryDirectory } from '../../support/process/harness.ts'
 
 const bench = suite('bench')
 const hasWrk = wrkVersion() !== null

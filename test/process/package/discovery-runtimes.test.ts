@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Finder, freeUdpPort } from '../../support/network/discovery-orders.ts'
-import { cleanUp, type RuntimeName } from '../harness.ts'
+import { cleanUp, type RuntimeName } from '../../support/process/harness.ts'
 
 const RUNTIMES: readonly RuntimeName[] = ['node', 'bun', 'deno']
 

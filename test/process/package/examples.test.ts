@@ -5,7 +5,15 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { agreed, cleanUp, eventually, ROOT, Running, raft, startCluster } from '../harness.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  ROOT,
+  Running,
+  raft,
+  startCluster,
+} from '../../support/process/harness.ts'
 
 const test = suite('examples')
 test.after(cleanUp)

@@ -18,9 +18,9 @@ import {
   Running,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
-import { PACKAGE, succeed } from '../installed.ts'
-import { createLab, namespacesAllowed } from '../netns.ts'
+} from '../../support/process/harness.ts'
+import { PACKAGE, succeed } from '../../support/process/installed.ts'
+import { createLab, namespacesAllowed } from '../../support/process/netns.ts'
 
 const SERVER = join(PACKAGE, 'dist/node/node.js')
 const folder = temporaryDirectory()

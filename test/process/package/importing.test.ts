@@ -7,8 +7,14 @@ import { type BuildOptions, build } from 'esbuild'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomTopic } from '../../../protocol/secure/topic.ts'
-import { cleanUp, NodeProcess, ROOT, raft, temporaryDirectory } from '../harness.ts'
-import { install, registryAnswers, succeed } from '../installed.ts'
+import {
+  cleanUp,
+  NodeProcess,
+  ROOT,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
+import { install, registryAnswers, succeed } from '../../support/process/installed.ts'
 
 const TOOLS = ['jest@30.5.2', 'typescript@5.9.3', '@types/node@20.19.43', 'keyv@5.6.0']
 const ENTRIES = ['', '/client', '/cron', '/keyv', '/unstorage', '/chunks', '/testing']

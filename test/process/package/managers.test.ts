@@ -18,7 +18,7 @@ import {
   ROOT,
   Running,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import {
   NPM_QUIETLY,
   npm,
@@ -27,7 +27,7 @@ import {
   REGISTRY_TRUST,
   registryAnswers,
   succeed,
-} from '../installed.ts'
+} from '../../support/process/installed.ts'
 
 const TOOLS = ['pnpm@12.30.1', 'yarn@1.22.22', '@yarnpkg/cli-dist@4.19.0']
 /** Stands for a later release of dht-rpc, which Yarn would give to hyperdht. */

@@ -23,8 +23,8 @@ import {
   raft,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
-import { install } from '../installed.ts'
+} from '../../support/process/harness.ts'
+import { install } from '../../support/process/installed.ts'
 
 const BROWSERS = ['chromium', 'chromium-browser', 'google-chrome']
 const browser = BROWSERS.find((name) => spawnSync(name, ['--version']).status === 0)

@@ -20,8 +20,8 @@ import {
   Running,
   statusOf,
   temporaryDirectory,
-} from '../harness.ts'
-import { REGISTRY_TRUST } from '../installed.ts'
+} from '../../support/process/harness.ts'
+import { REGISTRY_TRUST } from '../../support/process/installed.ts'
 
 /** This file is part of it. */
 const TEST_COMMAND = 'npm ci && npm test'

@@ -15,7 +15,7 @@ import {
   raft,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const RUNTIMES: readonly RuntimeName[] = ['node', 'bun', 'deno']
 

@@ -15,7 +15,7 @@ import {
   QUICK_ELECTIONS,
   raft,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import { mayHideProc } from './macos.ts'
 
 const ARGS = ['--dht', 'off', ...QUICK_ELECTIONS]

@@ -15,8 +15,6 @@ import { directoryAt } from '../../../directory/directory.ts'
 import { acquireLock } from '../../../directory/lock.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../support/network/certificate.ts'
-import { haveRelease } from '../../support/release.ts'
-import { nodeOf, type Version } from '../data/versions.ts'
 import {
   cleanUp,
   eventually,
@@ -29,7 +27,9 @@ import {
   runtimeCommand,
   TOPIC,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { haveRelease } from '../../support/release.ts'
+import { nodeOf, type Version } from '../data/versions.ts'
 import { mayHideProc, WITHOUT_PROC } from './macos.ts'
 
 type Env = NodeJS.ProcessEnv

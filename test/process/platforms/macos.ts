@@ -1,7 +1,7 @@
 /** What Linux can imitate of macOS: there is no /proc, and a full backlog refuses connections. */
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
-import { ROOT } from '../harness.ts'
+import { ROOT } from '../../support/process/harness.ts'
 
 /** Put before a command. It keeps the process id. */
 export const WITHOUT_PROC = [

@@ -13,8 +13,8 @@ import {
   Running,
   runtimeCommand,
   temporaryDirectory,
-} from '../harness.ts'
-import { createLab, type Lab, namespacesAllowed } from '../netns.ts'
+} from '../../support/process/harness.ts'
+import { createLab, type Lab, namespacesAllowed } from '../../support/process/netns.ts'
 
 /** No list of names knows it. */
 const BRIDGE = 'guests0'

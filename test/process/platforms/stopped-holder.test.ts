@@ -6,9 +6,14 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import {
+  cleanUp,
+  eventually,
+  type NodeProcess,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { haveRelease } from '../../support/release.ts'
 import { nodeOf, type Version } from '../data/versions.ts'
-import { cleanUp, eventually, type NodeProcess, temporaryDirectory } from '../harness.ts'
 import { MACOS_ERRORS, mayHideProc, WITHOUT_PROC } from './macos.ts'
 
 /** As commands do that look for the node: each connection stays in the queue. */

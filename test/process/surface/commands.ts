@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { eventually, leaderOf, temporaryDirectory } from '../harness.ts'
+import { eventually, leaderOf, temporaryDirectory } from '../../support/process/harness.ts'
 import { ask, cluster, dataOf, hasFields, type Part, run, runJson, start } from './product.ts'
 
 export const COMMANDS: Part = {

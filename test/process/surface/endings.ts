@@ -2,7 +2,6 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { onTerminal } from '../cli/terminal.ts'
 import {
   agreed,
   eventually,
@@ -11,7 +10,8 @@ import {
   leaderOf,
   type NodeProcess,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
+import { onTerminal } from '../cli/terminal.ts'
 import {
   ask,
   bearer,

@@ -12,7 +12,7 @@ import {
   put,
   putUntilAcknowledged,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 import {
   ask,
   cluster,

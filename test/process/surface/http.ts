@@ -1,7 +1,7 @@
 /** HTTP, through a follower. The requests that change members are in endings.ts. */
 import { request } from 'node:http'
 import * as assert from 'uvu/assert'
-import { eventually } from '../harness.ts'
+import { eventually } from '../../support/process/harness.ts'
 import { ask, askJson, bearer, cluster, hasFields, type Part, refused } from './product.ts'
 
 const STATUS_FIELDS = `version clusterId topic nodeId memberId name runtime role term leaderId

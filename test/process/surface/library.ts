@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { Running, temporaryDirectory } from '../harness.ts'
+import { Running, temporaryDirectory } from '../../support/process/harness.ts'
 import { cluster, folder, type Part, run } from './product.ts'
 
 /** Runs the module in the folder of the package, and returns the lines that it prints. */

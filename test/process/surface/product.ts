@@ -10,7 +10,7 @@ import {
   NodeProcess,
   Running,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 /** Tests by name, in the order in which they run. */
 export type Part = Readonly<Record<string, () => Promise<void>>>

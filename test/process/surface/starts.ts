@@ -2,7 +2,7 @@
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { CLI, leaderOf, Running, temporaryDirectory } from '../harness.ts'
+import { CLI, leaderOf, Running, temporaryDirectory } from '../../support/process/harness.ts'
 import {
   ask,
   cluster,

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import * as assert from 'uvu/assert'
 import { axeFindings, browserSuite, openPage } from '../../support/browser.ts'
 import { shows } from '../../support/dashboard.ts'
-import { cleanUp, eventually, http, type NodeProcess, raft } from '../harness.ts'
+import { cleanUp, eventually, http, type NodeProcess, raft } from '../../support/process/harness.ts'
 import { raw, startS3Cluster } from '../objects/s3-cluster.ts'
 
 const HOSTILE = '<script>document.title = "stored page"</script>'

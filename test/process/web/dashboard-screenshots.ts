@@ -10,7 +10,7 @@ import type { Page } from 'playwright-core'
 import { type Client, connect } from '../../../client/node.ts'
 import { closeBrowser, openPage } from '../../support/browser.ts'
 import { shows, startNamed } from '../../support/dashboard.ts'
-import { cleanUp, leaderOf, ROOT } from '../harness.ts'
+import { cleanUp, leaderOf, ROOT } from '../../support/process/harness.ts'
 
 /** Fills the charts. */
 const LOAD_MS = 30_000

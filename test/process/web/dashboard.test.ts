@@ -21,7 +21,7 @@ import {
   leaderOf,
   NodeProcess,
   temporaryDirectory,
-} from '../harness.ts'
+} from '../../support/process/harness.ts'
 
 const HOSTILE = '<img src=x onerror=alert(1)>'
 

@@ -13,7 +13,7 @@ import { Playback } from '../../../node/testing/scenario/playback.ts'
 import { formatScenario, parseScenario } from '../../../node/testing/scenario/scenario.ts'
 import { STORIES } from '../../../node/testing/scenario/stories.ts'
 import { axeFindings, browserSuite, type OpenPage, openPage } from '../../support/browser.ts'
-import { cleanUp, ROOT, raft } from '../harness.ts'
+import { cleanUp, ROOT, raft } from '../../support/process/harness.ts'
 
 const PAGE = pathToFileURL(join(ROOT, 'dist/web/simulator.html')).href
 const EVERY_FAULT =

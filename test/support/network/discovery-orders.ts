@@ -7,7 +7,7 @@ import type { Endpoint } from '../../../discovery/addresses.ts'
 import type { DiscoverOptions } from '../../../discovery/all.ts'
 import type { DhtOptions } from '../../../discovery/dht.ts'
 import type { Announcement, Hint } from '../../../discovery/discovery.ts'
-import { type Exit, eventually, ROOT, Running, type RuntimeName } from '../../process/harness.ts'
+import { type Exit, eventually, ROOT, Running, type RuntimeName } from '../process/harness.ts'
 
 export type Kind =
   | { readonly kind: 'dht'; readonly options: DhtOptions }

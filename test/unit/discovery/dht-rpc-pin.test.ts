@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { loadHyperDht } from '../../../discovery/dht-nodes.ts'
-import { ROOT } from '../../process/harness.ts'
+import { ROOT } from '../../support/process/harness.ts'
 
 const require = createRequire(join(ROOT, 'package.json'))
 const pin = suite('the pin of dht-rpc')

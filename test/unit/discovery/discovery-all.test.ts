@@ -18,7 +18,7 @@ import type {
 } from '../../../discovery/discovery.ts'
 import { Pace } from '../../../discovery/pace.ts'
 import { createSeedsDiscovery } from '../../../discovery/seeds.ts'
-import { eventually } from '../../process/harness.ts'
+import { eventually } from '../../support/process/harness.ts'
 
 const self: Announcement = {
   discoveryKey: new Uint8Array(32),

@@ -17,7 +17,7 @@ import { type DhtNodes, loadHyperDht, openDhtNodes } from '../../../discovery/dh
 import { announcedEndpoints } from '../../../discovery/dht-record.ts'
 import { encodeIntroduction, parseIntroduction } from '../../../discovery/dht-swarm.ts'
 import type { Announcement, Hint } from '../../../discovery/discovery.ts'
-import { eventually } from '../../process/harness.ts'
+import { eventually } from '../../support/process/harness.ts'
 
 const LOOPBACK = '127.0.0.1'
 const discoveryKey = crypto.randomBytes(32) as Uint8Array

@@ -27,7 +27,7 @@ import {
   LocalDiscovery,
   parseLiveRecord,
 } from '../../../discovery/local.ts'
-import { eventually } from '../../process/harness.ts'
+import { eventually } from '../../support/process/harness.ts'
 
 const discoveryKey = crypto.randomBytes(32) as Uint8Array
 const service = serviceNameOf(discoveryKey)

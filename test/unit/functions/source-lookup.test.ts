@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SourceLookup } from '../../../functions/worker/source-lookup.ts'
+import { SourceLookup } from '../../../functions/built-in/source-lookup.ts'
 
 const lookup = suite('source lookup')
 

@@ -8,7 +8,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { acquireLock, isLocked } from '../../../../directory/lock.ts'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
-import { eventually } from '../../../process/harness.ts'
+import { eventually } from '../../../support/process/harness.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 /** As on macOS, the kernel lists no sockets. */

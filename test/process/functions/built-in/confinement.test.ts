@@ -1,0 +1,155 @@
+// timeout: 120 s
+/** A function writes no file, by any route to any built-in module, and keeps what needs none. */
+import { spawnSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import Module, { builtinModules, isBuiltin } from 'node:module'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { BUILT_INS } from '../../../../functions/built-in/built-ins.ts'
+import { fileStatementIn } from '../../../../functions/built-in/sql-files.ts'
+import { TYPESCRIPT } from '../../../runner/run-file.ts'
+import {
+  cleanUp,
+  ROOT,
+  type RuntimeName,
+  temporaryDirectory,
+} from '../../../support/process/harness.ts'
+import { FunctionNode } from '../function-node.ts'
+
+/** Each is an expression that loads the module `name`. */
+const ROUTES = [
+  'await import(name)',
+  '(await import(name)).default',
+  'require(name)',
+  "(await import('node:module')).createRequire('file:///a.js')(name)",
+  'process.getBuiltinModule(name)',
+  `(await import('data:text/javascript,export * from "' + name + '"'))`,
+]
+const EVALUATE = `export default {
+  async fetch(request) {
+    const run = new (async () => {}).constructor(await request.text())
+    return new Response(await run().then(String, (error) => error.code ?? error.message))
+  },
+}`
+const DENIED = 'ERR_ACCESS_DENIED'
+
+const confined = suite('confinement of functions')
+let host: FunctionNode
+let folder: string
+
+async function start(runtime: RuntimeName): Promise<void> {
+  host = await new FunctionNode({ runtime }).ready()
+  await host.deploy('evaluate', EVALUATE)
+  folder = temporaryDirectory()
+}
+
+/** Runs the body of an async function inside the deployed function. `file` is a path that must not come to exist. */
+async function evaluate(code: string): Promise<string> {
+  const body = `const file = ${JSON.stringify(join(folder, 'file'))}; ${code}`
+  const answer = await (await fetch(`${host.url}/fn/evaluate/`, { method: 'POST', body })).text()
+  assert.equal(readdirSync(folder), [], code)
+  return answer
+}
+
+confined.before(() => start('node'))
+confined.after(async () => {
+  await host.stop()
+  await cleanUp()
+})
+
+confined('every module of the list that this Node has is loaded', async () => {
+  const names = [...BUILT_INS].map((name) => `node:${name}`).filter((name) => isBuiltin(name))
+  // Node refuses the last two under its permissions, and `domain` would change the process.
+  const usable = names.filter((name) => !/domain|trace_events|inspector/.test(name))
+  const code = `for (const name of ${JSON.stringify(usable)}) await import(name); return 'loaded'`
+  assert.is(await evaluate(code), 'loaded')
+  const unlisted = builtinModules.filter((name) => !BUILT_INS.has(name.replace(/^node:/, '')))
+  if (!('registerHooks' in Module)) assert.equal(unlisted, [])
+  for (const name of unlisted) assert.is(await evaluate(`await import('${name}')`), DENIED)
+})
+
+confined('a module outside the list is refused on every route', () => {
+  const routes = 'registerHooks' in Module ? ROUTES : ['process.getBuiltinModule(name)']
+  const program = `
+    const { allowBuiltIns } = await import(${JSON.stringify(join(ROOT, 'functions/built-in/built-ins.ts'))})
+    const require = (await import('node:module')).createRequire('file:///a.js')
+    allowBuiltIns(new Set(['module', 'os']))
+    for (const name of ['node:os', 'node:dgram']) for (const load of [${routes.map((route) => `async () => ${route}`)}])
+      console.log(await load().then(() => 'loaded', (error) => error.code))`
+  const args = ['--import', TYPESCRIPT, '--input-type=module', '-e', program]
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  const expected = ['loaded', DENIED].flatMap((outcome) => routes.map(() => outcome))
+  assert.equal(stdout.trim().split('\n'), expected, stderr)
+})
+
+confined('traces, dumps of V8 and Unix sockets are refused', async () => {
+  for (const code of [
+    "require('trace_events').createTracing({ categories: ['node'] })",
+    "(await import('node:v8')).setFlagsFromString('--trace-turbo-path=' + file)",
+    "require('v8').setHeapSnapshotNearHeapLimit(1)",
+    "require('net').createServer().listen(file)",
+    "require('http').createServer().listen({ path: file })",
+  ]) {
+    assert.is(await evaluate(code), DENIED, code)
+  }
+  const harmless = `require('v8').setFlagsFromString('--stack-trace-limit=20')
+    const server = require('net').createServer().listen('0', '127.0.0.1')
+    await require('events').once(server, 'listening')
+    return server.close().listening`
+  assert.is(await evaluate(harmless), 'false')
+})
+
+confined('SQL that names a file is told from SQL that does not', () => {
+  for (const sql of [
+    "attach '/a' as a",
+    "select 1; /* ; */ ATTACH DATABASE ':memory:' || '/../a' AS a",
+    "-- it's\nattach ? as a",
+    'select \'"\';\ufeffattach"/a"as a',
+  ]) {
+    assert.is(fileStatementIn(sql), 'ATTACH', sql)
+  }
+  for (const sql of ["VACUUM INTO '/a'", "select 1;vacuum main/**/into'/a'"]) {
+    assert.is(fileStatementIn(sql), 'VACUUM INTO', sql)
+  }
+  for (const sql of [
+    "attach ':memory:' as a",
+    "vacuum; insert into a values ('; attach x as y')",
+    'select attach from "; vacuum into" -- ; attach \'/a\' as a',
+  ]) {
+    assert.is(fileStatementIn(sql), null, sql)
+  }
+})
+
+// Node 20 has no SQLite.
+if (isBuiltin('node:sqlite')) {
+  confined('SQLite opens no file, and works in memory', async () => {
+    for (const route of ROUTES) {
+      const code = `const name = 'node:sqlite'; new (${route}).DatabaseSync(file)`
+      assert.is(await evaluate(code), DENIED, route)
+    }
+    const open = "const sqlite = require('node:sqlite'), db = new sqlite.DatabaseSync(':memory:');"
+    for (const code of [
+      'new db.constructor(Buffer.from(file))',
+      "new (class extends sqlite.DatabaseSync {})(new URL('file://' + file))",
+      "db.exec(`attach '` + file + `' as a; create table a.t (a)`)",
+      "db.prepare('vacuum into ?').run(file)",
+      'await sqlite.backup(db, file)',
+      `(db.createTagStore?.() ?? { run: () => db.exec('vacuum into 1') }).run\`vacuum into \${file}\``,
+    ]) {
+      assert.is(await evaluate(`${open} ${code}`), DENIED, code)
+    }
+    const sum = `db.exec("attach ':memory:' as a; create table a.t (n); insert into t values (1), (2); vacuum")
+      return db instanceof sqlite.DatabaseSync && db.prepare('select sum(n) as n from t').get().n`
+    assert.is(await evaluate(`${open} ${sum}`), '3')
+  })
+}
+
+confined('on Deno there is no localStorage, and SQLite opens no file', async () => {
+  await host.stop()
+  await start('deno')
+  assert.is(await evaluate("return 'localStorage' in globalThis"), 'false')
+  assert.is(await evaluate("new (require('node:sqlite').DatabaseSync)(file)"), 'ERR_SQLITE_ERROR')
+})
+
+confined.run()

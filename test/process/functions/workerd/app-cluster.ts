@@ -1,0 +1,165 @@
+/** Nodes that run functions on workerd, on this machine or in a lab, driven by the command line as a user would. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import * as assert from 'uvu/assert'
+import { accessOf } from '../../../../functions/host/access.ts'
+import { hostsOf } from '../../../../functions/host/presence.ts'
+import {
+  type Answer,
+  eventually,
+  http,
+  type NodeOptions,
+  NodeProcess,
+  ROOT,
+  Running,
+  runtimeCommand,
+  temporaryDirectory,
+} from '../../../support/process/harness.ts'
+import type { NatMachine } from '../../../support/process/nat-lab.ts'
+import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
+import { asAdmin } from '../../objects/s3-cluster.ts'
+import { childrenOf, freePort } from '../function-node.ts'
+
+export const STATEFUL_APP = join(ROOT, 'test/fixtures/stateful-app')
+
+export class AppNode {
+  readonly node: NodeProcess
+  /** The URL of the shared port. It stays the same after a restart. */
+  readonly url: string
+
+  constructor(node: NodeProcess, url: string) {
+    this.node = node
+    this.url = url
+  }
+
+  /** Runs a command beside the node. */
+  async attempt(args: readonly string[], input: string | Uint8Array = '') {
+    const { prefix = [], data, env = {} } = this.node.options
+    const command = [...prefix, ...runtimeCommand('node'), ...args, '--data', `${data}`]
+    const running = new Running({ command, env, stdin: true })
+    running.child.stdin?.on('error', () => {}).end(input)
+    return { ...(await running.ended(120_000)), stdout: running.stdout, stderr: running.stderr }
+  }
+
+  /** Runs a command that must succeed, and returns its output. */
+  async raft(...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.attempt(args)
+    assert.is(code, 0, `${args.join(' ')}: ${stderr}\n${this.log.slice(-3000)}`)
+    return stdout
+  }
+
+  async deployStateful(): Promise<void> {
+    await this.raft('deploy', STATEFUL_APP)
+    await this.raft('d1', 'migrate', STATEFUL_APP)
+  }
+
+  send(path: string, name = 'stateful', init: RequestInit = {}): Promise<Answer> {
+    return http(this.url, `/fn/${name}/${path}`, init)
+  }
+
+  /** Returns the JSON of an answer that must succeed. */
+  async ask(path: string, name?: string) {
+    const { status, text } = await this.send(path, name)
+    assert.is(status, 200, `${path}: ${status} ${text}\n${this.log.slice(-3000)}`)
+    return JSON.parse(text)
+  }
+
+  /** Repeats a request until it succeeds with an answer that is wanted. */
+  async until(path: string, isWanted = (_: ReturnType<typeof JSON.parse>) => true, name?: string) {
+    let last = ''
+    const check = async () => {
+      const { status, text } = await this.send(path, name)
+      last = text
+      return (status === 200 && isWanted(JSON.parse(text))) || sleep(50, false)
+    }
+    await eventually(() => `${path}: ${last}\n${this.log.slice(-3000)}`, check, 90_000)
+    return JSON.parse(last)
+  }
+
+  get log(): string {
+    return this.node.running.events
+      .flatMap(({ event, text }) => (event === 'functions' ? `${text}` : []))
+      .join('\n')
+  }
+
+  /** These need Linux. */
+  get hostPid(): number {
+    return childrenOf(this.node.pid)[0] as number
+  }
+
+  get instancePids(): number[] {
+    return childrenOf(this.hostPid)
+  }
+
+  get pids(): number[] {
+    return [this.node.pid, this.hostPid, ...this.instancePids]
+  }
+}
+
+/** Starts a node for each element, and waits for their hosts. */
+export async function startApps(
+  all: readonly (NodeOptions & { readonly machine?: NatMachine })[],
+): Promise<AppNode[]> {
+  const root = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  const apps: AppNode[] = []
+  for (const { machine, args = [], ...given } of all) {
+    const port = machine === undefined ? await freePort() : 7790
+    const own = ['--expect', `${all.length}`, '--no-lan', '--functions', `127.0.0.1:${port}`]
+    const options = { data: temporaryDirectory(), ...given, args: [...own, ...args] }
+    const node =
+      machine?.start(options) ?? new NodeProcess({ ...options, env: { ...root, ...given.env } })
+    apps.push(new AppNode(node, (await machine?.door(port)) ?? `http://127.0.0.1:${port}`))
+  }
+  await asAdmin((apps[0] as AppNode).node, (admin) => {
+    const count = () =>
+      accessOf(admin)
+        .then(hostsOf)
+        .then(
+          ({ length }) => length,
+          () => 0,
+        )
+    return eventually(
+      'all hosts',
+      async () => (await count()) === all.length && (await admin.status()).featureLevel >= 3,
+      90_000,
+    )
+  })
+  return apps
+}
+
+export function projectOf(
+  name: string,
+  code: string,
+  config: object = {},
+  files: ProjectFiles = {},
+): string {
+  const wrangler = { name, main: 'index.js', compatibility_date: '2026-12-01', ...config }
+  return writeFiles(temporaryDirectory(), { 'wrangler.json': wrangler, 'index.js': code, ...files })
+}
+
+/** Returns the node whose instance runs this object. */
+export async function ownerOf(apps: readonly AppNode[], object: string): Promise<AppNode> {
+  return eventually('the owner of an object', async () => {
+    const ids = await Promise.all(apps.map((app) => app.until('instance')))
+    return apps[ids.indexOf(await apps[0]?.until(`object-owner/${object}`))]
+  })
+}
+
+export function isRunning(pid: number): boolean {
+  try {
+    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'))
+  } catch {
+    return false
+  }
+}
+
+export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, signal)
+    } catch {
+      // It has ended with its parent.
+    }
+  }
+}

@@ -22,6 +22,8 @@ import { REGISTRY_TRUST } from './process/installed.ts'
 export const RELEASES = {
   '0.1.0': { commit: '531e752', featureLevel: 1 },
   '0.2.0': { commit: '3c3beb36', featureLevel: 2 },
+  // This commit calls itself 0.2.0, so only its feature level tells it from that release.
+  '0.3.0': { commit: 'fda743b0', featureLevel: 3 },
 } as const
 export type Release = keyof typeof RELEASES
 

@@ -1,4 +1,12 @@
-/** Writes the copies of a new chunk, and waits only for a majority of them. */
+/**
+ * The quorum write of a new chunk.
+ *
+ * Guarantee: `spread` resolves only when a majority of the wanted copies (1 of 1, 2 of 2, 2 of 3)
+ * is synced on distinct members. It rejects only when every member that was reachable at the start
+ * has been tried, and no write is in flight. Repair makes the copies that are still missing.
+ */
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
@@ -15,72 +23,138 @@ export interface Spread {
   readonly settled: Promise<unknown>
 }
 
+/**
+ * Decides which members get a copy of one chunk. It does no I/O. A member goes from `untried` to
+ * `inflight`, and then becomes a holder or fails. Example, for the ranking n1 n2 n3 n4 n5:
+ *
+ *   event      untried  inflight  holders   phase
+ *   start      n4 n5    n1 n2 n3  -         writing
+ *   n2 fails   n5       n1 n3 n4  -         writing
+ *   n1 syncs   n5       n3 n4     n1        writing
+ *   n4 syncs   n5       n3        n1 n4     durable: the upload goes on, and n3's copy is *late*
+ *   n3 syncs   n5       -         n1 n4 n3  durable
+ *
+ * Had n3 failed in the last step, n5 would not have been tried.
+ */
+class QuorumWrite {
+  /** Invariant: the holders are distinct. With `inflight`, they are at most the wanted copies. */
+  readonly holders: number[] = []
+  readonly inflight = new Set<number>()
+  readonly #untried: number[]
+  readonly #failures: Error[] = []
+  readonly #wanted: number
+  readonly #majority: number
+  readonly #isLastResort: (member: number) => boolean
+
+  /** A member for which `isLastResort` holds gets a copy only if the majority needs it. */
+  constructor(
+    ranking: readonly number[],
+    wanted: number,
+    isLastResort: (member: number) => boolean,
+  ) {
+    this.#untried = ranking.toSorted((a, b) => Number(isLastResort(a)) - Number(isLastResort(b)))
+    this.#wanted = wanted
+    this.#majority = Math.floor(wanted / 2) + 1
+    this.#isLastResort = isLastResort
+  }
+
+  /** The phases `durable` and `failed` are final. */
+  get phase(): 'writing' | 'durable' | 'failed' {
+    if (this.holders.length >= this.#majority) return 'durable'
+    return this.inflight.size + this.#untried.length > 0 ? 'writing' : 'failed'
+  }
+
+  /** Returns the members to write to first. */
+  start(): number[] {
+    return Array.from({ length: this.#wanted }).flatMap(() => this.#takeNext())
+  }
+
+  /** Records the end of a member's write. Returns the members to write to now: one or none. */
+  end(member: number, failure: Error | null): number[] {
+    invariant(this.inflight.delete(member), 'only a write that is in flight may end')
+    if (failure !== null) {
+      mark('spreader: a copy cannot be written')
+      this.#failures.push(failure)
+      return this.#takeNext()
+    }
+    invariant(!this.holders.includes(member), 'a member must count only once as a holder')
+    this.holders.push(member)
+    return []
+  }
+
+  error(): ObjectError {
+    invariant(this.phase === 'failed', 'a chunk may be refused only after every member was tried')
+    mark('spreader: a chunk gets no majority')
+    const full = this.#failures.find(isDiskFull)
+    const reason = (full ?? this.#failures[0])?.message ?? 'the other members are out of reach'
+    return new ObjectError(
+      full ? 'InsufficientStorage' : 'ServiceUnavailable',
+      `${this.#majority} copies are required, but ${this.holders.length} could be written: ${reason}`,
+    )
+  }
+
+  #takeNext(): number[] {
+    const [member] = this.#untried
+    if (member === undefined || this.phase === 'durable') return []
+    const expected = this.holders.length + this.inflight.size
+    if (expected >= this.#majority && this.#isLastResort(member)) {
+      mark('spreader: a full, leaving or slow member is skipped')
+      return []
+    }
+    invariant(expected < this.#wanted, 'a new chunk must not get more than its wanted copies')
+    this.#untried.shift()
+    this.inflight.add(member)
+    return [member]
+  }
+}
+
+/** Performs the writes that each chunk's QuorumWrite asks for. */
 export class Spreader {
   readonly #host: Host
-  readonly #copies: Copies
+  readonly #copies: Pick<Copies, 'writeNew'>
+  /** For each member, the bytes in flight of chunks that are durable already. */
   readonly #lateBytes = new Map<number, number>()
 
-  constructor(host: Host, copies: Copies) {
+  constructor(host: Host, copies: Pick<Copies, 'writeNew'>) {
     this.#host = host
     this.#copies = copies
   }
 
-  /** The next member in the chunk's ranking stands in for one that fails. */
   spread(store: StoreRecord, file: ChunkFile, bytes: Uint8Array): Promise<Spread> {
     const { members } = this.#host.view()
-    const wanted = copiesWanted(members)
-    const majority = Math.floor(wanted / 2) + 1
-    const isPoor = (member: number): boolean =>
-      store.full.includes(member) ||
-      store.leaving.includes(member) ||
-      (this.#lateBytes.get(member) ?? 0) >= LATE_BYTES_MAX
-    const waiting = ranked(file.name, reachableIds(members)).sort(
-      (a, b) => Number(isPoor(a)) - Number(isPoor(b)),
+    const write = new QuorumWrite(
+      ranked(file.name, reachableIds(members)),
+      copiesWanted(members),
+      (member) => this.#isLastResort(store, member),
     )
-    const holders: number[] = []
-    const failures: Error[] = []
-    const writing = new Set<number>()
-    const next = (): number | undefined => {
-      if (holders.length >= majority) return undefined
-      return holders.length + writing.size < majority || !isPoor(waiting[0] ?? 0)
-        ? waiting.shift()
-        : undefined
-    }
     return new Promise((resolve, reject) => {
-      const writeOne = async (): Promise<void> => {
-        for (let member = next(); member !== undefined; member = next()) {
-          writing.add(member)
-          const failure = await this.#copies
-            .writeNew(member, file, bytes)
-            .catch((error: Error) => error)
-          writing.delete(member)
-          if (holders.length >= majority) this.#addLate(member, -file.size)
-          if (failure) {
-            failures.push(failure)
-            continue
-          }
-          if (holders.push(member) !== majority) return
-          for (const late of writing) this.#addLate(late, file.size)
-          return resolve({ holders, settled })
+      const writeTo = async (member: number): Promise<void> => {
+        const failure = await this.#copies
+          .writeNew(member, file, bytes)
+          .catch((error: Error) => error)
+        const before = write.phase
+        const next = write.end(member, failure ?? null)
+        if (before === 'durable') this.#addLate(member, -file.size)
+        else if (write.phase === 'durable') {
+          for (const late of write.inflight) this.#addLate(late, file.size)
+          resolve({ holders: write.holders, settled })
         }
+        await Promise.all(next.map(writeTo))
       }
-      const settled: Promise<void> = Promise.all(Array.from({ length: wanted }, writeOne)).then(
-        () => {
-          if (holders.length >= majority) return
-          const full = failures.find(isDiskFull)
-          const reason = (full ?? failures[0])?.message ?? 'the other members are out of reach'
-          reject(
-            new ObjectError(
-              full ? 'InsufficientStorage' : 'ServiceUnavailable',
-              `${majority} copies are required, but ${holders.length} could be written: ${reason}`,
-            ),
-          )
-        },
-      )
+      const settled: Promise<void> = Promise.all(write.start().map(writeTo)).then(() => {
+        if (write.phase !== 'durable') reject(write.error())
+      })
     })
   }
 
+  #isLastResort({ full, leaving }: StoreRecord, member: number): boolean {
+    const isSlow = (this.#lateBytes.get(member) ?? 0) >= LATE_BYTES_MAX
+    return isSlow || full.includes(member) || leaving.includes(member)
+  }
+
   #addLate(member: number, bytes: number): void {
-    this.#lateBytes.set(member, (this.#lateBytes.get(member) ?? 0) + bytes)
+    const lateBytes = (this.#lateBytes.get(member) ?? 0) + bytes
+    invariant(lateBytes >= 0, 'a late copy must be counted before it ends')
+    this.#lateBytes.set(member, lateBytes)
   }
 }

@@ -1,0 +1,155 @@
+/** The quorum write of a new chunk. Each test decides when and how each member's write ends. */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { CHUNK_BYTES, chunkName, type StoreRecord } from '../../../objects/catalog/records.ts'
+import { ranked } from '../../../objects/chunks/placement.ts'
+import { type Spread, Spreader } from '../../../objects/chunks/spreader.ts'
+import type { ObjectError } from '../../../objects/errors.ts'
+import { FakeHost } from './fake-host.ts'
+
+const ID = new FakeHost().randomId()
+const FILE = { store: ID, name: chunkName(ID, 0), size: CHUNK_BYTES, crc: 0 }
+const STORE: StoreRecord = { id: ID, away: [], full: [], leaving: [], isHeld: false }
+const RANKING = ranked(FILE.name, [1, 2, 3, 4, 5])
+const [n1, n2, n3, n4, n5] = RANKING as [number, number, number, number, number]
+
+/** One call of `spread`, and what has come of it so far. */
+class Attempt {
+  readonly writes = new Map<number, (failure?: string) => void>()
+  spread: Spread | null = null
+  error: ObjectError | null = null
+  isSettled = false
+
+  get writing(): number[] {
+    return [...this.writes.keys()]
+  }
+
+  async end(member: number, failure?: string): Promise<void> {
+    const end = this.writes.get(member)
+    assert.ok(end, `member ${member} must be writing`)
+    this.writes.delete(member)
+    end(failure)
+    await nextTurn()
+  }
+}
+
+/** Returns a function that starts the write of a chunk, always on the same Spreader. */
+function cluster(size: number, down: number[] = []): (marks?: Partial<StoreRecord>) => Attempt {
+  const host = new FakeHost()
+  const members = RANKING.slice(0, size)
+    .sort()
+    .map((memberId) => ({ memberId, isReachable: !down.includes(memberId) }))
+  host.cluster = { self: n1, isLeader: false, members }
+  const attempts = new Map<Uint8Array, Attempt>()
+  const spreader = new Spreader(host, {
+    writeNew: (member, _, bytes) =>
+      new Promise((resolve, reject) => {
+        const { writes } = attempts.get(bytes) as Attempt
+        writes.set(member, (failure) => (failure ? reject(new Error(failure)) : resolve()))
+      }),
+  })
+  return (marks) => {
+    const [attempt, bytes] = [new Attempt(), new Uint8Array(0)]
+    attempts.set(bytes, attempt)
+    spreader.spread({ ...STORE, ...marks }, FILE, bytes).then(
+      async (spread) => {
+        attempt.spread = spread
+        await spread.settled
+        attempt.isSettled = true
+      },
+      (error) => {
+        attempt.error = error
+      },
+    )
+    return attempt
+  }
+}
+
+test('the next member replaces one that fails, and a late copy joins the holders', async () => {
+  const attempt = cluster(5)()
+  assert.equal(attempt.writing, [n1, n2, n3])
+  await attempt.end(n2, 'EIO')
+  assert.equal(attempt.writing, [n1, n3, n4])
+  await attempt.end(n1)
+  assert.is(attempt.spread, null)
+  await attempt.end(n4)
+  assert.equal([attempt.spread?.holders, attempt.isSettled], [[n1, n4], false])
+  await attempt.end(n3)
+  assert.equal([attempt.spread?.holders, attempt.isSettled], [[n1, n4, n3], true])
+})
+
+test('a copy that fails after the majority is left to repair', async () => {
+  const attempt = cluster(5)()
+  await attempt.end(n1)
+  await attempt.end(n2)
+  await attempt.end(n3, 'EIO')
+  assert.equal([attempt.spread?.holders, attempt.writing, attempt.isSettled], [[n1, n2], [], true])
+})
+
+test('a full or leaving member gets a copy only if the majority needs it', async () => {
+  const attempt = cluster(5, [n4])({ full: [n1], leaving: [n2] })
+  assert.equal(attempt.writing, [n3, n5])
+  await attempt.end(n3, 'EIO')
+  assert.equal(attempt.writing, [n5, n1])
+  await attempt.end(n1, 'ENOSPC')
+  assert.equal(attempt.writing, [n5, n2])
+})
+
+for (const failure of [undefined, 'EIO']) {
+  test(`a member with 16 MiB of late copies is skipped until one ${failure ? 'fails' : 'is synced'}`, async () => {
+    const start = cluster(3)
+    const late = Array.from({ length: 2 ** 24 / CHUNK_BYTES }, () => start())
+    for (const attempt of late) {
+      assert.equal(start().writing, [n1, n2, n3])
+      await attempt.end(n2)
+      await attempt.end(n3)
+    }
+    assert.equal(start().writing, [n2, n3])
+    await late[0]?.end(n1, failure)
+    assert.equal(start().writing, [n1, n2, n3])
+  })
+}
+
+test('the error names a full disk before other causes, once every write has ended', async () => {
+  const attempt = cluster(3)()
+  await attempt.end(n1, 'EIO')
+  await attempt.end(n2, 'ENOSPC')
+  assert.is(attempt.error, null)
+  await attempt.end(n3)
+  assert.is(attempt.error?.code, 'InsufficientStorage')
+  assert.is(attempt.error?.message, '2 copies are required, but 1 could be written: ENOSPC')
+})
+
+test('members that are out of reach do not lower the majority', async () => {
+  const [alone, noMember] = [cluster(3, [n2, n3])(), cluster(0)()]
+  await alone.end(n1)
+  for (const { error } of [alone, noMember]) {
+    assert.is(error?.code, 'ServiceUnavailable')
+    assert.match(`${error?.message}`, 'the other members are out of reach')
+  }
+})
+
+test('whichever members fail, a write succeeds exactly when enough others work', async () => {
+  for (const size of [1, 2, 3, 4, 5]) {
+    const needed = size === 1 ? 1 : 2
+    for (let bits = 0; bits < 2 ** size; bits++) {
+      const working = RANKING.filter((_, at) => bits & (1 << at))
+      for (const oldestOrNewest of [0, -1]) {
+        const attempt = cluster(size)({ full: [n2] })
+        const synced: number[] = []
+        while (attempt.writing.length > 0) {
+          assert.ok(synced.length + attempt.writing.length <= 3)
+          const member = attempt.writing.at(oldestOrNewest) as number
+          if (working.includes(member)) synced.push(member)
+          await attempt.end(member, working.includes(member) ? undefined : 'EIO')
+          assert.equal(attempt.spread?.holders, synced.length >= needed ? synced : undefined)
+        }
+        assert.is(attempt.isSettled, working.length >= needed)
+        assert.is(attempt.error === null, working.length >= needed)
+      }
+    }
+  }
+})
+
+test.run()

@@ -1,9 +1,9 @@
 /** Starts what the benchmark compares, as processes on this machine: raft-p2p on each runtime, etcd, the baseline, and a bare HTTP server. */
 import { type ChildProcess, execFileSync, fork, spawnSync } from 'node:child_process'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { buildSync } from 'esbuild'
+import { freePort } from '../test/support/free-port.ts'
 import {
   agreed,
   eventually,
@@ -64,15 +64,6 @@ export interface StartOptions {
 
 /** Room for all versions of the keys that a long run writes. */
 const ETCD_QUOTA_BYTES = 8 * 1024 ** 3
-
-function freePort(): Promise<number> {
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' ? (address?.port ?? 0) : 0))
-    })
-  })
-}
 
 /** A program of bench/ as one file of JavaScript. So it runs without the compiler that runs this one, which would slow it down. */
 function compiled(program: string): string {

@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { findWorkerd } from '../functions/workerd/binary.ts'
 import { areInstalled } from '../test/process/etcd/programs.ts'
-import { freePort } from '../test/process/functions/function-node.ts'
 import {
   type AppNode,
   STATEFUL_APP,
@@ -15,6 +14,7 @@ import {
   startApps,
 } from '../test/process/functions/workerd/app-cluster.ts'
 import { raw } from '../test/process/objects/s3-cluster.ts'
+import { freePort } from '../test/support/free-port.ts'
 import {
   agreed,
   cleanUp,

@@ -6,7 +6,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Finder, freeUdpPort, type Kind, type Orders } from '../support/network/discovery-orders.ts'
+import { freePort } from '../support/free-port.ts'
+import { Finder, type Kind, type Orders } from '../support/network/discovery-orders.ts'
 import { patience } from '../support/patience.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../support/process/harness.ts'
 import { createLab, type Lab, namespacesAllowed } from '../support/process/netns.ts'
@@ -39,7 +40,7 @@ function onLoopback(what: (others: readonly number[]) => Kind): () => World {
 
 /** The first node is the seed of the private DHT; the others are told its address. */
 async function dhtWorld(): Promise<World> {
-  const dhtPort = await freeUdpPort()
+  const dhtPort = await freePort()
   const bootstrap = [`${LOOPBACK}:${dhtPort}`]
   return {
     async make(seed) {

@@ -3,7 +3,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import {
-  eventually,
   founding,
   heartbeat,
   MemoryLab,
@@ -15,6 +14,7 @@ import {
   type TransportLab,
   text,
 } from '../support/network/transport-lab.ts'
+import { eventually } from '../support/wait.ts'
 
 const CLUSTER_A = 'a'.repeat(32)
 const CLUSTER_B = 'b'.repeat(32)

@@ -12,7 +12,8 @@ import { delimiter, join, resolve } from 'node:path'
 import type { NodeStatus } from '../../node/service.ts'
 import { deriveTopic, randomTopic } from '../../options/topic.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../support/network/certificate.ts'
-import { patience, throwIfLate } from '../support/patience.ts'
+import { patience } from '../support/patience.ts'
+import { eventually } from '../support/wait.ts'
 
 const PROJECT = `raft-p2p-test-${process.pid}`
 /** compose.yml names it after the project. */
@@ -24,7 +25,6 @@ const SINGLE = `${PROJECT}-single`
 /** What a plain `docker compose up` starts. */
 const COUNT_DEFAULT = 3
 const COUNT = Number(process.argv[2] ?? COUNT_DEFAULT)
-const DEADLINE_MS = 60_000
 const NODE = 'ws://127.0.0.1:7700'
 
 function names(count: number): string[] {
@@ -75,18 +75,18 @@ function statusIn(container: string): NodeStatus | null {
 }
 
 /** All know one cluster and one leader. The leader may change while we ask, so it is asked again until the deadline. */
-async function agreed(containers: readonly string[]): Promise<NodeStatus[]> {
-  const startedMs = Date.now()
-  for (;;) {
-    const all = containers.map(statusIn).filter((status) => status !== null)
-    const clusters = new Set(all.map((status) => status.clusterId))
-    const leaders = new Set(all.map((status) => status.leaderId))
-    assert.ok(clusters.size <= 1, `more than one cluster: ${[...clusters].join(', ')}`)
-    const allAnswer = all.length === containers.length
-    if (allAnswer && leaders.size === 1 && !leaders.has(null)) return all
-    throwIfLate(startedMs, DEADLINE_MS, `a common leader; seen: ${[...leaders].join(', ')}`)
-    await new Promise((resolve) => setTimeout(resolve, 500))
-  }
+function agreed(containers: readonly string[]): Promise<NodeStatus[]> {
+  let leaders = new Set<number | null>()
+  return eventually(
+    () => `a common leader; seen: ${[...leaders].join(', ')}`,
+    () => {
+      const all = containers.map(statusIn).filter((status) => status !== null)
+      const clusters = new Set(all.map((status) => status.clusterId))
+      leaders = new Set(all.map((status) => status.leaderId))
+      assert.ok(clusters.size <= 1, `more than one cluster: ${[...clusters].join(', ')}`)
+      return all.length === containers.length && leaders.size === 1 && !leaders.has(null) && all
+    },
+  )
 }
 
 function identities(all: readonly NodeStatus[]): string[] {
@@ -159,14 +159,6 @@ function assertNoTopicInImage(): void {
   assert.equal(JSON.parse(given.stdout).topic, `${topic.slice(0, 7)}...`, given.stderr)
 }
 
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const startedMs = Date.now()
-  while (!holds()) {
-    throwIfLate(startedMs, DEADLINE_MS, what)
-    await new Promise((resolve) => setTimeout(resolve, 500))
-  }
-}
-
 /** With TLS on another port, and a state machine that is a program, on a read-only root without a tmpfs. */
 async function assertHealthyWhenChanged(): Promise<void> {
   writeFileSync(PEM_FILE, CERTIFICATE + CERTIFICATE_KEY, { mode: 0o644 })
@@ -178,7 +170,7 @@ async function assertHealthyWhenChanged(): Promise<void> {
     ...['--tls-cert', '/run/pem', '--tls-key', '/run/pem'],
   )
   const health = () => docker('inspect', '-f', '{{.State.Health.Status}}', SINGLE).trim()
-  await until('a healthy container', () => health() === 'healthy')
+  await eventually('a healthy container', () => health() === 'healthy')
 }
 
 /** The container is confined as in the Compose file. */
@@ -190,7 +182,7 @@ async function assertStatefulFunction(): Promise<void> {
     ...['join', randomTopic(), '--expect', '1', '--dht', 'off', '--functions'],
   )
   const logs = () => spawnSync('docker', ['logs', SINGLE], { encoding: 'utf8' })
-  await until('the host of functions', () => /\/fn\//.test(logs().output.join()))
+  await eventually('the host of functions', () => /\/fn\//.test(logs().output.join()))
   docker('exec', SINGLE, 'raft-p2p', 'deploy', '/project')
   const script = `fetch('http://127.0.0.1:7790/fn/stateful/object-increment/a').then((a) => a.text()).then(console.log)`
   const counts = [1, 2].map(() => Number(docker('exec', SINGLE, 'node', '-e', script)))
@@ -206,7 +198,7 @@ async function assertLeaveLasts(all: readonly string[]): Promise<void> {
   docker('exec', leaver, 'raft-p2p', 'leave')
   docker('compose', 'stop')
   docker('compose', 'start')
-  await until('an idle container', () => logOf(leaver).match(/"node\.idle"/g)?.length === 2)
+  await eventually('an idle container', () => logOf(leaver).match(/"node\.idle"/g)?.length === 2)
   const statuses = await agreed(others)
   assert.deepEqual(identities(statuses), staying)
   for (const { members } of statuses) assert.equal(members.length, others.length)

@@ -13,7 +13,8 @@ import { lazyDelegate } from '../../node/local/delegate.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { type Answer, type Request, readAnswers, writeRequest } from '../../protocol/protocol.ts'
 import { LocalService } from './local-service.ts'
-import { patience, throwIfLate } from './patience.ts'
+import { patience } from './patience.ts'
+import { eventually } from './wait.ts'
 
 export const TOKENS = { read: 'token-read', write: 'token-write', admin: 'token-admin' }
 export const DEADLINE_MS = 10_000
@@ -107,20 +108,6 @@ export function http(
     request.on('error', reject)
     request.end(body)
   })
-}
-
-export async function eventually<T>(
-  what: string,
-  check: () => T | undefined | false,
-  deadlineMs = DEADLINE_MS,
-): Promise<T> {
-  const startedMs = Date.now()
-  for (;;) {
-    const found = check()
-    if (found !== undefined && found !== false) return found
-    throwIfLate(startedMs, deadlineMs, what)
-    await new Promise((resolve) => setTimeout(resolve, 5))
-  }
 }
 
 /** A plain TCP connection, for what no HTTP client would send. */

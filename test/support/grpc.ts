@@ -12,7 +12,7 @@ import {
 } from 'node:http2'
 import { createRequire } from 'node:module'
 import protobuf, { type Type } from 'protobufjs'
-import { eventually } from './gateway-lab.ts'
+import { eventually } from './wait.ts'
 
 const SCHEMA = createRequire(import.meta.url).resolve('etcd3/proto/rpc.proto')
 const root = new protobuf.Root().loadSync(SCHEMA, { keepCase: true }).resolveAll()

@@ -2,7 +2,8 @@
 import { PassThrough } from 'node:stream'
 import { runShell, type ShellOptions } from '../../cli/shell/shell.ts'
 import { type Client, connect } from '../../client/node.ts'
-import { closeLabs, eventually, type Lab, openLab } from './gateway-lab.ts'
+import { closeLabs, type Lab, openLab } from './gateway-lab.ts'
+import { eventually } from './wait.ts'
 
 const ESCAPE = String.fromCharCode(27)
 const clients: Client[] = []

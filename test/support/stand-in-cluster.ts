@@ -20,7 +20,7 @@ import {
   UNCHANGED,
   writeAnswer,
 } from '../../protocol/protocol.ts'
-import { patience, throwIfLate } from './patience.ts'
+import { patience } from './patience.ts'
 
 /**
  * What a node does with one request. `dropAfter` runs it and cuts the connection instead of answering; `ignore` neither
@@ -333,14 +333,6 @@ export async function within<T>(promise: Promise<T>, limitMs = 15_000): Promise<
     return await Promise.race([promise, late])
   } finally {
     clearTimeout(timer)
-  }
-}
-
-export async function until(condition: () => boolean, what: string, ms = 10_000): Promise<void> {
-  const startedMs = Date.now()
-  while (!condition()) {
-    throwIfLate(startedMs, ms, what)
-    await new Promise((resolve) => setTimeout(resolve, 5))
   }
 }
 

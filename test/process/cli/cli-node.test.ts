@@ -6,7 +6,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freeUdpPort } from '../../support/network/discovery-orders.ts'
+import { freePort } from '../../support/free-port.ts'
 import {
   CLI,
   cleanUp,
@@ -336,7 +336,7 @@ cli('wal dump prints every record of a real log', async () => {
 cli(
   'a client on another machine finds the cluster by its topic alone, through the DHT',
   async () => {
-    const port = String(await freeUdpPort())
+    const port = String(await freePort())
     const bootstrap = `127.0.0.1:${port}`
     const node = new NodeProcess({
       topic: 'far away',

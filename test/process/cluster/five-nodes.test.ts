@@ -4,7 +4,7 @@
 /** Five nodes meet through a private DHT, and behave as their flags say. The tests run in order. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freeUdpPort } from '../../support/network/discovery-orders.ts'
+import { freePort } from '../../support/free-port.ts'
 import {
   agreed,
   cleanUp,
@@ -47,7 +47,7 @@ function votingFollower(): Promise<NodeProcess> {
 
 five('they become one cluster through the DHT alone', async () => {
   topic = (await raft(['topic'])).stdout.trim()
-  const port = await freeUdpPort()
+  const port = await freePort()
   bootstrap = `127.0.0.1:${port}`
   for (const flags of [`${FLAGS} --dht-port ${port}`, FLAGS, FLAGS, FLAGS, FLAGS]) {
     const node = new NodeProcess({ topic, env: ownMachine(), args: flags.split(' ') })

@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError } from 'etcd3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY } from '../../support/network/certificate.ts'
 import {
   cleanUp,
@@ -19,15 +20,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import {
-  areInstalled,
-  fileWith,
-  freePort,
-  leading,
-  startEndpoints,
-  succeed,
-  tlsFlags,
-} from './programs.ts'
+import { areInstalled, fileWith, leading, startEndpoints, succeed, tlsFlags } from './programs.ts'
 
 const judge = suite('etcd3 and Traefik')
 let cluster: Awaited<ReturnType<typeof startEndpoints>>

@@ -8,12 +8,12 @@ import { generateKeyPairSync } from 'node:crypto'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import { cleanUp, eventually, Running, temporaryDirectory } from '../../support/process/harness.ts'
 import {
   areInstalled,
   fileWith,
-  freePort,
   leading,
   prints,
   run,

@@ -8,6 +8,7 @@ import { generateKeyPairSync } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import {
   cleanUp,
@@ -17,16 +18,7 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import {
-  areInstalled,
-  fileWith,
-  freePort,
-  leading,
-  run,
-  startEtcd,
-  succeed,
-  tlsFlags,
-} from './programs.ts'
+import { areInstalled, fileWith, leading, run, startEtcd, succeed, tlsFlags } from './programs.ts'
 
 const PODS = 200
 const WAIT_MS = 120_000

@@ -9,6 +9,7 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../protocol/protocol.ts'
+import { freePort } from '../../support/free-port.ts'
 import { GrpcClient, type Message } from '../../support/grpc.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import {
@@ -18,7 +19,7 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { areInstalled, fileWith, freePort, startEtcd } from './programs.ts'
+import { areInstalled, fileWith, startEtcd } from './programs.ts'
 
 const judge = suite('snapshot from-etcd')
 const test = areInstalled('etcd') ? judge : judge.skip

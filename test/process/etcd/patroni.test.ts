@@ -5,6 +5,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../support/free-port.ts'
 import { GrpcClient, type Message } from '../../support/grpc.ts'
 import {
   cleanUp,
@@ -16,7 +17,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { areInstalled, freePort, leading, startEndpoints, succeed } from './programs.ts'
+import { areInstalled, leading, startEndpoints, succeed } from './programs.ts'
 
 /** The least that later versions of Patroni accept. */
 const TTL_SECONDS = 20

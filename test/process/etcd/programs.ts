@@ -1,8 +1,8 @@
 /** The real programs that judge the etcd API, and the clusters they run against. `.ci/run` puts them on the PATH. */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { freePort } from '../../support/free-port.ts'
 import { GrpcClient } from '../../support/grpc.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import {
@@ -21,18 +21,6 @@ export function areInstalled(...programs: readonly string[]): boolean {
   )
   if (missing !== undefined) console.log(`SKIP ${missing} is not installed here`)
   return missing === undefined
-}
-
-/** Below the range from which the kernel gives out ports, so that no connection takes it while its server is down. */
-export async function freePort(): Promise<number> {
-  for (;;) {
-    const port = 10_000 + Math.floor(Math.random() * 20_000)
-    const isFree = await new Promise((resolve) => {
-      const server = createServer().on('error', () => resolve(false))
-      server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-    })
-    if (isFree) return port
-  }
 }
 
 /** A real etcd of one member. It serves clients at the returned URL without TLS, and at `moreUrls`. */

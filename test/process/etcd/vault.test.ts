@@ -3,6 +3,7 @@
 /** Two Vault servers in HA mode keep their data and their lock in three nodes. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../support/free-port.ts'
 import {
   cleanUp,
   eventually,
@@ -11,7 +12,7 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { areInstalled, fileWith, freePort, leading, startEndpoints } from './programs.ts'
+import { areInstalled, fileWith, leading, startEndpoints } from './programs.ts'
 
 const judge = suite('Vault')
 const test = areInstalled('vault') ? judge : judge.skip

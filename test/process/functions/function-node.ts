@@ -1,7 +1,4 @@
-/** A cluster of one node that runs functions. It deploys through the store, which costs less than a command. */
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { connect } from '../../../client/node.ts'
 import { type Access, accessOf } from '../../../functions/host/access.ts'
 import { type FunctionStatus, hostsOf } from '../../../functions/host/presence.ts'
@@ -79,14 +76,6 @@ export class FunctionNode {
   get functionPids(): number[] {
     return childrenOf(this.hostPid)
   }
-}
-
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  await once(server.close(), 'close')
-  return port
 }
 
 export function childrenOf(pid: number): number[] {

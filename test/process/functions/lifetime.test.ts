@@ -8,8 +8,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
+import { freePort } from '../../support/free-port.ts'
 import { cleanUp, eventually, type RuntimeName } from '../../support/process/harness.ts'
-import { FunctionNode, freePort } from './function-node.ts'
+import { FunctionNode } from './function-node.ts'
 
 const lifetime = suite('lifetime of functions')
 let host: FunctionNode

@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
+import { freePort } from '../../support/free-port.ts'
 import {
   AUTHORITY,
   CERTIFICATE,
@@ -24,7 +25,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { FunctionNode, freePort } from './function-node.ts'
+import { FunctionNode } from './function-node.ts'
 
 const APP = `let left = 0
 const text = (value) => new TextEncoder().encode(value)

@@ -8,6 +8,7 @@ import { S3, type S3ClientConfig } from '@aws-sdk/client-s3'
 import aws4 from 'aws4'
 import { askFiles } from '../../../client/file-requests.ts'
 import { type Client, connect } from '../../../client/node.ts'
+import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY } from '../../support/network/certificate.ts'
 import {
   type NodeOptions,
@@ -15,7 +16,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { freePort, leading } from '../etcd/programs.ts'
+import { leading } from '../etcd/programs.ts'
 
 process.env.AWS_EC2_METADATA_DISABLED = 'true'
 

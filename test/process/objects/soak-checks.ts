@@ -31,10 +31,13 @@ export async function readAll(
 ): Promise<Map<string, Version>> {
   const objects = new Map<string, Version>()
   for (const key of new Set(bucket.history.map((operation) => operation.key))) {
-    const read = (endpoint: string): Promise<Version | null> =>
-      eventually(`${key} from ${endpoint}`, () => bucket.get({ endpoint, key }))
-    const [version] = await Promise.all(endpoints.map(read))
-    if (version) objects.set(key, version)
+    const read = (endpoint: string) =>
+      eventually(`${key} from ${endpoint}`, async () => {
+        const version = await bucket.get({ endpoint, key })
+        return version !== undefined && { version }
+      })
+    const [first] = await Promise.all(endpoints.map(read))
+    if (first?.version) objects.set(key, first.version)
   }
   return objects
 }

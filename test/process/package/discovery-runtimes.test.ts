@@ -2,7 +2,8 @@
 /** One DHT, three runtimes: a Node, a Bun and a Deno process find one another on loopback. Times are printed only. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Finder, freeUdpPort } from '../../support/network/discovery-orders.ts'
+import { freePort } from '../../support/free-port.ts'
+import { Finder } from '../../support/network/discovery-orders.ts'
 import { cleanUp, type RuntimeName } from '../../support/process/harness.ts'
 
 const RUNTIMES: readonly RuntimeName[] = ['node', 'bun', 'deno']
@@ -27,7 +28,7 @@ async function meshed(finders: readonly Finder[]): Promise<void> {
 }
 
 runtimes('Node, Bun and Deno find one another', async () => {
-  const dhtPort = await freeUdpPort()
+  const dhtPort = await freePort()
   const finders = start('three runtimes', [`127.0.0.1:${dhtPort}`], dhtPort)
   for (const finder of finders) await finder.event('started')
   const startMs = Date.now()
@@ -39,8 +40,8 @@ runtimes('Node, Bun and Deno find one another', async () => {
 })
 
 runtimes('without the seed each other runtime still ends by itself', async () => {
-  const nobody = await freeUdpPort()
-  const [node, ...others] = start('nobody there', [`127.0.0.1:${nobody}`], await freeUdpPort())
+  const nobody = await freePort()
+  const [node, ...others] = start('nobody there', [`127.0.0.1:${nobody}`], await freePort())
   assert.ok(node)
   for (const finder of [node, ...others]) {
     await finder.event('started')

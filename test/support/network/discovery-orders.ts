@@ -1,6 +1,5 @@
 /** What a test tells a discovery process to do, and the process itself as the test sees it. */
-import { createHash, randomInt } from 'node:crypto'
-import { createSocket } from 'node:dgram'
+import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import crypto from 'hypercore-crypto'
 import type { Endpoint } from '../../../discovery/addresses.ts'
@@ -33,19 +32,6 @@ export function keyPairOf(seed: number): Announcement['keyPair'] {
 export function announcementOf({ topic, seed, host, port, urls }: Orders): Announcement {
   const discoveryKey = createHash('sha256').update(topic).digest()
   return { discoveryKey, keyPair: keyPairOf(seed), host, port, urls }
-}
-
-/** Below the ports that a system gives to sockets that ask for any: nothing else takes it before the test does. */
-export async function freeUdpPort(host = '127.0.0.1'): Promise<number> {
-  for (;;) {
-    const port = randomInt(10_000, 30_000)
-    const socket = createSocket('udp4')
-    const isFree = await new Promise<boolean>((resolve) => {
-      socket.once('error', () => resolve(false)).bind(port, host, () => resolve(true))
-    })
-    await new Promise<void>((resolve) => socket.close(resolve))
-    if (isFree) return port
-  }
 }
 
 const PROCESS = join(ROOT, 'test/support/network/discovery-process.ts')

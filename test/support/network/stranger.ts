@@ -6,7 +6,8 @@ import type { Hello } from '../../../node/transport/transport.ts'
 import { NoiseChannel } from '../../../protocol/secure/noise-channel.ts'
 import { TopicProof } from '../../../protocol/secure/topic-proof.ts'
 import { WebSocketByteStream } from '../../../protocol/secure/web-socket-byte-stream.ts'
-import { CAPABILITY, eventually, newPair, type TestPeer } from './transport-lab.ts'
+import { eventually } from '../wait.ts'
+import { CAPABILITY, newPair, type TestPeer } from './transport-lab.ts'
 
 /** What the end of a test closes. */
 export const toClose: (() => void)[] = []

@@ -16,24 +16,7 @@ import {
   type WebSocketTransport,
 } from '../../../node/transport/web-socket-transport.ts'
 import { newKeyPair } from '../../../options/key-pair.ts'
-import { throwIfLate } from '../patience.ts'
 import { MemoryNetwork } from './memory-transport.ts'
-
-const DEADLINE_MS = 15_000
-const POLL_MS = 5
-
-export async function eventually<T>(
-  what: string,
-  check: () => T | undefined | false | null,
-): Promise<T> {
-  const startedMs = Date.now()
-  for (;;) {
-    const found = check()
-    if (found !== undefined && found !== false && found !== null) return found
-    throwIfLate(startedMs, DEADLINE_MS, what)
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
-  }
-}
 
 export type Told =
   | { readonly type: 'up'; readonly link: Link }

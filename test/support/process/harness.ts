@@ -4,6 +4,7 @@
  * runner's private DHT is demanded before the first process starts.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { EventEmitter } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,7 +12,8 @@ import { fileURLToPath } from 'node:url'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { openStretchCache } from '../../../directory/topic-cache.ts'
 import type { NodeStatus } from '../../../node/service.ts'
-import { patience, throwIfLate } from '../patience.ts'
+import { patience } from '../patience.ts'
+import { DEADLINE_MS, eventually } from '../wait.ts'
 
 export const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 /** The folder in which the runner has installed the package, for a `// packed` file. */
@@ -20,13 +22,11 @@ const PACKAGE = INSTALLED === undefined ? ROOT : join(INSTALLED, 'node_modules/r
 export const CLI = join(PACKAGE, 'dist/node/raft-p2p.cjs')
 export const LIBRARY = join(PACKAGE, 'dist/client/node.js')
 
-/** Generous: passing never depends on it, only failing does. A busy machine gets more (support/patience.ts). */
-export const DEADLINE_MS = 30_000
-const POLL_MS = 25
+export { DEADLINE_MS, eventually }
 
 /**
- * For tests that start nodes many times and are not about the defaults: a founder leads after at most 0.6 s. On a busy machine
- * heartbeats come late, and elections without a cause would disturb the test.
+ * These flags are for tests that start nodes many times and are not about the defaults. Shorter
+ * timeouts would start elections without a cause on a busy machine.
  */
 export const QUICK_ELECTIONS = [
   ...['--heartbeat', `${50 * patience()}ms`],
@@ -67,23 +67,6 @@ export function assertPrivate(env: NodeJS.ProcessEnv): void {
   throw new Error('RAFT_P2P_DHT is not private: run tests with test/run.ts, never outside it')
 }
 
-// --- waiting ------------------------------------------------------------------------------------------------------
-
-/** Polls until `check` gives something other than undefined or false; says what it waited for when the time is up. */
-export async function eventually<T>(
-  what: string | (() => string),
-  check: () => T | undefined | false | Promise<T | undefined | false>,
-  deadlineMs = DEADLINE_MS,
-): Promise<T> {
-  const startedMs = Date.now()
-  for (;;) {
-    const found = await check()
-    if (found !== undefined && found !== false) return found
-    throwIfLate(startedMs, deadlineMs, what)
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
-  }
-}
-
 // --- processes ----------------------------------------------------------------------------------------------------
 
 export interface StartOptions {
@@ -118,6 +101,8 @@ export class Running {
   stdout = ''
   stderr = ''
   private partialLine = ''
+  /** Emits `change` when the process has logged something or has ended. */
+  private readonly changes = new EventEmitter().setMaxListeners(0)
 
   constructor(options: StartOptions) {
     const env = { ...process.env, ...options.env }
@@ -138,6 +123,7 @@ export class Running {
         this.exit ??= exit
         living.delete(this)
         resolve(this.exit)
+        this.changes.emit('change')
       }
       this.child.once('error', (error) => {
         this.stderr += `${error.message}\n`
@@ -180,8 +166,8 @@ export class Running {
   }
 
   async ended(deadlineMs = DEADLINE_MS): Promise<Exit> {
-    const exit = () => this.exit ?? undefined
-    return eventually(() => `process ${this.pid} did not end\n${this.tail()}`, exit, deadlineMs)
+    const what = () => `the end of process ${this.pid}\n${this.tail()}`
+    return eventually(what, () => this.exit, deadlineMs, this.changes)
   }
 
   async waitForEvent(
@@ -201,6 +187,7 @@ export class Running {
         return found
       },
       deadlineMs,
+      this.changes,
     )
   }
 
@@ -221,6 +208,7 @@ export class Running {
         // Not every line is ours: a runtime may print warnings. They stay in `stderr`.
       }
     }
+    this.changes.emit('change')
   }
 }
 
@@ -372,9 +360,11 @@ export async function agreed(
       nodes.map((node) => node.running.tail()).join('\n'),
     async () => {
       const urls = await Promise.all(nodes.map((node) => node.url()))
-      const readiness = await Promise.all(urls.map((url) => http(url, '/readyz')))
-      seen = readiness.map(({ status, text }) => `${status} ${text}`).join(', ')
-      if (readiness.some((answer) => answer.status !== 200)) return false
+      for (const url of urls) {
+        const { status, text } = await http(url, '/readyz')
+        seen = `${status} ${text} at ${url}`
+        if (status !== 200) return false
+      }
       const all = await Promise.all(urls.map(statusOf))
       seen = all
         .map(({ nodeId, role, term, leaderId }) =>
@@ -407,6 +397,8 @@ export interface Answer {
   readonly status: number
   readonly text: string
   readonly headers: Headers
+  /** Why nothing answered. */
+  readonly cause?: unknown
 }
 
 function httpUrl(url: string): string {
@@ -421,14 +413,18 @@ export async function http(url: string, path: string, init: RequestInit = {}): P
     })
     return { status: answer.status, text: await answer.text(), headers: answer.headers }
   } catch (error) {
-    return { status: 0, text: String(error), headers: new Headers() }
+    return { status: 0, text: String(error), headers: new Headers(), cause: error }
   }
 }
 
-export async function statusOf(url: string): Promise<NodeStatus> {
-  const answer = await http(url, '/v1/status')
-  if (answer.status !== 200) throw new Error(`status of ${url}: ${answer.status} ${answer.text}`)
-  return JSON.parse(answer.text) as NodeStatus
+/** Repeats briefly after a connection error, because the node may have closed a kept-alive one. */
+export function statusOf(url: string): Promise<NodeStatus> {
+  const ask = async (): Promise<NodeStatus> => {
+    const { status, text, cause } = await http(url, '/v1/status')
+    if (status !== 200) throw new Error(`status of ${url}: ${status} ${text}`, { cause })
+    return JSON.parse(text) as NodeStatus
+  }
+  return eventually(`the status of ${url}`, ask, 50)
 }
 
 export async function put(url: string, key: string, value: string): Promise<Answer> {

@@ -1,8 +1,8 @@
 /** The shell without a terminal: commands from stdin, results, and exit codes. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { eventually } from '../../support/gateway-lab.ts'
 import { batch, closeShellLabs, openShellLab } from '../../support/shell-lab.ts'
+import { eventually } from '../../support/wait.ts'
 
 const shell = suite('shell without a terminal')
 shell.after.each(closeShellLabs)

@@ -2,7 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect, leaveCluster, removeMember } from '../../../client/node.ts'
-import { failure, plain, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
+import { failure, plain, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 const admin = suite('admin operations')
 
@@ -31,7 +32,7 @@ for (const code of ['no-leader', 'closing', 'overloaded'] as const) {
       cluster.node(1).judge = (request) => (request.type === 'admin' ? code : 'serve')
       const refused = failure(leaveCluster(db))
       if (code === 'overloaded') {
-        await until(() => askedOf(cluster, 1) > 1, 'a second try at the same node')
+        await eventually('a second try at the same node', () => askedOf(cluster, 1) > 1)
         cluster.node(1).cut()
         await cluster.node(1).stop()
       }

@@ -14,7 +14,8 @@ import {
   encodeMultiKeyOperation,
 } from '../../../protocol/protocol.ts'
 import { patience } from '../../support/patience.ts'
-import { failure, plain, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
+import { failure, plain, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 interface Fixture {
   readonly cluster: StandInCluster
@@ -302,7 +303,7 @@ calls(
         release = resolve
       })
       const writes = Array.from({ length: 5000 }, (_, i) => db.put('k', String(i)))
-      await until(() => node.requests.length >= 1024, 'a full window')
+      await eventually('a full window', () => node.requests.length >= 1024)
       await db.status()
       assert.is(node.requests.length, 1024)
       release()
@@ -608,7 +609,7 @@ refusals('abort: before, while queued and while sent; one signal for many calls'
     const { signal } = sent
     const errors = Array.from({ length: 30 }, (_, i) => failure(db.put(`k${i}`, 'w', { signal })))
     const read = failure(db.get('k', { signal }))
-    await until(() => cluster.node(1).requests.length >= 31, 'the calls at the node')
+    await eventually('the calls at the node', () => cluster.node(1).requests.length >= 31)
     sent.abort()
     for (const error of await Promise.all(errors)) {
       assert.equal(plain(error), { code: 'aborted', retriable: false, maybeApplied: true })
@@ -627,12 +628,12 @@ refusals('close fails what is unanswered, closes the session, and is final', () 
     assert.is(cluster.sessions.count, 1)
     cluster.node(1).judge = (request) => (request.type === 'query' ? 'ignore' : 'serve')
     const pending = failure(db.get('k'))
-    await until(() => cluster.node(1).requests.some((one) => one.type === 'query'), 'the read')
+    await eventually('the read', () => cluster.node(1).requests.some((one) => one.type === 'query'))
     db.close()
     db.close()
     assert.is((await pending).code, 'aborted')
     assert.is((await failure(db.put('k', 'v'))).code, 'aborted')
-    await until(() => cluster.node(1).open === 0, 'the connection to be closed')
+    await eventually('the connection to be closed', () => cluster.node(1).open === 0)
     assert.is(cluster.sessions.count, 0)
   }),
 )

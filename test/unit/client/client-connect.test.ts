@@ -5,7 +5,8 @@ import { WebSocket } from 'ws'
 import { type Client, connect as connectInBrowser } from '../../../client/client.ts'
 import { connect } from '../../../client/node.ts'
 import { patience } from '../../support/patience.ts'
-import { failure, plain, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
+import { failure, plain, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 const connecting = suite('client connect')
 
@@ -132,11 +133,11 @@ connecting('a signal gives connecting up, and closes the client later', async ()
     const pending = failure(db.get('k'))
     controller.abort()
     assert.is((await pending).code, 'aborted')
-    await until(() => cluster.node(1).open === 0, 'the connection to be closed')
+    await eventually('the connection to be closed', () => cluster.node(1).open === 0)
     cluster.node(1).silent = true
     const second = new AbortController()
     const waiting = failure(connect(cluster.urls, { signal: second.signal }))
-    await until(() => cluster.node(1).open === 1, 'a connection')
+    await eventually('a connection', () => cluster.node(1).open === 1)
     second.abort()
     assert.is((await waiting).code, 'aborted')
   } finally {

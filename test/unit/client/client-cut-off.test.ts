@@ -3,7 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { transferLeadership } from '../../../client/admin.ts'
 import { type Client, connect } from '../../../client/node.ts'
-import { failure, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
+import { failure, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 interface Lab {
   readonly cluster: StandInCluster
@@ -46,7 +47,7 @@ for (const dead of [2, 3]) {
     atNodeCutOff(4, async ({ cluster, db }) => {
       await cluster.node(dead).stop()
       await db.put('k', 'w', { timeoutMs: 8_000 })
-      await until(() => cluster.node(1).open === 0, 'the client to leave node 1')
+      await eventually('the client to leave node 1', () => cluster.node(1).open === 0)
       assert.is(cluster.runs, 2)
     }),
   )
@@ -59,7 +60,7 @@ cutOff('two nodes are dead, or refuse as well: the last one is found', () =>
     await cluster.node(2).stop()
     cluster.node(3).judge = () => 'no-leader'
     await db.put('k', 'w', { timeoutMs: 8_000 })
-    await until(() => cluster.node(1).open === 0, 'the client to leave node 1')
+    await eventually('the client to leave node 1', () => cluster.node(1).open === 0)
     assert.is(cluster.node(4).open, 1)
     assert.is(cluster.runs, 2)
   }),

@@ -7,13 +7,8 @@ import { type Client, type ConnectOptions, connect } from '../../../client/node.
 import { equalBytes } from '../../../protocol/bytes.ts'
 import { decodeCommand, type Request } from '../../../protocol/protocol.ts'
 import { patience } from '../../support/patience.ts'
-import {
-  failure,
-  StandInCluster,
-  until,
-  type Verdict,
-  within,
-} from '../../support/stand-in-cluster.ts'
+import { failure, StandInCluster, type Verdict, within } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 interface Fixture {
   readonly cluster: StandInCluster
@@ -136,7 +131,7 @@ once('a watch that waits for a change keeps no write from a node that has too mu
       return isOperation(request) && refusals-- > 0 ? 'overloaded' : 'serve'
     }
     const change = failure(db.watch('other/', { from: 1 }).next())
-    await until(() => node.requests.some(({ type }) => type === 'watch'), 'the watch')
+    await eventually('the watch', () => node.requests.some(({ type }) => type === 'watch'))
     await db.put('k', 'w')
     assert.is(cluster.runs, 2)
     db.close()
@@ -320,9 +315,8 @@ const leading = suite('client and leader')
 
 /** The only node with a connection. */
 async function onlyAt(cluster: StandInCluster, memberId: number): Promise<void> {
-  await until(
-    () => cluster.nodes.every((node) => node.open === (node.memberId === memberId ? 1 : 0)),
-    `the client to be at node ${memberId} alone`,
+  await eventually(`the client to be at node ${memberId} alone`, () =>
+    cluster.nodes.every((node) => node.open === (node.memberId === memberId ? 1 : 0)),
   )
 }
 
@@ -365,12 +359,12 @@ leading('a move waits for the answers that are due and sends nothing twice', () 
       release = resolve
     })
     const early = [db.put('a', '1'), db.put('b', '2')]
-    await until(() => one.requests.length === 2, 'the early writes at node 1')
+    await eventually('the early writes at node 1', () => one.requests.length === 2)
     // A crowded node is given a whole second before it counts as stalled, which is enough for a slow machine.
     cluster.clients = 4000
     cluster.lead(2)
     // It is not enough that node 2 has accepted the connection: the client still sends to node 1 until node 2 has sent its status.
-    await until(() => two.introduced === 1, 'the client to know node 2')
+    await eventually('the client to know node 2', () => two.introduced === 1)
     const late = [db.put('a', '3'), db.get('b')]
     release()
     await Promise.all([...early, ...late])
@@ -387,7 +381,7 @@ leading(
       await db.put('k', 'v')
       cluster.node(1).judge = () => 'ignore'
       const stuck = db.put('k', 'w')
-      await until(() => cluster.node(1).requests.length >= 3, 'the write at node 1')
+      await eventually('the write at node 1', () => cluster.node(1).requests.length >= 3)
       cluster.lead(2)
       await stuck
       assert.is(cluster.runs, 2)
@@ -499,7 +493,7 @@ nodes('a leader that lost its disk and waits for admission is left for good', ()
   using(4, async ({ cluster, db }) => {
     await db.put('k', 'v')
     cluster.lead(2)
-    await until(() => cluster.node(1).open === 0, 'the client to follow node 2')
+    await eventually('the client to follow node 2', () => cluster.node(1).open === 0)
     cluster.node(1).isMember = false
     cluster.lead(1)
     for (const id of [1, 2, 3]) {
@@ -560,9 +554,9 @@ nodes('bytes that are no protocol end the link, not the client', () =>
       const before = cluster.node(1).connections + cluster.node(2).connections
       for (const node of cluster.nodes) node.sendJunk(junk)
       await db.put('k', 'w')
-      await until(
-        () => cluster.node(1).connections + cluster.node(2).connections > before,
+      await eventually(
         'a new connection',
+        () => cluster.node(1).connections + cluster.node(2).connections > before,
       )
     }
     assert.is(await db.get('k'), 'w')

@@ -2,7 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
-import { failure, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
+import { failure, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 const idle = suite('idle client')
 const now = performance.now.bind(performance)
@@ -43,7 +44,7 @@ idle('while a write of it waits it is in use, however long that takes', async ()
     cluster.node(1).judge = (request) => (request.type === 'command' ? 'ignore' : 'serve')
     const stuck = failure(db.put('a', '1', { timeoutMs: 2_000 }))
     const sent = cluster.node(1).requests.length
-    await until(() => cluster.node(1).requests.length > sent, 'the write at the node')
+    await eventually('the write at the node', () => cluster.node(1).requests.length > sent)
     laterMs += 61_000
     cluster.node(1).judge = () => 'serve'
     await db.put('k', 'w')

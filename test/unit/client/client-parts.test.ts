@@ -6,7 +6,7 @@ import { CallDeadlines } from '../../../client/connection/deadlines.ts'
 import { RequestWindow, WINDOW_MAX } from '../../../client/connection/flow-control.ts'
 import { Session } from '../../../protocol/session.ts'
 import { SESSION_KEY } from '../../support/session-key.ts'
-import { until } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 const deadlines = suite('deadlines of calls')
 
@@ -37,7 +37,7 @@ function open(timeoutsMs: readonly number[]) {
 
 deadlines('each call ends at its own, whatever the order in which they came', async () => {
   const { table, expired } = open([90, 10, 50, 10, -1])
-  await until(() => expired.length === 5, 'all to expire')
+  await eventually('all to expire', () => expired.length === 5)
   assert.equal(expired.slice(0, 3).sort(), [1, 3, 4])
   assert.equal(expired.slice(3), [2, 0])
   assert.equal(table.calls, [])
@@ -47,7 +47,7 @@ deadlines('after a standstill, late calls end in the order of their deadlines', 
   const { expired } = open([90, 10, 50])
   const endMs = performance.now() + 110
   while (performance.now() < endMs);
-  await until(() => expired.length === 3, 'all to expire')
+  await eventually('all to expire', () => expired.length === 3)
   assert.equal(expired, [1, 2, 0])
 })
 
@@ -58,7 +58,7 @@ deadlines('an answered call does not expire, and its neighbours do', async () =>
     table.calls.map(({ order }) => order),
     [1, 3],
   )
-  await until(() => expired.length === 2, 'the others to expire')
+  await eventually('the others to expire', () => expired.length === 2)
   assert.equal(expired.sort(), [1, 3])
 })
 

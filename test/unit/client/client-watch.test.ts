@@ -3,15 +3,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect, type WatchEvent, type WatchOptions } from '../../../client/node.ts'
 import { errorBody } from '../../../protocol/protocol.ts'
-import {
-  bytes,
-  closeLabs,
-  eventually,
-  type Lab,
-  openLab,
-  TestClient,
-} from '../../support/gateway-lab.ts'
+import { bytes, closeLabs, type Lab, openLab, TestClient } from '../../support/gateway-lab.ts'
 import { failure, within } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 const watching = suite('watches of the library')
 const clients: Client[] = []

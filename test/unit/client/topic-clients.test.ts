@@ -15,10 +15,11 @@ import { ByteWriter } from '../../../protocol/bytes.ts'
 import { encodeKvQuery, writeRequest } from '../../../protocol/protocol.ts'
 import type { Channel, ChannelEvents } from '../../../protocol/secure/channel.ts'
 import { WebSocketOverChannel } from '../../../protocol/secure/web-socket-over-channel.ts'
-import { closeLabs, eventually, type Lab, openLab, TOKENS } from '../../support/gateway-lab.ts'
+import { closeLabs, type Lab, openLab, TOKENS } from '../../support/gateway-lab.ts'
 import { CAPABILITY, TestPeer } from '../../support/network/transport-lab.ts'
 import { patience } from '../../support/patience.ts'
 import { StandInCluster } from '../../support/stand-in-cluster.ts'
+import { eventually } from '../../support/wait.ts'
 
 const OTHER = new Uint8Array(32).fill(8)
 const topics = suite('clients with the topic')

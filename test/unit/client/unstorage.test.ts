@@ -6,7 +6,8 @@ import * as assert from 'uvu/assert'
 import { type Client, connect, RaftError, type WatchOptions } from '../../../client/node.ts'
 import { unstorageDriver } from '../../../client/unstorage.ts'
 import { deadlineOf, errorBody } from '../../../protocol/protocol.ts'
-import { closeLabs, eventually, openLab } from '../../support/gateway-lab.ts'
+import { closeLabs, openLab } from '../../support/gateway-lab.ts'
+import { eventually } from '../../support/wait.ts'
 
 let db: Client
 let storage: Storage

@@ -8,7 +8,8 @@ import type { Discovery, DiscoveryEvents, DiscoveryName } from '../../../discove
 import { isAddressHere, isOnlyHere, mayHint, namesHere } from '../../../discovery/hint-rules.ts'
 import { Dialer } from '../../../node/transport/carriers/dialer.ts'
 import { lookupElsewhere } from '../../../node/transport/web-socket-transport.ts'
-import { eventually, newPair, SocketLab } from '../../support/network/transport-lab.ts'
+import { newPair, SocketLab } from '../../support/network/transport-lab.ts'
+import { eventually } from '../../support/wait.ts'
 
 const OWN = ['ws://192.168.7.7:7700']
 

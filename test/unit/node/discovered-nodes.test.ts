@@ -15,9 +15,9 @@ import { type CombinedDiscovery, discover } from '../../../discovery/all.ts'
 import { createNode, type LocalNode } from '../../../node/node.ts'
 import { newKeyPair } from '../../../options/key-pair.ts'
 import { type DerivedTopic, deriveTopic, randomTopic } from '../../../options/topic.ts'
-import { freeUdpPort } from '../../support/network/discovery-orders.ts'
-import { eventually } from '../../support/network/transport-lab.ts'
+import { freePort } from '../../support/free-port.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
+import { eventually } from '../../support/wait.ts'
 
 process.env.RAFT_P2P_DHT = 'private'
 process.env.RAFT_P2P_DATA_ROOT = temporaryDirectory()
@@ -40,7 +40,7 @@ interface Host {
 /** Creates an isolated network, and the environment of a host in it that runs no node. */
 async function newHost(): Promise<Host> {
   const topic = randomTopic()
-  const port = await freeUdpPort()
+  const port = await freePort()
   const env = {
     RAFT_P2P_DATA_ROOT: temporaryDirectory(),
     RAFT_P2P_DHT: 'private',

@@ -13,8 +13,9 @@ import {
   UsageError,
 } from '../../../node/node.ts'
 import { Counter } from '../../support/counter.ts'
-import { failure, until, within } from '../../support/stand-in-cluster.ts'
+import { failure, within } from '../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
+import { eventually } from '../../support/wait.ts'
 
 const OPTIONS = {
   topic: 'a node inside a program',
@@ -149,7 +150,7 @@ embedded('it tells of its leader, its members, and when it is ready', async () =
   node.on('members', (members) => heard.push(`${members.length} members`))
   await within(node.ready(), 20_000)
   for (const news of ['ready', 'leader 1', '1 members']) {
-    await until(() => heard.includes(news), news)
+    await eventually(news, () => heard.includes(news))
   }
   assert.is(node.leader.leaderId, 1)
   assert.is(node.members[0]?.isLeader, true)

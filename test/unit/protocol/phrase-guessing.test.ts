@@ -10,8 +10,9 @@ import { WebSocket, WebSocketServer } from 'ws'
 import { deriveTopic } from '../../../options/topic.ts'
 import { NoiseChannel } from '../../../protocol/secure/noise-channel.ts'
 import { WebSocketByteStream } from '../../../protocol/secure/web-socket-byte-stream.ts'
-import { eventually, newPair, SocketLab } from '../../support/network/transport-lab.ts'
+import { newPair, SocketLab } from '../../support/network/transport-lab.ts'
 import { patience } from '../../support/patience.ts'
+import { eventually } from '../../support/wait.ts'
 
 const WORDS = ['margherita', 'pizza toppings', 'quattro stagioni']
 const CLUSTER = 'c1'.repeat(16)

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { TLSSocket } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../../support/free-port.ts'
 import {
   AUTHORITY,
   LOCAL_CERTIFICATE,
@@ -20,7 +21,7 @@ import {
   raft,
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
-import { FunctionNode, freePort } from '../function-node.ts'
+import { FunctionNode } from '../function-node.ts'
 import { type Answer, Caller } from './caller.ts'
 import { UPLOAD } from './cases.ts'
 

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../../support/free-port.ts'
 import { patience } from '../../../support/patience.ts'
 import {
   cleanUp,
@@ -15,7 +16,7 @@ import {
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import { COMPATIBILITY_DATE, startWorkerd } from '../../../support/workerd.ts'
-import { FunctionNode, freePort } from '../function-node.ts'
+import { FunctionNode } from '../function-node.ts'
 import { Caller } from './caller.ts'
 import { type Case, FORMS, HONO, WIRE } from './cases.ts'
 import { startOrigin } from './origin.ts'

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import { accessOf } from '../../../../functions/host/access.ts'
 import { hostsOf } from '../../../../functions/host/presence.ts'
+import { freePort } from '../../../support/free-port.ts'
 import {
   type Answer,
   eventually,
@@ -19,7 +20,7 @@ import {
 import type { NatMachine } from '../../../support/process/nat-lab.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 import { asAdmin } from '../../objects/s3-cluster.ts'
-import { childrenOf, freePort } from '../function-node.ts'
+import { childrenOf } from '../function-node.ts'
 
 export const STATEFUL_APP = join(ROOT, 'test/fixtures/stateful-app')
 

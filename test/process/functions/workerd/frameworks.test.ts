@@ -9,6 +9,7 @@ import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../../../support/free-port.ts'
 import {
   cleanUp,
   http,
@@ -17,7 +18,7 @@ import {
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import { NPM_QUIETLY, npm, REGISTRY_TRUST, succeed } from '../../../support/process/installed.ts'
-import { FunctionNode, freePort } from '../function-node.ts'
+import { FunctionNode } from '../function-node.ts'
 
 /** Astro has the highest requirement of the three. */
 const NODE_MIN = '22.23.4'

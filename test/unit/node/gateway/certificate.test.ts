@@ -6,9 +6,9 @@ import * as assert from 'uvu/assert'
 import { Certificate } from '../../../../node/gateway/certificate.ts'
 import { createLog } from '../../../../options/log.ts'
 import { fingerprintsIn } from '../../../../protocol/secure/node-tls.ts'
-import { eventually } from '../../../support/gateway-lab.ts'
 import { NAMED_CERTIFICATES } from '../../../support/network/certificate.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const [NAMED, RENEWED] = NAMED_CERTIFICATES
 const renewal = suite('a renewed certificate')

@@ -2,7 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { errorBody } from '../../../../protocol/protocol.ts'
-import { closeLabs, eventually, http, openLab, TOKENS } from '../../../support/gateway-lab.ts'
+import { closeLabs, http, openLab, TOKENS } from '../../../support/gateway-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const backup = suite('backup over HTTP')
 backup.after.each(closeLabs)

@@ -18,7 +18,6 @@ import {
 import {
   bytes,
   closeLabs,
-  eventually,
   http,
   type Lab,
   openLab,
@@ -26,6 +25,7 @@ import {
   TOKENS,
 } from '../../../support/gateway-lab.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const ws = suite('client WebSocket')
 ws.after.each(closeLabs)

@@ -7,15 +7,9 @@ import * as assert from 'uvu/assert'
 import { Connections, originOf } from '../../../../node/gateway/connections.ts'
 import { connectionSlots, descriptorLimit } from '../../../../node/gateway/descriptors.ts'
 import { PEER_PATH } from '../../../../protocol/protocol.ts'
-import {
-  closeLabs,
-  eventually,
-  http,
-  type Lab,
-  openLab,
-  TestClient,
-} from '../../../support/gateway-lab.ts'
+import { closeLabs, http, type Lab, openLab, TestClient } from '../../../support/gateway-lab.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../../support/network/certificate.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const LIMITS = { clientsMax: 6, sparesMax: 20 }
 const HEAD = 'Host: localhost\r\n'

@@ -10,7 +10,6 @@ import {
 import { OPERATOR_SUBPROTOCOL, SUBPROTOCOL } from '../../../../protocol/protocol.ts'
 import {
   closeLabs,
-  eventually,
   http,
   type Lab,
   openLab,
@@ -19,6 +18,7 @@ import {
   Wire,
 } from '../../../support/gateway-lab.ts'
 import { patience } from '../../../support/patience.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const full = suite('a node at its limit of clients')
 const clients: Client[] = []

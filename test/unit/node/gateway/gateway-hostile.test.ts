@@ -8,7 +8,6 @@ import { encodeKvQuery } from '../../../../protocol/protocol.ts'
 import {
   bytes,
   closeLabs,
-  eventually,
   http,
   type Lab,
   openLab,
@@ -16,6 +15,7 @@ import {
   Wire,
 } from '../../../support/gateway-lab.ts'
 import { patience } from '../../../support/patience.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const hostile = suite('hostile clients')
 hostile.after.each(closeLabs)

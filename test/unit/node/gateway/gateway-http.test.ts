@@ -3,7 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Gateway } from '../../../../node/gateway/gateway.ts'
 import { APPENDED_BYTES_MAX, errorBody } from '../../../../protocol/protocol.ts'
-import { closeLabs, eventually, http, openLab, TOKENS, Wire } from '../../../support/gateway-lab.ts'
+import { closeLabs, http, openLab, TOKENS, Wire } from '../../../support/gateway-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const kv = suite('keys over HTTP')
 kv.after.each(closeLabs)

@@ -12,8 +12,9 @@ import {
   decodeKvResult,
   encodeKvOperation,
 } from '../../../../protocol/protocol.ts'
-import { bytes, eventually } from '../../../support/gateway-lab.ts'
+import { bytes } from '../../../support/gateway-lab.ts'
 import { LocalService } from '../../../support/local-service.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const session = suite('session writer')
 

@@ -3,8 +3,9 @@ import { get as httpsGet } from 'node:https'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
-import { closeLabs, eventually, openLab, Wire } from '../../../support/gateway-lab.ts'
+import { closeLabs, openLab, Wire } from '../../../support/gateway-lab.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../../support/network/certificate.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const encrypted = suite('gateway with TLS')
 encrypted.after.each(closeLabs)

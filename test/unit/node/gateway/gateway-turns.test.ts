@@ -17,7 +17,6 @@ import {
 import {
   bytes,
   closeLabs,
-  eventually,
   type HttpAnswer,
   http,
   type Lab,
@@ -26,6 +25,7 @@ import {
   TOKENS,
   Wire,
 } from '../../../support/gateway-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const STALL_MS_MAX = 50
 /** This is close to what small items cost on a slow machine. */

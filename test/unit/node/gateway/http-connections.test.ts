@@ -2,7 +2,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { closeLabs, eventually, openLab, Wire } from '../../../support/gateway-lab.ts'
+import { closeLabs, openLab, Wire } from '../../../support/gateway-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 function requestOf(line: string, headers: readonly string[] = [], body = ''): string {
   const length = body === '' ? [] : [`Content-Length: ${body.length}`]

@@ -8,12 +8,12 @@ import { HOLD_LEASES } from '../../../../protocol/protocol.ts'
 import {
   bytes,
   closeLabs,
-  eventually,
   type Lab,
   openLab,
   TestClient,
   TOKENS,
 } from '../../../support/gateway-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const isLinux = process.platform === 'linux'
 const TTL_MS = 60_000

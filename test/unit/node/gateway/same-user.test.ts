@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { createFindPeerSocket } from '../../../../node/gateway/access/peer-socket.ts'
 import { createSameUser } from '../../../../node/gateway/access/same-user.ts'
-import { eventually } from '../../../support/gateway-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const UID = process.geteuid?.() ?? 0
 const isLinux = process.platform === 'linux'

@@ -3,7 +3,8 @@ import { type ClientRequest, request as httpRequest } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { TokenEpochs } from '../../../../node/gateway/access/client-tokens.ts'
-import { closeLabs, eventually, http, type Lab, openLab } from '../../../support/gateway-lab.ts'
+import { closeLabs, http, type Lab, openLab } from '../../../support/gateway-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 interface SentEvent {
   readonly id: string | undefined

@@ -5,8 +5,9 @@ import * as assert from 'uvu/assert'
 import { createNode, type LocalNode } from '../../../../node/node.ts'
 import { createLog } from '../../../../options/log.ts'
 import { randomTopic } from '../../../../protocol/secure/topic.ts'
-import { until, within } from '../../../support/stand-in-cluster.ts'
+import { within } from '../../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const TOPIC = randomTopic()
 
@@ -40,7 +41,7 @@ overruled('a restart with another flag than the cluster has is warned once', asy
   const lines: string[] = []
   const first = await starting(data, 5, lines)
   await within(
-    until(() => first.status().role === 'leader', 'a leader'),
+    eventually('a leader', () => first.status().role === 'leader'),
     20_000,
   )
   await first.stop()
@@ -48,8 +49,8 @@ overruled('a restart with another flag than the cluster has is warned once', asy
   lines.length = 0
   const second = await starting(data, 7, lines)
   try {
-    await until(() => second.status().role === 'leader', 'a leader again')
-    await until(() => warnings(lines).length > 0, 'the warning')
+    await eventually('a leader again', () => second.status().role === 'leader')
+    await eventually('the warning', () => warnings(lines).length > 0)
     assert.equal(warnings(lines).length, 1)
     assert.match(warnings(lines)[0] ?? '', /--max-voters 7 is ignored: the cluster has it at 5/)
   } finally {

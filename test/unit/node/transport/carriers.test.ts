@@ -8,7 +8,6 @@ import type { LinkDownReason, PeerFrame } from '../../../../node/transport/trans
 import { MemoryNetwork } from '../../../support/network/memory-transport.ts'
 import { believeTopic } from '../../../support/network/plain-channel.ts'
 import {
-  eventually,
   founding,
   heartbeat,
   newPair,
@@ -18,6 +17,7 @@ import {
   text,
 } from '../../../support/network/transport-lab.ts'
 import { rounds } from '../../../support/short-run.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const carriers = suite('carriers')
 const SECOND = 1000

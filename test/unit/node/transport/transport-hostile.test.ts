@@ -12,7 +12,6 @@ import { encodeProofMessage } from '../../../../protocol/secure/topic-proof.ts'
 import { MESSAGE_BYTES_MAX } from '../../../../protocol/secure/web-socket-byte-stream.ts'
 import { closeStrangers, rawSocket, Stranger, toClose } from '../../../support/network/stranger.ts'
 import {
-  eventually,
   founding,
   heartbeat,
   newPair,
@@ -22,6 +21,7 @@ import {
   text,
 } from '../../../support/network/transport-lab.ts'
 import { patience } from '../../../support/patience.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const hostile = suite('hostile peers')
 let lab: SocketLab

@@ -2,7 +2,8 @@
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { eventually, SocketLab } from '../../../support/network/transport-lab.ts'
+import { SocketLab } from '../../../support/network/transport-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const FRAME_BYTES = 512 * 1024
 /** The frame takes over a second, with links cut after 400 ms of silence. */

@@ -5,7 +5,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../../node/transport/transport.ts'
 import {
-  eventually,
   founding,
   newPair,
   type PeerOptions,
@@ -13,6 +12,7 @@ import {
   type TestPeer,
   text,
 } from '../../../support/network/transport-lab.ts'
+import { eventually } from '../../../support/wait.ts'
 
 const stalled = suite('stalled peers')
 let lab: SocketLab

@@ -8,8 +8,9 @@ import * as assert from 'uvu/assert'
 import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'
 import { damaged, damages } from '../../../../fuzz/decoders/mutations.ts'
 import { deleteRange, span } from '../../../../support/etcd-requests.ts'
-import { eventually, http, Wire } from '../../../../support/gateway-lab.ts'
+import { http, Wire } from '../../../../support/gateway-lab.ts'
 import { framed, type Message } from '../../../../support/grpc.ts'
+import { eventually } from '../../../../support/wait.ts'
 import { b, b64, closeEtcd, openEtcd } from './lab.ts'
 
 const bad = suite('bad input to the etcd API')

@@ -11,8 +11,8 @@ import type { Parts } from '../../../../../node/gateway/requests/long-reads.ts'
 import { Dice } from '../../../../../node/testing/dice.ts'
 import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'
 import { put } from '../../../../support/etcd-requests.ts'
-import { eventually } from '../../../../support/gateway-lab.ts'
 import type { GrpcClient, GrpcStream, Message } from '../../../../support/grpc.ts'
+import { eventually } from '../../../../support/wait.ts'
 import { b, b64, closeEtcd, openEtcd } from './lab.ts'
 
 const ALL = { key: b('k'), range_end: b('l') }

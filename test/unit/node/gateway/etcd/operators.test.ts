@@ -8,8 +8,9 @@ import {
   TRAILER_BYTES,
 } from '../../../../../protocol/etcd/snapshot-trailer.ts'
 import { put } from '../../../../support/etcd-requests.ts'
-import { eventually, http, TOKENS } from '../../../../support/gateway-lab.ts'
+import { http, TOKENS } from '../../../../support/gateway-lab.ts'
 import { framed } from '../../../../support/grpc.ts'
+import { eventually } from '../../../../support/wait.ts'
 import { b, closeEtcd, openEtcd } from './lab.ts'
 
 const test = suite("etcd's operators")

@@ -2,8 +2,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { errorBody } from '../../../../../protocol/protocol.ts'
-import { eventually, http, Wire } from '../../../../support/gateway-lab.ts'
+import { http, Wire } from '../../../../support/gateway-lab.ts'
 import type { Message } from '../../../../support/grpc.ts'
+import { eventually } from '../../../../support/wait.ts'
 import { b, b64, closeEtcd, type EtcdLab, openEtcd } from './lab.ts'
 
 const services = suite('etcd services')

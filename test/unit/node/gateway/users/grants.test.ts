@@ -2,8 +2,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type NetworkUser, parseNetworkUser } from '../../../../../options/network-users.ts'
-import { eventually, http, TOKENS, Wire } from '../../../../support/gateway-lab.ts'
+import { http, TOKENS, Wire } from '../../../../support/gateway-lab.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../../../support/network/certificate.ts'
+import { eventually } from '../../../../support/wait.ts'
 import { b, b64 } from '../etcd/lab.ts'
 import { closeUsers, openUsers, outcomeOf } from './lab.ts'
 

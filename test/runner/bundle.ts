@@ -1,10 +1,10 @@
 /**
- * Makes each test file and all that it imports one file of JavaScript. Loading a hundred modules one by one takes more processor time
+ * Makes each test file and all that it imports one file of JavaScript. Loading a hundred modules one by one takes more CPU time
  * than the tests of most files.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, type Plugin, stop } from 'esbuild'
 
 /** Tests read files beside their source, and start them. */
@@ -19,14 +19,26 @@ const ownPlace: Plugin = {
   },
 }
 
-/** Where the bundle of each path lies, below `directory`. Null when a file cannot be compiled: run as it is, it says why. */
+/** Gives `file` to everyone who imports the package, except to that file itself. */
+function standIn(name: string, file: string): Plugin {
+  const path = fileURLToPath(new URL(file, import.meta.url))
+  return {
+    name,
+    setup: ({ onResolve }) => {
+      const filter = new RegExp(`^${name}$`)
+      onResolve({ filter }, ({ importer }) => (importer === path ? undefined : { path }))
+    },
+  }
+}
+
+/** Writes the bundles below `directory`, and returns a function that finds that of a path. */
 export async function bundle(
   paths: readonly string[],
-  { root, directory }: { readonly root: string; readonly directory: string },
-): Promise<ReadonlyMap<string, string> | null> {
-  const built = await build({
+  { root, directory, isFiltered }: { root: string; directory: string; isFiltered: boolean },
+): Promise<(path: string) => string> {
+  await build({
     absWorkingDir: root,
-    entryPoints: [...paths],
+    entryPoints: [...new Set(paths)],
     outdir: directory,
     outbase: root,
     outExtension: { '.js': '.mjs' },
@@ -37,9 +49,11 @@ export async function bundle(
     sourcemap: true,
     sourcesContent: false,
     logLevel: 'silent',
-    plugins: [ownPlace],
-  }).catch(() => null)
-  await stop()
-  if (built === null) return null
-  return new Map(paths.map((path) => [path, join(directory, path.replace(/ts$/, 'mjs'))]))
+    plugins: [
+      ownPlace,
+      standIn('fast-check', './seeded-fast-check.ts'),
+      ...(isFiltered ? [standIn('uvu', './filtered-uvu.ts')] : []),
+    ],
+  }).finally(stop)
+  return (path) => join(directory, path.replace(/ts$/, 'mjs'))
 }

@@ -1,7 +1,4 @@
-/**
- * What the runner reads in a test file before it starts it: its time limit, whether it must run alone, whether only the
- * long run has it, and which suites it declares without running them. Never imports the file.
- */
+/** Reads the directives of a test file, and finds suites that it never runs. Never imports it. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -18,6 +15,11 @@ export interface Plan {
   readonly long: boolean
   /** In the long run it starts the packed and installed package, not dist/. */
   readonly packed: boolean
+  /** It installs packages, and so keeps the machine's network. */
+  readonly registry: boolean
+  /** It runs once more with each of these seeds, which have shown a bug. */
+  readonly seeds: readonly number[]
+  readonly needsReleases: boolean
   /** Names of suites that are declared but never run: uvu passes them silently. */
   readonly forgottenSuites: readonly string[]
 }
@@ -34,6 +36,9 @@ export function parsePlan(source: string): Omit<Plan, 'path'> {
     alone: /^\/\/ alone$/m.test(head),
     long: /^\/\/ long$/m.test(head),
     packed: /^\/\/ packed$/m.test(head),
+    registry: /^\/\/ registry$/m.test(head),
+    seeds: /^\/\/ seeds: (.*)$/m.exec(head)?.[1]?.split(/[ ,]+/).map(Number) ?? [],
+    needsReleases: /\bhaveRelease\b/.test(source),
     forgottenSuites: forgottenSuites(source),
   }
 }

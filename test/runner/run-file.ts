@@ -1,9 +1,12 @@
 /**
- * Runs one test file as a process group of its own, within its time limit, and collects what it printed. Ends only
- * processes of that group, by the group's own id.
+ * Runs one test file as a process group of its own, within its time limit, and collects what it
+ * printed. Where permitted, the file also gets its own network, process table and mounts. Only
+ * processes of that group are ended, by the group's id.
  */
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import {
+  chmodSync,
   closeSync,
   existsSync,
   mkdtempSync,
@@ -15,11 +18,16 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { patience } from '../support/patience.ts'
+import { ROOT } from './options.ts'
 import type { Plan } from './plan.ts'
+import type { Time } from './times.ts'
 
 /** How long processes that a test left behind may take to end by themselves once the file's own process is gone. */
 const LEFTOVER_GRACE_MS = 2000
 const POLL_MS = 50
+const WRAPPER = join(ROOT, 'test/runner/wrapper.sh')
+const OWN_PROCESSES = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc']
+const OWN_NETWORK = ['--net', 'env', 'TEST_OWN_NETWORK=true']
 /** For Node's `--import`. */
 export const TYPESCRIPT = new URL('./typescript.mjs', import.meta.url).href
 /**
@@ -28,15 +36,12 @@ export const TYPESCRIPT = new URL('./typescript.mjs', import.meta.url).href
  */
 const FLAGS = process.versions.node.startsWith('20.') ? ['--interrupt-budget=1000000'] : []
 
-export interface Finished {
+export interface Finished extends Time {
+  /** As in a shell, it is 128 + N after signal N. It is null if the wrapper was killed too. */
   readonly exitCode: number | null
-  readonly signal: string | null
   readonly timedOut: boolean
   /** The command lines of the group's processes that were still there after the grace time, and were killed. */
   readonly leftovers: readonly string[]
-  readonly durationMs: number
-  /** Of the file's process and of those that it waited for. 0 where there is no /proc. */
-  readonly processorMs: number
   /** stdout and stderr as they came. */
   readonly output: string
 }
@@ -61,7 +66,7 @@ function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
  * What a test's process may see. The DHT is private (nothing may leave this machine), data and caches lie in a
  * directory that goes away with the file, and nothing of the caller's own raft-p2p settings leaks in.
  */
-export function testEnvironment(directory: string, isShortRun: boolean): NodeJS.ProcessEnv {
+function testEnvironment(directory: string): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('RAFT_P2P_'))
   return {
     ...Object.fromEntries(inherited),
@@ -71,109 +76,89 @@ export function testEnvironment(directory: string, isShortRun: boolean): NodeJS.
     XDG_DATA_HOME: join(directory, 'share'),
     NO_COLOR: '1',
     // With this variable Node 20 reads all certificates at every start, which then takes three times as long. Only npm needs them
-    // (process/installed.ts).
+    // (support/process/installed.ts).
     NODE_EXTRA_CA_CERTS: undefined,
     TEST_REGISTRY_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
-    // Read by support/short-run.ts.
-    TEST_RUN: isShortRun ? 'short' : 'long',
+    TEST_OWN_NETWORK: undefined,
   }
 }
 
-interface Exit {
-  readonly code: number | null
-  readonly signal: string | null
-  readonly processorMs: number
+/** Namespaces need Linux, root, util-linux and iproute2. */
+export function canIsolate(): boolean {
+  const command = [...OWN_PROCESSES, ...OWN_NETWORK, 'sh', WRAPPER, 'true']
+  return spawnSync('sh', ['-c', '"$@" 3<>/dev/null', 'sh', ...command]).status === 0
 }
 
-let countedMs = 0
-
-/**
- * The processor time of children of this process that ended since the last call. Called when a file's process ends, it is that of the
- * file: the system adds it up in the moment before.
- */
-function endedProcessorMs(): number {
-  if (!existsSync('/proc/self/stat')) return 0
-  // After the name in parentheses: state and ten more, then utime, stime, cutime, cstime, in ticks of 10 ms.
-  const fields = readFileSync('/proc/self/stat', 'utf8')
-    .replace(/^.*\) /s, '')
-    .split(' ')
-  const totalMs = (Number(fields[13]) + Number(fields[14])) * 10
-  const endedMs = totalMs - countedMs
-  countedMs = totalMs
-  return endedMs
+/** Waits for the wrapper's three lines: the exit status, its own CPU time, and its children's. */
+function endOf(wrapper: ChildProcess): Promise<Pick<Finished, 'exitCode' | 'cpuMs'>> {
+  return new Promise((resolve) => {
+    let text = ''
+    wrapper.stdio[3]?.on('data', (data) => {
+      text += data
+      const [status, , children = '', rest] = text.split('\n')
+      if (rest === undefined) return
+      let cpuMs = 0
+      for (const [, minutes, seconds] of children.replaceAll(',', '.').matchAll(/(\d+)m(.+?)s/g)) {
+        cpuMs += 1000 * (60 * Number(minutes) + Number(seconds))
+      }
+      resolve({ exitCode: Number(status), cpuMs })
+    })
+    wrapper.once('close', (exitCode) => resolve({ exitCode, cpuMs: 0 }))
+  })
 }
 
 export async function runFile(
   plan: Plan,
-  options: {
-    readonly root: string
-    readonly scratch: string
-    readonly isShortRun: boolean
-    /** The bundle of the file, or its source. */
-    readonly script: string
-    /** The folder in which the package is installed, if it is. */
-    readonly installed: string | undefined
-    /** More variables. */
-    readonly env: NodeJS.ProcessEnv
-  },
+  { script, isIsolated, env }: { script: string; isIsolated: boolean; env: NodeJS.ProcessEnv },
 ): Promise<Finished> {
-  // Unix socket paths are limited to about 100 bytes, so the directories' names are short and lie near the root.
-  const directory = mkdtempSync(join(tmpdir(), 'rpt-'))
-  const log = join(options.scratch, `${plan.path.replaceAll('/', '-')}.log`)
-  // A file instead of a pipe: a process that outlives the test cannot hold the runner by keeping the pipe open.
+  // Unix socket paths are limited to about 100 bytes, so the name is short.
+  const directory = mkdtempSync(join(tmpdir(), 't'))
+  // It serves as TMPDIR in the namespaces, also for tests that run as another user.
+  if (isIsolated) chmodSync(directory, 0o1777)
+  const log = join(directory, 'test.log')
+  // With a pipe, a process that outlives the test could hold the runner by keeping it open.
   const sink = openSync(log, 'a')
-  const startedMs = Date.now()
-  // What ended before the first file, such as a build, belongs to none.
-  if (running.size === 0) endedProcessorMs()
-  const child = spawn(process.execPath, [...FLAGS, '--import', TYPESCRIPT, options.script], {
-    cwd: options.root,
+  const [program = '', ...args] = [
+    ...(isIsolated ? [...OWN_PROCESSES, ...(plan.registry ? [] : OWN_NETWORK)] : []),
+    ...['sh', WRAPPER, process.execPath, ...FLAGS, '--import', TYPESCRIPT, script],
+  ]
+  const startedMs = performance.now()
+  const wrapper = spawn(program, args, {
+    cwd: ROOT,
     detached: true,
-    env: {
-      ...testEnvironment(directory, options.isShortRun),
-      ...options.env,
-      // Read by process/harness.ts.
-      TEST_INSTALLED: plan.packed ? options.installed : undefined,
-    },
-    stdio: ['ignore', sink, sink],
+    env: { ...testEnvironment(directory), ...(isIsolated && { TMPDIR: directory }), ...env },
+    stdio: ['ignore', sink, sink, 'pipe'],
   })
   closeSync(sink)
-  const group = child.pid
+  const group = wrapper.pid
   if (group === undefined) throw new Error(`cannot start ${plan.path}`)
   running.add(group)
+  const closed = once(wrapper, 'close')
   let timedOut = false
-  let timer: NodeJS.Timeout
-  const endWhenTimeIsUp = (): void => {
-    const leftMs = startedMs + plan.timeoutMs * patience() - Date.now()
-    timedOut = leftMs <= 0
-    if (timedOut) signalGroup(group, 'SIGKILL')
-    else timer = setTimeout(endWhenTimeIsUp, leftMs)
-  }
-  timer = setTimeout(endWhenTimeIsUp, plan.timeoutMs)
-  const end = await new Promise<Exit>((resolve) => {
-    child.once('exit', (code, signal) => resolve({ code, signal, processorMs: endedProcessorMs() }))
-  })
+  const timer = setTimeout(() => {
+    timedOut = true
+    signalGroup(group, 'SIGKILL')
+  }, plan.timeoutMs * patience())
+  const end = await endOf(wrapper)
+  const wallMs = performance.now() - startedMs
   clearTimeout(timer)
-  const leftovers = timedOut ? [] : await livingAfter(group, LEFTOVER_GRACE_MS)
+  const leftovers = timedOut ? [] : await livingAfter(group, LEFTOVER_GRACE_MS * patience())
+  // The exit of the wrapper ends every process in its namespace, also outside the group.
+  wrapper.stdio[3]?.destroy()
+  await closed
   signalGroup(group, 'SIGKILL')
   await livingAfter(group, LEFTOVER_GRACE_MS)
   running.delete(group)
-  rmSync(directory, { recursive: true, force: true })
-  return {
-    exitCode: end.code,
-    signal: end.signal,
-    timedOut,
-    leftovers,
-    durationMs: Date.now() - startedMs,
-    processorMs: end.processorMs,
-    output: readFileSync(log, 'utf8'),
-  }
+  const output = readFileSync(log, 'utf8')
+  rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
+  return { ...end, wallMs, timedOut, leftovers, output }
 }
 
 /** Waits until the group is empty, for at most `graceMs`. Returns the command lines of what is left. */
 async function livingAfter(group: number, graceMs: number): Promise<string[]> {
   const deadlineMs = Date.now() + graceMs
   for (;;) {
-    const living = livingIn(group)
+    const living = livingIn(group).filter((command) => !command.includes(WRAPPER))
     if (living.length === 0 || Date.now() > deadlineMs) return living
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }

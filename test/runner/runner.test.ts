@@ -1,42 +1,48 @@
 // timeout: 120 s
 /** Proves that the runner sees every way in which uvu, or a test file, can look as if it had passed. */
 import { spawn, spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePort } from '../support/free-port.ts'
+import { ROOT, readOptions } from './options.ts'
 import { parsePlan } from './plan.ts'
-import { TYPESCRIPT } from './run-file.ts'
+import { canIsolate, TYPESCRIPT } from './run-file.ts'
 import { judge } from './verdict.ts'
-
-const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
 function run(names: readonly string[], env: NodeJS.ProcessEnv = {}, flags: string[] = []) {
   const files = names.map((name) => `test/runner/fixtures/${name}.fixture.ts`)
-  const outer = { ...process.env, CI: '', ...env }
+  const outer = { ...process.env, CI: '', TEST_SEED: '', ...env }
   const { status, stdout } = spawnSync(
     process.execPath,
     [...process.execArgv, 'test/run.ts', '--no-build', ...flags, ...files],
-    { cwd: ROOT, env: outer, encoding: 'utf8', timeout: 60_000 },
+    { cwd: ROOT, env: outer, encoding: 'utf8' },
   )
   return { status, stdout, lastLine: stdout.trimEnd().split('\n').at(-1) ?? '' }
 }
 
-function assertGone(stdout: string): void {
-  const pids = [...stdout.matchAll(/left behind: (\d+)/g)].map((match) => Number(match[1]))
-  assert.ok(pids.length > 0, 'the fixtures name their processes')
-  for (const pid of pids) assert.not(lives(pid), `process ${pid} still lives`)
-}
-
-/** A process that was killed but not reaped yet is dead enough. */
-function lives(pid: number): boolean {
-  try {
-    return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'))
-  } catch {
-    return false
-  }
+/** Finds processes by a variable that they inherit, because their ids differ between namespaces. */
+function processesWith(text: string): string[] {
+  return (existsSync('/proc') ? readdirSync('/proc') : []).filter((pid) => {
+    try {
+      return readFileSync(`/proc/${pid}/environ`, 'utf8').includes(text)
+    } catch {
+      return false
+    }
+  })
 }
 
 const whole = suite('the runner on whole files')
@@ -59,13 +65,14 @@ const SILENT: readonly (readonly [string, RegExp])[] = [
   ['throws-at-import', /never ran its tests to the end/],
   ['only', /uses \.only/],
   ['skipped-silently', /ran no test/],
-  ['server-leaks', /did not end within 3 s/],
-  ['hangs-with-child', /did not end within 3 s/],
+  ['server-leaks', /did not end within \d+ s/],
+  ['hangs-with-child', /did not end within \d+ s/],
   ['process-leaks', /left processes behind; killed \S+ -e setTimeout/],
 ]
 
 whole('every silent pass is caught, and what passed beside it still counts', () => {
-  const { status, stdout, lastLine } = run(['passes', ...SILENT.map(([name]) => name)])
+  const MARK = randomUUID()
+  const { status, stdout, lastLine } = run(['passes', ...SILENT.map(([name]) => name)], { MARK })
   assert.is(status, 1)
   for (const [name, problem] of SILENT) {
     const lines = stdout.split('\n').filter((line) => line.startsWith('FAILED '))
@@ -78,7 +85,25 @@ whole('every silent pass is caught, and what passed beside it still counts', () 
   assert.match(stdout, /^FAILED .*assertion-fails.*\n {4}"does not hold"\n {6}Expected values/m)
   assert.match(stdout, /^ok {3}test\/runner\/fixtures\/passes\.fixture\.ts {2}2 passed/m)
   assert.match(lastLine, /^\d+ passed, 14 failed, 2 skipped$/)
-  assertGone(stdout)
+  assert.equal(processesWith(MARK), [])
+})
+
+whole('without namespaces a process that is left behind is found and killed too', () => {
+  const env = { MARK: randomUUID(), TEST_PATIENCE: '1' }
+  const { stdout, lastLine } = run(['passes', 'process-leaks'], env, ['--no-namespaces'])
+  assert.match(stdout, /^FAILED .*process-leaks.*left processes behind; killed \S+ -e setTimeout/m)
+  assert.is(lastLine, '3 passed, 1 failed')
+  assert.equal(processesWith(env.MARK), [])
+})
+
+whole('a file sees no port and no process of another, and has no route out', async () => {
+  if (!canIsolate()) return console.log('SKIP network namespaces: not permitted here')
+  const port = await freePort()
+  const server = createServer()
+  await once(server.listen(port, '127.0.0.1'), 'listening')
+  const { stdout, lastLine } = run(['isolated'], { TAKEN_PORT: String(port) })
+  server.close()
+  assert.is(lastLine, '3 passed, 0 failed', stdout)
 })
 
 whole('a skip needs a printed reason, and in CI an allowed one', () => {
@@ -99,13 +124,21 @@ whole('--without leaves files out', () => {
   assert.is(lastLine, '2 passed, 0 failed')
 })
 
-whole('--start-within lists the files that it has not started, and passes none of them', () => {
-  const inTime = run(['passes', 'long'], {}, ['--start-within=3600'])
-  assert.equal([inTime.status, /SKIPPED/.test(inTime.stdout)], [0, false])
-  const late = run(['passes', 'long'], {}, ['--start-within=0'])
-  assert.equal([late.status, late.lastLine], [1, '0 passed, 0 failed, 2 skipped'])
-  assert.match(late.stdout, /^SKIPPED 2 files .*: test\/runner\/fixtures\/long\.fixture\.ts$/m)
-  assert.match(run(['passes'], {}, ['--start-within=soon']).stdout, 'must be a number of seconds')
+whole('a property gets the fixed seed, and then the seeds that its file lists', () => {
+  const seedsOf = (env: NodeJS.ProcessEnv) =>
+    [...new Set(run(['property'], env).stdout.match(/(?<=\{ seed: )-?\d+/g))].sort()
+  assert.equal(seedsOf({}), ['1', '77'])
+  assert.equal(seedsOf({ TEST_SEED: '5' }), ['5', '77'])
+})
+
+whole('--test runs only the matching tests, and --repeat runs them again', () => {
+  assert.is(run(['ordered'], {}, ['--test=writes', '--repeat', '3']).lastLine, '3 passed, 0 failed')
+  assert.match(run(['ordered'], {}, ['--test=no such name']).stdout, /^FAILED .*ran no test/m)
+})
+
+whole('--reverse finds a test that needs the one before it', () => {
+  assert.is(run(['ordered'], {}, ['--test=value']).lastLine, '2 passed, 0 failed')
+  assert.is(run(['ordered'], {}, ['--reverse']).lastLine, '1 passed, 1 failed')
 })
 
 whole('the short run leaves out long files and repeats less, and prints both', () => {
@@ -120,14 +153,18 @@ whole('the short run leaves out long files and repeats less, and prints both', (
 })
 
 whole('after Ctrl-C no file starts, and the last line counts what had ended', async () => {
-  const names = ['passes', 'long', ...Array.from({ length: 20 }, () => 'waits')]
+  const names = ['passes', 'long', 'waits']
   const files = names.map((name) => `test/runner/fixtures/${name}.fixture.ts`)
   const directory = mkdtempSync(join(tmpdir(), 'rp-waits-'))
   const WAITED = join(directory, 'waited')
   const child = spawn(
     process.execPath,
     [...process.execArgv, 'test/run.ts', '--no-build', ...files],
-    { cwd: ROOT, env: { ...process.env, WAITED }, stdio: ['ignore', 'pipe', 'inherit'] },
+    {
+      cwd: ROOT,
+      env: { ...process.env, TEST_SEED: '', WAITED },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
   )
   let stdout = ''
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -149,7 +186,7 @@ whole('a filter that matches nothing fails', () => {
   const { status, stdout } = spawnSync(
     process.execPath,
     [...process.execArgv, 'test/run.ts', '--no-build', 'no-such-test-anywhere'],
-    { cwd: ROOT, encoding: 'utf8', timeout: 60_000 },
+    { cwd: ROOT, encoding: 'utf8' },
   )
   assert.is(status, 1)
   assert.match(stdout, /\n0 passed, 1 failed\n$/)
@@ -163,6 +200,9 @@ parts('the head of a file gives its time limit and whether it runs alone', () =>
     alone: true,
     long: false,
     packed: false,
+    registry: false,
+    seeds: [],
+    needsReleases: false,
     forgottenSuites: [],
   })
   assert.is(parsePlan('const a = 1\n').timeoutMs, 60_000)
@@ -185,17 +225,16 @@ parts('a skipped part of a passing file is counted and listed', () => {
   const output =
     ' a • • SKIP tmpfs mount: not permitted here\n•\n  Total:     3\n  Passed:    3\n  Skipped:   0\n'
   const verdict = judge(
-    { path: 'x', timeoutMs: 1, alone: false, long: false, packed: false, forgottenSuites: [] },
+    { path: 'x', ...parsePlan('') },
     {
       exitCode: 0,
-      signal: null,
       timedOut: false,
       leftovers: [],
-      durationMs: 1,
-      processorMs: 1,
+      wallMs: 1,
+      cpuMs: 1,
       output,
     },
-    { ci: true },
+    { ci: true, strict: true },
   )
   assert.equal(verdict, {
     passed: 3,
@@ -206,6 +245,21 @@ parts('a skipped part of a passing file is counted and listed', () => {
     problems: [],
     reasons: [],
   })
+})
+
+parts('a missing program fails only with --strict', () => {
+  const output = 'SKIP etcd is not installed here\n  Total:     0\n  Passed:    0\n  Skipped:   1\n'
+  const finished = { exitCode: 0, timedOut: false, leftovers: [], wallMs: 1, cpuMs: 1, output }
+  const problems = (strict: boolean) =>
+    judge({ path: 'x', ...parsePlan('') }, finished, { ci: true, strict }).problems
+  assert.equal(problems(false), [])
+  assert.equal(problems(true), ['--strict needs every program, but etcd is not installed here'])
+})
+
+parts('an unknown flag, a bad count and one filter without a file are refused', () => {
+  assert.throws(() => readOptions(['--shrot']), /Unknown option '--shrot'/)
+  assert.throws(() => readOptions(['--repeat=0']), /at least 1, but is "0"/)
+  assert.throws(() => readOptions(['tidy', 'tydi']), /no test file has "tydi"/)
 })
 
 whole.run()

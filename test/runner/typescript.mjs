@@ -3,6 +3,7 @@
  * serves what this project never writes, such as `require` and imports without an extension. Compiled files are kept in
  * node_modules/.cache until their source changes. JavaScript, because it runs before anything can compile it.
  */
+import { randomUUID } from 'node:crypto'
 import { mkdirSync, readFileSync, renameSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { register } from 'node:module'
 import { dirname, join } from 'node:path'
@@ -34,7 +35,7 @@ async function compiled(path) {
   const { code } = await transform(readFileSync(path), options)
   mkdirSync(dirname(copy), { recursive: true })
   // Several tests may compile the same file at once. Each finds a whole copy or none.
-  const unfinished = `${copy}.${process.pid}`
+  const unfinished = `${copy}.${randomUUID()}`
   writeFileSync(unfinished, code)
   utimesSync(unfinished, mtime, mtime)
   renameSync(unfinished, copy)

@@ -3,6 +3,7 @@
  * when a test rejects with `undefined` and when `.run()` is forgotten, so the exit code alone proves nothing: the file
  * must print exactly one summary with Passed = Total > 0. Pure.
  */
+import { patience } from '../support/patience.ts'
 import type { Plan } from './plan.ts'
 import type { Finished } from './run-file.ts'
 
@@ -55,7 +56,12 @@ interface Summary {
   readonly skipped: number
 }
 
-export function judge(plan: Plan, finished: Finished, options: { readonly ci: boolean }): Verdict {
+/** With `strict`, a test that is skipped for lack of a program fails. */
+export function judge(
+  plan: Plan,
+  finished: Finished,
+  options: { readonly ci: boolean; readonly strict: boolean },
+): Verdict {
   const text = stripColour(finished.output)
   const summaries = readSummaries(text)
   const skipReasons = reasonsAfter('SKIP', text)
@@ -65,9 +71,10 @@ export function judge(plan: Plan, finished: Finished, options: { readonly ci: bo
     ...summaryProblems(summaries, skipReasons),
     ...plan.forgottenSuites.map((name) => `suite "${name}" is declared but never run`),
   ]
-  if (options.ci) {
-    for (const reason of skipReasons) {
-      if (SKIPS_ALLOWED_IN_CI.some((allowed) => allowed.test(reason))) continue
+  for (const reason of skipReasons) {
+    if (options.strict && reason.endsWith(' installed here')) {
+      problems.push(`--strict needs every program, but ${reason}`)
+    } else if (options.ci && !SKIPS_ALLOWED_IN_CI.some((allowed) => allowed.test(reason))) {
       problems.push(`skipped for a reason that is not allowed in CI: ${reason}`)
     }
   }
@@ -102,11 +109,12 @@ function linesOf(text: string): string[] {
 
 function processProblems(plan: Plan, finished: Finished): string[] {
   if (finished.timedOut) {
-    return [`did not end within ${plan.timeoutMs / 1000} s (a leaked server or timer?); killed`]
+    return [
+      `did not end within ${(plan.timeoutMs * patience()) / 1000} s (a leaked server or timer?); killed`,
+    ]
   }
   const problems: string[] = []
-  if (finished.signal !== null) problems.push(`ended by ${finished.signal}`)
-  else if (finished.exitCode !== 0) problems.push(`exit code ${finished.exitCode}`)
+  if (finished.exitCode !== 0) problems.push(`exit code ${finished.exitCode}`)
   if (finished.leftovers.length > 0) {
     const commands = finished.leftovers.map((command) => command.slice(0, REASON_CHARS))
     problems.push(`left processes behind; killed ${commands.join(', ')}`)

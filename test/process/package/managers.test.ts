@@ -1,5 +1,6 @@
 // timeout: 600 s
 // long
+// registry
 /**
  * The package as npm, pnpm, Yarn and Bun install it, each in a project outside the checkout. From each install a cluster of three runs, with a
  * client and a deployed function.

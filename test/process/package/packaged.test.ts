@@ -1,5 +1,6 @@
 // timeout: 300 s
 // long
+// registry
 /**
  * The package as users have it: packed, and installed into an empty folder without scripts. Each part of the client library works from there in Node, Bun,
  * Deno, and a page of a browser.

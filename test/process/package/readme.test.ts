@@ -1,5 +1,6 @@
 // timeout: 300 s
 // long
+// registry
 // alone
 /**
  * Every command and program in README.md and in the first steps of the guides is run as it stands there. Nothing runs beside it: at a

@@ -1,5 +1,6 @@
 // timeout: 600 s
 // long
+// registry
 /**
  * Apps for React Router, Next.js and Astro, built by their own tools and deployed on workerd. Each serves the same page: a greeting, a style sheet,
  * and a form that stores a note through a binding. They are workspaces of one project, so that they share one install.

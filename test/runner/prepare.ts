@@ -1,0 +1,44 @@
+/** Makes what several test files need, once and before any of them starts. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { filesUnder, ROOT } from './options.ts'
+
+const BUILT = join(ROOT, 'dist/node/cli.cjs')
+
+function newestMs(path: string): number {
+  const files = statSync(path).isDirectory() ? filesUnder(path) : [path]
+  return Math.max(0, ...files.map((file) => statSync(file).mtimeMs))
+}
+
+export function buildIfStale(): void {
+  const { include } = JSON.parse(readFileSync(join(ROOT, 'tsconfig.build.json'), 'utf8'))
+  const sources: string[] = [
+    ...include,
+    'web',
+    'scripts',
+    'tsconfig.build.json',
+    'tsconfig.base.json',
+  ]
+  const sourceMs = Math.max(...sources.map((path) => newestMs(join(ROOT, path))))
+  if (existsSync(BUILT) && statSync(BUILT).mtimeMs > sourceMs) return
+  console.log('building dist')
+  const build = spawnSync('npm', ['run', '--silent', 'build'], { cwd: ROOT, stdio: 'inherit' })
+  if (build.status !== 0) throw new Error('the build failed')
+}
+
+/** Installs the package for the `// packed` files, and returns the folder. */
+export async function installPackage(scratch: string): Promise<string> {
+  console.log('packing and installing')
+  const folder = join(scratch, 'installed')
+  mkdirSync(folder)
+  const { install } = await import('../support/process/installed.ts')
+  await install(folder)
+  return folder
+}
+
+/** A test file cannot build a release itself, because its network has no route to the registry. */
+export async function buildReleases(): Promise<void> {
+  const { haveRelease, RELEASES } = await import('../support/release.ts')
+  for (const release of Object.keys(RELEASES)) haveRelease(release as keyof typeof RELEASES)
+}

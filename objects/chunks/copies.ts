@@ -1,5 +1,8 @@
 /** Reads and writes single copies of chunks, on this node or another, and answers the other members. Every read is checked against the chunk's CRC. */
+
 import { crc32 } from 'node:zlib'
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import { integer, listOf, objectOf, oneOf } from '../../base/pure/shapes.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
@@ -39,7 +42,7 @@ export class Copies {
   /** Repair sets this after its first pass. Until then the catalog may list copies that were lost while this node was down. */
   isCompared = false
   readonly #host: Host
-  /** The number of this node's downloads that read each blob. */
+  /** The number of this node's downloads that read each blob. Invariant: it is positive. */
   readonly #pins = new Map<string, number>()
 
   constructor(host: Host) {
@@ -51,12 +54,19 @@ export class Copies {
     const add = (step: number): void => {
       for (const blob of blobs) {
         const count = (this.#pins.get(blob) ?? 0) + step
+        invariant(count >= 0, 'a blob must be pinned before it is released')
         if (count === 0) this.#pins.delete(blob)
         else this.#pins.set(blob, count)
       }
     }
     add(1)
-    return () => add(-1)
+    let isHeld = true
+    return () => {
+      // A second release would take the pin of another download.
+      invariant(isHeld, 'a pin must be released only once')
+      isHeld = false
+      add(-1)
+    }
   }
 
   /** Returns those of the garbage blobs that the member still reads. It catches up first, so it cannot begin to read the others later. */
@@ -101,6 +111,7 @@ export class Copies {
     )) {
       const bytes = await this.#read(member, file, range).catch(() => null)
       if (bytes?.length === range.end - range.start) return bytes
+      mark('copies: a member cannot serve a read')
     }
     throw new ObjectError(
       'ServiceUnavailable',
@@ -160,6 +171,7 @@ export class Copies {
           'a chunk cannot be read, and will be copied from another member',
           (error as Error).message,
         )
+        mark('copies: a listed copy is unreadable')
         this.suspects.add(file.name)
       }
       throw error

@@ -1,6 +1,9 @@
 /** Streams blobs to and from their chunks in bounded memory. A transfer always has one chunk, and works ahead while the node has room. */
+
 import { crc32 } from 'node:zlib'
 import { inChunks } from '../../base/in-chunks.ts'
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { NewBlob } from '../catalog/changes.ts'
 import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
 import { found, ObjectError, requireDone } from '../errors.ts'
@@ -38,6 +41,7 @@ export class Transfers {
   async write<T>(source: Bytes, commit: (blob: NewBlob) => Promise<T>): Promise<T> {
     const host = this.#host
     const id = host.randomId()
+    invariant(!this.writing.has(id), 'two uploads must not write the same blob')
     this.writing.add(id)
     try {
       requireDone(await propose(host, { type: 'beginBlob', blob: id, writer: host.view().self }))
@@ -62,6 +66,10 @@ export class Transfers {
         Promise.all(chunks.map(({ settled }) => settled)),
         host.sleep(LATE_COPY_MS),
       ])
+      invariant(
+        chunks.every(({ holders }) => holders.length > 0),
+        'each chunk must have a holder before its blob is committed',
+      )
       return await commit({ id, chunks: chunks.map(({ crc, holders }) => ({ crc, holders })) })
     } finally {
       this.writing.delete(id)
@@ -86,6 +94,7 @@ export class Transfers {
         } catch (error) {
           const pauseMs = RETRY_MS[attempt]
           if (pauseMs === undefined) throw error
+          mark('transfers: a read finds no copy and is retried')
           await this.#host.sleep(pauseMs)
         }
       }

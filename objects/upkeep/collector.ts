@@ -1,4 +1,6 @@
 /** Makes the catalog forget blobs that nothing can use any more. Repair then deletes their files. */
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
@@ -18,8 +20,9 @@ export async function abandonLeftovers(host: Host, writing: ReadonlySet<string>)
       )
       .map(({ blob }) => blob)
   })
-  if (blobs.length > 0)
-    await propose(host, { type: 'abandonBlobs', blobs: blobs.slice(0, BATCH_MAX) })
+  if (blobs.length === 0) return
+  mark('collector: a pending blob is abandoned')
+  await propose(host, { type: 'abandonBlobs', blobs: blobs.slice(0, BATCH_MAX) })
 }
 
 /** On the leader, frees the garbage blobs that no member is reading. It waits for a member that is out of reach until that is marked as away. */
@@ -30,10 +33,17 @@ export async function freeGarbage(host: Host, copies: Copies): Promise<void> {
       store: catalog.store,
     }))
     const asked = presentOf(host.view().members, store)
-    if (garbage.length === 0 || asked.some(({ isReachable }) => !isReachable)) return
+    if (garbage.length === 0) return
+    invariant(
+      garbage.every((blob) => blob > after),
+      'each page of garbage must begin after the last one',
+    )
+    if (asked.some(({ isReachable }) => !isReachable))
+      return mark('collector: garbage waits for a member that is out of reach')
     const pinned = new Set(
       (await Promise.all(asked.map(({ memberId }) => copies.pinnedOn(memberId, garbage)))).flat(),
     )
+    if (pinned.size > 0) mark('collector: a download keeps garbage from being freed')
     const blobs = garbage.filter((blob) => !pinned.has(blob))
     if (blobs.length > 0) await propose(host, { type: 'freeBlobs', blobs })
     after = garbage.at(-1) as string

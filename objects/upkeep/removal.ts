@@ -1,4 +1,5 @@
 /** Keeps an operator from removing the member that has the last reachable copy of a chunk. */
+import { mark } from '../../base/pure/marks.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { lastCopiesOn } from '../catalog/blobs.ts'
 import type { Change } from '../catalog/changes.ts'
@@ -32,6 +33,7 @@ export async function removeSafely<T>(
     if (count === 0 && (await propose(host, change)) === 'done') break
     if (count > 0 && host.nowMs() >= endMs)
       throw refusal(member, count, await remedyFor(host, change, reachable))
+    mark('removal: a last copy keeps a member from leaving')
   }
   try {
     return await remove()

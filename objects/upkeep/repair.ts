@@ -13,6 +13,8 @@
  * The version keeps two nodes from each relying on the other's copy. It also voids an earlier change of n3 that timed out and arrives late. For that
  * reason a node lists a good copy that it finds even if it then gives it up.
  */
+import { InvariantError, invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import { blobOf, type Chunk, isChunkName, KEYS, type StoreRecord } from '../catalog/records.ts'
 import { type ChunkFile, type Copies, pathOf } from '../chunks/copies.ts'
 import { copiesWanted, reachableIds, targetsOf } from '../chunks/placement.ts'
@@ -82,6 +84,7 @@ export class Repair {
   }
 
   readonly #failed = (error: Error): undefined => {
+    if (error instanceof InvariantError) throw error
     this.#seen = ''
     this.#host.warn('repair will try again', error.message)
   }
@@ -125,7 +128,9 @@ export class Repair {
       const isUnknown = await host.read(
         (catalog) => !catalog.knowsChunk(name) && catalog.store?.isHeld === false,
       )
-      if (isUnknown) await host.disk.remove(pathOf({ store, name }))
+      if (!isUnknown) continue
+      mark('repair: the file of an unknown blob is deleted')
+      await host.disk.remove(pathOf({ store, name }))
     }
   }
 
@@ -151,8 +156,11 @@ export class Repair {
     if (mayHaveFile || !isListed) await this.#throttle.take(chunk.size)
     const isGood = await copies.verify(self, chunk)
     if (isGood !== isListed) {
+      if (isGood) mark('repair: an unlisted copy is found')
+      else mark('repair: a lost copy is reported')
       if (!(await this.#list(situation, isGood))) return
     } else if (!isGood && mayFetch) {
+      mark('repair: a missing copy is fetched')
       await copies.write(self, chunk, await copies.fetch(chunk, { start: 0, end: chunk.size }))
       await this.#list(situation, true)
     } else if (isSurplus(situation)) await this.#giveUp(situation)
@@ -160,10 +168,21 @@ export class Repair {
   }
 
   async #giveUp(situation: Situation): Promise<void> {
-    const { chunk, targets } = situation
+    const { chunk, targets, self, members, store } = situation
+    invariant(!store.isHeld, 'no copy may be given up while collection is held')
+    invariant(
+      targets.filter((one) => one !== self && chunk.holders.includes(one)).length >=
+        copiesWanted(members),
+      'a copy may be given up only if all wanted copies are listed on other members',
+    )
     const verified = await Promise.all(targets.map((member) => this.#copies.verify(member, chunk)))
-    if (!verified.every(Boolean)) this.#seen = ''
-    else if (await this.#list(situation, false)) await this.#host.disk.remove(pathOf(chunk))
+    if (!verified.every(Boolean)) {
+      mark('repair: a surplus copy stays because a target cannot read its own')
+      this.#seen = ''
+    } else if (await this.#list(situation, false)) {
+      mark('repair: a surplus copy is deleted')
+      await this.#host.disk.remove(pathOf(chunk))
+    }
   }
 
   /** Adds this node to the holders or removes it, and drops former members. Returns false if the holders have changed meanwhile. */
@@ -171,14 +190,14 @@ export class Repair {
     const holders = members
       .map(({ memberId }) => memberId)
       .filter((one) => (one === self ? isHolder : chunk.holders.includes(one)))
-    return (
-      (await propose(this.#host, {
-        type: 'setHolders',
-        chunk: chunk.name,
-        version: chunk.version,
-        holders,
-      })) === 'done'
-    )
+    const outcome = await propose(this.#host, {
+      type: 'setHolders',
+      chunk: chunk.name,
+      version: chunk.version,
+      holders,
+    })
+    if (outcome === 'outdated') mark('repair: a change of holders is outdated')
+    return outcome === 'done'
   }
 
   /** Returns null for a chunk that no object or part needs. */

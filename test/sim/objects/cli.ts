@@ -9,9 +9,11 @@
  *
  * Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness.
  */
+
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { EXIT_CODES, type SimFailure } from '../failure.ts'
+import { objectMarks } from './object-marks.ts'
 import { runObjectWorld, TROUBLE_NAMES } from './object-world.ts'
 
 const SEEDS = 2 ** 32
@@ -41,6 +43,7 @@ const isAlone = values.seed !== undefined
 const from = numberOf(isAlone ? 'seed' : 'from', values.seed ?? values.from)
 const endMs = Date.now() + (isAlone ? 0 : numberOf('minutes', values.minutes) * 60_000)
 const totals = new Map<string, number>()
+const marks = new Map<string, number>()
 let [seed, seeds] = [from, 0]
 let failure: SimFailure | null
 do {
@@ -50,6 +53,7 @@ do {
     trace: isAlone && !values.json ? console.log : undefined,
   })
   for (const [what, count] of result.counts) totals.set(what, (totals.get(what) ?? 0) + count)
+  for (const [name, count] of result.marks) marks.set(name, (marks.get(name) ?? 0) + count)
   failure = result.failure
 } while (failure === null && Date.now() < endMs)
 
@@ -58,6 +62,8 @@ if (values.json) {
   console.log(JSON.stringify({ seeds, findings }))
 } else {
   for (const what of [...totals.keys()].sort()) console.log(`${totals.get(what)}`.padStart(8), what)
+  console.log('marks:')
+  for (const name of objectMarks()) console.log(`${marks.get(name) ?? 'NEVER'}`.padStart(8), name)
   console.log(`${seeds} seeds from ${from} on, ${failure === null ? 0 : 1} findings`)
   if (failure !== null) {
     console.log(`\nFOUND seed ${seed}: ${failure.kind} (${failure.check})\n${failure.message}`)

@@ -2,6 +2,7 @@
  * One seeded run of the object store on replicated nodes. In the fault phase requests and faults overlap. In the recovery phase every chunk must get
  * its wanted copies, everything else must be collected, and every object must be whole. Some runs then restore an older backup.
  */
+import { listenToMarks } from '../../../base/pure/marks.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { Timeline } from '../../../node/testing/timeline.ts'
 import { propose } from '../../../objects/host.ts'
@@ -24,6 +25,8 @@ const HEAL_MS_MAX = 300_000
 export interface ObjectResult {
   readonly failure: SimFailure | null
   readonly counts: ReadonlyMap<string, number>
+  /** How often the run has passed each `mark` of the production code. */
+  readonly marks: ReadonlyMap<string, number>
   /** Two runs that differ in any event have different hashes. */
   readonly hash: string
 }
@@ -59,6 +62,8 @@ export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<Obj
     hash.add(timeline.nowUs, what.length)
   }
   const tell = (text: () => string): void => plan.trace?.(`${timeline.nowMs.toFixed(1)} ${text()}`)
+  const marks = new Map<string, number>()
+  listenToMarks((name) => marks.set(name, (marks.get(name) ?? 0) + 1))
   globals.install()
   try {
     await live(
@@ -79,7 +84,8 @@ export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<Obj
   }
   await globals.settle()
   globals.remove()
-  return { failure, counts, hash: hash.hex() }
+  listenToMarks(null)
+  return { failure, counts, marks, hash: hash.hex() }
 }
 
 async function live(site: Site, plan: Plan): Promise<void> {

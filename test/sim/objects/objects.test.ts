@@ -1,8 +1,10 @@
 // timeout: 300 s
 /** The object store under every kind of trouble, with fixed seeds. cli.ts runs fresh ones. */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { rounds } from '../../support/short-run.ts'
+import { objectMarks } from './object-marks.ts'
 import { type ObjectResult, runObjectWorld, TROUBLE_NAMES } from './object-world.ts'
 
 const RUNS: readonly { seed: number; troubles: string[] }[] = [
@@ -25,7 +27,7 @@ const reached = new Set<string>()
 async function run({ seed, troubles }: (typeof RUNS)[number]): Promise<ObjectResult> {
   const result = await runObjectWorld(seed, { troubles, faultPhaseMs: IS_WHOLE ? 10_000 : 0 })
   if (result.failure !== null) throw result.failure
-  for (const what of result.counts.keys()) reached.add(what)
+  for (const what of [...result.counts.keys(), ...result.marks.keys()]) reached.add(what)
   return result
 }
 
@@ -41,7 +43,21 @@ test('the runs cover every trouble', () => {
   assert.equal(RUNS.flatMap(({ troubles }) => troubles).sort(), TROUBLE_NAMES.toSorted())
 })
 
+test('each mark stands in one place, as `part: event`', () => {
+  const names = objectMarks()
+  assert.ok(names.length > 10)
+  assert.equal(names, [...new Set(names)])
+  for (const name of names) assert.match(name, /^[a-z][a-z ]*: .+/)
+})
+
 if (IS_WHOLE) {
+  test('the runs reach every mark', () => {
+    assert.equal(
+      objectMarks().filter((name) => !reached.has(name)),
+      [],
+    )
+  })
+
   test('the runs reach the situations that the checks are about', () => {
     const wanted = [
       ...[

@@ -1,0 +1,8 @@
+/** Lists the marks in objects/, which only the object simulator can reach. */
+import { fileURLToPath } from 'node:url'
+import { marksInCode } from '../marks-in-code.ts'
+
+/** It reads the source, so a bundled simulator must not call it. */
+export function objectMarks(): string[] {
+  return marksInCode(fileURLToPath(new URL('../../../objects', import.meta.url)))
+}

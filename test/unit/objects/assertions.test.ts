@@ -1,0 +1,51 @@
+/** The object store retries expected failures, but never a failed assertion. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { InvariantError } from '../../../base/pure/assert.ts'
+import { chunkName } from '../../../objects/catalog/records.ts'
+import { Copies, pathOf } from '../../../objects/chunks/copies.ts'
+import { ObjectStore } from '../../../objects/store.ts'
+import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
+import { FakeHost } from './fake-host.ts'
+
+/** Runs the upkeep of a node on which the deletion of a stray file throws `error`. */
+async function upkeepWith(error: Error): Promise<{ thrown: unknown; warnings: string[] }> {
+  const host = new FakeHost()
+  const store = host.randomId()
+  host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
+  host.files.set(pathOf({ store, name: chunkName(host.randomId(), 0) }), new Uint8Array(1))
+  host.disk.remove = () => Promise.reject(error)
+  const thrown = await Promise.race([
+    runUpkeep(new ObjectStore(host)).catch((one) => one),
+    host.run(1500),
+  ])
+  return { thrown, warnings: host.warnings }
+}
+
+test('repair tries again after an I/O error', async () => {
+  const warning = 'repair will try again: EIO'
+  assert.equal(await upkeepWith(new Error('EIO')), {
+    thrown: undefined,
+    warnings: [warning, warning],
+  })
+})
+
+test('a failed assertion in repair rejects the upkeep', async () => {
+  const error = new InvariantError('a bug')
+  const { thrown, warnings } = await upkeepWith(error)
+  assert.is(thrown, error)
+  assert.equal(warnings, [])
+})
+
+test('a download that is closed twice does not release the pin of another', async () => {
+  const host = new FakeHost()
+  const [copies, blobs] = [new Copies(host), [host.randomId()]]
+  const [first, second] = [copies.pin(blobs), copies.pin(blobs)]
+  first()
+  assert.throws(first, /released only once/)
+  assert.equal(await copies.pinnedOn(1, blobs), blobs)
+  second()
+  assert.equal(await copies.pinnedOn(1, blobs), [])
+})
+
+test.run()

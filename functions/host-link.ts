@@ -68,7 +68,7 @@ export function serve(given: Handlers): void {
       markCaller(incoming, trust)
       given.upgrade(incoming, socket, head)
     },
-    takerOf: () => (isRetired ? giveBack : null),
+    handOverFor: () => (isRetired ? giveBack : null),
     keepsCallers: true,
   })
   const { server } = http

@@ -21,7 +21,7 @@ export interface HttpServerParts {
   /** Handles a WebSocket upgrade. Other upgrades do not reach it. */
   readonly upgrade: (incoming: IncomingMessage, socket: Duplex, head: Buffer) => unknown
   /** Returns the function to hand this adopted connection to once it is idle, or null to keep it here. */
-  readonly takerOf: (socket: Socket) => ((socket: Socket) => void) | null
+  readonly handOverFor: (socket: Socket) => ((socket: Socket) => void) | null
   /** Disables the idle timeout for connections that are not adopted. They come from the host, which might send a request just as one times out. */
   readonly keepsCallers?: boolean
 }
@@ -99,7 +99,7 @@ export class HttpServer {
     this.#moveSoon(socket, connection)
   }
 
-  /** Hands over the idle adopted connections. Call it when the result of `takerOf` has changed. */
+  /** Hands over the idle adopted connections. Call it when the result of `handOverFor` has changed. */
   moveIdle(): void {
     for (const [socket, connection] of this.#connections) {
       this.#moveSoon(socket as Socket, connection)
@@ -147,11 +147,11 @@ export class HttpServer {
 
   /** Hands over an idle adopted connection in the next event-loop turn, because in this one Node still has calls queued that resume reading. */
   #moveSoon(socket: Socket, connection: Connection): void {
-    if (!connection.isAdopted || this.#parts.takerOf(socket) === null) return
+    if (!connection.isAdopted || this.#parts.handOverFor(socket) === null) return
     setImmediate(() => {
       const isIdle = connection.open === 0 && connection.bytesRead === socket.bytesRead
-      const take = isIdle && socket.writable ? this.#parts.takerOf(socket) : null
-      if (take !== null && this.#connections.delete(socket)) take(socket.pause())
+      const handOver = isIdle && socket.writable ? this.#parts.handOverFor(socket) : null
+      if (handOver !== null && this.#connections.delete(socket)) handOver(socket.pause())
     })
   }
 

@@ -55,9 +55,12 @@ export function outcomeOf(
   })
   const shared = [`${url}/fn/${record.name}/`]
   // Scripts written for raft-p2p 0.1.0 expect the first URL to be the one under /fn/, so a function that 0.1.0 could run reports that URL.
-  const isAsOfOld = runsOnFirstRelease(record) && record.port === null && record.hosts.length === 0
+  const fitsFirstRelease =
+    runsOnFirstRelease(record) && record.port === null && record.hosts.length === 0
   if (functions === undefined) {
-    return isAsOfOld ? outcome(shared, '') : outcome([], 'it runs raft-p2p 0.1.0: upgrade it')
+    return fitsFirstRelease
+      ? outcome(shared, '')
+      : outcome([], 'it runs raft-p2p 0.1.0: upgrade it')
   }
   const status = functions[record.name]
   if (status === undefined) return null
@@ -70,7 +73,7 @@ export function outcomeOf(
     const problems = status.problems.filter(
       (problem) => !(isShared && problem.startsWith(`port ${record.port} is in use`)),
     )
-    return outcome(isAsOfOld ? shared : status.urls, problems.join('; '))
+    return outcome(fitsFirstRelease ? shared : status.urls, problems.join('; '))
   }
   if (!status.failed || status.failed.version < record.version) return null
   const stays = status.version === null ? '' : `version ${status.version} stays, because `

@@ -4,7 +4,7 @@ import { INPUT_BYTES_MAX, readTextStream } from '../../base/text/read.ts'
 import { KEY_TTL_MS_MAX } from '../../protocol/protocol.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { wholeNumber } from '../output/words.ts'
-import type { Exchange } from './keys.ts'
+import type { CasValues } from './keys.ts'
 
 export async function transactionText({ io: { stdin } }: Invocation): Promise<string> {
   if (stdin.isTTY)
@@ -15,7 +15,7 @@ export async function transactionText({ io: { stdin } }: Invocation): Promise<st
   return readTextStream(stdin, 'the transaction', INPUT_BYTES_MAX.transaction)
 }
 
-export function comparisonOf(invocation: Invocation): Exchange {
+export function comparisonOf(invocation: Invocation): CasValues {
   const [key = '', ...words] = invocation.args
   const revision = textFlag(invocation, 'revision')
   const isAbsent = switchFlag(invocation, 'absent')

@@ -26,7 +26,7 @@ import {
 } from './arguments.ts'
 import type { CallArguments } from './calls.ts'
 import { givenValue } from './given-value.ts'
-import type { Exchange, GetArguments, WatchArguments, WriteArguments } from './keys.ts'
+import type { CasValues, GetArguments, WatchArguments, WriteArguments } from './keys.ts'
 import type { ListArguments } from './list.ts'
 
 const STALE: Flags = { stale: 'read the state of the connected node, which may be behind' }
@@ -197,7 +197,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     },
     run: async (...given) => (await import('./keys.ts')).watch(...given),
   }),
-  clientCommand<Exchange>({
+  clientCommand<CasValues>({
     usage: 'cas <key> <values...>',
     help: 'compare and set: write a value only if the comparison holds',
     forms: {

@@ -103,14 +103,14 @@ const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
 }
 
 /** What `cas` compares and writes. */
-export interface Exchange {
+export interface CasValues {
   readonly key: BytesLike
   readonly expected: Expected
   readonly value: string
 }
 
 /** Compare-and-set. If the comparison fails, it writes nothing and throws `compare-failed` (exit code 3). */
-export const cas: Action<Exchange> = async (client, { key, expected, value }, view) => {
+export const cas: Action<CasValues> = async (client, { key, expected, value }, view) => {
   const { succeeded, revision } = await client.cas(key, expected, value, { signal: view.signal })
   if (succeeded) return written(view, { key: encodeUtf8(key), value: encodeUtf8(value), revision })
   const now = revision === 0 ? 'does not exist' : `is at revision ${revision}`

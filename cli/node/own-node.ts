@@ -50,10 +50,14 @@ async function stopNode(node: NodeDirectory): Promise<void> {
   } finally {
     client.close()
   }
-  await ended(node, STOP_MS_MAX, `End it with: kill ${node.endpoint?.pid}`)
+  await waitUntilStopped(node, STOP_MS_MAX, `End it with: kill ${node.endpoint?.pid}`)
 }
 
-async function ended({ path }: NodeDirectory, timeoutMs: number, hint: string): Promise<void> {
+async function waitUntilStopped(
+  { path }: NodeDirectory,
+  timeoutMs: number,
+  hint: string,
+): Promise<void> {
   const endMs = performance.now() + timeoutMs
   while (await isLocked(nodeDisk, path)) {
     if (performance.now() > endMs) {
@@ -74,7 +78,7 @@ export const leave: Run = async (invocation) => {
   ])
   await askToLeave(node, timeoutOf(invocation))
   const hint = 'It may have left. See whether it is a member with: raft-p2p members'
-  await ended(node, LEAVE_MS_MAX, hint)
+  await waitUntilStopped(node, LEAVE_MS_MAX, hint)
   const clusterId = identityOf(path)?.clusterId ?? null
   const archived = await archiveLeft(node)
   return report(invocation, { left: path, clusterId, archived }, [

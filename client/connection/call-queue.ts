@@ -1,32 +1,32 @@
 /** A queue of calls in the order in which they were made. A call that must be sent again returns to its old position. */
-import type { Call } from './call.ts'
+import type { ClientCall } from './call.ts'
 
 /** Dequeued calls stay in the array until it is drained, or until there are this many and they fill half of it. */
 const COMPACT_AT = 1024
 
 export class CallQueue {
   /** The calls that were put back for a retry. Once sorted, the oldest is at the end of the array, and is sent first. */
-  #returned: Call[] = []
+  #returned: ClientCall[] = []
   #sorted = true
-  #calls: Call[] = []
+  #calls: ClientCall[] = []
   #head = 0
 
   get isEmpty(): boolean {
     return this.#returned.length === 0 && this.#calls.length === 0
   }
 
-  push(call: Call): void {
+  push(call: ClientCall): void {
     this.#calls.push(call)
   }
 
-  putBack(calls: readonly Call[]): void {
+  putBack(calls: readonly ClientCall[]): void {
     if (calls.length === 0) return
     for (const call of calls) this.#returned.push(call)
     this.#sorted = false
   }
 
   /** The next call that is not settled, or null. */
-  peek(): Call | null {
+  peek(): ClientCall | null {
     this.#sort()
     for (;;) {
       const call = this.#returned.at(-1) ?? this.#calls[this.#head]
@@ -50,7 +50,7 @@ export class CallQueue {
   }
 
   /** Every call that is not settled, in order. */
-  all(): Call[] {
+  all(): ClientCall[] {
     this.#sort()
     return [...[...this.#returned].reverse(), ...this.#calls.slice(this.#head)].filter(
       (call) => !call.settled,

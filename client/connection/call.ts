@@ -80,10 +80,10 @@ interface CallParts {
   resolve(value: unknown): void
   reject(error: unknown): void
   /** The dispatcher. Its `released` is called when the call ends, before `resolve` or `reject`. */
-  readonly owner: { released(call: Call): void }
+  readonly owner: { released(call: ClientCall): void }
 }
 
-export class Call {
+export class ClientCall {
   readonly request: CallRequest
   /** A counter that orders calls by creation. A retry keeps its number. */
   readonly order: number
@@ -235,5 +235,5 @@ export interface DeadlineSlot {
   /** The slot is due at `number * SLOT_MS` (deadlines.ts). */
   readonly number: number
   /** The calls that time out in this slot, unordered. */
-  readonly calls: Call[]
+  readonly calls: ClientCall[]
 }

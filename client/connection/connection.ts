@@ -8,7 +8,7 @@ import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { type RaftErrorCode, readErrorBody } from '../../protocol/errors.ts'
 import { type Answer, readAnswers, writeRequest } from '../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
-import type { Call } from './call.ts'
+import type { ClientCall } from './call.ts'
 import { WINDOW_MAX } from './flow-control.ts'
 import { sizeOfRequest } from './request-size.ts'
 import { StallMonitor } from './stall-monitor.ts'
@@ -98,7 +98,7 @@ export interface ConnectionFailure {
 export interface ConnectionOwner {
   /** The node answered; requests may be sent. Returns why this node must not be used, or null. */
   introduced(connection: Connection, introduction: Introduction): ConnectionFailure | null
-  answered(connection: Connection, call: Call, answer: Answer): void
+  answered(connection: Connection, call: ClientCall, answer: Answer): void
   /** Called after all answers of a frame have been delivered. */
   answersRead(connection: Connection): void
   leader(connection: Connection, leader: LeaderInfo): void
@@ -107,7 +107,7 @@ export interface ConnectionOwner {
   /** Called repeatedly while calls that need a majority make no progress (stall-monitor.ts). */
   stalled(connection: Connection): void
   /** Called exactly once when the connection ends, unless `close` ended it. `unanswered` is unordered. */
-  ended(connection: Connection, failure: ConnectionFailure, unanswered: Call[]): void
+  ended(connection: Connection, failure: ConnectionFailure, unanswered: ClientCall[]): void
 }
 
 export class Connection {
@@ -129,7 +129,7 @@ export class Connection {
   #frame: ByteWriter | null = null
   #introduced = false
   /** The unanswered calls, indexed by the slot in their request id. It is an array, because a busy Map retains garbage (base/churn-map.ts). */
-  #pending: (Call | null)[] = []
+  #pending: (ClientCall | null)[] = []
   #freeSlots: number[] = []
   #pendingBytes = 0
   /** How many pending calls are long polls, whose answers may take a while. */
@@ -228,7 +228,7 @@ export class Connection {
   }
 
   /** Adds the request of a call to the frame under construction; `flush` sends it. */
-  post(call: Call, write: (frame: ByteWriter, requestId: number) => void): void {
+  post(call: ClientCall, write: (frame: ByteWriter, requestId: number) => void): void {
     // A large request gets a frame of its own. Together with others it could exceed the node's size limit.
     if (sizeOfRequest(call.request) >= FRAME_BYTES_MAX) this.flush()
     const slot = this.#freeSlots.pop() ?? this.#pending.length
@@ -248,7 +248,7 @@ export class Connection {
   }
 
   /** Cancels a long poll. The node answers it at once, which frees its slot. */
-  unwatch({ requestId }: Call): void {
+  unwatch({ requestId }: ClientCall): void {
     if (this.#phase === 'ended') return
     this.ask((frame) => writeRequest(frame, { type: 'unwatch', requestId }))
     this.flush()
@@ -279,7 +279,7 @@ export class Connection {
   }
 
   /** Ends the connection without telling the owner and returns what was not answered. */
-  close(): Call[] {
+  close(): ClientCall[] {
     if (this.#phase === 'ended') return []
     this.flush()
     return this.#release(true)
@@ -443,7 +443,7 @@ export class Connection {
     this.#owner.ended(this, failure, unanswered)
   }
 
-  #release(gracefully: boolean): Call[] {
+  #release(gracefully: boolean): ClientCall[] {
     this.#phase = 'ended'
     this.#stopTimer()
     this.#stall.stop()

@@ -8,7 +8,7 @@
 import type { Answer } from '../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
 import type { Addresses } from './addresses.ts'
-import type { Call } from './call.ts'
+import type { ClientCall } from './call.ts'
 import {
   Connection,
   type ConnectionFailure,
@@ -43,9 +43,9 @@ export interface ConnectorEvents {
   elected(): void
   /** There is room to send, possibly on another connection. */
   flushSoon(): void
-  answered(connection: Connection, call: Call, answer: Answer): void
+  answered(connection: Connection, call: ClientCall, answer: Answer): void
   /** A connection ended with these calls unanswered: they may have run. */
-  lost(calls: Call[], failure: ConnectionFailure): void
+  lost(calls: ClientCall[], failure: ConnectionFailure): void
   /** Every known node refused this client. The connector keeps trying. */
   refused(failure: ConnectionFailure): void
 }
@@ -126,7 +126,7 @@ export class Connector implements ConnectionOwner {
   }
 
   /** Closes all connections, and returns the unanswered calls. `last` may add a final request to the current connection. */
-  close(last?: (connection: Connection) => void): Call[] {
+  close(last?: (connection: Connection) => void): ClientCall[] {
     if (this.#closed) return []
     this.#closed = true
     this.#stopReturnTimer()
@@ -174,7 +174,7 @@ export class Connector implements ConnectionOwner {
     return null
   }
 
-  answered(connection: Connection, call: Call, answer: Answer): void {
+  answered(connection: Connection, call: ClientCall, answer: Answer): void {
     this.#events.answered(connection, call, answer)
   }
 
@@ -218,7 +218,7 @@ export class Connector implements ConnectionOwner {
     if (connection === this.#current) this.#lookAround()
   }
 
-  ended(connection: Connection, failure: ConnectionFailure, unanswered: Call[]): void {
+  ended(connection: Connection, failure: ConnectionFailure, unanswered: ClientCall[]): void {
     if (this.#closed) return
     this.#scouts.ended(connection)
     if (this.#candidate === connection) this.#candidate = null

@@ -2,7 +2,7 @@
  * Tracks the deadline of every open call with a single timer. Most calls are answered long before their deadline, and a timer per call would cost
  * more than the rest of its bookkeeping.
  */
-import type { Call, DeadlineSlot } from './call.ts'
+import type { ClientCall, DeadlineSlot } from './call.ts'
 
 /** The width of a slot, a bucket of deadlines. A call times out up to this much late. */
 const SLOT_MS = 10
@@ -10,7 +10,7 @@ const SLOT_MS = 10
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 export class CallDeadlines {
-  readonly #expire: (call: Call) => void
+  readonly #expire: (call: ClientCall) => void
   /**
    * The slots, the newest last. There are few. It is an array, because the deleted entries of a busy Map survive minor garbage collections
    * (base/churn-map.ts).
@@ -20,12 +20,12 @@ export class CallDeadlines {
   /** When the timer fires. */
   #wakeMs = Number.POSITIVE_INFINITY
 
-  constructor(expire: (call: Call) => void) {
+  constructor(expire: (call: ClientCall) => void) {
     this.#expire = expire
   }
 
   /** The open calls, in the order in which they were made. */
-  get calls(): Call[] {
+  get calls(): ClientCall[] {
     const calls = this.#slots.flatMap((slot) => slot.calls)
     return calls.sort((a, b) => a.order - b.order)
   }
@@ -34,7 +34,7 @@ export class CallDeadlines {
     return this.#slots.length === 0
   }
 
-  add(call: Call): void {
+  add(call: ClientCall): void {
     const number = Math.ceil(call.deadlineMs / SLOT_MS)
     const newest = this.#slots.at(-1)
     let slot = newest?.number === number ? newest : this.#slots.find((one) => one.number === number)
@@ -48,7 +48,7 @@ export class CallDeadlines {
     slot.calls.push(call)
   }
 
-  remove({ slot, slotIndex }: Call): void {
+  remove({ slot, slotIndex }: ClientCall): void {
     const last = slot?.calls.pop()
     if (slot === null || last === undefined) return
     if (slot.calls.length === 0) this.#slots.splice(this.#slots.indexOf(slot), 1)

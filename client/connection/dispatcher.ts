@@ -24,7 +24,13 @@ import {
 } from '../../protocol/protocol.ts'
 import { newSessionKey, openingCommand, Session } from '../../protocol/session.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
-import { Call, type CallRequest, type CallResult, CLEAN_UP, type CleanUpOptions } from './call.ts'
+import {
+  type CallRequest,
+  type CallResult,
+  CLEAN_UP,
+  type CleanUpOptions,
+  ClientCall,
+} from './call.ts'
 import { CallQueue } from './call-queue.ts'
 import { askStatus, type Connection, type ConnectionFailure, notReached } from './connection.ts'
 import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
@@ -68,13 +74,13 @@ export class Dispatcher implements ConnectorEvents {
   readonly #open = new CallDeadlines((call) => this.#expire(call))
   readonly #signals = new Map<
     AbortSignal,
-    { readonly calls: Set<Call>; readonly stop: () => void }
+    { readonly calls: Set<ClientCall>; readonly stop: () => void }
   >()
   readonly #sendWindow = new RequestWindow()
   /** The latency of the last successful write or query, from sending to its answer. */
   #answerMs = 0
   #session: Session | null = null
-  #opening: Call | null = null
+  #opening: ClientCall | null = null
   #nextOrder = 1
   #flushing = false
   #pauses = 0
@@ -112,7 +118,7 @@ export class Dispatcher implements ConnectorEvents {
     return new Promise<T>((resolve, reject) => {
       requireSendable(request)
       const { signal } = options
-      const call = new Call({
+      const call = new ClientCall({
         request,
         order: this.#nextOrder++,
         madeMs: performance.now(),
@@ -196,7 +202,7 @@ export class Dispatcher implements ConnectorEvents {
     })
   }
 
-  answered(connection: Connection, call: Call, answer: Answer): void {
+  answered(connection: Connection, call: ClientCall, answer: Answer): void {
     call.inFlight = false
     const error = answer.type === 'error' ? readErrorBody(answer.json) : null
     if (error?.code === 'overloaded' && call.isData) this.#sendWindow.refused(connection.due)
@@ -210,9 +216,9 @@ export class Dispatcher implements ConnectorEvents {
     else if (answer.type === 'result') this.#done(call, { index: answer.index, body: answer.body })
   }
 
-  lost(calls: Call[], failure: ConnectionFailure): void {
+  lost(calls: ClientCall[], failure: ConnectionFailure): void {
     this.#sendWindow.lost()
-    const again: Call[] = []
+    const again: ClientCall[] = []
     const tooBig = failure.tooBig ? largest(calls) : null
     for (const call of calls) {
       call.inFlight = false
@@ -239,7 +245,7 @@ export class Dispatcher implements ConnectorEvents {
   // --- the life of a call --------------------------------------------------------------------------------------
 
   /** Cleans up after a call that has ended, just before its promise settles. */
-  released(call: Call): void {
+  released(call: ClientCall): void {
     this.#open.remove(call)
     if (call.signal !== undefined) this.#unlisten(call, call.signal)
     if (call.command !== null) call.session?.forget(call.command.sequence)
@@ -248,7 +254,7 @@ export class Dispatcher implements ConnectorEvents {
     this.flushSoon()
   }
 
-  #done(call: Call, result: CallResult): void {
+  #done(call: ClientCall, result: CallResult): void {
     const { type } = call.request
     if (type !== 'write' && type !== 'openSession') {
       call.resolve(result)
@@ -275,7 +281,7 @@ export class Dispatcher implements ConnectorEvents {
    * The cluster does not know the session any more, and did not run this write now. The write may have run earlier, even if the
    * client sent it once: a node forwards it to the leader, and forwards it again after a change of leader.
    */
-  #sessionLost(call: Call): void {
+  #sessionLost(call: ClientCall): void {
     if (call.session === this.#session) this.#session = null
     call.fail(
       'session-expired',
@@ -287,7 +293,7 @@ export class Dispatcher implements ConnectorEvents {
     )
   }
 
-  #refused(connection: Connection, call: Call, error: ErrorBody & WatchRefusal): void {
+  #refused(connection: Connection, call: ClientCall, error: ErrorBody & WatchRefusal): void {
     if (error.code === 'session-expired') {
       this.#sessionLost(call)
       return
@@ -319,7 +325,7 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /** Records a lost-quorum refusal. Returns true when the call should fail: every other node was tried, or QUORUM_MS_MAX has passed. */
-  #isCutOff(connection: Connection, call: Call): boolean {
+  #isCutOff(connection: Connection, call: ClientCall): boolean {
     const nowMs = performance.now()
     const wasSearched = this.#wasSearched(connection, call)
     const sinceMs = call.cutOff?.sinceMs ?? nowMs
@@ -328,12 +334,12 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /** Whether this call's last `quorumLost` refusal came from the same node, and the search for another node has ended. */
-  #wasSearched(connection: Connection, call: Call): boolean {
+  #wasSearched(connection: Connection, call: ClientCall): boolean {
     return call.cutOff?.url === connection.url && !this.#connector.isSearching
   }
 
   /** Fails a call whose deadline has passed, with the most specific reason that is known. */
-  #expire(call: Call): void {
+  #expire(call: ClientCall): void {
     const waitedFor = this.#connector.problem
     // A write that still waits for a session reports the refusal of `openSession`, because it was never sent itself.
     const refusal = call.refusal ?? (call.session === null ? this.#openingRefusal(call) : null)
@@ -353,11 +359,11 @@ export class Dispatcher implements ConnectorEvents {
     }
   }
 
-  #openingRefusal(call: Call): ErrorBody | null {
+  #openingRefusal(call: ClientCall): ErrorBody | null {
     return call.request.type === 'write' ? (this.#opening?.refusal ?? null) : null
   }
 
-  #putBack(calls: readonly Call[]): void {
+  #putBack(calls: readonly ClientCall[]): void {
     const live = calls.filter((call) => !call.settled)
     this.#writes.putBack(live.filter((call) => call.request.type === 'write'))
     this.#others.putBack(live.filter((call) => call.request.type !== 'write'))
@@ -399,13 +405,13 @@ export class Dispatcher implements ConnectorEvents {
    * Whether the call has spent most of its timeout in the queue, and its answer would come too late. Under overload this is true of each call
    * that reaches the head of the queue. If the client sent them, the node would only run writes whose callers have given up.
    */
-  #isTooLate({ isData, deadlineMs, madeMs }: Call, nowMs: number): boolean {
+  #isTooLate({ isData, deadlineMs, madeMs }: ClientCall, nowMs: number): boolean {
     const leftMs = deadlineMs - nowMs
     return isData && leftMs < this.#answerMs && leftMs < nowMs - madeMs
   }
 
   /** The next call that may be sent, in the order in which the calls were made. */
-  #take(nowMs: number): Call | null {
+  #take(nowMs: number): ClientCall | null {
     const write = this.#writes.peek()
     const mayWrite = write !== null && this.#maySend(write, nowMs)
     // `#others.peek()` must come last: `#maySend` may queue an `openSession` call in `#others`, and `#cancelOpening` may cancel one.
@@ -419,7 +425,7 @@ export class Dispatcher implements ConnectorEvents {
     return other
   }
 
-  #maySend(write: Call, nowMs: number): boolean {
+  #maySend(write: ClientCall, nowMs: number): boolean {
     if (write.session !== null) return true
     if (this.#session?.isStale(nowMs) === true) this.#session = null
     if (this.#session === null) {
@@ -429,7 +435,7 @@ export class Dispatcher implements ConnectorEvents {
     return this.#session.hasRoom
   }
 
-  #post(connection: Connection, call: Call, nowMs: number): void {
+  #post(connection: Connection, call: ClientCall, nowMs: number): void {
     const { request } = call
     call.sentMs = nowMs
     const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - nowMs))
@@ -487,7 +493,7 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /** Gives a write its sequence number in the session before it is sent for the first time. */
-  #number(call: Call, operation: Uint8Array): Command {
+  #number(call: ClientCall, operation: Uint8Array): Command {
     const session = this.#session
     if (session === null) throw new Error('bug: a write was sent without a session')
     call.session = session
@@ -495,7 +501,7 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /** Fails a call that is bound to the node it was first sent to, after the client has moved to another node. */
-  #failMoved(call: Call): void {
+  #failMoved(call: ClientCall): void {
     const { code, message } =
       call.refusal ?? notReached(`the client has moved from ${call.askedAt} to another node`)
     call.fail(code, message, { retriable: true })
@@ -505,7 +511,7 @@ export class Dispatcher implements ConnectorEvents {
   #openSession(): void {
     if (this.#opening !== null) return
     const key = newSessionKey()
-    const opening = new Call({
+    const opening = new ClientCall({
       request: { type: 'openSession', key },
       order: 0,
       madeMs: 0,
@@ -544,10 +550,10 @@ export class Dispatcher implements ConnectorEvents {
   // --- signals -------------------------------------------------------------------------------------------------
 
   /** Adds one listener per signal, however many calls share it, because runtimes warn about many listeners. */
-  #listen(call: Call, signal: AbortSignal): void {
+  #listen(call: ClientCall, signal: AbortSignal): void {
     let known = this.#signals.get(signal)
     if (known === undefined) {
-      const calls = new Set<Call>()
+      const calls = new Set<ClientCall>()
       const abort = () => {
         for (const one of [...calls]) {
           if (one.mustGoOn) continue
@@ -564,7 +570,7 @@ export class Dispatcher implements ConnectorEvents {
     known.calls.add(call)
   }
 
-  #unlisten(call: Call, signal: AbortSignal): void {
+  #unlisten(call: ClientCall, signal: AbortSignal): void {
     const known = this.#signals.get(signal)
     if (known === undefined) return
     known.calls.delete(call)
@@ -581,9 +587,10 @@ function commandWriter(command: Command, timeoutMs: number) {
     writeCommandRequest(frame, { requestId, timeoutMs, command })
 }
 
-function largest(calls: readonly Call[]): Call | null {
-  const sizeOf = (call: Call) => (call.request.type === 'write' ? call.request.operation.length : 0)
-  return calls.reduce<Call | null>(
+function largest(calls: readonly ClientCall[]): ClientCall | null {
+  const sizeOf = (call: ClientCall) =>
+    call.request.type === 'write' ? call.request.operation.length : 0
+  return calls.reduce<ClientCall | null>(
     (best, call) => (best === null || sizeOf(call) > sizeOf(best) ? call : best),
     null,
   )

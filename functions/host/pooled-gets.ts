@@ -11,7 +11,7 @@ import { ENDED, type Head, passBack, passWhole, refuseAfter } from './pass-back.
 
 interface Connection {
   readonly socket: Socket
-  exchange: Exchange | null
+  exchange: PooledGet | null
   /** When its last request was sent. workerd cannot have seen it idle since an earlier time. */
   sentMs: number
 }
@@ -33,7 +33,7 @@ export class PooledGets {
     const connection = this.#take()
     const { socket } = connection
     connection.sentMs = performance.now()
-    connection.exchange = new Exchange(socket, outgoing, this.#gate, (isReusable) => {
+    connection.exchange = new PooledGet(socket, outgoing, this.#gate, (isReusable) => {
       connection.exchange = null
       if (isReusable) this.#idle.push(connection)
       else socket.destroy()
@@ -59,14 +59,14 @@ export class PooledGets {
 }
 
 /** The exchanges whose head has arrived in this event-loop turn. Writing them together wakes their callers less often. */
-const arrived: Exchange[] = []
+const arrived: PooledGet[] = []
 
 function flushArrived(): void {
   for (const exchange of arrived.splice(0)) exchange.flush()
 }
 
 /** Holds an answer's head and first piece until the end of the event-loop turn. Most answers are complete by then, and need no stream. */
-class Exchange implements AnswerEvents {
+class PooledGet implements AnswerEvents {
   readonly #parser = new AnswerParser(this)
   readonly #socket: Socket
   readonly #outgoing: ServerResponse

@@ -41,7 +41,7 @@ export class Router {
     this.#http = new HttpServer({
       request: (incoming, outgoing) => this.#request(incoming, outgoing),
       upgrade: (incoming, socket, head) => this.#upgrade(incoming, socket, head),
-      takerOf: (socket) => this.#takerOf(socket.localPort ?? 0),
+      handOverFor: (socket) => this.#handOverFor(socket.localPort ?? 0),
     })
   }
 
@@ -97,9 +97,9 @@ export class Router {
     for (const port of this.#owners.keys()) {
       if (typeof port === 'string' || this.#ports.has(port)) continue
       const accept = (socket: Socket): void => {
-        const take = this.#takerOf(port)
-        if (take === null) this.adopt(socket)
-        else take(socket)
+        const handOver = this.#handOverFor(port)
+        if (handOver === null) this.adopt(socket)
+        else handOver(socket)
       }
       const { changed } = this.#parts
       this.#ports.set(port, new OwnPort({ host: this.#host, port, accept, changed }))
@@ -147,7 +147,7 @@ export class Router {
     return urlOf({ host: isWildcard(this.#host) ? hostname() : this.#host, port }, 'http')
   }
 
-  #takerOf(port: number): ((socket: Socket) => void) | null {
+  #handOverFor(port: number): ((socket: Socket) => void) | null {
     const running = this.#parts.functions.get(this.#owners.get(port) ?? '')?.running
     return running?.take && MOVES_SOCKETS ? running.take.bind(running) : null
   }

@@ -14,7 +14,7 @@ import {
   type KnownRecord,
   sameDisk,
 } from './record.ts'
-import type { Claim } from './rules.ts'
+import type { MembershipClaim } from './rules.ts'
 
 /**
  * The size limit of the tables of records, cluster ids and last sightings in `Knowledge`. When full, the latter two take no new entry. The table of
@@ -63,7 +63,7 @@ export class Knowledge {
   readonly #peers = new Map<string, Peer>()
   /** Each disk's newest record. Invariant: it was durable on that disk. A copy of this node's own may be among them, to detect a rollback (F8). */
   readonly #records = new Map<string, KnownRecord>()
-  readonly #claims = new Map<string, Claim>()
+  readonly #claims = new Map<string, MembershipClaim>()
   readonly #seen = new Map<string, { atMs: number; url: string | null }>()
 
   constructor(mode: Mode) {
@@ -83,7 +83,7 @@ export class Knowledge {
     return [...this.#records.values()]
   }
 
-  get claims(): readonly Claim[] {
+  get claims(): readonly MembershipClaim[] {
     return [...this.#claims.values()]
   }
 

@@ -25,7 +25,7 @@ import {
 } from './record.ts'
 
 /** A linked peer said that it belongs to a cluster, in its hello or by a Raft frame. */
-export interface Claim extends PeerIdentity {
+export interface MembershipClaim extends PeerIdentity {
   readonly clusterId: string
 }
 
@@ -51,7 +51,7 @@ export interface View {
   readonly others: readonly KnownRecord[]
   /** The disks that this node is linked to. */
   readonly reachable: readonly PeerIdentity[]
-  readonly claims: readonly Claim[]
+  readonly claims: readonly MembershipClaim[]
   /** The offer that the timers (F9, F10) and links allow this node to make, or null. */
   readonly proposal: Proposal | null
 }

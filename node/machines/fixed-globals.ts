@@ -24,7 +24,10 @@ const LOCALE = 'en-US'
 let replacements: Readonly<Record<'command' | 'query', readonly Replacement[]>> | null = null
 
 export const withFixedGlobals: Isolate = (kind, run) => {
-  replacements ??= { command: [...fixed(), ...refused()], query: fixed() }
+  replacements ??= {
+    command: [...commonReplacements(), ...randomnessGuards()],
+    query: commonReplacements(),
+  }
   const replaced = replacements[kind]
   const before = replaced.map(({ owner, name }) => owner[name])
   try {
@@ -35,7 +38,7 @@ export const withFixedGlobals: Isolate = (kind, run) => {
   }
 }
 
-function fixed(): Replacement[] {
+function commonReplacements(): Replacement[] {
   const sourceOf = Function.prototype.toString
   return [
     ...forDrafts(),
@@ -81,7 +84,7 @@ function forDrafts(): Replacement[] {
 }
 
 /** Makes the global sources of randomness throw. The clock is left alone, because a correct command may read it for logging. */
-function refused(): Replacement[] {
+function randomnessGuards(): Replacement[] {
   const refuse = (): never => {
     throw new Error('a command must get random numbers as an argument: members would differ')
   }

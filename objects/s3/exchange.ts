@@ -10,7 +10,7 @@ const SILENCE_MS_MAX = 60_000
 const LINGER_MS = 30_000
 const PIECE_BYTES = 256 * 1024
 
-export class Exchange {
+export class S3Exchange {
   readonly request: IncomingMessage
   /** The headers of any answer, errors included. */
   readonly headers: AnswerHeaders = { vary: 'Origin', 'x-content-type-options': 'nosniff' }

@@ -5,9 +5,9 @@ import { TurnQueue } from '../../base/turn-queue.ts'
 import { errorOfOutcome, invalid, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
 import type { ObjectStore, OpenObject } from '../store.ts'
-import { Exchange } from './exchange.ts'
+import { S3Exchange } from './exchange.ts'
 import { refuseUnsupported } from './operations/attributes.ts'
-import type { Call } from './operations/call.ts'
+import type { S3Call } from './operations/call.ts'
 import { corsHeaders, preflight } from './operations/cors.ts'
 import { type Answer, effectiveHeaders, parseHead, type RequestHead } from './request.ts'
 import { operationOf } from './routes.ts'
@@ -40,7 +40,7 @@ export function serveS3(http: Server, parts: FrontEndParts): void {
     (awaitsContinue: boolean) =>
     (request: IncomingMessage, response: ServerResponse): void => {
       const { socket } = request
-      const exchange = new Exchange(request, response, awaitsContinue, turns)
+      const exchange = new S3Exchange(request, response, awaitsContinue, turns)
       exchange.headers['x-amz-request-id'] = idPrefix + (count++).toString(16).padStart(8, '0')
       const queue = queues.get(socket) ?? { length: 0, last: Promise.resolve() }
       queues.set(socket, queue)
@@ -84,7 +84,7 @@ export function refuseUnparsed({ code }: NodeJS.ErrnoException, socket: Duplex):
   socket.end(`${head}\r\n\r\n${xml}`, () => socket.destroy())
 }
 
-async function respond(parts: FrontEndParts, exchange: Exchange): Promise<void> {
+async function respond(parts: FrontEndParts, exchange: S3Exchange): Promise<void> {
   const opened: OpenObject[] = []
   try {
     await exchange.send(await run(parts, exchange, opened))
@@ -109,7 +109,7 @@ async function respond(parts: FrontEndParts, exchange: Exchange): Promise<void> 
 
 async function run(
   parts: FrontEndParts,
-  exchange: Exchange,
+  exchange: S3Exchange,
   opened: OpenObject[],
 ): Promise<Answer> {
   const { store } = parts
@@ -129,7 +129,7 @@ async function run(
 async function authenticate(
   { store, findKey }: FrontEndParts,
   head: RequestHead,
-): Promise<Pick<Call, 'caller' | 'verifier'>> {
+): Promise<Pick<S3Call, 'caller' | 'verifier'>> {
   const claim = claimOf(head, store.host.wallClockMs())
   if (claim === null) return { caller: ANONYMOUS, verifier: null }
   for (const isCurrent of [false, true]) {

@@ -12,7 +12,7 @@ const EXPIRES_SECONDS_MAX = 7 * 24 * 3600
 const CACHED_KEYS_MAX = 1024
 
 /** What a request says about its signature. None of it is verified yet. */
-export interface Claim {
+export interface UnverifiedSignature {
   readonly accessKey: string
   /** It has the form 20261231/REGION/s3/aws4_request. */
   readonly scope: string
@@ -24,7 +24,10 @@ export interface Claim {
 }
 
 /** Returns null for a request without credentials. Throws if they are malformed or not valid at this time. */
-export function claimOf({ headers, query }: RequestHead, nowMs: number): Claim | null {
+export function claimOf(
+  { headers, query }: RequestHead,
+  nowMs: number,
+): UnverifiedSignature | null {
   const authorization = headers.get('authorization')
   const isPresigned = ['X-Amz-Algorithm', 'X-Amz-Signature', 'AWSAccessKeyId'].some((name) =>
     query.has(name),
@@ -121,11 +124,11 @@ const signingKeys = new Map<string, Buffer>()
 
 /** Checks the signatures of one request. That of each chunk covers the one before, so they must be checked in their order. */
 export class Verifier {
-  readonly #claim: Claim
+  readonly #claim: UnverifiedSignature
   readonly #key: Buffer
   #previous: string
 
-  constructor(claim: Claim, secret: string) {
+  constructor(claim: UnverifiedSignature, secret: string) {
     const name = `${secret} ${claim.scope}`
     this.#claim = claim
     this.#previous = claim.signature

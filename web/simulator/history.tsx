@@ -1,6 +1,6 @@
 /** The recent calls of each client as bars in time, and whether all answers so far are linearizable. */
 import { CLIENTS } from '../../node/testing/scenario/clients.ts'
-import type { Call } from '../../node/testing/scenario/counter-history.ts'
+import type { CounterCall } from '../../node/testing/scenario/counter-history.ts'
 import type { Props } from './player.ts'
 
 const narrow = matchMedia('(max-width: 600px)')
@@ -13,7 +13,7 @@ export function History({ player }: Props) {
   const fromMs = Math.max(0, nowMs - windowMs)
   const recent = calls.filter(({ endMs }) => (endMs ?? nowMs) >= fromMs)
   const isStale = nodes.some(({ reads }) => reads === 'stale')
-  const place = ({ startMs, endMs }: Call) => ({
+  const place = ({ startMs, endMs }: CounterCall) => ({
     left: `${(100 * Math.max(0, startMs - fromMs)) / windowMs}%`,
     width: `${(100 * ((endMs ?? nowMs) - Math.max(startMs, fromMs))) / windowMs}%`,
   })
@@ -73,6 +73,6 @@ export function History({ player }: Props) {
   )
 }
 
-function stateOf({ isWrong, value, kind }: Call): string {
+function stateOf({ isWrong, value, kind }: CounterCall): string {
   return isWrong ? 'wrong' : value === null ? 'waiting' : kind
 }

@@ -66,7 +66,7 @@ export async function serveBindings(path: string, parts: BindingsParts): Promise
       joinSocket(socket, incoming.headers[TARGET_HEADER], (process, entry) =>
         process.upgrade(incoming, socket, head, entry),
       ),
-    takerOf: () => null,
+    handOverFor: () => null,
     keepsCallers: true,
   })
   server.on('connect', ({ url }, socket, head) =>

@@ -46,7 +46,7 @@ export type Access = (
 ) => Caller | Refusal | Promise<Caller | Refusal>
 
 /** The caller, judged by the request alone. `proved` means that it sent a valid token. Otherwise the kernel must confirm that it is the node's user. */
-export type Claim = { readonly caller: Caller; readonly proved: boolean }
+export type ClaimedCaller = { readonly caller: Caller; readonly proved: boolean }
 
 export const TOKEN_EXPIRED =
   'this token is not valid any more: the secret of the cluster was renewed'
@@ -111,7 +111,7 @@ export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Ac
   }
 }
 
-export function createClaims(options: AccessOptions): (request: Asking) => Claim | Refusal {
+export function createClaims(options: AccessOptions): (request: Asking) => ClaimedCaller | Refusal {
   const find = createFindToken(options)
   const whyForeignPage = createWhyForeignPage(options.hosts ?? [])
 

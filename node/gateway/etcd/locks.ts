@@ -42,7 +42,7 @@ const NO_LEADER_KEY = new Status('unknown', '"leader" field must be provided')
 
 type Caller = Pick<Rpc, 'backend' | 'call'>
 
-interface Claim {
+interface EtcdClaim {
   readonly key: Uint8Array
   readonly createRevision: number
 }
@@ -111,7 +111,7 @@ async function acquire(
   rpc: Rpc,
   request: Requests['CampaignRequest'],
   value: Uint8Array,
-): Promise<Claim & { readonly lease: bigint; readonly revision: number }> {
+): Promise<EtcdClaim & { readonly lease: bigint; readonly revision: number }> {
   const { etcd } = rpc.backend.store
   rpc.call.becomeOpenEnded()
   const name = fieldBytes(request.name)
@@ -157,7 +157,7 @@ async function acquire(
 }
 
 /** Deletes the caller's key if all `guards` still exist. If this fails, the key ends with its lease. */
-async function withdraw(rpc: Rpc, key: Uint8Array, guards: readonly Claim[]): Promise<void> {
+async function withdraw(rpc: Rpc, key: Uint8Array, guards: readonly EtcdClaim[]): Promise<void> {
   const remove = (caller: Caller) => transact(caller, guards.map(stands), [deletionOf(key)])
   // Delete as the node, not as the user: the wait may have failed because the user lost access to this key.
   await anyway(rpc, { user: undefined }, remove).catch(() => {})
@@ -208,7 +208,7 @@ function headerOf(rpc: Rpc, { revision }: TxnResult): Uint8Array {
   return rpc.encode({ header: rpc.backend.header(revision) })
 }
 
-function stands({ key, createRevision }: Claim): Compare {
+function stands({ key, createRevision }: EtcdClaim): Compare {
   const is = { result: COMPARE_RESULT.equal, target: COMPARE_TARGET.create }
   return { key, rangeEnd: NO_BYTES, ...is, value: NO_BYTES, number: BigInt(createRevision) }
 }

@@ -158,7 +158,7 @@ export class Job {
   #stepsLeft = 0
   #unreadBytes = 0
   /** While the job waits for its client to read: when that wait began, or the client last read. Otherwise null. */
-  #tookMs: number | null = null
+  #stalledSinceMs: number | null = null
 
   constructor(wantsTime: () => void) {
     this.#wantsTime = wantsTime
@@ -170,7 +170,7 @@ export class Job {
 
   /** For how long the job has waited without its client reading anything. */
   get idleMs(): number {
-    return this.#tookMs === null ? 0 : performance.now() - this.#tookMs
+    return this.#stalledSinceMs === null ? 0 : performance.now() - this.#stalledSinceMs
   }
 
   /** Runs the work that finds the answer, and returns its result. */
@@ -197,7 +197,7 @@ export class Job {
   async nextSlice(): Promise<void> {
     if (this.#refusal === null) {
       if (this.#unreadBytes < UNREAD_BYTES_MAX) this.#wantsTime()
-      else this.#tookMs = performance.now()
+      else this.#stalledSinceMs = performance.now()
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
@@ -223,8 +223,8 @@ export class Job {
 
   readonly #taken = (bytes: number): void => {
     this.#unreadBytes -= bytes
-    if (this.#tookMs === null) return
-    this.#tookMs = this.#unreadBytes < UNREAD_BYTES_MAX ? null : performance.now()
-    if (this.#tookMs === null) this.#wantsTime()
+    if (this.#stalledSinceMs === null) return
+    this.#stalledSinceMs = this.#unreadBytes < UNREAD_BYTES_MAX ? null : performance.now()
+    if (this.#stalledSinceMs === null) this.#wantsTime()
   }
 }

@@ -80,7 +80,7 @@ export class ReadScheduler {
   /** When this turn's time budget ends. It is null until the first read of the turn. */
   #turnEndMs: number | null = null
   #scheduled = false
-  #relief: ReturnType<typeof setTimeout> | null = null
+  #cutOffTimer: ReturnType<typeof setTimeout> | null = null
 
   constructor(
     limits: ReadLimits,
@@ -141,7 +141,7 @@ export class ReadScheduler {
   count(bytes: number): void {
     this.#unreadBytes += bytes
     if (bytes < 0 && this.#queue.size + this.#sliced.size > 0) this.#schedule()
-    if (this.#unreadBytes >= this.limits.unreadBytesMax) this.#relieveLater()
+    if (this.#unreadBytes >= this.limits.unreadBytesMax) this.#scheduleCutOff()
   }
 
   forget(reader: Reader): void {
@@ -243,19 +243,19 @@ export class ReadScheduler {
   }
 
   /** Starts a timer that disconnects clients that have stopped reading, so that their unread answers do not block the others. */
-  #relieveLater(): void {
-    if (this.#relief !== null) return
+  #scheduleCutOff(): void {
+    if (this.#cutOffTimer !== null) return
     const { stuckMsMax, unreadBytesMax } = this.limits
-    this.#relief = setTimeout(() => {
-      this.#relief = null
+    this.#cutOffTimer = setTimeout(() => {
+      this.#cutOffTimer = null
       const stuckSince = this.#now() - stuckMsMax
       for (const reader of this.#readers.members()) {
         if (this.#unreadBytes < unreadBytesMax / 2) break
-        if (reader.unreadBytes > 0 && reader.tookMs <= stuckSince) reader.cutOff()
+        if (reader.unreadBytes > 0 && reader.stalledSinceMs <= stuckSince) reader.cutOff()
       }
-      if (this.#unreadBytes >= unreadBytesMax) this.#relieveLater()
+      if (this.#unreadBytes >= unreadBytesMax) this.#scheduleCutOff()
     }, stuckMsMax / CHECKS_PER_STUCK)
-    this.#relief.unref?.()
+    this.#cutOffTimer.unref?.()
   }
 }
 
@@ -269,7 +269,7 @@ export class Reader {
   waitingBytes = 0
   unreadBytes = 0
   /** When the client last read something, or began to have unread bytes, on the monotonic clock. */
-  tookMs = 0
+  stalledSinceMs = 0
   #ended = false
   readonly #now: () => number
 
@@ -323,7 +323,7 @@ export class Reader {
   /** Records that an answer of any kind was handed to the connection. */
   sent(bytes: number): void {
     if (this.#ended) return
-    if (this.unreadBytes === 0) this.tookMs = this.#now()
+    if (this.unreadBytes === 0) this.stalledSinceMs = this.#now()
     this.unreadBytes += bytes
     this.#scheduler.count(bytes)
   }
@@ -331,7 +331,7 @@ export class Reader {
   /** Records that these bytes have left the process. */
   taken(bytes: number): void {
     if (this.#ended) return
-    this.tookMs = this.#now()
+    this.stalledSinceMs = this.#now()
     this.unreadBytes -= bytes
     this.#scheduler.count(-bytes)
   }

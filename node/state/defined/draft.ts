@@ -8,7 +8,7 @@ import type { Branch } from './json-tree.ts'
 import { ABSENT, ArrayOverlay, ObjectOverlay, type Overlay } from './overlays.ts'
 
 /** One call of a command or query, shared by its drafts. */
-export interface Call {
+export interface DraftScope {
   /** In the phase `answering` the function has returned, and its result and its changes are being read. */
   phase: 'command' | 'query' | 'answering' | 'ended'
   hasWritten: boolean
@@ -43,11 +43,11 @@ export class Draft implements ProxyHandler<object> {
   readonly overlay: Overlay
   /** The nesting depth at which the branch is stored, or 0 for the root. */
   readonly depth: number
-  readonly #call: Call
+  readonly #call: DraftScope
   readonly #parent: Draft | null
   readonly #key: string | number
 
-  constructor(call: Call, branch: Branch, parent: Draft | null, key: string | number) {
+  constructor(call: DraftScope, branch: Branch, parent: Draft | null, key: string | number) {
     const isArray = Array.isArray(branch.items)
     let opened = 0
     const open = (child: Branch, at: string | number): object => {

@@ -4,7 +4,7 @@
  * validated first and written second. So the cost does not depend on the rest of the state, and a refused command changes nothing. Pure.
  */
 import { encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
-import { type Call, Draft, draftOf, NAMED_ELEMENT, SYMBOL_KEY } from './draft.ts'
+import { Draft, type DraftScope, draftOf, NAMED_ELEMENT, SYMBOL_KEY } from './draft.ts'
 import {
   asJson,
   DEPTH_MAX,
@@ -41,7 +41,7 @@ export class TreeState implements JsonState {
     return hexOfTree(this.#root)
   }
 
-  #run(call: Call, run: (state: unknown) => unknown): unknown {
+  #run(call: DraftScope, run: (state: unknown) => unknown): unknown {
     const root = this.#root
     const state = root instanceof Branch ? new Draft(call, root, null, 'state').proxy : root
     try {

@@ -14,7 +14,7 @@ import {
 import type { ServiceRequest } from '../../service.ts'
 import type { Dice } from '../dice.ts'
 import { ADD, counterIn, READ } from './counter.ts'
-import { type Call, CounterHistory } from './counter-history.ts'
+import { type CounterCall, CounterHistory } from './counter-history.ts'
 import type { Stage } from './stage.ts'
 import type { StageNode } from './stage-node.ts'
 
@@ -34,7 +34,7 @@ interface Client {
   dueMs: number | null
 }
 
-interface Exchange {
+interface PendingRequest {
   readonly request: (node: StageNode) => ServiceRequest
   readonly answered: (body: Uint8Array) => void
   /** If set, the client tries only once, and calls this on failure. With null, it retries at one node after another until it has an answer. */
@@ -70,7 +70,7 @@ export class Clients {
   }
 
   /** An idle client makes one call through this node, and does not repeat it. */
-  callOnce(kind: Call['kind'], node: StageNode): Call {
+  callOnce(kind: CounterCall['kind'], node: StageNode): CounterCall {
     const client = this.#clients.find(({ dueMs }) => dueMs !== null)
     invariant(client !== undefined, 'no client is idle')
     this.#clients.push(...this.#clients.splice(this.#clients.indexOf(client), 1))
@@ -95,7 +95,7 @@ export class Clients {
     }
   }
 
-  #call(client: Client, kind: Call['kind'], tries: 'once' | 'repeat'): Call {
+  #call(client: Client, kind: CounterCall['kind'], tries: 'once' | 'repeat'): CounterCall {
     const call = this.history.begin({ client: client.number, kind, startMs: this.#stage.nowMs })
     const end = (value: number | null): void =>
       this.history.end(call, { endMs: this.#stage.nowMs, value })
@@ -114,7 +114,7 @@ export class Clients {
     return call
   }
 
-  #send(client: Client, exchange: Exchange): void {
+  #send(client: Client, exchange: PendingRequest): void {
     const { timeline, nodes } = this.#stage
     const { process, index } = client.node.machine
     let isOver = false

@@ -4,7 +4,7 @@
  * must never look into a node.
  */
 
-export interface Call {
+export interface CounterCall {
   readonly client: number
   readonly kind: 'add' | 'read'
   readonly startMs: number
@@ -18,24 +18,24 @@ export interface Call {
 }
 
 export class CounterHistory {
-  readonly calls: Call[] = []
+  readonly calls: CounterCall[] = []
   answers = 0
   /** Why the first wrong answer is wrong. */
   violation: string | null = null
   #highest = 0
   /** Additions without an answer, oldest first. */
-  readonly #open = new Set<Call>()
+  readonly #open = new Set<CounterCall>()
   /** The values from 1 to `#highest` that no addition has returned so far, in ascending order. */
   readonly #unclaimed = new Set<number>()
 
-  begin(begun: Pick<Call, 'client' | 'kind' | 'startMs'>): Call {
+  begin(begun: Pick<CounterCall, 'client' | 'kind' | 'startMs'>): CounterCall {
     const call = { ...begun, floor: this.#highest, endMs: null, value: null, isWrong: false }
     this.calls.push(call)
     if (call.kind === 'add') this.#open.add(call)
     return call
   }
 
-  end(call: Call, { endMs, value }: Pick<Call, 'endMs' | 'value'>): void {
+  end(call: CounterCall, { endMs, value }: Pick<CounterCall, 'endMs' | 'value'>): void {
     Object.assign(call, { endMs, value })
     if (value === null) return
     const violation = this.#judge(call, value)
@@ -44,7 +44,7 @@ export class CounterHistory {
     call.isWrong = violation !== null
   }
 
-  #judge(call: Call, value: number): string | null {
+  #judge(call: CounterCall, value: number): string | null {
     const isAdd = this.#open.delete(call)
     const got = `${isAdd ? 'an addition' : 'a read'} got ${value}`
     if (value < call.floor + (isAdd ? 1 : 0)) return `${got} after a client had got ${call.floor}`

@@ -7,7 +7,7 @@ import { type Answer, xmlAnswer } from '../request.ts'
 import { isoDate, OWNER, parseInteger } from '../values.ts'
 import { Element } from '../xml.ts'
 import { isPublicRead, tagsAnswer, tagsIn } from './attributes.ts'
-import { type Call, NO_CONTENT, type Operation, readXml, SETTINGS_BYTES_MAX } from './call.ts'
+import { NO_CONTENT, type Operation, readXml, type S3Call, SETTINGS_BYTES_MAX } from './call.ts'
 
 const BUCKET_TAGS_MAX = 50
 
@@ -59,14 +59,14 @@ export function describingBucket(answer: Answer): Operation {
   }
 }
 
-export function readBucket({ store, caller, bucket }: Call): Promise<Bucket> {
+export function readBucket({ store, caller, bucket }: S3Call): Promise<Bucket> {
   return store.read(caller, 'read', { bucket, key: '' }, (catalog) =>
     found(catalog.bucket(bucket), 'NoSuchBucket'),
   )
 }
 
 export async function configure(
-  { store, caller, bucket, method }: Call,
+  { store, caller, bucket, method }: S3Call,
   settings: BucketSettings,
 ): Promise<Answer> {
   await store.change(caller, { type: 'configureBucket', bucket, settings })

@@ -5,14 +5,14 @@ import { payloadOf, type RequestBody } from '../payload.ts'
 import type { Answer, RequestHead } from '../request.ts'
 import { Element } from '../xml.ts'
 
-export interface Call extends RequestHead, RequestBody {
+export interface S3Call extends RequestHead, RequestBody {
   readonly store: ObjectStore
   readonly caller: Caller
   /** The objects that the server closes once the answer has left. */
   readonly opened: OpenObject[]
 }
 
-export type Operation = (call: Call) => Promise<Answer>
+export type Operation = (call: S3Call) => Promise<Answer>
 
 export const NO_CONTENT: Answer = { status: 204 }
 /** The limits on XML: that of settings, and that of a list of objects or parts. */
@@ -28,8 +28,8 @@ export async function readXml(
 }
 
 export async function openObject(
-  call: Call,
-  path: Pick<Call, 'bucket' | 'key'> = call,
+  call: S3Call,
+  path: Pick<S3Call, 'bucket' | 'key'> = call,
 ): Promise<OpenObject> {
   const open = await call.store.open(call.caller, path)
   call.opened.push(open)

@@ -8,7 +8,7 @@ import { checksumFields, checksumHeaders } from '../checksums.ts'
 import { type AnswerHeaders, headerValueOf, xmlAnswer } from '../request.ts'
 import { parseEtags, parseInteger, unquoted } from '../values.ts'
 import { STORED_HEADERS, tagsAnswer } from './attributes.ts'
-import { type Call, type Operation, openObject } from './call.ts'
+import { type Operation, openObject, type S3Call } from './call.ts'
 
 /** This is GetObject and HeadObject. */
 export const getObject: Operation = async (call) => {
@@ -90,7 +90,7 @@ export const getObjectAttributes: Operation = async (call) => {
   })
 }
 
-function describe({ store, caller, bucket, key }: Call): Promise<StoredObject> {
+function describe({ store, caller, bucket, key }: S3Call): Promise<StoredObject> {
   return store.read(caller, 'read', { bucket, key }, (catalog) =>
     found(catalog.object(bucket, key), 'NoSuchKey'),
   )
@@ -102,7 +102,7 @@ function isMultipart({ etag }: StoredObject): boolean {
 
 /** Evaluates the conditions of a read in the order of RFC 9110, 13.2.2. Their headers begin with `prefix`. Throws if the object must match and does not. */
 export function isModified(
-  { headers }: Call,
+  { headers }: S3Call,
   prefix: string,
   { etag, modifiedMs }: StoredObject,
 ): boolean {
@@ -116,7 +116,7 @@ export function isModified(
     : matchesEtag(noneMatch, etag))
 }
 
-function rangeOfPart({ query, headers }: Call, object: StoredObject): ByteRange | undefined {
+function rangeOfPart({ query, headers }: S3Call, object: StoredObject): ByteRange | undefined {
   const number = parseInteger('partNumber', query.get('partNumber'), 1, PARTS_MAX)
   if (number === undefined) return undefined
   if (headers.has('range'))
@@ -134,7 +134,7 @@ function rangeOfPart({ query, headers }: Call, object: StoredObject): ByteRange 
 
 /** As in S3, a malformed Range, or one with several ranges, gets the whole object. */
 function rangeOfHeader(
-  { headers }: Call,
+  { headers }: S3Call,
   { size, etag, modifiedMs }: StoredObject,
 ): ByteRange | undefined {
   const [, first = '', last = ''] = /^bytes=(\d*)-(\d*)$/i.exec(headers.get('range') ?? '') ?? []

@@ -10,12 +10,12 @@ import { invalid } from '../../errors.ts'
 import { xmlAnswer } from '../request.ts'
 import { encodePath, isoDate, OWNER, parseInteger } from '../values.ts'
 import type { Fields } from '../xml.ts'
-import type { Call, Operation } from './call.ts'
+import type { Operation, S3Call } from './call.ts'
 
 /** Prints a key as the request's `encoding-type` asks. */
 type Encode = (key: string | undefined) => string | undefined
 
-export function limitIn({ query }: Call, name: string): number {
+export function limitIn({ query }: S3Call, name: string): number {
   return Math.min(PAGE_ENTRIES_MAX, parseInteger(name, query.get(name)) ?? PAGE_ENTRIES_MAX)
 }
 
@@ -102,7 +102,7 @@ export const listMultipartUploads: Operation = async (call) => {
 
 /** Reads the parameters that all listings take. `common` prints the fields that all their answers have. */
 function listingOf(
-  call: Call,
+  call: S3Call,
   after: string | undefined,
   limitName: string,
 ): { request: ListRequest; encode: Encode; common: (page: Page<unknown>) => Fields } {

@@ -18,7 +18,7 @@ import { digested, PUT_BYTES_MAX, requireSame } from '../payload.ts'
 import { type Answer, xmlAnswer } from '../request.ts'
 import { defined, encodePath, isoDate, OWNER, parseInteger, unquoted } from '../values.ts'
 import { attributesIn, conditionIn } from './attributes.ts'
-import { type Call, LIST_BYTES_MAX, NO_CONTENT, type Operation, readXml } from './call.ts'
+import { LIST_BYTES_MAX, NO_CONTENT, type Operation, readXml, type S3Call } from './call.ts'
 import { limitIn } from './list.ts'
 import { copiedAnswer, dataOf, openSource, storedAnswer } from './put.ts'
 
@@ -80,7 +80,7 @@ export const uploadPart: Operation = async (call) => {
   })
 }
 
-async function copiedRange(call: Call, algorithm: string | undefined): Promise<Payload> {
+async function copiedRange(call: S3Call, algorithm: string | undefined): Promise<Payload> {
   const { object, read } = await openSource(call)
   const name = 'x-amz-copy-source-range'
   const given = call.headers.get(name)
@@ -125,7 +125,7 @@ export const completeMultipartUpload: Operation = async (call) => {
   })
 }
 
-async function readPartList(call: Call): Promise<ListedPart[]> {
+async function readPartList(call: S3Call): Promise<ListedPart[]> {
   // Here a checksum in the headers is that of the object, not of the body.
   const headers = new Map([...call.headers].filter(([name]) => !name.startsWith('x-amz-checksum-')))
   const root = await readXml({ ...call, headers }, 'CompleteMultipartUpload', LIST_BYTES_MAX)
@@ -150,7 +150,11 @@ async function readPartList(call: Call): Promise<ListedPart[]> {
   return listed
 }
 
-async function complete(call: Call, listed: readonly ListedPart[], etag: string): Promise<Content> {
+async function complete(
+  call: S3Call,
+  listed: readonly ListedPart[],
+  etag: string,
+): Promise<Content> {
   const { store, caller, headers } = call
   const [path, upload] = [pathOf(call), await findUpload(call)]
   const parts: Part[] = []
@@ -189,7 +193,7 @@ async function complete(call: Call, listed: readonly ListedPart[], etag: string)
 
 /** Returns the checksum of the object, after comparing it with the one that the request gives. */
 async function checksumOf(
-  { headers }: Call,
+  { headers }: S3Call,
   upload: Upload,
   parts: readonly Part[],
 ): Promise<Content['checksum']> {
@@ -256,13 +260,13 @@ export const listParts: Operation = (call) => {
   })
 }
 
-function pathOf({ bucket, key, query }: Call): UploadPath {
+function pathOf({ bucket, key, query }: S3Call): UploadPath {
   const upload = query.get('uploadId')
   if (!isId(upload)) throw errorOfOutcome('NoSuchUpload')
   return { bucket, key, upload }
 }
 
-function findUpload(call: Call): Promise<Upload> {
+function findUpload(call: S3Call): Promise<Upload> {
   return call.store.read(call.caller, 'write', call, (catalog) =>
     found(catalog.upload(call.bucket, call.key, pathOf(call).upload), 'NoSuchUpload'),
   )

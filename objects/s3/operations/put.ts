@@ -21,12 +21,12 @@ import {
 } from '../values.ts'
 import { attributesIn, conditionIn, tagsIn } from './attributes.ts'
 import {
-  type Call,
   LIST_BYTES_MAX,
   NO_CONTENT,
   type Operation,
   openObject,
   readXml,
+  type S3Call,
 } from './call.ts'
 import { isModified } from './get.ts'
 
@@ -44,7 +44,7 @@ export const putObject: Operation = async (call) => {
   return storedAnswer(await store.put(caller, request, dataOf(call)))
 }
 
-export function dataOf(call: Call, algorithm?: string): Payload {
+export function dataOf(call: S3Call, algorithm?: string): Payload {
   if (!call.headers.has('content-length') && !call.headers.has('transfer-encoding'))
     throw invalid('Content-Length', 'the length of the body', undefined, 'MissingContentLength')
   return payloadOf(call, PUT_BYTES_MAX, algorithm)
@@ -63,7 +63,9 @@ export function copiedAnswer(root: string, { etag, modifiedMs, checksum }: Conte
 }
 
 /** Opens the source of a copy, if it meets the request's conditions. */
-export async function openSource(call: Call): Promise<OpenObject & { readonly path: ObjectPath }> {
+export async function openSource(
+  call: S3Call,
+): Promise<OpenObject & { readonly path: ObjectPath }> {
   const given = call.headers.get('x-amz-copy-source') ?? ''
   const [rawPath, query] = splitAt(given, '?')
   const [bucket, key] = splitAt(percentDecode(rawPath).replace(/^\//, ''), '/')
@@ -77,7 +79,7 @@ export async function openSource(call: Call): Promise<OpenObject & { readonly pa
   return { ...open, path }
 }
 
-async function copyObject(call: Call, attempt = 1): Promise<Answer> {
+async function copyObject(call: S3Call, attempt = 1): Promise<Answer> {
   const { store, caller, bucket, key, headers } = call
   const [replacesHeaders, replacesTags] = [
     isReplace(call, 'x-amz-metadata-directive'),
@@ -121,7 +123,7 @@ async function copyObject(call: Call, attempt = 1): Promise<Answer> {
   }
 }
 
-function isReplace({ headers }: Call, name: string): boolean {
+function isReplace({ headers }: S3Call, name: string): boolean {
   const directive = headers.get(name) ?? 'COPY'
   if (directive !== 'COPY' && directive !== 'REPLACE')
     throw invalid(name, 'COPY or REPLACE', directive)

@@ -5,9 +5,9 @@
 import { type FoundingRecord, foundersOf, type KnownRecord } from '../../../node/founding/record.ts'
 import {
   boundRecord,
-  type Claim,
   type Decision,
   decide,
+  type MembershipClaim,
   type View,
 } from '../../../node/founding/rules.ts'
 import { type Disk, disk, viewOf } from './founding-lab.ts'
@@ -184,7 +184,7 @@ export class RecordBook {
   #view({ node, heard, flags, reachable }: Ask): View {
     const { expect, mayFound = true, founders } = flags
     const others: KnownRecord[] = []
-    const claims: Claim[] = []
+    const claims: MembershipClaim[] = []
     for (let at = 0; at < heard.length; at++) {
       const { record, clusterId } = heard[at] as Heard
       const disk = this.disks[at] as Disk

@@ -7,7 +7,7 @@
 import { Knowledge, type Mode } from '../../../node/founding/knowledge.ts'
 import { blankConditions, pledgeConditions } from '../../../node/founding/notices.ts'
 import { foundersOf, hashFounders, sameDisk } from '../../../node/founding/record.ts'
-import type { Claim } from '../../../node/founding/rules.ts'
+import type { MembershipClaim } from '../../../node/founding/rules.ts'
 import type { PeerIdentity } from '../../../node/raft/types.ts'
 import {
   flagsOf,
@@ -202,7 +202,7 @@ export class KindWorld {
       if (peer === undefined) continue
       const fields = { record, mayFound, expect, foundersHash, linkedTo }
       peer.message = messageFrom(disk, fields)
-      const claim: Claim | null = clusterId === null ? null : { ...peer, clusterId }
+      const claim: MembershipClaim | null = clusterId === null ? null : { ...peer, clusterId }
       if (claim !== null) knowledge.claim(claim, claim.clusterId)
     }
     return { mode, knowledge }

@@ -1,7 +1,7 @@
 /** The small parts under a call: its deadline, and its number in the session. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Call } from '../../../client/connection/call.ts'
+import { ClientCall } from '../../../client/connection/call.ts'
 import { CallDeadlines } from '../../../client/connection/deadlines.ts'
 import { RequestWindow, WINDOW_MAX } from '../../../client/connection/flow-control.ts'
 import { Session } from '../../../protocol/session.ts'
@@ -19,7 +19,7 @@ function open(timeoutsMs: readonly number[]) {
   })
   const madeMs = performance.now()
   const calls = timeoutsMs.map((timeoutMs, order) => {
-    const call = new Call({
+    const call = new ClientCall({
       request: { type: 'status' },
       order,
       madeMs,

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocketServer } from 'ws'
-import { Call } from '../../../client/connection/call.ts'
+import { ClientCall } from '../../../client/connection/call.ts'
 import { connect } from '../../../client/node.ts'
 import { ByteReader } from '../../../protocol/bytes.ts'
 import { patience } from '../../support/patience.ts'
@@ -15,7 +15,7 @@ const messages = suite('messages about invalid answers')
 
 messages('the answer to a call cannot be decoded', async () => {
   const answer = new Promise((resolve, reject) => {
-    const call = new Call({
+    const call = new ClientCall({
       request: { type: 'status' },
       order: 0,
       madeMs: 0,

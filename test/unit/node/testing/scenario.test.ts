@@ -4,7 +4,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../../base/command-error.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
-import { type Call, CounterHistory } from '../../../../node/testing/scenario/counter-history.ts'
+import {
+  type CounterCall,
+  CounterHistory,
+} from '../../../../node/testing/scenario/counter-history.ts'
 import { FAULTS, type Verb } from '../../../../node/testing/scenario/faults.ts'
 import { Playback } from '../../../../node/testing/scenario/playback.ts'
 import { Safety, type Sight } from '../../../../node/testing/scenario/safety.ts'
@@ -123,7 +126,7 @@ runs('after random faults and a repair the clients get answers again, all of the
 const checks = suite('checks')
 
 /** Tries every order. A call without an answer may be left out. */
-function hasOrder(calls: readonly Call[], counter = 0): boolean {
+function hasOrder(calls: readonly CounterCall[], counter = 0): boolean {
   const answered = calls.filter(({ value }) => value !== null)
   if (answered.length === 0) return true
   return calls.some((call) => {

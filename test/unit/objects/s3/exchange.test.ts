@@ -5,7 +5,7 @@ import { Readable } from 'node:stream'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { TurnQueue } from '../../../../base/turn-queue.ts'
-import { Exchange } from '../../../../objects/s3/exchange.ts'
+import { S3Exchange } from '../../../../objects/s3/exchange.ts'
 
 test('all bodies together yield to the event loop after 256 KiB', async () => {
   const turns = new TurnQueue()
@@ -14,7 +14,7 @@ test('all bodies together yield to the event loop after 256 KiB', async () => {
   const upload = async () => {
     const sent = Array.from({ length: 20 }, () => randomBytes(64 * 1024))
     const request = Object.assign(Readable.from(sent), { complete: true })
-    const exchange = new Exchange(request as never, new EventEmitter() as never, false, turns)
+    const exchange = new S3Exchange(request as never, new EventEmitter() as never, false, turns)
     const pieces: Uint8Array[] = []
     for await (const piece of exchange.body()) {
       pieces.push(piece)

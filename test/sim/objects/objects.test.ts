@@ -19,6 +19,8 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 6, troubles: ['flipped bits beside a stopped member', 'removal of a stopped member'] },
   { seed: 7, troubles: ['two removals'] },
   { seed: 8, troubles: ['two removals during an upload'] },
+  { seed: 10, troubles: ['flipped bits beside a stopped member'] },
+  { seed: 10, troubles: ['partition', 'flipped bits', 'kill'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length
@@ -40,7 +42,8 @@ for (const one of RUNS.slice(0, COUNT)) {
 }
 
 test('the runs cover every trouble', () => {
-  assert.equal(RUNS.flatMap(({ troubles }) => troubles).sort(), TROUBLE_NAMES.toSorted())
+  const covered = new Set(RUNS.flatMap(({ troubles }) => troubles))
+  assert.equal([...covered].sort(), TROUBLE_NAMES.toSorted())
 })
 
 test('each mark stands in one place, as `part: event`', () => {

@@ -32,13 +32,19 @@ export class GrowingFile {
   readonly #spares: Uint8Array[] = []
   /** The bytes that were appended and whose write has not ended. Invariant: 0 <= `#unwrittenBytes` <= UNWRITTEN_BYTES_MAX. */
   #unwrittenBytes = 0
-  /** A write takes parts until it has this many bytes. `append` answers while fewer are unwritten. */
+  /**
+   * The target size of one disk write. It is also the high-water mark: the callbacks of `append`
+   * wait until `#unwrittenBytes` is below it.
+   */
   readonly #writeBytes: number
   /** Whether the file is being opened or written. Invariant: at most one disk operation is in flight. */
   #isBusy = true
   /** The callbacks of `append`, which wait until the buffer has room (backpressure). */
   readonly #waiters: Done[] = []
-  /** Whether a call to `#waiters` is scheduled. A second one would answer, in the same turn, the appends that the first one caused. */
+  /**
+   * Whether a task is scheduled to run the callbacks in `#waiters`. There is at most one: a
+   * callback may append again, and a second task would complete that append in the same turn.
+   */
   #isAnswerDue = false
   /** The callbacks of `flush`, which wait until everything is durable. */
   readonly #flushers: Done[] = []
@@ -158,7 +164,8 @@ export class GrowingFile {
     if (this.#closing !== 'no') return
     if (this.#error !== null) this.#parts = []
     this.#write(this.#flushers.length > 0 ? 1 : GATHERED_BYTES)
-    // A scheduled answer is brought forward only for a flush, which must be answered after the appends.
+    // The callbacks of `append` are left to the scheduled task, if there is one. With a flush
+    // pending they run now, because they must run before the callback of the flush.
     if (this.#hasRoom && (!this.#isAnswerDue || this.#flushers.length > 0))
       this.#answer(this.#waiters)
     const isWritten = !this.#isBusy && this.#parts.length === 0

@@ -12,11 +12,17 @@ import { createSortedMap, type SortedMap } from '../../ordered-map.ts'
 import type { Leases } from '../leases.ts'
 
 /**
- * The base is above every id of the lease counter, and below the ids of the leases that keys with a TTL share. Clients rarely choose an id in this
- * range, and its hex form, which ends the key of an etcd lock, never matches the decimal id that ends a claim's key.
+ * The ids that this table issues begin above this base. Native leases count up from 1 and stay
+ * below it, and shared leases have higher ids still. An etcd client rarely chooses an id in this
+ * range. Lock keys cannot collide either: an etcd lock's key ends with its lease id in hex, a
+ * native claim's with the id in decimal, and for ids in this range the two never match.
  */
 export const ETCD_LEASE_BASE = 8e15
-/** `#last` is raised to the lease counter divided by this, so that etcd's ids also jump when a restore raises that counter (to as much as 6e15). */
+/**
+ * A restore raises the native lease counter, so that ids issued after the backup are not reused.
+ * To do the same for etcd's ids, `take` raises `#last` to that counter divided by this number. The
+ * counter can reach 6e15, so without the division the ids would not be safe integers.
+ */
 const FLOOR_DIVISOR = 8
 /** Unreferenced aliases are dropped each time this many ids have been issued. */
 const SWEEP_EVERY = 1024

@@ -751,8 +751,9 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Downloads the whole state of the cluster, with every write that was acknowledged before the call. Needs the admin role, and a client that
+   * Downloads the replicated state of the cluster, with every write that was acknowledged before the call. Needs the admin role, and a client that
    * stays with its node: `followLeader: false`. `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks.
+   * The snapshot lacks the data of larger objects in buckets.
    */
   async snapshot(options: CallOptions = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)

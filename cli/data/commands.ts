@@ -46,10 +46,10 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
   },
   {
     usage: 'snapshot save <file>',
-    help: 'back up the whole state into a file, while writes go on',
+    help: 'back up the replicated state into a file, while writes go on',
     notes: [
       'The file - is stdout: raft-p2p snapshot save - | gzip > backup.raft.gz',
-      'Of the objects in buckets, a backup holds only the metadata.',
+      'A backup lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2.',
     ],
     flags: CLIENT,
     load: async () => (await import('./snapshot-save.ts')).save,
@@ -100,6 +100,6 @@ export const GROUPS: Readonly<Record<string, string>> = {
   d1: 'migrate, query and export the D1 databases of functions',
   files: 'put, get, list and remove the files in buckets, without an S3 client',
   founding: 'give up founding a cluster when a founder is lost',
-  snapshot: 'back up the whole state, or restore a backup as a new cluster',
+  snapshot: 'back up the replicated state, or restore a backup as a new cluster',
   wal: 'print a log directory',
 }

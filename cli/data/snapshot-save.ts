@@ -1,5 +1,5 @@
 /**
- * `raft-p2p snapshot save <file>`: saves the whole state of the cluster as one checksummed file, while writes continue. The file gets its final
+ * `raft-p2p snapshot save <file>`: saves the replicated state of the cluster as one checksummed file, while writes continue. The file gets its final
  * name only when it is complete and its checksum matches. `-` is stdout.
  */
 import { createHash } from 'node:crypto'

@@ -118,8 +118,8 @@ raft-p2p elect example || echo "exit code $?"
 # => exit code 3`,
   },
   backup: {
-    help: 'save the whole state, and begin a new cluster from it',
-    script: `# Save the state while writes go on.
+    help: 'save the replicated state, and begin a new cluster from it',
+    script: `# Save the state while writes go on. Copy buckets separately.
 raft-p2p snapshot save backup.raft
 # => OK
 

@@ -33,7 +33,7 @@ services:
     stop_grace_period: 10s
 
   # docker compose --profile files up
-  # The file store (docs/guide/files.md) has its own state machine, so it is a cluster of its own.
+  # The file store (examples/files/README.md) has its own state machine, so it is a cluster of its own.
   files:
     <<: *node
     profiles: [files]

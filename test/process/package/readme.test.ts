@@ -37,7 +37,7 @@ const SECTIONS: readonly (readonly [string, string])[] = [
   ['simulator.md', 'Break a cluster in the simulator'],
   ['any-language.md', 'Try it'],
   ['functions.md', 'A single module'],
-  ['files.md', 'Try it'],
+  ['../../examples/files/README.md', 'Try it'],
 ]
 
 /** Holds the packed file, and is the project into which a program installs it. */

@@ -6,6 +6,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import aws4 from 'aws4'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Check } from '../../../cli/cluster/machine-checks.ts'
@@ -21,6 +22,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { addUser, asAdmin, endpointOf, raw } from '../objects/s3-cluster.ts'
 import {
   type Call,
   eventsThrough,
@@ -58,7 +60,10 @@ const proxies: Nginx[] = []
 const proxy = suite('behind a proxy')
 
 proxy.before(async () => {
-  node = new NodeProcess({ data: temporaryDirectory(), args: ['--expect', '1'] })
+  node = new NodeProcess({
+    data: temporaryDirectory(),
+    args: ['--expect', '1', '--s3', '127.0.0.1:0'],
+  })
   url = await node.ready()
   assert.is((await put(url, 'pizzatoppings', 'pepperoni')).status, 200)
   const args = ['token', '--role', 'write', '--data', String(node.options.data)]
@@ -99,11 +104,12 @@ async function assertClosed(nginx: Pick<Nginx, 'socketOf'>, server: string): Pro
   assert.is(await through(socket, '/v1/kv/pizzatoppings'), 401, `${server}, after a token`)
 }
 
-/** The example of the docs in this language, in front of the node at `to`. */
-function exampleOf(language: string, to: string): string {
+/** Returns the example under this heading of the docs, in front of the node at `to`. */
+function exampleOf(heading: string, to: string): string {
   const page = readFileSync(join(ROOT, 'docs/operating/proxies.md'), 'utf8')
-  const [example = ''] = page.split(`\`\`\`${language}\n`)[1]?.split('```') ?? []
-  return example.replace('127.0.0.1:7700', to)
+  const example = page.split(`\n## ${heading}\n`)[1]?.split(/^```.*\n/m)[1]
+  assert.ok(example, `proxies.md must have an example under "${heading}", but has none`)
+  return example.replace(/127\.0\.0\.1:\d+/, to)
 }
 
 async function assertServes(socket: string): Promise<void> {
@@ -188,6 +194,31 @@ if (!isInstalled) {
       await assertKeepsEventSources(nginx.socketOf('down'))
     },
   )
+
+  proxy('the example for S3 passes on a signed upload of 4 MB, and no unsigned one', async () => {
+    const endpoint = await endpointOf(node)
+    const keys = await asAdmin(node, (admin) =>
+      addUser(admin, 'uploader', { write: [{ bucket: 'films' }] }),
+    )
+    assert.is((await raw(endpoint, keys, { method: 'PUT', path: '/films' })).status, 200)
+    const servers = { s3: exampleOf('S3', new URL(endpoint).host) }
+    const nginx = await startNginx({ main: AS_NODE_USER, servers })
+    proxies.push(nginx)
+
+    // The signature covers the port, the double slash and the header with an underscore.
+    const host = 's3.example.org:8443'
+    const path = '/films/a//b%20c'
+    const body = '0123456789'.repeat(400_000)
+    const upload = { method: 'PUT', body, headers: { 'x-amz-meta-shot_in': 'Oslo' } }
+    const signed = aws4.sign({ ...upload, host, path, service: 's3', region: 'us-east-1' }, keys)
+    const headers = signed.headers as Record<string, string>
+    assert.is(await through(nginx.socketOf('s3'), path, { ...upload, headers }), 200)
+    assert.is(await through(nginx.socketOf('s3'), path, { method: 'PUT', body: 'unsigned' }), 403)
+
+    const stored = await raw(endpoint, keys, { path })
+    assert.is(stored.headers['x-amz-meta-shot_in'], 'Oslo')
+    assert.ok(stored.body.toString() === body, 'the stored object equals the upload')
+  })
 }
 
 if (spawnSync('caddy', ['version']).status !== 0) {
@@ -199,7 +230,7 @@ if (spawnSync('caddy', ['version']).status !== 0) {
     const socketOf = (server: string): string => join(home, `${server}.sock`)
     // Without a host name, Caddy asks nobody for a certificate.
     const site = (server: string, port: number, to: string): string =>
-      exampleOf('caddyfile', to).replace(/^.*\{/, `:${port} {\nbind unix/${socketOf(server)}`)
+      exampleOf('Caddy', to).replace(/^.*\{/, `:${port} {\nbind unix/${socketOf(server)}`)
     const sites = [
       site('up', 81, new URL(url).host),
       site('down', 82, `unix/${socketOf('absent')}`),

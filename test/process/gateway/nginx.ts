@@ -50,7 +50,7 @@ export async function startNginx(options: {
   })
   const socketOf = (server: string): string => join(place, `${server}.sock`)
   const servers = Object.entries(options.servers).map(([name, text]) => {
-    const locations = text.startsWith('location') ? text : `location / { ${text} }`
+    const locations = /^location /m.test(text) ? text : `location / { ${text} }`
     return `server { listen unix:${socketOf(name)}; ${locations} }`
   })
   const configuration = join(place, 'nginx.conf')

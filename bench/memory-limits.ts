@@ -1,14 +1,27 @@
 /**
- * Holds memory against fixed limits, which depend too much on the runtime and the machine for a test. It exits with 1 beyond a limit.
+ * Holds memory, and the CPU time of refusals, against fixed limits, which depend too much on the runtime and the machine for a test. It exits with 1 beyond a limit.
  * `npx tsx bench/memory-limits.ts` after `npm run build`. The DHT is private: nothing leaves this machine.
  */
+
+import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { connect } from '../client/node.ts'
+import { keepSurvivors, thinOutHeap } from '../test/process/cli/v8-programs.ts'
+import { sendOversizedBodies } from '../test/process/gateway/oversized-bodies.ts'
 import { floodWithReads } from '../test/process/gateway/unread-flood.ts'
-import { agreed, cleanUp, startCluster } from '../test/support/process/harness.ts'
-import { memoryMb } from './machine.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  type NodeProcess,
+  raft,
+  startCluster,
+} from '../test/support/process/harness.ts'
+import { cpuMs, memoryMb } from './machine.ts'
+import { withClient } from './neighbours/calls.ts'
+import { fill } from './neighbours/loads.ts'
 
 const SETTLE_MS = 3000
 const CALLS = 2000
@@ -36,9 +49,48 @@ async function heapBytesPerLock(urls: readonly string[]): Promise<number> {
   return kept / CALLS
 }
 
+function startAlone(heapMb: number): NodeProcess {
+  const env = { NODE_OPTIONS: `--max-old-space-size=${heapMb}` }
+  return startCluster(1, { args: ['--expect', '1', '--no-lan'], env })[0] as NodeProcess
+}
+
+/** The node is new, because memory that another read has freed would hide the rise. */
+async function mbForUnreadPage(): Promise<number> {
+  const node = startAlone(256)
+  const url = await node.ready()
+  await fill(url, { prefix: 'large', count: 1000, valueBytes: 100_000 })
+  await eventually('the end of a snapshot', async () => {
+    return ((await node.status()).snapshot?.state ?? 'idle') === 'idle'
+  })
+  const beforeMb = memoryMb(node.pid)
+  return withClient(url, async (client) => {
+    const page = { key: Buffer.from('large/'), range_end: Buffer.from('large0'), limit: 1000 }
+    const stream = client.open('KV/Range')
+    stream.raw.removeAllListeners('data').pause().end(stream.encode(page))
+    await once(stream.raw, 'response')
+    await node.status()
+    return memoryMb(node.pid) - beforeMb
+  }).finally(cleanUp)
+}
+
+async function cpuMsWithOversizedBodies(): Promise<number> {
+  const node = startAlone(48)
+  const { port } = new URL(await node.ready())
+  const { stdout } = await raft(['token', '--role', 'admin'], { env: node.options.env ?? {} })
+  await sendOversizedBodies(Number(port), `Bearer ${stdout.trim()}`)
+  const usedMs = cpuMs(node.pid)
+  await cleanUp()
+  return usedMs
+}
+
 process.env.RAFT_P2P_DHT = 'private'
 setFlagsFromString('--expose-gc')
 try {
+  check('MiB of the young generation while objects survive', keepSurvivors().youngMib, 33)
+  const { fullMib, sparseMib } = thinOutHeap()
+  check('MiB of a heap that has become sparse', sparseMib, Math.round(fullMib) - 40)
+  check('MB that a node takes for an unread page of 100 MB', await mbForUnreadPage(), 50)
+  check('CPU ms of a node that refuses oversized bodies', await cpuMsWithOversizedBodies(), 10_000)
   const nodes = startCluster(3)
   const largestMb = (which: 'now' | 'peak'): number =>
     Math.max(...nodes.map(({ pid }) => memoryMb(pid, which)))

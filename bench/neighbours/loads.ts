@@ -153,6 +153,8 @@ export function workload(keys: number): { small: KeySet; loads: Readonly<Record<
     limit,
   })
   const lastKeys = Array<object>(128).fill(descending(first(60_000, small), 'key', 1))
+  // A filter makes each range scan all of its keys.
+  const lastFiltered = lastKeys.map((range) => ({ ...range, min_mod_revision: 1 }))
   const read = (needs: KeySet, run: Load['run']): Load => ({ kind: 'read', needs, run })
   const txn = (ranges: readonly object[], expected: KeySet) =>
     grpcRead('KV/Txn', { success: ranges.map((range) => ({ request_range: range })) }, expected)
@@ -161,6 +163,7 @@ export function workload(keys: number): { small: KeySet; loads: Readonly<Record<
   // biome-ignore format: a table
   const loads: Record<string, Load> = {
     'last-keys': read(small, txn(lastKeys, { ...small, count: lastKeys.length })),
+    'last-filtered': read(small, txn(lastFiltered, { ...small, count: lastKeys.length })),
     'newest-key': read(small, grpcRead('KV/Range', descending(many, 'create', 1), { ...small, count: 1 })),
     'sorted-range': read(small, grpcRead('KV/Range', descending(many, 'mod'), many)),
     'txn-range': read(small, txn([rangeOf(many)], many)),

@@ -7,8 +7,10 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
 import { randomTopic } from '../../../options/topic.ts'
+import { patience } from '../../support/patience.ts'
 import {
   cleanUp,
+  DEADLINE_MS,
   eventually,
   get,
   http,
@@ -26,10 +28,11 @@ const powerShell = (text: string): Buffer => Buffer.from(`\ufeff${text}\r\n`, 'u
 let node: NodeProcess
 let url = ''
 
-/** Runs a line of sh, in which `raft` is the command and FILE a file with this content. It has 256 MB of heap and 10 s of CPU time. */
+/** Runs a line of sh, in which `raft` is the command and FILE a file with this content. It has 256 MB of heap, and the kernel ends it if it spins past the deadline. */
 async function sh(line: string, content: string | Uint8Array = '') {
   writeFileSync(join(folder, 'FILE'), content)
-  const script = `ulimit -t 10; raft() { ${runtimeCommand('node')
+  const seconds = (DEADLINE_MS / 1000) * patience()
+  const script = `ulimit -t ${seconds}; raft() { ${runtimeCommand('node')
     .map((word) => `'${word}'`)
     .join(' ')} "$@"; }; ${line}`
   const limited = { ...env, NODE_OPTIONS: '--max-old-space-size=256' }

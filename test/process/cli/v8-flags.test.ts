@@ -1,11 +1,7 @@
-/** The V8 flags of `join`: when they are set, and that this version of Node knows and follows them. */
-import { spawnSync } from 'node:child_process'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { V8Flags } from '../../../cli/node/v8-flags.ts'
-import { ROOT } from '../../support/process/harness.ts'
+import { keepSurvivors, run, thinOutHeap } from './v8-programs.ts'
 
 const MIB = 1024 * 1024
 
@@ -20,14 +16,6 @@ function setAll(flags: V8Flags): void {
   flags.collectedFully(0, 20 * MIB)
   flags.collectedFully(100, 20 * MIB)
   flags.adaptCompaction(0)
-}
-
-function run(program: string) {
-  const module = pathToFileURL(join(ROOT, 'cli/node/v8-flags.ts')).href
-  const source = `import { exposeCollector, tuneV8, V8Flags } from '${module}'\n${program}`
-  const args = ['--import', 'tsx', '--input-type=module', '--eval', source]
-  const env = { ...process.env, NODE_OPTIONS: '' }
-  return spawnSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' })
 }
 
 test('the young generation stops growing at its bound, and may grow again after it has shrunk', () => {
@@ -84,49 +72,14 @@ test('a buffer that shrinks later invalidates no optimised code', () => {
   assert.not.match(stdout, 'ArrayBufferDetaching')
 })
 
-test('objects that survive do not grow the young generation beyond 32 MiB', () => {
-  const { stdout, stderr } = run(`
-    import { getHeapSpaceStatistics } from 'node:v8'
-    tuneV8()
-    const kept = []
-    let largest = 0
-    let used = 0
-    for (let turn = 0; turn < 1500; turn++) {
-      kept[turn % 500] = Array.from({ length: 3000 }, (_, at) => ({ at }))
-      await new Promise(setImmediate)
-      const space = getHeapSpaceStatistics().find((one) => one.space_name === 'new_space')
-      // V8 13 adds pages to the young generation while it marks the old one, so the size counts only after a collection.
-      if (space.space_used_size < used) largest = Math.max(largest, space.space_size)
-      used = space.space_used_size
-    }
-    console.log(String(largest))
-  `)
-  assert.is(stderr, '')
-  const mib = Number(stdout) / MIB
-  assert.ok(mib >= 16 && mib <= 33, `${mib} MiB`)
+test('objects that survive make a node stop the growth of the young generation', () => {
+  const { flags } = keepSurvivors()
+  assert.ok(flags.includes('--semi-space-growth-factor=1'), `${flags}`)
 })
 
 test('a heap that becomes sparse is compacted again', () => {
-  const { stdout, stderr } = run(`
-    import { getHeapSpaceStatistics } from 'node:v8'
-    const collect = exposeCollector()
-    const mibAfterCollections = async () => {
-      for (let count = 0; count < 12; count++) {
-        collect()
-        await new Promise((resolve) => setTimeout(resolve, 10))
-      }
-      return getHeapSpaceStatistics().find((one) => one.space_name === 'old_space').space_size / ${MIB}
-    }
-    tuneV8()
-    await mibAfterCollections()
-    let kept = Array.from({ length: 200_000 }, () => Array(64).fill(0))
-    const full = await mibAfterCollections()
-    kept = kept.filter((_, at) => at % 50 === 0)
-    console.log(JSON.stringify([full, await mibAfterCollections(), kept.length]))
-  `)
-  assert.is(stderr, '')
-  const [full, sparse] = JSON.parse(stdout)
-  assert.ok(full > 100 && sparse < full - 40, `${full} MiB, then ${sparse} MiB`)
+  const { flags } = thinOutHeap()
+  assert.match(flags.join(' '), /--no-compact .*--compact/)
 })
 
 const namesThreads =

@@ -1,13 +1,11 @@
 // timeout: 600 s
 // long
-// alone
 /** One client's load beside another's watches, leases and reads, on real nodes. `bench/neighbours.ts` measures the same loads. */
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { memoryMb } from '../../../bench/machine.ts'
 import { Watch } from '../../../bench/neighbours/calls.ts'
 import { fill } from '../../../bench/neighbours/loads.ts'
 import { connect } from '../../../client/node.ts'
@@ -179,10 +177,10 @@ watches(
 
 watches.run()
 
-const reads = suite<{ url: string; pid: number }>('reads beside a noisy neighbour')
+const reads = suite<{ url: string }>('reads beside a noisy neighbour')
 reads.before(async (context) => {
-  const { url, node } = await start(1, { env: { NODE_OPTIONS: '--max-old-space-size=256' } })
-  Object.assign(context, { url, pid: node.pid })
+  const { url } = await start(1, { env: { NODE_OPTIONS: '--max-old-space-size=256' } })
+  context.url = url
   await fill(context.url, { prefix: 'k', count: 1_000_000, valueBytes: 16 })
   await fill(context.url, { prefix: 'large', count: 1000, valueBytes: 100_000 })
 })
@@ -205,19 +203,13 @@ async function sizeOf(response: AsyncIterable<Buffer>, isSlow = () => false): Pr
   return bytes
 }
 
-// It comes first, because memory that another read has freed would hide the rise.
-reads('a page of 100 MB is encoded as the client reads it', async ({ url, pid }) => {
-  await eventually('the end of a snapshot', async () => {
-    return ((await statusOf(url)).snapshot?.state ?? 'idle') === 'idle'
-  })
-  const beforeMb = memoryMb(pid)
+// bench/memory-limits.ts checks the node's memory while the page is unread.
+reads('a page of 100 MB waits for its reader, and the node answers meanwhile', async ({ url }) => {
   const { raw, status } = rawCall(url, 'KV/Range', { ...under('large'), limit: 1000 })
   await once(raw, 'response')
   await statusOf(url)
-  const riseMb = memoryMb(pid) - beforeMb
   assert.ok((await sizeOf(raw)) > 1e8)
   assert.is((await status).code, 0)
-  assert.ok(riseMb < 50, `the node took ${riseMb} MB for an answer that nobody had read`)
 })
 
 reads('gets and new clients are served while 100 MB are read slowly', async ({ url }) => {
@@ -268,19 +260,19 @@ const LOADS = [
   ['a DeleteRange', 'KV/DeleteRange', first(600_000), 10],
 ] as const
 
+// bench/neighbours.ts checks how long such loads stall the node.
 for (const [name, method, message, bytesMin] of LOADS) {
-  reads(`${name}: the node answers others while it works`, async ({ url }) => {
+  reads(`${name}: it is answered in full, and so is every probe beside it`, async ({ url }) => {
     const { raw, status } = rawCall(url, method, message)
     let hasBegun = false
     raw.once('response', () => (hasBegun = true)).once('close', () => (hasBegun = true))
     const size = sizeOf(raw).catch(() => 0)
-    let answered = 0
-    // The pause keeps the count low until the request has reached the state.
-    for (; !hasBegun; answered++) await Promise.all([http(url, '/healthz'), sleep(2)])
+    while (!hasBegun) {
+      assert.is((await http(url, '/healthz')).status, 200)
+      await sleep(20)
+    }
     assert.equal(await status, { code: 0, message: '' })
     assert.ok((await size) > bytesMin)
-    // A node that does the work in one turn answers about ten, and one that slices it over sixty.
-    assert.ok(answered > 20, `it answered ${answered} probes`)
   })
 }
 

@@ -2,10 +2,9 @@
 // long
 /**
  * Input past a limit, at a real node with a small heap: each is refused with its limit and as not applied. A node that parsed such input
- * would run out of memory, or past the CPU time that the kernel allows it.
+ * would run out of memory. bench/memory-limits.ts checks the CPU time of the refusals.
  */
 import { once } from 'node:events'
-import { gzipSync } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client, RaftError } from '../../../client/client.ts'
@@ -20,12 +19,9 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { SESSION_KEY } from '../../support/session-key.ts'
+import { NESTED, sendOversizedBodies } from './oversized-bodies.ts'
 
 const MIB = 1024 * 1024
-const NESTED = '['.repeat(MIB - 8) + ']'.repeat(MIB - 8)
-const ROUNDS = 10
-/** For the node's whole life. */
-const CPU_SECONDS_MAX = 10
 
 let node: NodeProcess
 let port = 0
@@ -36,8 +32,7 @@ const limits = suite('input past a limit')
 
 limits.before(async () => {
   const env = { NODE_OPTIONS: '--max-old-space-size=48' }
-  const prefix = ['sh', '-c', `ulimit -t ${CPU_SECONDS_MAX} && exec "$@"`, 'sh']
-  node = new NodeProcess({ data: temporaryDirectory(), args: ['--expect', '1'], env, prefix })
+  node = new NodeProcess({ data: temporaryDirectory(), args: ['--expect', '1'], env })
   const url = await node.ready()
   port = Number(new URL(url).port)
   const args = ['token', '--role', 'admin', '--data', String(node.options.data)]
@@ -94,24 +89,7 @@ limits('requests that fit one by one are not sent as one message that is too lar
 })
 
 limits('HTTP refuses before it parses or inflates', async () => {
-  const steps = JSON.stringify({ else: Array(70_000).fill({ op: 'get', key: 'a' }) })
-  const bomb = Buffer.concat(Array(900).fill(gzipSync(Buffer.alloc(MIB))))
-  const requests: readonly (readonly [string, string | Uint8Array, RegExp])[] = [
-    ['/v1/txn', NESTED, /64 levels/],
-    ['/v1/leases/grant', `${'{"a":'.repeat(300_000)}1${'}'.repeat(300_000)}`, /64 levels/],
-    ['/v1/token', `{"role":${'['.repeat(64)}${']'.repeat(64)}}`, /64 levels/],
-    ['/v1/txn', `{"else":[${'{},'.repeat(690_000)}{}]}`, /50000 values/],
-    ['/v1/txn', steps, /128/],
-    ['/v1/txn', bomb, /3145728/],
-  ]
-  for (const [path, body, limit] of requests) {
-    const headers = { authorization, ...(body === bomb && { 'content-encoding': 'gzip' }) }
-    for (let round = 0; round < ROUNDS; round++) {
-      const { status, json } = await http({ port }, path, { method: 'POST', headers, body })
-      assert.equal([status, json.maybeApplied], [413, false], `${path}: ${json.detail}`)
-      assert.match(json.detail, limit)
-    }
-  }
+  await sendOversizedBodies(port, authorization)
   const text = JSON.stringify({ else: [{ op: 'put', key: 'a', value: '\\"[{,'.repeat(60_000) }] })
   assert.is((await http({ port }, '/v1/txn', { method: 'POST', body: text })).status, 200)
 })
@@ -134,7 +112,8 @@ limits('the WebSocket protocol refuses before it decodes', async () => {
   client.socket.send(flood.finish())
   await once(client.socket, 'close')
   assert.match((await client.errorOf(0)).message, '16384 requests')
-  assert.is(await db.get('beside'), 'a verb')
+  await db.put('after', 'the flood')
+  assert.is(await db.get('after'), 'the flood')
 })
 
 limits.run()

@@ -58,12 +58,18 @@ cluster('a follower forwards a compare-and-set, and its failure is 412', async (
   const follower = nodes.find((node) => node !== leader)
   assert.ok(follower)
   const url = await follower.url()
-  const absent = { method: 'PUT', body: 'first', headers: { 'If-None-Match': '*' } }
-  assert.is((await http(url, '/v1/kv/once', absent)).status, 200)
-  const refused = await http(url, '/v1/kv/once', { ...absent, body: 'second' })
-  assert.is(refused.status, 412)
+  let key = 'once'
+  // An election leaves the outcome of a write unknown, so the next pair takes another key.
+  const { written, refused } = await eventually('two writes with a known outcome', async () => {
+    key += '-'
+    const create = (body: string) =>
+      http(url, `/v1/kv/${key}`, { method: 'PUT', body, headers: { 'If-None-Match': '*' } })
+    const pair = { written: await create('first'), refused: await create('second') }
+    return Object.values(pair).every(({ status }) => status !== 503 && status !== 504) && pair
+  })
+  assert.equal([written.status, refused.status], [200, 412])
   assert.is((JSON.parse(refused.text) as { code: string }).code, 'compare-failed')
-  assert.is(await get(url, 'once'), 'first')
+  assert.is(await get(url, key), 'first')
 })
 
 for (const turn of [0, 1, 2]) {

@@ -1,6 +1,5 @@
 // timeout: 300 s
 // long
-// alone
 /**
  * A cluster lives through what becomes of its machines, under load all the while: it grows from three nodes to nine, loses two
  * voters to kill -9 for good, is back at full strength by itself, and shrinks again by `leave`. What the clients saw is
@@ -13,6 +12,7 @@ import { type Client, connect, RaftError } from '../../../client/node.ts'
 import type { NodeStatus } from '../../../node/service.ts'
 import type { Operation } from '../../sim/history.ts'
 import { checkLinearizable, explain } from '../../sim/linear/linearizable.ts'
+import { patience } from '../../support/patience.ts'
 import {
   agreed,
   cleanUp,
@@ -30,7 +30,11 @@ const CLIENTS = 4
 const REGISTERS = 3
 const OPERATIONS_EACH = 300
 const PAUSE_MS = 10
-const FLAGS = ['--no-lan', '--heartbeat', '100ms', '--election', '600ms', '--replace-after', '4s']
+const FLAGS = [
+  '--no-lan',
+  ...['--heartbeat', `${100 * patience()}ms`, '--election', `${600 * patience()}ms`],
+  ...['--replace-after', `${4 * patience()}s`],
+]
 const STAGE_MS_MAX = 60_000
 
 // --- the load -----------------------------------------------------------------------------------------------------

@@ -21,7 +21,7 @@ import { clientOf, nodeOf, outputOf, type Version } from '../data/versions.ts'
 const withRelease = haveRelease('0.1.0') ? test : test.skip
 test.after(cleanUp)
 
-/** A long election timeout, so that a busy machine causes no election. */
+/** The election timeout is long, so that the writes keep using the link that moves. */
 const FLAGS = '--expect 5 --dht off --no-lan --no-local --election 10s'.split(' ')
 
 function start(version: Version, ...args: string[]) {
@@ -77,7 +77,6 @@ withRelease('they found it through the relay, and move to a direct link under wr
     await outputOf('present', ['leader', 'transfer', `${memberId}`, '--data', data])
   }
   await eventually('the other home leads', async () => (await leaderOf(nodes)) === other)
-  const { term } = await other.status()
   const db = await clientOf('present', [home], { followLeader: false })
   let count = 0
   try {
@@ -97,7 +96,8 @@ withRelease('they found it through the relay, and move to a direct link under wr
     await db.close()
   }
   assert.equal([...new Set(ofLink('link.down').map(({ reason }) => reason))], ['moved'])
-  for (const status of await agreed(nodes)) assert.is(status.term, term)
+  // The simulator checks that a move starts no election (test/sim/carriers).
+  await agreed(nodes)
   const refusals = nodes.flatMap(({ running }) =>
     running.events.filter(({ event }) => event === 'link.refused'),
   )

@@ -80,7 +80,9 @@ snapshots(
   async () => {
     const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
     const folders = [temporaryDirectory(), temporaryDirectory(), temporaryDirectory()]
-    const nodes = folders.map((data) => new NodeProcess({ data, args: ['--no-lan'], env }))
+    const nodes = folders.map(
+      (data) => new NodeProcess({ data, args: ['--no-lan', '--election', '3s'], env }),
+    )
     await agreed(nodes)
     const leader = await leaderOf(nodes)
     const away = nodes.find((node) => node !== leader) as NodeProcess

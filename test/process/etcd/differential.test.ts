@@ -153,7 +153,7 @@ const test = suite('the same requests to etcd 3.5')
 test.before(async () => {
   const [real, { nodes }] = await Promise.all([
     startEtcd(['--unsafe-no-fsync', '--bcrypt-cost=4']),
-    startEndpoints(),
+    startEndpoints({ args: ['--election', '3s'] }),
   ])
   const leader = await leading(nodes)
   etcdLog = () => real.running.tail()

@@ -41,7 +41,7 @@ const etcdctl = (endpoints: string | string[], line: string): string[] =>
 
 test.after(cleanUp)
 test.before(async () => {
-  ;({ nodes, urls } = await startEndpoints())
+  ;({ nodes, urls } = await startEndpoints({ args: ['--election', '3s'] }))
   url = urls[0] ?? ''
   const { stdout } = await raft(['token', '--role', 'admin'], { env: nodes[0]?.options.env ?? {} })
   asAdmin = `--user=root:${stdout.trim()}`

@@ -1,6 +1,5 @@
 // timeout: 600 s
 // long
-// alone
 /**
  * A counter and a register, in a Durable Object and in D1, and a queue, in three homes behind NAT. The faults hit the home that runs the register's
  * object, and then the one that runs the database.

@@ -1,88 +1,16 @@
-// timeout: 150 s
-// long
-// packed
-/** However the demo ends, no process and no file stays behind; its dot commands do what they say to real processes. */
-import { randomUUID } from 'node:crypto'
-import { readdirSync, readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  cleanUp,
-  eventually,
-  Running,
-  raft,
-  runtimeCommand,
-  temporaryDirectory,
-} from '../../support/process/harness.ts'
+import { eventually, Running, raft } from '../../support/process/harness.ts'
 import { createLab, namespacesAllowed } from '../../support/process/netns.ts'
+import { cleanUpDemos, DEMO_COMMAND, DemoProcess } from './demo-process.ts'
 
 const demo = suite('the end of a demo')
-demo.after(async () => {
-  // Only after a failure is there anything to end.
-  for (const pid of marks.flatMap(marked)) process.kill(pid, 'SIGKILL')
-  await cleanUp()
-})
-
-const marks: string[] = []
-
-interface Started {
-  readonly running: Running
-  readonly directory: string
-  /** Processes of this demo that are not yet waited for, the demo itself included. */
-  readonly processes: () => number[]
-}
-
-function start(prefix: readonly string[] = []): Started {
-  const mark = randomUUID()
-  marks.push(mark)
-  const directory = temporaryDirectory()
-  const running = new Running({
-    command: [...prefix, ...runtimeCommand('node'), 'demo'],
-    env: { RAFT_TEST_MARK: mark, TMPDIR: directory },
-    stdin: true,
-  })
-  running.child.stdin?.on('error', () => {})
-  return { running, directory, processes: () => marked(mark) }
-}
-
-function marked(mark: string): number[] {
-  return readdirSync('/proc')
-    .filter((name) => /^\d+$/.test(name))
-    .map(Number)
-    .filter((pid) => {
-      try {
-        return readFileSync(`/proc/${pid}/environ`, 'utf8').includes(mark)
-      } catch {
-        return false
-      }
-    })
-}
-
-async function says(started: Started, pattern: RegExp): Promise<void> {
-  await eventually(
-    () => `${pattern}\n${started.running.tail()}`,
-    () => {
-      if (started.running.exit !== null) throw new Error(`ended early\n${started.running.tail()}`)
-      return pattern.test(started.running.stdout)
-    },
-  )
-}
-
-async function nothingStays({ directory, processes }: Started): Promise<void> {
-  await eventually(
-    () => `no process left: ${processes().join(' ')}`,
-    () => processes().length === 0,
-  )
-  await eventually(
-    () => `no file left: ${readdirSync(directory).join(' ')}`,
-    () => readdirSync(directory).length === 0,
-  )
-}
+demo.after(cleanUpDemos)
 
 demo('plain commands find it, its shell is an admin, and after SIGTERM nothing stays', async () => {
-  const started = start()
+  const started = new DemoProcess()
   started.running.write('put a 1\n')
-  await says(started, /Success! Set "a" to: "1"/)
+  await started.shows(/Success! Set "a" to: "1"/)
   assert.is(started.processes().length, 4)
   const found = await raft(['get', 'a'], { env: { TMPDIR: started.directory } })
   assert.is(found.stdout, '1', found.stderr)
@@ -92,46 +20,46 @@ demo('plain commands find it, its shell is an admin, and after SIGTERM nothing s
     () => /no node that waits/.test(started.running.stderr),
   )
   assert.equal(await started.running.stop(), { code: 0, signal: null })
-  await nothingStays(started)
+  await started.leavesNothing()
 })
 
 demo('a signal while it starts: nothing stays', async () => {
-  const started = start()
+  const started = new DemoProcess()
   await eventually('the first node is started', () => started.processes().length > 1)
   started.running.signal('SIGINT')
   await started.running.ended()
-  await nothingStays(started)
+  await started.leavesNothing()
 })
 
 demo('kill -9 of the demo: its nodes notice, a frozen one too', async () => {
-  const started = start()
+  const started = new DemoProcess()
   started.running.write('put a 1\n.pause n1\n')
-  await says(started, /paused n1/)
+  await started.shows(/paused n1/)
   assert.is(started.processes().length, 4)
   await started.running.kill()
-  await nothingStays(started)
+  await started.leavesNothing()
 })
 
 demo('.kill, .restart, .pause and .resume act on real processes', async () => {
-  const started = start()
+  const started = new DemoProcess()
   started.running.write('put a 1\n.kill leader\n')
-  await says(started, /killed n[123]/)
+  await started.shows(/killed n[123]/)
   assert.is(started.processes().length, 3)
   const [, killed = ''] = /killed (n[123])/.exec(started.running.stdout) ?? []
   started.running.write(`put b 2\n.restart ${killed}\n`)
-  await says(started, new RegExp(`restarted ${killed}`))
+  await started.shows(new RegExp(`restarted ${killed}`))
   assert.is(started.processes().length, 4)
   // The shell is connected to the leader, and must notice its silence inside an encrypted link.
   started.running.write('get b\n.pause leader\n')
-  await says(started, /paused n[123]/)
+  await started.shows(/paused n[123]/)
   const [, other = ''] = /paused (n[123])/.exec(started.running.stdout) ?? []
   started.running.write(`put c 3\n.resume ${other}\n.nodes\n.kill n9\n`)
-  await says(started, new RegExp(`resumed ${other}`))
+  await started.shows(new RegExp(`resumed ${other}`))
   started.running.child.stdin?.end('get c\n')
   const { code } = await started.running.ended()
   assert.match(started.running.stdout, /Success! Set "c" to: "3"/)
   assert.is(code, 2, `the first failed command is .kill n9\n${started.running.tail()}`)
-  await nothingStays(started)
+  await started.leavesNothing()
 })
 
 const hasOwnPorts = namespacesAllowed()
@@ -151,14 +79,14 @@ withOwnPorts('the nodes take the ports from 7700 on, as far as those are free', 
   }
   await occupy(7701)
   await occupy(7780)
-  const started = start(prefix)
+  const started = new DemoProcess([...prefix, ...DEMO_COMMAND])
   started.running.write('.nodes\n.kill n3\n')
-  await says(started, /n1 .*:7700 .*:\d{5}\nn2 .*:\d{5} .*:7781\nn3 .*:7702 .*:7782\nkilled n3/)
+  await started.shows(/n1 .*:7700 .*:\d{5}\nn2 .*:\d{5} .*:7781\nn3 .*:7702 .*:7782\nkilled n3/)
   await occupy(7702)
   started.running.write('.restart n3\n.nodes\n')
-  await says(started, /n3 +running .*:\d{5} .*:\d{5}\n/)
+  await started.shows(/n3 +running .*:\d{5} .*:\d{5}\n/)
   await started.running.stop()
-  await nothingStays(started)
+  await started.leavesNothing()
   await lab.close()
 })
 

@@ -93,15 +93,12 @@ for (const turn of [0, 1, 2]) {
 }
 
 cluster('all applied the same: equal indexes have equal hashes', async () => {
-  await eventually('one applied index and one hash', async () => {
+  const hashes = await eventually('a hash of one index on each node', async () => {
     const all = await Promise.all(nodes.map((node) => node.status()))
-    if (new Set(all.map((status) => status.appliedIndex)).size > 1) return false
-    const shared = all.flatMap((status) => status.stateHashes)
-    for (const a of shared) {
-      for (const b of shared) if (a.index === b.index) assert.is(a.hash, b.hash)
-    }
-    return true
+    const found = all.flatMap(({ stateHash }) => stateHash ?? [])
+    return found.length === 3 && new Set(found.map(({ index }) => index)).size === 1 && found
   })
+  assert.equal(hashes, Array(3).fill(hashes[0]))
 })
 
 cluster('a fourth node of another topic stays out of it', async () => {

@@ -14,34 +14,16 @@ import {
   http,
   leaderOf,
   NodeProcess,
-  QUICK_ELECTIONS,
   raft,
   statusOf,
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { type Cluster, FLAGS, founded } from './founded.ts'
 
 const revoked = suite('revoked')
 // A node of a later test would find the clusters of earlier ones on their common topic.
 revoked.after.each(cleanUp)
-
-const FLAGS = ['--no-lan', ...QUICK_ELECTIONS]
-
-interface Cluster {
-  readonly nodes: readonly NodeProcess[]
-  readonly folders: readonly string[]
-  readonly urls: readonly string[]
-  readonly env: { readonly RAFT_P2P_DATA_ROOT: string }
-}
-
-async function founded(): Promise<Cluster> {
-  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
-  const folders = [1, 2, 3].map(() => temporaryDirectory())
-  const nodes = folders.map((data) => new NodeProcess({ data, args: FLAGS, env }))
-  await agreed(nodes)
-  const urls = await Promise.all(nodes.map((node) => node.url()))
-  return { nodes, folders, urls, env }
-}
 
 async function run(args: readonly string[], env: Cluster['env']): Promise<string> {
   const { code, stdout, stderr } = await raft(args, { env })

@@ -9,38 +9,21 @@ import { nodeDisk } from '../../../directory/node-disk.ts'
 import { blankRecord } from '../../../node/founding/record.ts'
 import { readIdentity, writeIdentity } from '../../../node/storage/identity.ts'
 import {
-  agreed,
   cleanUp,
   eventually,
   get,
   NodeProcess,
   putUntilAcknowledged,
-  QUICK_ELECTIONS,
   raft,
   statusOf,
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { FLAGS, founded } from '../cluster/founded.ts'
 
 const identities = suite('identities')
 // A node of a later test would find the clusters of earlier ones on their common topic.
 identities.after.each(cleanUp)
-
-const FLAGS = ['--no-lan', ...QUICK_ELECTIONS]
-
-interface Cluster {
-  readonly nodes: readonly NodeProcess[]
-  readonly folders: readonly string[]
-  readonly env: { readonly RAFT_P2P_DATA_ROOT: string }
-}
-
-async function founded(): Promise<Cluster> {
-  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
-  const folders = [1, 2, 3].map(() => temporaryDirectory())
-  const nodes = folders.map((data) => new NodeProcess({ data, args: FLAGS, env }))
-  await agreed(nodes)
-  return { nodes, folders, env }
-}
 
 function at<T>(list: readonly T[], place: number): T {
   return list[place] as T
@@ -83,8 +66,7 @@ identities(
 identities(
   'a second live copy of one data directory is refused by everybody, and an alarm stands',
   async () => {
-    const { nodes, folders, env } = await founded()
-    const urls = await Promise.all(nodes.map((node) => node.url()))
+    const { nodes, folders, urls, env } = await founded()
     await at(nodes, 2).kill()
     const copy = temporaryDirectory()
     rmSync(copy, { recursive: true })

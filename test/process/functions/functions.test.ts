@@ -213,7 +213,7 @@ functions('each tick and each change runs on one machine, while leaders are kill
   }`
   assert.match(await deploy(code), '"changed" does not run until you deploy with --watch')
   await deploy(code, '--cron', '* * * * * *', '--watch', 'setting/')
-  const ticks = async () => (await run('get', 'ticks')).split(' ')
+  const ticks = async () => (await raft(['get', 'ticks'], { env })).stdout.trim().split(' ')
   await eventually('the first ticks', async () => (await ticks()).length > 2)
   await run('put', 'setting/a', '1')
   // A machine that is killed before it has noted the change lets it run again.

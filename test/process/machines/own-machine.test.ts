@@ -25,7 +25,7 @@ const VOTES = join(ROOT, 'examples/votes.js')
 
 own('three nodes run it, and all of them answer', async () => {
   const nodes = startCluster(3, { args: ['--machine', VOTES] })
-  const leader = await agreed(nodes)
+  await agreed(nodes)
   const urls = await Promise.all(nodes.map((node) => node.url()))
   const run = async (url: string | undefined, ...args: string[]): Promise<[number, string]> => {
     const { code, stdout, stderr } = await raft([...args, '--connect', `${url}`])
@@ -38,7 +38,7 @@ own('three nodes run it, and all of them answer', async () => {
   const [code, text] = await run(urls[0], 'put', 'a', '1')
   assert.is(code, 1)
   assert.match(text, /this cluster runs the state machine "votes", which has no keys/)
-  assert.ok(leader)
+  for (const url of urls) assert.equal(await run(url, 'ask', 'counts'), [0, '{"tea":2}\n'])
 })
 
 own('a file that exports no machine is refused before the node starts', async () => {

@@ -12,6 +12,7 @@ import {
   cleanUp,
   eventually,
   NodeProcess,
+  putUntilAcknowledged,
   Running,
   raft,
   temporaryDirectory,
@@ -20,7 +21,8 @@ import {
 const ALONE = ['--expect', '1', '--no-lan']
 const root = temporaryDirectory()
 const env = { RAFT_P2P_DATA_ROOT: root }
-const nodes: NodeProcess[] = []
+const RAW = Buffer.from([0xff, 0x00, 0x1b])
+let shared: NodeProcess
 
 const cli = suite('commands and a node')
 cli.after(cleanUp)
@@ -43,10 +45,20 @@ function revisionIn(text: string): number {
   return Number(/\(revision (\d+)\)/.exec(text)?.[1])
 }
 
+async function startOtherTopic(): Promise<NodeProcess> {
+  const other = new NodeProcess({ topic: 'another', env, data: temporaryDirectory(), args: ALONE })
+  await other.ready()
+  return other
+}
+
+cli.before(async () => {
+  shared = new NodeProcess({ topic: 'only one', env, args: ALONE })
+  const url = await shared.ready()
+  await putUntilAcknowledged(url, 'm', '1')
+  assert.is((await fetch(`${url}/v1/kv/raw`, { method: 'PUT', body: RAW })).status, 200)
+})
+
 cli('a node is found without a word when only one topic runs here', async () => {
-  const node = new NodeProcess({ topic: 'only one', env, args: ALONE })
-  nodes.push(node)
-  await node.ready()
   const { code, stdout } = await raft(['put', 'pizza', 'pepperoni', 'cheddar'], { env })
   assert.is(code, 0)
   assert.match(stdout, /^OK pizza = pepperoni cheddar {2}\(revision \d+\)\n$/)
@@ -105,7 +117,6 @@ cli(
       ['l/b', '-5'],
       ['l/a', 'a\tb'],
       ['l/c', ''],
-      ['m', '1'],
     ] as const) {
       const { code, stderr } = await raft(['put', '--', key, value], { env })
       assert.is(code, 0, stderr)
@@ -190,12 +201,8 @@ cli('elect: the leader, its changes, and a command that runs while it leads', as
 })
 
 cli('bytes that are no text: raw into a pipe, base64 in JSON', async () => {
-  const url = await (nodes[0] as NodeProcess).url()
-  const body = Buffer.from([0xff, 0x00, 0x1b])
-  const stored = await fetch(`${url}/v1/kv/raw`, { method: 'PUT', body })
-  assert.is(stored.status, 200)
   const item = await json(['get', 'raw'])
-  assert.is(item.valueBase64, body.toString('base64'))
+  assert.is(item.valueBase64, RAW.toString('base64'))
   assert.is(item.value, undefined)
   assert.is(item.key, 'raw')
 })
@@ -231,20 +238,22 @@ cli('status, members, token, key and invite tell of the one node', async () => {
 cli(
   '--topic, --connect and --data all lead to it; a second topic makes a word necessary',
   async () => {
-    const url = await (nodes[0] as NodeProcess).url()
+    const url = await shared.url()
     await prints(['get', 'm', '--topic', 'only one'], '1')
     await prints(['get', 'm', '--connect', url.replace('http', 'ws')], '1')
     const [folder = ''] = readdirSync(join(root, 'raft-p2p')).filter((name) => name.length === 16)
     await prints(['get', 'm', '--data', join(root, 'raft-p2p', folder, '1')], '1')
-    const data = temporaryDirectory()
-    const other = new NodeProcess({ topic: 'another', env, data, args: ALONE })
-    nodes.push(other)
-    await other.ready()
-    const ambiguous = await raft(['get', 'm'], { env })
-    assert.is(ambiguous.code, 2)
-    assert.match(ambiguous.stderr, /2 topics/)
-    assert.is((await raft(['get', 'm', '--topic', 'another'], { env })).code, 3)
-    assert.is((await raft(['get', 'm', '--data', data], { env })).code, 3)
+    const other = await startOtherTopic()
+    const { data = '' } = other.options
+    try {
+      const ambiguous = await raft(['get', 'm'], { env })
+      assert.is(ambiguous.code, 2)
+      assert.match(ambiguous.stderr, /2 topics/)
+      assert.is((await raft(['get', 'm', '--topic', 'another'], { env })).code, 3)
+      assert.is((await raft(['get', 'm', '--data', data], { env })).code, 3)
+    } finally {
+      await other.stop()
+    }
   },
 )
 
@@ -255,7 +264,6 @@ cli('who must show a token and has none or a wrong one is exit 5', async () => {
     env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() },
     args: [...ALONE, '--require-token'],
   })
-  nodes.push(guarded)
   const url = (await guarded.url()).replace('http', 'ws')
   const where = ['--connect', url]
   const none = { env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() } }
@@ -287,7 +295,7 @@ cli('settings and leadership of a real node; the last voter cannot leave', async
 })
 
 cli('stop ends the node with exit 0 and leaves its data', async () => {
-  const [first, second] = nodes as [NodeProcess, NodeProcess]
+  const [first, second] = [shared, await startOtherTopic()]
   const { nodeId } = await first.status()
   const stopped = await raft(['stop', '--topic', 'only one'], { env })
   assert.is(stopped.code, 0, stopped.stderr)
@@ -307,7 +315,7 @@ cli('rejoin waits for nobody: a directory that is in use is refused', async () =
   )
   const data = join(root, 'raft-p2p', folder ?? '', '1')
   assert.is((await json(['rejoin', '--data', data], 1)).code, 'locked')
-  await (nodes[0] as NodeProcess).stop()
+  await shared.stop()
   assert.is((await raft(['rejoin', '--topic', 'only one'], { env })).code, 0)
 })
 

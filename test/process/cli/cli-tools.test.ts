@@ -66,6 +66,7 @@ tools('put takes the bytes of a file or of stdin, and does not repeat a large va
 })
 
 tools('list hides the keys that locks, elections and once make', async () => {
+  await db.put('k', 'shown')
   await db.once('job', () => 1)
   const office = await db.elect('job', 'me', { ttlMs: 600_000 })
   const look = async () => {
@@ -178,6 +179,7 @@ for (const [name, [start, load]] of Object.entries(SHELLS)) {
 }
 
 testWith('fish')('fish completes an action and a file', async () => {
+  writeFileSync(join(folder, 'value'), '')
   const lines = ['members ', 'put k --file val'].map((line) => `complete -C 'raft-p2p ${line}'`)
   const script = ['raft-p2p completion fish | source', ...lines].join('\n')
   const offered = (await shell('fish', '--no-config', '-c', script)).match(/^\w+/gm)

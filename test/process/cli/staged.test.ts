@@ -15,14 +15,16 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 
 const scene = new Scene()
 const staged = suite('staged failures')
+const step = story(staged)
 staged.after(() => scene.close())
 
 // The first one starts n3 with TLS. The alarm of the last one outlasts its remedy by a minute.
 for (const name of ['expired-certificate', 'stuck-follower', 'lost-disk', 'copied-disk'] as const) {
-  staged(`${name}: a healthy node names it, and its remedy works`, async () => {
+  step(`${name}: a healthy node names it, and its remedy works`, async () => {
     const { kind, cause } = FAILURES[name]
     const mend = await cause(scene)
     const finding = await scene.finding('n2', kind)
@@ -43,7 +45,7 @@ staged('doctor checks a machine without a node, and leaves nothing behind', asyn
   assert.is((await raft(['doctor', '--connect', 'ws://127.0.0.1:1', '--timeout', '200ms'])).code, 1)
 })
 
-staged('doctor and top on a member', async () => {
+step('doctor and top on a member', async () => {
   const { checks } = JSON.parse((await scene.run('n2', 'doctor --json')).stdout) as {
     checks: Check[]
   }
@@ -56,7 +58,7 @@ staged('doctor and top on a member', async () => {
   assert.not.match(stdout, '\x1b')
 })
 
-staged('status --watch outlives its node', async () => {
+step('status --watch outlives its node', async () => {
   const flags = ['--watch', '--interval', '200ms', '--data', scene.directory('n2')]
   const watch = new Running({ command: [...runtimeCommand('node'), 'status', ...flags] })
   const shows = (pattern: RegExp) =>

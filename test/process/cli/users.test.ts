@@ -12,6 +12,7 @@ import {
   http,
   leaderOf,
   NodeProcess,
+  putUntilAcknowledged,
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
@@ -34,20 +35,21 @@ test.before(async () => {
   )
   await agreed(nodes)
   urls = await Promise.all(nodes.map((node) => node.url()))
+  token = (
+    await cli('user add billing --write billing/ --write a,b --read config/ --read-range m..p')
+  ).stdout.trim()
+  await putUntilAcknowledged(urls[0] as string, 'billing/1', 'paid')
 })
 test.after(cleanUp)
 
 test('a token works at once on every node, and only within its grants', async () => {
-  token = (
-    await cli('user add billing --write billing/ --write a,b --read config/ --read-range m..p')
-  ).stdout.trim()
   for (const url of urls)
     assert.equal([await statusAt(url, 'n'), await statusAt(url, 'p')], [404, 401])
   assert.match(
     (await cli('user list')).stdout,
     /billing +token +read config\/\s+read m\.\.p\s+write billing\/\s+write "a,b"/,
   )
-  assert.is((await asUser('put billing/1 paid')).code, 0)
+  assert.is((await asUser('put a,b 1')).code, 0)
   assert.match((await asUser('export --prefix billing/')).stdout, 'paid')
   for (const line of ['put config/x 1', 'export', 'watch zone'])
     assert.match((await asUser(line)).stderr, 'permission denied', line)

@@ -99,7 +99,8 @@ traces('a failure has its code, and a stranger makes no span', async () => {
   )
 })
 
-traces('nodes in one process have metrics of their own', () => {
+traces('nodes in one process have metrics of their own', async () => {
+  await ask(leader, { method: 'PUT', body: 'counted' })
   assert.match(leader.metrics(), /^raft_p2p_server_writes_total [1-9]/m)
   assert.match(blank.metrics(), /^raft_p2p_server_writes_total 0$/m)
 })

@@ -23,8 +23,12 @@ cluster.after(cleanUp)
 
 let nodes: NodeProcess[] = []
 
-cluster('three processes found one cluster', async () => {
+cluster.before(async () => {
   nodes = startCluster(3)
+  await putUntilAcknowledged(await (await leaderOf(nodes)).url(), 'kept', 'from the start')
+})
+
+cluster('three processes found one cluster', async () => {
   const all = await agreed(nodes)
   assert.match(all[0]?.clusterId ?? '', /^[0-9a-f]{32}$/)
   assert.equal(all.map((status) => status.memberId).sort(), [1, 2, 3])
@@ -105,7 +109,7 @@ cluster('a fourth node of another topic stays out of it', async () => {
   const stranger = new NodeProcess({
     topic: 'another word',
     data: temporaryDirectory(),
-    args: nodes.length > 0 ? ['--peer', (await nodes[0]?.url())?.replace('http', 'ws') ?? ''] : [],
+    args: ['--peer', (await nodes[0]?.url())?.replace('http', 'ws') ?? ''],
   })
   await stranger.running.waitForEvent('cluster.waiting')
   const status = await stranger.status()
@@ -122,9 +126,10 @@ cluster('SIGTERM ends each of them with exit code 0', async () => {
 })
 
 cluster('all three started again find each other and the data', async () => {
+  await Promise.all(nodes.map((node) => node.stop()))
   for (const node of nodes) node.restart()
   await agreed(nodes)
-  for (const node of nodes) assert.is(await get(await node.url(), 'once'), 'first')
+  for (const node of nodes) assert.is(await get(await node.url(), 'kept'), 'from the start')
 })
 
 cluster.run()

@@ -1,7 +1,7 @@
 // timeout: 240 s
 // long
 // packed
-/** Five nodes meet through a private DHT, and behave as their flags say. The tests run in order. */
+/** Five nodes meet through a private DHT, and behave as their flags say. The last tests end nodes. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
@@ -45,7 +45,7 @@ function votingFollower(): Promise<NodeProcess> {
   })
 }
 
-five('they become one cluster through the DHT alone', async () => {
+five.before(async () => {
   topic = (await raft(['topic'])).stdout.trim()
   const port = await freePort()
   bootstrap = `127.0.0.1:${port}`
@@ -54,8 +54,12 @@ five('they become one cluster through the DHT alone', async () => {
     nodes.push(node)
     await node.url()
   }
-  const all = await agreed(nodes, 90_000)
+  await agreed(nodes, 90_000)
   formedMs = performance.now()
+})
+
+five('they become one cluster through the DHT alone', async () => {
+  const all = await agreed(nodes)
   assert.is(new Set(all.map(({ memberId }) => memberId)).size, 5)
 })
 

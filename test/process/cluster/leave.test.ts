@@ -24,6 +24,7 @@ leaving.after(cleanUp)
 const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
 const args = ['--no-lan', ...QUICK_ELECTIONS]
 let authorization = ''
+let nodes: NodeProcess[] = []
 
 async function leavesAndComesBack(node: NodeProcess): Promise<void> {
   const url = await node.ready()
@@ -43,11 +44,14 @@ async function leavesAndComesBack(node: NodeProcess): Promise<void> {
   assert.ok(readdirSync(String(data)).includes('archive-1'), 'nothing is deleted')
 }
 
-leaving('by HTTP: the same start is blank, in a slot and with --data', async () => {
-  const nodes = startCluster(3, { env, args })
+leaving.before(async () => {
+  nodes = startCluster(3, { env, args })
   await agreed(nodes)
   const token = await raft(['token', '--role', 'admin', '--topic', TOPIC], { env })
   authorization = `Bearer ${token.stdout.trim()}`
+})
+
+leaving('by HTTP: the same start is blank, in a slot and with --data', async () => {
   const named = new NodeProcess({ data: temporaryDirectory(), env, args })
   await leavesAndComesBack(named)
   await leavesAndComesBack(nodes[2] as NodeProcess)

@@ -103,15 +103,19 @@ if (!namespacesAllowed()) {
   console.log('SKIP network namespaces: not permitted here')
   network.skip('nothing but the topic')
 } else {
-  network('nothing but the topic: they become one cluster', async () => {
+  network.before(async () => {
     lab = await createLab(HOSTS)
     const startMs = Date.now()
     hosts = lab.hosts.map((host) => {
       const data = temporaryDirectory()
       return { prefix: host.prefix, data, node: start(host.prefix, data, []) }
     })
-    const all = await agreedHosts(hosts)
+    await agreedHosts(hosts)
     console.log(`one cluster after ${((Date.now() - startMs) / 1000).toFixed(1)} s`)
+  })
+
+  network('nothing but the topic: they become one cluster', async () => {
+    const all = await agreedHosts(hosts)
     assert.is(new Set(all.map((status) => status.clusterId)).size, 1)
     assert.equal(
       all.map((status) => status.members.length),
@@ -124,6 +128,8 @@ if (!namespacesAllowed()) {
   })
 
   network('a host that is cut off refuses to read, and is back after the cut heals', async () => {
+    await write(hosts[0] as Host, 'together')
+    for (const host of hosts) await assertReads(host, 'together')
     const all = await agreedHosts(hosts)
     const cut = all.findIndex((status) => status.role === 'leader')
     const lonely = hosts[cut]
@@ -146,6 +152,7 @@ if (!namespacesAllowed()) {
   })
 
   network('restarted without any discovery, they find each other from memory', async () => {
+    await write(hosts[0] as Host, 'remembered')
     const before = await agreedHosts(hosts)
     await Promise.all(hosts.map((host) => host.node.kill()))
     for (const host of hosts) {
@@ -157,7 +164,7 @@ if (!namespacesAllowed()) {
       after.map((status) => status.nodeId),
       before.map((status) => status.nodeId),
     )
-    for (const host of hosts) await assertReads(host, 'without-it')
+    for (const host of hosts) await assertReads(host, 'remembered')
     for (const host of hosts) assert.is((await host.node.stop()).code, 0)
   })
 }

@@ -45,9 +45,12 @@ async function isWellAgain(node: NodeProcess): Promise<void> {
   assert.is((await raft(['status', '--connect', url, '--json'], { env })).code, 0)
 }
 
-lost('the survivor says who is missing, and answers everything at once', async () => {
+lost.before(async () => {
   nodes = startCluster(3, { env, args: ['--no-lan', ...QUICK_ELECTIONS] })
   await agreed(nodes)
+})
+
+lost('the survivor says who is missing, and answers everything at once', async () => {
   const survivor = await leaderOf(nodes)
   const url = await survivor.url()
   await putUntilAcknowledged(url, 'k', 'v')

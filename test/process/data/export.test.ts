@@ -88,9 +88,10 @@ transfer('a time to live is kept; keys of leases and locks are left out, and cou
 })
 
 transfer('a cut file changes nothing, from a file or a pipe', async () => {
+  await output('$R export whole.jsonl', source)
   await to.deleteRange({ prefix: 'k/' })
   for (const script of [
-    'head -n 2000 keys.jsonl > cut; $R import cut',
+    'head -n 2000 whole.jsonl > cut; $R import cut',
     '$R import - < <(cat cut)',
   ]) {
     const { code, stderr } = await shell(script, target)

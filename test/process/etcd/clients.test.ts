@@ -106,10 +106,11 @@ judge('etcd3: a read token reads, and does not write', async () => {
     cluster.urls[0] as string,
   ])
   const reader = clientOf(0, stdout.trim())
-  assert.is(await reader.get('count').number(), 6)
+  await clientOf(0).put('guarded').value(6)
+  assert.is(await reader.get('guarded').number(), 6)
   assert.instance(
     await reader
-      .put('count')
+      .put('guarded')
       .value(7)
       .exec()
       .catch((error) => error),

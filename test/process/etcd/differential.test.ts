@@ -13,6 +13,7 @@ import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../support/etcd-requests.ts'
 import type { Message } from '../../support/grpc.ts'
 import { cleanUp, raft } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 import { CHOSEN_BY_SERVER, Judged } from './judged.ts'
 import { areInstalled, leading, startEndpoints, startEtcd } from './programs.ts'
 
@@ -149,6 +150,7 @@ function hasEmptyRange(request: KvRequest | Span): boolean {
 }
 
 const test = suite('the same requests to etcd 3.5')
+const step = story(test)
 
 test.before(async () => {
   const [real, { nodes }] = await Promise.all([
@@ -170,7 +172,7 @@ test.after(async () => {
   await cleanUp()
 })
 
-test('an empty store', async () => {
+step('an empty store', async () => {
   await same(range(span('\0', '\0')))
   await same(range(span('a'), { revision: 1 }))
   await same(range(span('a'), { revision: 2 }))
@@ -181,7 +183,7 @@ test('an empty store', async () => {
   assertSame(await ours.watch(all), await etcd.watch(all), all)
 })
 
-test(`${REQUESTS} random requests`, async () => {
+step(`${REQUESTS} random requests`, async () => {
   const dice = new Dice(SEED)
   const requests = new EtcdRequests(dice, { ...MATERIAL, revision: () => revision })
   for (let count = 0; count < REQUESTS; ) {
@@ -205,7 +207,7 @@ test(`${REQUESTS} random requests`, async () => {
   for (const kind of kinds) assert.ok(seen.has(kind), kind)
 })
 
-test('limits and extreme numbers', async () => {
+step('limits and extreme numbers', async () => {
   const gets = (count: number): KvRequest[] => Array(count).fill(range(span('a')))
   const nested = (depth: number): KvRequest => txn(depth === 1 ? [] : [nested(depth - 1)])
   const huge = 2 ** 62
@@ -225,7 +227,7 @@ test('limits and extreme numbers', async () => {
   }
 })
 
-test('large answers and large ranges', async () => {
+step('large answers and large ranges', async () => {
   const all = span('big/', 'big0')
   for (let at = 0; at < 6; at++) await same(put(`big/${at}`, `${at}`.repeat(300_000)))
   const absent = { ...span('big/0'), result: 0, target: 2, value: new Uint8Array(0), number: 0n }
@@ -240,7 +242,7 @@ test('large answers and large ranges', async () => {
   await sameEvents()
 })
 
-test('users with random grants', async () => {
+step('users with random grants', async () => {
   const dice = new Dice(SEED)
   const requests = new EtcdRequests(dice, {
     ...MATERIAL,

@@ -60,8 +60,12 @@ const hasKeys = (prefix: string, count: number): Promise<true> =>
 
 judge.after(cleanUp)
 
-test('put, get and del, on the keys that the native API has', async () => {
+judge.before(async () => {
+  if (test !== judge) return
   cluster = await startEndpoints({ args: ['--election', '3s'] })
+})
+
+test('put, get and del, on the keys that the native API has', async () => {
   const first = await revisionOf('put k/a 1')
   assert.is(await ctl('put k/a 2 --prev-kv'), 'OK\nk/a\n1\n')
   await putUntilAcknowledged(cluster.urls[1] as string, 'k/b', 'native')

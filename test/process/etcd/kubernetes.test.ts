@@ -11,6 +11,7 @@ import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import { cleanUp, eventually, Running, temporaryDirectory } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 import {
   areInstalled,
   fileWith,
@@ -29,6 +30,7 @@ const START_MS = 120_000
 
 const judge = suite('kube-apiserver')
 const test = areInstalled('kube-apiserver', 'kubectl') ? judge : judge.skip
+const step = story(test)
 let cluster: Awaited<ReturnType<typeof startEndpoints>>
 let server: Running
 let kubectl: string[]
@@ -64,7 +66,7 @@ async function patchAtOnce(round: string, count: number, mayRepeat: boolean): Pr
 
 judge.after(cleanUp)
 
-test('it starts', async () => {
+step('it starts', async () => {
   cluster = await startEndpoints({ args: ['--require-token', '--election', '3s', ...tlsFlags()] })
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
   const accounts = fileWith(String(privateKey.export({ type: 'pkcs1', format: 'pem' })))
@@ -120,7 +122,7 @@ test('it starts', async () => {
     )
 })
 
-test('create, and a list in pages', async () => {
+step('create, and a list in pages', async () => {
   const names = Array.from({ length: OBJECTS }, (_, at) => `small-${100 + at}`)
   for (const kind of KINDS) {
     const objectOf = (name: string, bytes: number) => ({
@@ -145,7 +147,7 @@ test('create, and a list in pages', async () => {
   }
 })
 
-test('concurrent patches of a 300 kB object all succeed', async () => {
+step('concurrent patches of a 300 kB object all succeed', async () => {
   for (const kind of KINDS) {
     watches.push(
       new Running({
@@ -157,7 +159,7 @@ test('concurrent patches of a 300 kB object all succeed', async () => {
   await patchAtOnce('calm', PATCHES, false)
 })
 
-test('and go on across leader kills and a rolling restart', async () => {
+step('and go on across leader kills and a rolling restart', async () => {
   const { nodes } = cluster
   for (const round of ['kill-a', 'kill-b']) {
     const leader = await leading(nodes)
@@ -174,7 +176,7 @@ test('and go on across leader kills and a rolling restart', async () => {
   }
 })
 
-test('each watch has seen every patch once, in order', async () => {
+step('each watch has seen every patch once, in order', async () => {
   for (const watch of watches) {
     const counts = () =>
       watch.stdout

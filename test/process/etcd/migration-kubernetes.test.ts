@@ -18,6 +18,7 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 import { areInstalled, fileWith, leading, run, startEtcd, succeed, tlsFlags } from './programs.ts'
 
 const PODS = 200
@@ -26,6 +27,7 @@ const KUBERNETES = ['kubectl', 'kube-apiserver', 'kube-controller-manager', 'kub
 
 const judge = suite('migration of Kubernetes')
 const test = areInstalled('etcd', 'etcdctl', ...KUBERNETES) ? judge : judge.skip
+const step = story(test)
 const folder = temporaryDirectory()
 const [ca, cert, key] = [AUTHORITY, LOCAL_CERTIFICATE.cert, LOCAL_CERTIFICATE.key].map((pem) =>
   fileWith(pem),
@@ -108,7 +110,7 @@ async function deploy(app: string, replicas: number): Promise<void> {
 
 judge.after(cleanUp)
 
-test('the control plane runs 200 pods on etcd', async () => {
+step('the control plane runs 200 pods on etcd', async () => {
   endpoints = [`https://127.0.0.1:${await freePort()}`]
   etcd = (
     await startEtcd(
@@ -130,7 +132,7 @@ test('the control plane runs 200 pods on etcd', async () => {
   firstPods = await scheduled('on-etcd')
 })
 
-test('after the move the pods are unchanged, and a new Deployment is scheduled', async () => {
+step('after the move the pods are unchanged, and a new Deployment is scheduled', async () => {
   await apiserver.kill()
   const startMs = performance.now()
   await raftP2p(
@@ -152,7 +154,7 @@ test('after the move the pods are unchanged, and a new Deployment is scheduled',
   assert.equal(await scheduled('on-etcd'), firstPods)
 })
 
-test('the way back', async () => {
+step('the way back', async () => {
   // The controllers are restarted too, because after a second outage their reconnect backoff would take a minute.
   for (const one of [apiserver, ...controllers]) await one.kill()
   const scratch = await startEtcd()

@@ -19,10 +19,12 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 import { areInstalled, fileWith, startEtcd } from './programs.ts'
 
 const judge = suite('snapshot from-etcd')
 const test = areInstalled('etcd') ? judge : judge.skip
+const step = story(test)
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 const LONG_KEY = 'k'.repeat(KEY_BYTES_MAX + 1)
 let etcd: GrpcClient
@@ -93,7 +95,7 @@ judge.after(() => {
   return cleanUp()
 })
 
-test('an empty etcd is read under TLS, and a failed connection says why', async () => {
+step('an empty etcd is read under TLS, and a failed connection says why', async () => {
   const [ca, cert, key] = [AUTHORITY, LOCAL_CERTIFICATE.cert, LOCAL_CERTIFICATE.key].map((pem) =>
     fileWith(pem),
   )
@@ -119,7 +121,7 @@ test('an empty etcd is read under TLS, and a failed connection says why', async 
   )
 })
 
-test('a change during the copy is an error, unless it is allowed', async () => {
+step('a change during the copy is an error, unless it is allowed', async () => {
   await etcd.ask('Auth/RoleAdd', { name: 'marker' })
   const during = async (change: () => Promise<unknown>) =>
     (await copyDuring('marker', change)).message
@@ -135,7 +137,7 @@ test('a change during the copy is an error, unless it is allowed', async () => {
   assert.match(stderr, 'revision went from 2 to 4')
 })
 
-test('what exceeds a hard limit is named, and left out only on request', async () => {
+step('what exceeds a hard limit is named, and left out only on request', async () => {
   const role = 'r'.repeat(129)
   await put('huge', 'x'.repeat(5_000_000))
   await etcd.ask('Auth/RoleAdd', { name: role })
@@ -147,7 +149,7 @@ test('what exceeds a hard limit is named, and left out only on request', async (
   assert.match((await copy('--max-state 1MiB')).message, 'must fit into the 768 KiB')
 })
 
-test('with authentication, the role root is required', async () => {
+step('with authentication, the role root is required', async () => {
   await etcd.ask('Auth/RoleAdd', { name: 'app' })
   for (const [permType, key, end] of [
     [0, 'a\xff', ''],
@@ -184,7 +186,7 @@ test('with authentication, the role root is required', async () => {
   assert.is((await copyDuring('marker', expire, `--user ${commonName} ${password}`)).users, 3)
 })
 
-test('every field of every key, lease, role and user is restored', async () => {
+step('every field of every key, lease, role and user is restored', async () => {
   const leases = ['0']
   for (const [at, ID] of ['0', '0', '-1', '1', '8000000000000001', `${2n ** 63n - 1n}`].entries()) {
     leases.push((await etcd.ask('Lease/LeaseGrant', { ID, TTL: 600 * 20 ** at })).ID)
@@ -228,12 +230,15 @@ test('every field of every key, lease, role and user is restored', async () => {
   )
 })
 
-test('with a new password, a user may end an imported lease only if it may write all of its keys', async () => {
-  await ours.ask('Auth/UserChangePassword', { name: 'zoë', password: 'new' })
-  await logIn(ours, 'zoë', 'new')
-  assert.match((await ours.call('Lease/LeaseRevoke', { ID: -1 })).message, 'permission denied')
-  await ours.ask('Lease/LeaseRevoke', { ID: 7 })
-  assert.is((await ours.ask('KV/Range', { key: bytes('lock/a/7') })).kvs, undefined)
-})
+step(
+  'with a new password, a user may end an imported lease only if it may write all of its keys',
+  async () => {
+    await ours.ask('Auth/UserChangePassword', { name: 'zoë', password: 'new' })
+    await logIn(ours, 'zoë', 'new')
+    assert.match((await ours.call('Lease/LeaseRevoke', { ID: -1 })).message, 'permission denied')
+    await ours.ask('Lease/LeaseRevoke', { ID: 7 })
+    assert.is((await ours.ask('KV/Range', { key: bytes('lock/a/7') })).kvs, undefined)
+  },
+)
 
 judge.run()

@@ -17,6 +17,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 import { areInstalled, leading, startEndpoints, succeed } from './programs.ts'
 
 /** The least that later versions of Patroni accept. */
@@ -45,6 +46,7 @@ interface Database {
 process.env.PATH += `:${BIN}`
 const judge = suite('Patroni')
 const test = areInstalled('patroni', 'initdb') ? judge : judge.skip
+const step = story(test)
 let cluster: Awaited<ReturnType<typeof startEndpoints>>
 const databases: Database[] = []
 
@@ -141,7 +143,7 @@ judge.after(async () => {
   await cleanUp()
 })
 
-test('one server becomes the primary, and the other one its replica', async () => {
+step('one server becomes the primary, and the other one its replica', async () => {
   cluster = await startEndpoints()
   const token = (
     await raft(['token', '--topic', TOPIC, '--connect', cluster.urls[0] as string])
@@ -155,7 +157,7 @@ test('one server becomes the primary, and the other one its replica', async () =
   assert.is(warnings(), 1)
 })
 
-test('killing the node that the primary uses, or the leader, causes no failover', async () => {
+step('killing the node that the primary uses, or the leader, causes no failover', async () => {
   const [primary, replica] = databases as [Database, Database]
   const startedAt = await sql(primary, 'select pg_postmaster_start_time()')
   for (let round = 0; round < 4; round++) {
@@ -177,7 +179,7 @@ test('killing the node that the primary uses, or the leader, causes no failover'
   )
 })
 
-test('killing the primary causes exactly one', async () => {
+step('killing the primary causes exactly one', async () => {
   const [primary, replica] = databases as [Database, Database]
   await kill(primary)
   await becomes(replica, 'primary')

@@ -23,8 +23,10 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 
 const functions = suite('functions')
+const step = story(functions)
 functions.after(cleanUp)
 
 const HELLO = join(ROOT, 'examples/hello.js')
@@ -72,7 +74,7 @@ functions.before(async () => {
   hosts = await Promise.all(nodes.map(hostOf))
 })
 
-functions('every machine serves it, with the keys of the cluster', async () => {
+step('every machine serves it, with the keys of the cluster', async () => {
   const code = `export default {
     async fetch(request, env) {
       if (request.method === 'PUT') await env.kv.put('greeting', await request.text())
@@ -89,7 +91,7 @@ functions('every machine serves it, with the keys of the cluster', async () => {
   assert.is((await fetch(`${first}/fn/other`)).status, 404)
 })
 
-functions('a new version takes over without a lost request, and can be taken back', async () => {
+step('a new version takes over without a lost request, and can be taken back', async () => {
   const version = (text: string) => `export default { fetch: () => new Response('${text}') }`
   await deploy(version('one'))
   await answers('200 one')
@@ -109,7 +111,7 @@ functions('a new version takes over without a lost request, and can be taken bac
   await answers('201 good morning')
 })
 
-functions('a secret reaches the function, and no reader; logs come from all machines', async () => {
+step('a secret reaches the function, and no reader; logs come from all machines', async () => {
   await deploy(`export default {
     async fetch({ url }, env) {
       console.log('asked for', url.split('/').pop(), 'with', env.PASSWORD)
@@ -154,7 +156,7 @@ functions('a secret reaches the function, and no reader; logs come from all mach
   assert.not.match(shown.join(), 'sesame')
 })
 
-functions('after a renewal of the tokens it runs on, with its secret', async () => {
+step('after a renewal of the tokens it runs on, with its secret', async () => {
   assert.match(await run('token', 'rotate', '--revoke'), 'renewed')
   await eventually('a new signature', async () => (await run('functions')).includes('PASSWORD'))
   await answers('200 green open sesame')
@@ -162,7 +164,7 @@ functions('after a renewal of the tokens it runs on, with its secret', async () 
   await answers('200 green undefined')
 })
 
-functions('one that fails or loops harms no other, and reaches no file', async () => {
+step('one that fails or loops harms no other, and reaches no file', async () => {
   await deploy(`import { readFileSync } from 'node:fs'
   import { execFileSync } from 'node:child_process'
   export default {
@@ -185,7 +187,7 @@ functions('one that fails or loops harms no other, and reaches no file', async (
   }
 })
 
-functions('a client without the admin token can deploy nothing', async () => {
+step('a client without the admin token can deploy nothing', async () => {
   const sealed = await run('get', 'functions/hello')
   await run('put', 'functions/hello', sealed.replace("'well'", "'evil'"))
   await eventually('the function is gone', async () =>
@@ -206,7 +208,7 @@ functions('what is no module, or no time, is refused', async () => {
   assert.match(await deploy('export default {}', '--cron', 'often'), /^2: .*--cron "often"/)
 })
 
-functions('each tick and each change runs on one machine, while leaders are killed', async () => {
+step('each tick and each change runs on one machine, while leaders are killed', async () => {
   const code = `export default {
     async scheduled({ at }, { kv }) { await kv.append('ticks', at + ' ') },
     async changed({ key, value }, { kv }) { await kv.append('changes', key + '=' + value + ' ') },
@@ -230,7 +232,7 @@ functions('each tick and each change runs on one machine, while leaders are kill
   await eventually('both changes, once', async () => (await run('get', 'changes')) === changes)
 })
 
-functions('a node that was killed answers again, and the others answer all the time', async () => {
+step('a node that was killed answers again, and the others answer all the time', async () => {
   assert.match(await run('deploy', 'hello', HELLO, '--cron', 'none', '--watch', 'none'), 'deployed')
   const visit = async (host: string): Promise<number> =>
     Number(/^200 hello number (\d+)$/.exec(await answerOf(host))?.[1])

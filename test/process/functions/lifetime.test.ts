@@ -159,6 +159,7 @@ lifetime('an old version finishes its streams, WebSockets and job, and then ends
 })
 
 lifetime('waitUntil alone keeps an old version', async () => {
+  await host.deploy('app', version('new'), { port, watch: 'jobs/' })
   await ask(urls('later')[0])
   await host.deploy('app', version('newer'), { port, watch: 'jobs/' })
   await stopped()
@@ -167,6 +168,7 @@ lifetime('waitUntil alone keeps an old version', async () => {
 })
 
 lifetime('a version that cannot start leaves the one before, also after an idle stop', async () => {
+  await host.deploy('app', version('newer'), { port, watch: 'jobs/' })
   const { version: good } = await host.statusOf('app', () => true)
   const status = await host.deploy('app', 'throw new Error("not today")')
   assert.is(status.version, good)
@@ -178,6 +180,7 @@ lifetime('a version that cannot start leaves the one before, also after an idle 
 })
 
 lifetime('requests on either port, changes and each schedule wake it', async () => {
+  await host.deploy('app', version('good'), { port, watch: 'jobs/' })
   const { client } = host.access
   for (const url of urls()) {
     await stopped()
@@ -199,6 +202,7 @@ lifetime('requests on either port, changes and each schedule wake it', async () 
 })
 
 lifetime('callers of a process that dies while it is blocked do not hang', async () => {
+  await host.deploy('app', version('good'), { port, watch: 'jobs/' })
   const [own] = urls()
   const pid = Number(await ask(urls('block')[0], false))
   await host.node.running.waitForEvent('functions', ({ text }) => text === 'app: blocked')
@@ -228,12 +232,13 @@ if (process.platform === 'linux') {
   })
 
   lifetime('a node starts no function before it has work', async () => {
+    await host.deploy('app', version('lazy'), { port })
     await host.stop()
     host.node.restart()
     await host.ready()
     await host.statusOf('app', ({ urls }) => urls.at(-1)?.startsWith(host.url) === true)
     assert.equal(host.functionPids, [])
-    assert.is(await ask(urls()[0], false), 'paused')
+    assert.is(await ask(urls()[0], false), 'lazy')
   })
 }
 

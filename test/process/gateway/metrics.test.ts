@@ -25,6 +25,7 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { read } from '../../tidy/source.ts'
+import { story } from '../story.ts'
 
 const page = read('docs/operating/metrics.md')
 const alerts = read('docs/metrics/alerts.yml')
@@ -70,6 +71,7 @@ async function untilFound(query: string): Promise<void> {
 }
 
 const metrics = suite('metrics')
+const step = story(metrics)
 metrics.after(cleanUp)
 
 metrics.before(async () => {
@@ -83,7 +85,7 @@ metrics.before(async () => {
   token = (await raft(['token', '--role', 'read'], { env })).stdout.trim()
 })
 
-metrics('each node counts and times the requests of its own clients', async () => {
+step('each node counts and times the requests of its own clients', async () => {
   for (const url of urls) {
     assert.is(await sample(url, 'server_writes_total'), 0)
     for (let at = 0; at < 5; at++) await putUntilAcknowledged(url, `key ${at}`, 'value')
@@ -102,29 +104,26 @@ metrics('each node counts and times the requests of its own clients', async () =
   }
 })
 
-metrics(
-  'leases, watches, snapshots and refused writes show, also to a reading client',
-  async () => {
-    const [url = ''] = urls
-    const db = await connect(url.replace('http', 'ws'), { token, followLeader: false })
-    try {
-      const changed = db.watch('news')[Symbol.asyncIterator]().next()
-      await reaches(url, 'server_watchers', 1)
-      await putUntilAcknowledged(url, 'news', '')
-      await changed
-      assert.match(String(await db.admin('metrics')), /^raft_p2p_state_keys 6$/m)
-    } finally {
-      db.close()
-    }
-    await http(url, '/v1/leases/grant', { method: 'POST', body: '{"ttlMs": 600000}' })
-    await reaches(url, 'state_leases', 1)
-    await reaches(url, 'snapshots_total{result="saved"}', 1)
-    await put(url, 'over the quota', 'x'.repeat(1_000_000))
-    await reaches(url, 'server_proposals_failed_total', 1)
-  },
-)
+step('leases, watches, snapshots and refused writes show, also to a reading client', async () => {
+  const [url = ''] = urls
+  const db = await connect(url.replace('http', 'ws'), { token, followLeader: false })
+  try {
+    const changed = db.watch('news')[Symbol.asyncIterator]().next()
+    await reaches(url, 'server_watchers', 1)
+    await putUntilAcknowledged(url, 'news', '')
+    await changed
+    assert.match(String(await db.admin('metrics')), /^raft_p2p_state_keys 6$/m)
+  } finally {
+    db.close()
+  }
+  await http(url, '/v1/leases/grant', { method: 'POST', body: '{"ttlMs": 600000}' })
+  await reaches(url, 'state_leases', 1)
+  await reaches(url, 'snapshots_total{result="saved"}', 1)
+  await put(url, 'over the quota', 'x'.repeat(1_000_000))
+  await reaches(url, 'server_proposals_failed_total', 1)
+})
 
-metrics('the page lists all metrics, and alerts and Grafana name no others', async () => {
+step('the page lists all metrics, and alerts and Grafana name no others', async () => {
   const text = await scrape()
   const pairs = (source: string, pattern: RegExp) =>
     [...source.matchAll(pattern)].map(([, name, type]) => `${name} ${type}`).sort()
@@ -142,7 +141,7 @@ metrics('the page lists all metrics, and alerts and Grafana name no others', asy
 
 const isInstalled = spawnSync('promtool', ['--version']).status === 0
 if (!isInstalled) console.log('SKIP Prometheus is not installed here')
-const withPrometheus = isInstalled ? metrics : metrics.skip
+const withPrometheus = isInstalled ? step : metrics.skip
 
 withPrometheus(
   'promtool accepts the text, and Prometheus scrapes it as the page says',

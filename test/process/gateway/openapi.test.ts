@@ -16,8 +16,10 @@ import {
   startCluster,
   TOPIC,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 
 const openapi = suite('openapi')
+const step = story(openapi)
 openapi.after(cleanUp)
 
 let nodes: NodeProcess[] = []
@@ -55,7 +57,7 @@ async function succeeds(path: string, body: object): Promise<void> {
   )
 }
 
-openapi('the cluster', async () => {
+step('the cluster', async () => {
   for (const path of ['/', '/healthz', '/readyz', '/v1/openapi.json', '/v1/status']) {
     await node.call(`GET ${path}`, 200)
   }
@@ -92,7 +94,7 @@ openapi('the cluster', async () => {
   await succeeds('/v1/token/rotate', { graceMs: 60_000 })
 })
 
-openapi('no operation was left out', () => {
+step('no operation was left out', () => {
   assert.equal([...node.called.keys(), ...STORE_OPERATIONS].sort(), node.names.sort())
 })
 

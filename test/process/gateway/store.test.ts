@@ -9,8 +9,11 @@ import { type Client, connect } from '../../../client/node.ts'
 import { OPERATIONS } from '../../../protocol/kv/operation-table.ts'
 import { DescribedNode, STORE_OPERATIONS } from '../../support/described-node.ts'
 import { agreed, cleanUp, NodeProcess, raft, TOPIC } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 
 const store = suite('store')
+/** The tests of routes need no order, but the last one checks which routes they have called. */
+const step = story(store)
 
 let node: DescribedNode
 let client: Client
@@ -31,7 +34,7 @@ store.after(async () => {
 
 const key = { path: { key: 'a/b' } }
 
-store('the routes of keys', async () => {
+step('the routes of keys', async () => {
   const PUT = 'PUT /v1/kv/{key}'
   const GET = 'GET /v1/kv/{key}'
   const headers = { 'content-type': 'text/plain' }
@@ -109,7 +112,7 @@ store('ranges and past reads, through the library, the routes and the commands',
   await node.call('GET /v1/kv/{key}', 410, { path: { key: 'r/c' }, query })
 })
 
-store('the routes of transactions and leases', async () => {
+step('the routes of transactions and leases', async () => {
   const txn = (status: number, body: Record<string, unknown>, isWrong = false) =>
     node.call('POST /v1/txn', status, { body, isWrong })
   const branch = (name: 'then' | 'else', steps: readonly object[]) => ({ [name]: steps })
@@ -143,7 +146,7 @@ store('the routes of transactions and leases', async () => {
   await node.call('POST /v1/leases/revoke', 404, { body: { lease } })
 })
 
-store('the routes of locks and elections', async () => {
+step('the routes of locks and elections', async () => {
   const post = async (path: string, status: number, body: object, isWrong = false) =>
     Object(await node.call(`POST /v1/${path}`, status, { body, isWrong }))
   const first = await post('locks/acquire', 200, { name: 'a/b', ttlMs: 60_000, caller: 'me' })
@@ -171,7 +174,7 @@ store('the routes of locks and elections', async () => {
   await post('elections/resign', 200, { lease })
 })
 
-store('the routes of once share their jobs with the library', async () => {
+step('the routes of once share their jobs with the library', async () => {
   const begin = async (status: number, body: object) =>
     Object(await node.call('POST /v1/once/begin', status, { body }))
   const finish = (
@@ -303,7 +306,8 @@ async function begin(): Promise<number> {
 
 for (const [type, example] of Object.entries(EXAMPLES)) {
   for (const way of ['library', 'route', 'command'] as const) {
-    store(`${type} through the ${way}`, async () => {
+    const test = way === 'route' ? step : store
+    test(`${type} through the ${way}`, async () => {
       const answer = Object(await example[way](await begin()))
       assert.equal({ ...answer, ...example.answer }, { ...answer })
       const { items } = await client.list('x/')
@@ -316,7 +320,7 @@ for (const [type, example] of Object.entries(EXAMPLES)) {
   }
 }
 
-store('each multi-key operation has an example, and each route was called', () => {
+step('each multi-key operation has an example, and each route was called', () => {
   const missing = Object.entries(OPERATIONS)
     .filter(([type, { scope }]) => scope === 'wide' && !(type in EXAMPLES))
     .map(([type]) => type)

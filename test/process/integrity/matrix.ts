@@ -49,6 +49,7 @@ const SERVED = /served at (http:\S+)\/fn\//
 
 interface Cluster {
   readonly runtime: RuntimeName
+  readonly isTls: boolean
   readonly nodes: readonly NodeProcess[]
   readonly token: string
   readonly credentials: Credentials
@@ -81,7 +82,7 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
   const credentials = await asAdmin(nodes[0] as NodeProcess, (client) =>
     addUser(client, 'objects', { write: [{ bucket: '*' }] }),
   )
-  return { runtime, nodes, token, credentials, trust, admin }
+  return { runtime, isTls, nodes, token, credentials, trust, admin }
 }
 
 async function functionsUrl({ running }: NodeProcess): Promise<string> {
@@ -250,33 +251,39 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
     cluster = undefined
     await cleanUp()
   }
+  const clusterWith = async (isTls: boolean): Promise<Cluster> => {
+    if (cluster?.isTls !== isTls) await close()
+    cluster ??= await open(runtime, isTls)
+    return cluster
+  }
   test.after(close)
   for (const isTls of [false, true]) {
     const name = `${runtime} ${isTls ? 'with' : 'without'} TLS`
-    const inRound = (round: number, use: (clients: Clients, dice: Dice) => Promise<void>) => {
+    const inRound = async (
+      round: number,
+      use: (admin: Client, clients: Clients, dice: Dice) => Promise<void>,
+    ) => {
       const dice = new Dice(SEED * 100 + round)
       const how = { ...(all[round % all.length] as (typeof all)[0]), dice }
-      return withClients(cluster as Cluster, how, (clients) => use(clients, dice))
+      const opened = await clusterWith(isTls)
+      return withClients(opened, how, (clients) => use(opened.admin, clients, dice))
     }
-    test(`${name}: a large PUT behind the first bytes of a connection`, async () => {
-      await close()
-      cluster = await open(runtime, isTls)
-      await inRound(0, (clients) => checkHandOver((cluster as Cluster).admin, clients))
-    })
+    test(`${name}: a large PUT behind the first bytes of a connection`, () =>
+      inRound(0, checkHandOver))
     // The short run takes another round with TLS than without.
     const first = isTls ? all.length + 3 : 1
     for (let round = first; round < first + count; round++) {
       const { role, delivery } = all[round % all.length] as (typeof all)[0]
       test(`${name}, at the ${role}, delivery ${delivery}`, () =>
-        inRound(round, (clients, dice) => {
+        inRound(round, (admin, clients, dice) => {
           const draw = (group: number) => drawValues(dice, thresholdMax, group)
-          return checkRound((cluster as Cluster).admin, clients, SEED + round, draw)
+          return checkRound(admin, clients, SEED + round, draw)
         }))
     }
     for (const [round, { role, delivery, hasTls }] of objectRounds.entries()) {
       if (hasTls !== isTls) continue
-      test(`${name}, S3 at the ${role}, delivery ${delivery}`, () =>
-        checkObjects(cluster as Cluster, role, delivery, round))
+      test(`${name}, S3 at the ${role}, delivery ${delivery}`, async () =>
+        checkObjects(await clusterWith(isTls), role, delivery, round))
     }
   }
 }

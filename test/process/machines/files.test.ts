@@ -13,17 +13,19 @@ import {
   type RuntimeName,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 import { filesCommand, type StoreMachine } from './file-store.ts'
 import { runTrial } from './files-trial.ts'
 
 const COPIES = 3
 
 const files = suite('a file store of several machines')
+const step = story(files)
 files.after(cleanUp)
 
 let machines: StoreMachine[] = []
 
-files('files stay whole while two of five machines are lost and one is added', async () => {
+step('files stay whole while two of five machines are lost and one is added', async () => {
   const flags = ['--away', `${3 * patience()}`, '--keep', `${5 * patience()}`]
   machines = await runTrial({
     place: temporaryDirectory(),
@@ -35,7 +37,7 @@ files('files stay whole while two of five machines are lost and one is added', a
   })
 })
 
-files('its commands, and a range over HTTP', async () => {
+step('its commands, and a range over HTTP', async () => {
   const url = `${await machines[0]?.url()}`
   const run = async (runtime: RuntimeName, ...args: string[]): Promise<string> => {
     const command = filesCommand(runtime, ...args, '--port', new URL(url).port)
@@ -60,7 +62,7 @@ files('its commands, and a range over HTTP', async () => {
   }
 })
 
-files('many requests at once all succeed', async () => {
+step('many requests at once all succeed', async () => {
   const [writer, reader] = machines as [StoreMachine, StoreMachine]
   const names = Array.from({ length: 100 }, (_, at) => `/crowd-${at}`)
   const puts = await Promise.all(names.map((name) => writer.ask('PUT', name, {}, name)))
@@ -71,7 +73,7 @@ files('many requests at once all succeed', async () => {
   assert.equal(bodies.map(String), stored)
 })
 
-files('the process list does not show the topic, on Node, Bun or Deno', () => {
+step('the process list does not show the topic, on Node, Bun or Deno', () => {
   if (process.platform !== 'linux') return
   for (const { running } of machines) {
     assert.is(

@@ -15,6 +15,7 @@ import {
   LIBRARY,
   leaderOf,
   type NodeProcess,
+  putUntilAcknowledged,
   type RuntimeName,
   runtimeCommand,
   TOPIC,
@@ -56,12 +57,16 @@ async function command(host: NatHost, args: string[], input = '', runtime: Runti
   return { code, output: running.stdout + running.stderr }
 }
 
-inLab('three homes form a cluster', async () => {
+test.before(async () => {
+  if (inLab !== test) return
   lab = await createNatLab(['keep', 'keep', 'keep', 'keep', 'random'])
   ;[laptop, randomLaptop] = lab.hosts.slice(3) as [NatHost, NatHost]
   topicFile = join(temporaryDirectory(), 'topic')
   writeFileSync(topicFile, TOPIC)
   nodes = (await formCluster(lab.hosts.slice(0, 3), [], withS3)).nodes
+})
+
+inLab('three homes form a cluster', async () => {
   for (const node of nodes) await hasCarriers(node, 'punched punched')
 })
 
@@ -94,7 +99,8 @@ inLab('commands on a laptop need no URL, whatever runs at the private address th
 })
 
 inLab('the shell works behind a router with random ports', async () => {
-  const { code, output } = await command(randomLaptop, ['repl', ...LUCKLESS], 'GET from\nSTATUS\n')
+  await putUntilAcknowledged(await (nodes[0] as NodeProcess).url(), 'for', 'laptop')
+  const { code, output } = await command(randomLaptop, ['repl', ...LUCKLESS], 'GET for\nSTATUS\n')
   assert.is(code, 0, output)
   assert.match(output, /laptop[\s\S]*leader/)
 })

@@ -31,10 +31,14 @@ test.after(async () => {
 
 const host = (index: number) => lab.hosts[index] as NatHost
 
-inLab('they form a cluster', async () => {
+test.before(async () => {
+  if (inLab !== test) return
   lab = await createNatLab(['open', 'random', 'random', 'open', 'random'])
   const { nodes } = await formCluster(lab.hosts.slice(0, 3), [], withS3)
   ;[server, ...homes] = nodes as [NodeProcess, NodeProcess, NodeProcess]
+})
+
+inLab('they form a cluster', async () => {
   for (const home of homes) await hasCarriers(home, 'direct relayed')
 })
 

@@ -21,8 +21,10 @@ import {
   type NatLab,
   natLabAllowed,
 } from '../../support/process/nat-lab.ts'
+import { story } from '../story.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
+const step = story(inLab)
 const REMEDY = new RegExp(
   `Forward TCP port ${LAB_PORT} on the router of n\\d to 192\\.168\\.1\\.2\\..* add one reachable node`,
 )
@@ -66,7 +68,7 @@ async function assertDiagnosed(host: NatHost, problem: RegExp): Promise<void> {
   }
 }
 
-inLab('before the cluster forms: who cannot reach whom, why, and what helps', async () => {
+step('before the cluster forms: who cannot reach whom, why, and what helps', async () => {
   lab = await createNatLab(['random', 'random', 'random'])
   hosts = [...lab.hosts] as typeof hosts
   nodes = hosts.map((host, at) => host.start({ args: ['--name', `n${at + 1}`] })) as typeof nodes
@@ -88,7 +90,7 @@ inLab('before the cluster forms: who cannot reach whom, why, and what helps', as
   for (const { running } of nodes) assert.not.match(running.stderr, WRONG_ADVICE)
 })
 
-inLab('one forwarded port is enough, and each link shows its carrier', async () => {
+step('one forwarded port is enough, and each link shows its carrier', async () => {
   hosts[0].forward(LAB_PORT)
   await agreed(nodes, 60_000)
   await putUntilAcknowledged(await nodes[2].url(), 'a', '1')
@@ -110,7 +112,7 @@ inLab('one forwarded port is enough, and each link shows its carrier', async () 
   )
 })
 
-inLab(
+step(
   'in a cluster whose relay has died: the other node runs, and only the relay is missing',
   async () => {
     await nodes[0].kill()

@@ -20,10 +20,12 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { onTerminal } from '../cli/terminal.ts'
+import { story } from '../story.ts'
 import { asAdmin, chunkFilesOf, raw, sdkClient, startS3Cluster } from './s3-cluster.ts'
 
 const MIB = 1024 * 1024
 const test = suite('commands for buckets and files')
+const step = story(test)
 const folder = temporaryDirectory()
 /** It has seven chunks, and is much larger than what a transfer has in flight. */
 const large = randomBytes(12 * MIB + 123)
@@ -114,7 +116,7 @@ test.before(async () => {
 })
 test.after(cleanUp)
 
-test('buckets are created, listed, opened, closed and removed', async () => {
+step('buckets are created, listed, opened, closed and removed', async () => {
   await run('bucket create films')
   await fails('bucket create films', 1, /exists already/)
   await fails('bucket create Films', 2, /must be 3 to 63 lower-case.*but is "Films"/)
@@ -134,7 +136,7 @@ test('buckets are created, listed, opened, closed and removed', async () => {
   await fails('bucket remove open', 3, /does not exist/)
 })
 
-test('empty, small and large files make a round trip, also through pipes', async () => {
+step('empty, small and large files make a round trip, also through pipes', async () => {
   for (const name of ['empty', 'note.txt', 'large.bin']) {
     const { key, etag } = await json(`files put ${name} films/trip/`)
     assert.equal([key, etag], [`trip/${name}`, md5At(name)])
@@ -154,7 +156,7 @@ test('empty, small and large files make a round trip, also through pipes', async
   assert.match((await run('files ls films')).stdout, /^\S+Z +5 B {2}piped\n +folder {2}trip\/\n$/)
 })
 
-test('an object from a multipart upload is fetched, although its ETag is no MD5', async () => {
+step('an object from a multipart upload is fetched, although its ETag is no MD5', async () => {
   const object = { Bucket: 'films', Key: 'parts' }
   const { UploadId } = await sdk().createMultipartUpload(object)
   const Parts = []
@@ -168,7 +170,7 @@ test('an object from a multipart upload is fetched, although its ETag is no MD5'
   assert.is(md5At('parts'), md5Of(large.subarray(0, 6 * MIB)))
 })
 
-test('keys stay as given, and none makes get write outside the named folder', async () => {
+step('keys stay as given, and none makes get write outside the named folder', async () => {
   const keys = ['odd/../../up', 'odd/..', 'odd//007', 'odd/-', 'odd/é \n\u001b[31m%2F'].sort()
   for (const key of keys) await run(['files', 'put', '-', `films/${key}`], { input: key })
   assert.equal(await keysAt('films/odd/'), keys)
@@ -190,7 +192,7 @@ test('keys stay as given, and none makes get write outside the named folder', as
   assert.equal([md5At('a/b/c/up'), md5At('note.txt')], ['odd/../../up', 'a note'].map(md5Of))
 })
 
-test('bad input gets an error that names it', async () => {
+step('bad input gets an error that names it', async () => {
   await fails('files put absent films', 1, /there is no file absent/)
   await fails('files put - films/dir/', 2, /stdin has no file name/)
   await fails('files put note.txt s3://films/x', 2, /must be BUCKET\/KEY/)
@@ -201,7 +203,7 @@ test('bad input gets an error that names it', async () => {
   await fails('files rm films/absent', 3, /no object with this key/)
 })
 
-test('rm removes a folder only with --recursive, and goes through all pages', async () => {
+step('rm removes a folder only with --recursive, and goes through all pages', async () => {
   const keys = [...Array.from({ length: 1001 }, (_, at) => `many/${at}`), 'many-more']
   const put = (Key: string) => client.putObject({ Bucket: 'films', Key, Body: 'x' })
   const client = sdk()
@@ -216,7 +218,7 @@ test('rm removes a folder only with --recursive, and goes through all pages', as
   assert.equal(await keysAt('films/many'), ['many-more'])
 })
 
-test("a user's token opens only the granted buckets and prefixes", async () => {
+step("a user's token opens only the granted buckets and prefixes", async () => {
   const added = await run('user add camera --write films/ --write-bucket films/door/')
   const env = {
     RAFT_P2P_DATA_ROOT: temporaryDirectory(),
@@ -241,7 +243,7 @@ test("a user's token opens only the granted buckets and prefixes", async () => {
   await fails('user show camera --read-bucket films', 2, /is for user add/)
 })
 
-test('bucket access prints keys that work, for exactly the named access', async () => {
+step('bucket access prints keys that work, for exactly the named access', async () => {
   const statuses = async (config: string, fields: readonly string[]) => {
     const [endpoint, accessKeyId = '', secretAccessKey = ''] = fields.map(
       (name) => new RegExp(`${name} ?= ?'?([^'\n]+)`).exec(config)?.[1],
@@ -274,7 +276,7 @@ test('bucket access prints keys that work, for exactly the named access', async 
   await fails('bucket access flims', 3, /bucket does not exist/)
 })
 
-test('get refuses data whose MD5 is not the ETag', async () => {
+step('get refuses data whose MD5 is not the ETag', async () => {
   const url = await relay((piece) =>
     Buffer.from(piece.toString('latin1').replace('a note', 'a nose'), 'latin1'),
   )
@@ -285,7 +287,7 @@ test('get refuses data whose MD5 is not the ETag', async () => {
   )
 })
 
-test('a transfer reports why it has ended, and is not tried again by the client', async () => {
+step('a transfer reports why it has ended, and is not tried again by the client', async () => {
   await asAdmin(cluster.nodes[0] as NodeProcess, async (admin) => {
     await askFiles(admin, 'open', { bucket: 'films', key: 'piped', start: 2 })
     assert.is(`${Buffer.from((await askFiles(admin, 'read', {})).body)}`, 'ort')
@@ -296,7 +298,7 @@ test('a transfer reports why it has ended, and is not tried again by the client'
   })
 })
 
-test('an upload from stdin whose node dies fails, and leaves the old object', async () => {
+step('an upload from stdin whose node dies fails, and leaves the old object', async () => {
   const [node, other] = cluster.nodes as [NodeProcess, NodeProcess]
   const before = new Set(chunkFilesOf(other))
   const upload = start(`files put - films/piped ${through(urls[0])}`)
@@ -309,7 +311,7 @@ test('an upload from stdin whose node dies fails, and leaves the old object', as
   assert.is((await run('files get films/piped -')).stdout, 'short')
 })
 
-test('an upload of a file and a download go on when their node dies', async () => {
+step('an upload of a file and a download go on when their node dies', async () => {
   const [node] = cluster.nodes as [NodeProcess]
   const text = large.subarray(0, 6 * MIB).toString('hex')
   writeFileSync(join(folder, 'text'), text)
@@ -334,7 +336,7 @@ test('an upload of a file and a download go on when their node dies', async () =
   await restart(node)
 })
 
-test('without its chunks, get leaves the old file and check names the object', async () => {
+step('without its chunks, get leaves the old file and check names the object', async () => {
   assert.match((await run('files check')).stdout, /no chunk is missing/)
   await run('bucket create lost')
   await run('files put large.bin lost')
@@ -363,21 +365,24 @@ test('without its chunks, get leaves the old file and check names the object', a
   assert.equal(damaged, [{ bucket: 'lost', key: 'large.bin', holders: [], missingChunks: 1 }])
 })
 
-test('after a restore, collection resumes only when confirmed; without --s3, access says so', async () => {
-  assert.equal(await json('files resume-collection'), { wasHeld: false })
-  await run('snapshot save backup.raft')
-  await Promise.all(cluster.nodes.map((node) => node.kill()))
-  const data = temporaryDirectory()
-  await run(`snapshot restore backup.raft --yes --data ${data} --topic ${TOPIC}`)
-  const node = new NodeProcess({ data, env: cluster.options.env, args: ['--no-lan'] })
-  const flags = ['--connect', await node.ready(), '--topic', TOPIC]
-  const isHeld = async () => (await node.status()).objects?.isCollectionHeld
-  await run(['files', 'check', ...flags], { code: 1 })
-  assert.is((await onTerminal(['files', 'resume-collection', ...flags], 'no')).exit?.code, 1)
-  assert.is(await isHeld(), true)
-  assert.is((await onTerminal(['files', 'resume-collection', ...flags], 'yes')).exit?.code, 0)
-  assert.is(await isHeld(), false)
-  await fails(['bucket', 'access', 'lost', ...flags], 1, /runs with --s3, but no reachable node/)
-})
+step(
+  'after a restore, collection resumes only when confirmed; without --s3, access says so',
+  async () => {
+    assert.equal(await json('files resume-collection'), { wasHeld: false })
+    await run('snapshot save backup.raft')
+    await Promise.all(cluster.nodes.map((node) => node.kill()))
+    const data = temporaryDirectory()
+    await run(`snapshot restore backup.raft --yes --data ${data} --topic ${TOPIC}`)
+    const node = new NodeProcess({ data, env: cluster.options.env, args: ['--no-lan'] })
+    const flags = ['--connect', await node.ready(), '--topic', TOPIC]
+    const isHeld = async () => (await node.status()).objects?.isCollectionHeld
+    await run(['files', 'check', ...flags], { code: 1 })
+    assert.is((await onTerminal(['files', 'resume-collection', ...flags], 'no')).exit?.code, 1)
+    assert.is(await isHeld(), true)
+    assert.is((await onTerminal(['files', 'resume-collection', ...flags], 'yes')).exit?.code, 0)
+    assert.is(await isHeld(), false)
+    await fails(['bucket', 'access', 'lost', ...flags], 1, /runs with --s3, but no reachable node/)
+  },
+)
 
 test.run()

@@ -91,6 +91,10 @@ faults.before(async () => {
   await put('kept', BODY)
   await untilOnlyGoodCopies()
 })
+// Every test counts chunk files, so a failed one must not leave its objects.
+faults.after.each(async () => {
+  for (const key of ['later', 'film', 'marker']) await remove(key)
+})
 faults.after(async () => {
   unmount?.()
   await cleanUp()
@@ -103,14 +107,16 @@ onSmallDisk('a full disk gets 507, and leaves the old object whole and no chunk 
   const filler = join(place, 'filler')
   const zeros = Buffer.alloc(1e6)
   const fillerBytes = bavail * bsize - 0.05 * DISK_BYTES - 4.5 * CHUNK_BYTES
-  for (let bytes = 0; bytes < fillerBytes; bytes += zeros.length) appendFileSync(filler, zeros)
   const body = randomBytes(4 * CHUNK_BYTES)
-  const refused = await send(nodes[1], { method: 'PUT', path: '/bucket/kept', body })
-  assert.equal([refused.status, refused.code], [507, 'InsufficientStorage'])
-  for (const node of nodes) await assertWhole(node)
-  await untilOnlyGoodCopies()
-
-  rmSync(filler)
+  try {
+    for (let bytes = 0; bytes < fillerBytes; bytes += zeros.length) appendFileSync(filler, zeros)
+    const refused = await send(nodes[1], { method: 'PUT', path: '/bucket/kept', body })
+    assert.equal([refused.status, refused.code], [507, 'InsufficientStorage'])
+    for (const node of nodes) await assertWhole(node)
+    await untilOnlyGoodCopies()
+  } finally {
+    rmSync(filler, { force: true })
+  }
   await put('later', body)
   await remove('later')
   await untilOnlyGoodCopies()
@@ -130,15 +136,18 @@ faults('a node with flipped bits serves the right bytes, and repairs its copies'
 faults('a chunk that is damaged on all nodes is not served, and no copy is deleted', async () => {
   const paths = nodes.map((node) => chunkFilesOf(node).sort()[0] as string)
   for (const path of paths) assert.ok(flipBit(path, 0))
-  const { status, code } = await raw(await endpointOf(nodes[1]), credentials, {
-    path: '/bucket/kept',
-  })
-  assert.equal([status, code], [503, 'ServiceUnavailable'])
-  await eventually(
-    'the status to count the chunk',
-    async () => (await nodes[0].status()).objects?.unreadableChunks === 1,
-  )
-  assert.ok(flipBit(paths[0] as string, 0), 'the damaged file is still there')
+  try {
+    const { status, code } = await raw(await endpointOf(nodes[1]), credentials, {
+      path: '/bucket/kept',
+    })
+    assert.equal([status, code], [503, 'ServiceUnavailable'])
+    await eventually(
+      'the status to count the chunk',
+      async () => (await nodes[0].status()).objects?.unreadableChunks === 1,
+    )
+  } finally {
+    assert.ok(flipBit(paths[0] as string, 0), 'the damaged file is still there')
+  }
   await assertWhole(nodes[1])
   await untilOnlyGoodCopies()
 })
@@ -180,14 +189,17 @@ faults('a machine that replaces a lost one gets its copies without any read', as
     await raft(['members', 'remove', 'n3', '--yes', '--data', n1.options.data as string])
     return (await n1.status()).members.length === 2
   })
-  nodes = [n1, n2, await start('n4', ['--scrub-interval', '1s'])]
+  nodes = [n1, n2, await start('n4')]
   await agreed(nodes)
   await untilOnlyGoodCopies()
   await assertWhole(nodes[2])
 })
 
 faults('scrubbing repairs a flipped bit that nobody reads', async () => {
-  assert.ok(flipBit(chunkFilesOf(nodes[2])[0] as string, 77))
+  await nodes[1].stop()
+  nodes[1] = await start('n2', ['--scrub-interval', '1s'])
+  await agreed(nodes)
+  assert.ok(flipBit(chunkFilesOf(nodes[1])[0] as string, 77))
   await untilOnlyGoodCopies()
 })
 

@@ -27,10 +27,14 @@ test.before(async () => {
   url = await node.url()
 })
 
-const started = new Set<string>()
+const tested: string[] = []
+
+function example(name: string, run: () => Promise<void>): void {
+  tested.push(name)
+  test(name, run)
+}
 
 function start(name: string): Running {
-  started.add(name)
   const folder = join(ROOT, 'examples', name)
   const command = name.endsWith('.js') ? [folder] : ['--import', 'tsx', join(folder, 'main.ts')]
   return new Running({
@@ -51,19 +55,19 @@ async function ended(running: Running): Promise<void> {
   assert.ok(code === 0 || signal === 'SIGINT', running.tail())
 }
 
-test('lock.js', async () => {
+example('lock.js', async () => {
   const copies = [start('lock.js'), start('lock.js')]
   for (const copy of copies)
     assert.match(await outputOf(copy), /^inside, with token \d+\noutside\n$/)
 })
 
-test('fencing.js', async () => {
+example('fencing.js', async () => {
   const output = await outputOf(start('fencing.js'))
   assert.match(output, /^new holder, written: 90\nold holder, refused: token \d+ is older/)
   assert.match(output, /in time: true\ntoo late: false\n$/)
 })
 
-test('election.js', async () => {
+example('election.js', async () => {
   const first = start('election.js')
   await eventually(
     () => first.tail(),
@@ -84,7 +88,7 @@ test('election.js', async () => {
   await outputOf(second)
 })
 
-test('once.js', async () => {
+example('once.js', async () => {
   const copies = [start('once.js'), start('once.js'), start('once.js')]
   const outputs = await Promise.all(copies.map(outputOf))
   assert.is(outputs.join('').match(/sending the invoice/g)?.length, 1)
@@ -92,7 +96,7 @@ test('once.js', async () => {
 })
 
 for (const name of ['schedule.js', 'croner.js', 'node-cron.js', 'nestjs']) {
-  test(name, async () => {
+  example(name, async () => {
     const copies = [start(name), start(name)]
     const ticks = () => copies.flatMap(({ stdout }) => stdout.match(/tick .*/g) ?? [])
     const output = () => copies.map((copy) => copy.tail()).join('\n')
@@ -103,7 +107,7 @@ for (const name of ['schedule.js', 'croner.js', 'node-cron.js', 'nestjs']) {
   })
 }
 
-test('watch.js', async () => {
+example('watch.js', async () => {
   const put = (value: string) => raft(['put', 'settings/colour', value, '--connect', url])
   await put('red')
   const watcher = start('watch.js')
@@ -119,19 +123,19 @@ test('watch.js', async () => {
   await outputOf(watcher)
 })
 
-test('transaction.js', async () => {
+example('transaction.js', async () => {
   const outputs = await Promise.all([1, 2, 3].map(() => outputOf(start('transaction.js'))))
   const ends = outputs.map((output) => output.replace(/process \d+/, 'a buyer')).sort()
   assert.equal(ends, ['sold out\n', 'sold to a buyer, 0 left\n', 'sold to a buyer, 1 left\n'])
 })
 
-test('counter.js', async () => {
+example('counter.js', async () => {
   const outputs = await Promise.all([1, 2].map(() => outputOf(start('counter.js'))))
   const ends = outputs.map((output) => Number(/^from \d+ to (\d+)\n$/.exec(output)?.[1]))
   assert.is(Math.max(...ends), 200)
 })
 
-test('lease.js', async () => {
+example('lease.js', async () => {
   const [first, second] = [start('lease.js'), start('lease.js')]
   const both = [first, second].map(({ pid }) => String(pid)).sort()
   const running = () => /running: (.*)\n$/.exec(second.stdout)?.[1]?.split(' ')
@@ -147,22 +151,22 @@ test('lease.js', async () => {
   await outputOf(second)
 })
 
-test('semaphore.js', async () => {
+example('semaphore.js', async () => {
   const outputs = await Promise.all([1, 2, 3, 4].map(() => outputOf(start('semaphore.js'))))
   for (const output of outputs) assert.match(output, /^inside: [12]\n$/)
 })
 
-test('keyv.js', async () => {
+example('keyv.js', async () => {
   const shown = 'Paris: { degrees: 21 }\n'
   assert.is(await outputOf(start('keyv.js')), `asking the weather service\n${shown}`)
   assert.is(await outputOf(start('keyv.js')), shown)
 })
 
-test('unstorage.js', async () => {
+example('unstorage.js', async () => {
   assert.is(await outputOf(start('unstorage.js')), "update users:7\n{ name: 'Ada' }\n")
 })
 
-test('http.js', async () => {
+example('http.js', async () => {
   assert.equal((await outputOf(start('http.js'))).split('\n'), [
     'read: hello',
     'first change: 200',
@@ -175,7 +179,7 @@ test('http.js', async () => {
 test('each example has its test', () => {
   // Of files.test.ts, functions.test.ts, machine-exec.test.ts and own-machine.test.ts.
   const others = ['README.md', 'files', 'hello.js', 'votes.js', 'machines', 'sqlite']
-  assert.equal([...started, ...others].sort(), readdirSync(join(ROOT, 'examples')).sort())
+  assert.equal([...tested, ...others].sort(), readdirSync(join(ROOT, 'examples')).sort())
 })
 
 test.run()

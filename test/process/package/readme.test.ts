@@ -23,6 +23,7 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { REGISTRY_TRUST } from '../../support/process/installed.ts'
+import { story } from '../story.ts'
 
 /** This file is part of it. */
 const TEST_COMMAND = 'npm ci && npm test'
@@ -223,6 +224,7 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
 ]
 
 const readme = suite('README')
+const step = story(readme)
 readme.after(async () => {
   for (const node of [...applications, ...nodes]) await node.stop()
   await cleanUp()
@@ -232,7 +234,7 @@ for (const line of blocks('sh').flatMap((block) => block.trimEnd().split('\n')))
   if (line === TEST_COMMAND) continue
   const run = RUN.find(([pattern]) => pattern.test(line))
   used.add(run)
-  readme(line, async () => {
+  step(line, async () => {
     if (run === undefined) throw new Error('nothing here knows how to run this line')
     const [, perform, expected] = run
     const output = await perform(line)
@@ -252,7 +254,7 @@ for (const program of blocks('js').filter((block) => !block.startsWith('export d
   const [name, expected] = PROGRAMS.find(([called]) => program.includes(called)) ?? [
     'nothing known',
   ]
-  readme(`the program that calls ${name}`, async () => {
+  step(`the program that calls ${name}`, async () => {
     if (expected === undefined) throw new Error('nothing here knows what this program prints')
     const address = (await url()).replace('http', 'ws')
     const source = program.replaceAll('ws://127.0.0.1:7700', address)

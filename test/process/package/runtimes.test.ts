@@ -39,17 +39,20 @@ async function lead(wanted: NodeProcess): Promise<void> {
   })
 }
 
-mixed('Node, Bun and Deno are one cluster', async () => {
+mixed.before(async () => {
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
   nodes = RUNTIMES.map(
     (runtime) =>
       new NodeProcess({ runtime, data: temporaryDirectory(), env, args: ['--name', runtime] }),
   )
-  const all = await agreed(nodes)
-  assert.equal(all.map(runtimeName), [...RUNTIMES])
+  await agreed(nodes)
   for (const node of nodes) {
     await putUntilAcknowledged(await node.url(), `from ${node.options.runtime}`, 'here')
   }
+})
+
+mixed('Node, Bun and Deno are one cluster', async () => {
+  assert.equal((await agreed(nodes)).map(runtimeName), [...RUNTIMES])
 })
 
 mixed('a client on each runtime proves the topic to a node on each', async () => {

@@ -7,6 +7,7 @@
  */
 import { suite } from 'uvu'
 import { cleanUp } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 import { COMMANDS } from './commands.ts'
 import { ENDINGS } from './endings.ts'
 import { FLAGS } from './flags.ts'
@@ -16,9 +17,10 @@ import { makeTopic } from './product.ts'
 import { STARTS } from './starts.ts'
 
 const surface = suite('the surface of the installed package')
+const step = story(surface)
 surface.before(makeTopic)
 surface.after(cleanUp)
 for (const part of [FLAGS, STARTS, HTTP, COMMANDS, LIBRARY, ENDINGS]) {
-  for (const [name, run] of Object.entries(part)) surface(name, run)
+  for (const [name, run] of Object.entries(part)) step(name, run)
 }
 surface.run()

@@ -22,6 +22,7 @@ import {
   NodeProcess,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../story.ts'
 
 const HOSTILE = '<img src=x onerror=alert(1)>'
 
@@ -55,6 +56,7 @@ async function dryRun(action: string, member: string): Promise<void> {
 }
 
 const dashboard = browserSuite('dashboard')
+const step = story(dashboard)
 
 dashboard.before(async () => {
   // The browser can keep a small machine busy for a second. That must not begin an election.
@@ -79,7 +81,7 @@ dashboard('a stranger gets one small file, which runs only its own script', asyn
   assert.not.match(policy, /unsafe|127\.0\.0\.1/)
 })
 
-dashboard('the link signs in for this tab, and the charts show writes', async () => {
+step('the link signs in for this tab, and the charts show writes', async () => {
   await page.getByText('Role: admin').waitFor()
   assert.is(page.url(), `${link.origin}/`)
   await page.reload()
@@ -92,7 +94,7 @@ dashboard('the link signs in for this tab, and the charts show writes', async ()
   await isAccessible()
 })
 
-dashboard('a critical finding leads the page, and the table marks a member at fault', async () => {
+step('a critical finding leads the page, and the table marks a member at fault', async () => {
   const status = await db.status()
   const since = new Date().toISOString()
   const alarms = ['clone', 'certificate'].map((kind) => ({ kind, detail: '', since }))
@@ -102,7 +104,7 @@ dashboard('a critical finding leads the page, and the table marks a member at fa
   await page.unrouteAll({ behavior: 'wait' })
 })
 
-dashboard('keys are a tree, and neither keys nor values become HTML', async () => {
+step('keys are a tree, and neither keys nor values become HTML', async () => {
   await db.putMany(Array.from({ length: 250 }, (_, at) => ({ key: `many/${at}`, value: '' })))
   await db.put(`pages/${HOSTILE}`, HOSTILE, { mediaType: 'text/html' })
   await go('Keys')
@@ -117,7 +119,7 @@ dashboard('keys are a tree, and neither keys nor values become HTML', async () =
   await button('249').waitFor()
 })
 
-dashboard('saving keeps lease and type, and never overwrites another change', async () => {
+step('saving keeps lease and type, and never overwrites another change', async () => {
   const { lease } = await db.grantLease(3_600_000)
   const attributes = { lease, mediaType: 'application/json' }
   await db.put('limits', '{"n":1}', attributes)
@@ -137,7 +139,7 @@ dashboard('saving keeps lease and type, and never overwrites another change', as
   assert.equal({ lease: saved?.lease, mediaType: saved?.mediaType }, attributes)
 })
 
-dashboard('a key is made from hex, and deleted after a question', async () => {
+step('a key is made from hex, and deleted after a question', async () => {
   await openKey('bytes')
   await button('Hex').click()
   await value().fill('00 ff')
@@ -150,7 +152,7 @@ dashboard('a key is made from hex, and deleted after a question', async () => {
   assert.is(await db.get('bytes'), null)
 })
 
-dashboard('a history begins with the oldest change that the cluster remembers', async () => {
+step('a history begins with the oldest change that the cluster remembers', async () => {
   await db.put('old', 'forgotten')
   for (let count = 0; count < 160; count++) await db.put('large', new Uint8Array(1_000_000))
   for (const text of ['second', 'third']) await db.put('old', text)
@@ -158,7 +160,7 @@ dashboard('a history begins with the oldest change that the cluster remembers', 
   await shows(page, 'History', /third\d+second$/)
 })
 
-dashboard('a semaphore shows its holders and its waiting caller', async () => {
+step('a semaphore shows its holders and its waiting caller', async () => {
   const release = new AbortController()
   const released = once(release.signal, 'abort')
   const callers = [1, 2, 3].map(() => db.semaphore('a/b', 2, () => released, { ttlMs: 300_000 }))
@@ -170,7 +172,7 @@ dashboard('a semaphore shows its holders and its waiting caller', async () => {
   await Promise.all(callers)
 })
 
-dashboard('a watch shows the changes of its prefix, and functions show their code', async () => {
+step('a watch shows the changes of its prefix, and functions show their code', async () => {
   await go('Watch')
   await page.getByLabel('Prefix', { exact: true }).fill('functions/')
   await button('Watch').click()
@@ -189,7 +191,7 @@ dashboard('a watch shows the changes of its prefix, and functions show their cod
   await isAccessible()
 })
 
-dashboard('a user is added, gets a grant, loses it, and is revoked', async () => {
+step('a user is added, gets a grant, loses it, and is revoked', async () => {
   await go('Users')
   await page.getByLabel('Name', { exact: true }).fill(HOSTILE)
   await page.getByLabel('Prefix').fill('billing/')
@@ -213,7 +215,7 @@ dashboard('a user is added, gets a grant, loses it, and is revoked', async () =>
   assert.is(await statusOf('billing/a'), 401)
 })
 
-dashboard('a node that waits is admitted, and removed again', async () => {
+step('a node that waits is admitted, and removed again', async () => {
   const applicant = new NodeProcess({
     ...cluster.nodes[0]?.options,
     args: ['--name', 'n4', '--election', '2s'],
@@ -228,7 +230,7 @@ dashboard('a node that waits is admitted, and removed again', async () => {
   await applicant.kill()
 })
 
-dashboard('a change of the members holds only for the configuration of its dry run', async () => {
+step('a change of the members holds only for the configuration of its dry run', async () => {
   await go('Members')
   await dryRun('Remove', 'n3')
   await isAccessible()
@@ -246,7 +248,7 @@ dashboard('a change of the members holds only for the configuration of its dry r
   assert.equal(errors, [])
 })
 
-dashboard("a stranger's link cannot send a token to its own address", async () => {
+step("a stranger's link cannot send a token to its own address", async () => {
   let requests = 0
   const thief = createServer((_, response) => response.end(String(requests++)))
   await once(thief.listen(0, '127.0.0.1').unref(), 'listening')
@@ -270,7 +272,7 @@ dashboard("a stranger's link cannot send a token to its own address", async () =
   assert.not.match(await page.evaluate<string>('JSON.stringify(sessionStorage)'), /token=\w/)
 })
 
-dashboard('the page outlives its node, the quorum, and the last node', async () => {
+step('the page outlives its node, the quorum, and the last node', async () => {
   const leader = await leaderOf(cluster.nodes)
   const others = cluster.nodes.filter((node) => node !== leader)
   const { name } = await leader.status()

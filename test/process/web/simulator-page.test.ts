@@ -137,7 +137,8 @@ simulator('axe finds nothing in light and dark, and the page fits a phone', asyn
   assert.is(await page.evaluate('document.documentElement.scrollWidth'), 320)
 })
 
-simulator('the page has logged no error', () => {
+simulator('the page has logged no error', async () => {
+  await show(`${EVERY_FAULT}&at=12s`)
   assert.equal(opened?.errors, [])
 })
 

@@ -134,7 +134,7 @@ function logged(wanted: RegExp): Promise<boolean> {
 /** They wait for 30 s while the other tests run. */
 let slow: { never: Promise<Answer>; quiet: NodeJS.ReadableStream }
 
-runtime('a project in TypeScript is deployed', async () => {
+runtime.before(async () => {
   const on = (process.env.FUNCTIONS_ON ?? 'node') as RuntimeName
   const authority = join(temporaryDirectory(), 'authority.pem')
   writeFileSync(authority, AUTHORITY)
@@ -159,6 +159,11 @@ runtime.after(async () => {
   for (const one of callers) one.close()
   await host.stop()
   await cleanUp()
+})
+
+runtime('a project in TypeScript is deployed', async () => {
+  const { version, failed, urls } = await host.statusOf('app', () => true)
+  assert.equal([version, failed, urls[0]], [1, null, `http://127.0.0.1:${port}/`])
 })
 
 runtime(

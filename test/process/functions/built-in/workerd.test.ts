@@ -12,6 +12,7 @@ import {
   cleanUp,
   DEADLINE_MS,
   ROOT,
+  type RuntimeName,
   raft,
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
@@ -71,7 +72,8 @@ const references = new Map<string, unknown>()
 /** Of the module `wire`. All are also called by their host name on the shared port. */
 let ownPort: number
 const data = temporaryDirectory()
-let host: FunctionNode
+/** The node that runs now. Each runtime takes over the data directory with its functions. */
+let current: { engine: string; runtime: RuntimeName; host: FunctionNode } | undefined
 
 async function outcome(run: Case, module: string, port: number): Promise<unknown> {
   const caller = new Caller(port, `${module}.localhost`)
@@ -129,30 +131,42 @@ const RUNS = ['built-in', 'workerd'].flatMap((engine) =>
   (['node', 'deno', 'bun'] as const).map((runtime) => ({ engine, runtime })),
 )
 
+async function hostFor(engine: string, runtime: RuntimeName): Promise<FunctionNode> {
+  if (current?.engine === engine && current.runtime === runtime) return current.host
+  const isDeployed = current?.engine === engine
+  await current?.host.stop()
+  const args = ['--functions-unconfined', '--functions-idle', '0']
+  const host = new FunctionNode({ runtime, data, args })
+  current = { engine, runtime, host }
+  await host.ready()
+  for (const name of Object.keys(MODULES)) {
+    if (!isDeployed) await deploy(name, engine)
+    const wanted = name === 'wire' ? `:${ownPort}/` : `${name}.localhost`
+    await host.statusOf(name, ({ urls }) => urls.some((url) => url.includes(wanted)))
+  }
+  return host
+}
+
+const same = suite('as on workerd')
+same.after(async () => {
+  await current?.host.stop()
+  origin.close()
+  await workerd.stop()
+  await cleanUp()
+})
+
 for (const { engine, runtime } of RUNS) {
-  const same = suite(`as on workerd, with the ${engine} engine on ${runtime}`)
-  // Each runtime takes over the data directory, and with it the functions.
-  same('the modules are deployed', async () => {
-    const args = ['--functions-unconfined', '--functions-idle', '0']
-    host = await new FunctionNode({ runtime, data, args }).ready()
-    for (const name of Object.keys(MODULES)) {
-      if (runtime === 'node') await deploy(name, engine)
-      const wanted = name === 'wire' ? `:${ownPort}/` : `${name}.localhost`
-      await host.statusOf(name, ({ urls }) => urls.some((url) => url.includes(wanted)))
-    }
-  })
-  same.after(async () => {
-    await host.stop()
-    if (runtime !== 'bun' || engine !== 'workerd') return
-    origin.close()
-    await workerd.stop()
-    await cleanUp()
+  same(`${engine} on ${runtime}, the modules are deployed`, async () => {
+    const host = await hostFor(engine, runtime)
+    for (const name of Object.keys(MODULES))
+      assert.is((await host.statusOf(name, () => true)).failed, null, name)
   })
   for (const [module, cases] of Object.entries(MODULES)) {
     for (const [name, run] of Object.entries(cases)) {
       if ((EXCEPTIONS[runtime] as string[]).includes(name)) continue
       if (engine === 'workerd' && (module === 'api' || CALLS_ORIGIN.test(name))) continue
-      same(`${module}: ${name}`, async () => {
+      same(`${engine} on ${runtime}, ${module}: ${name}`, async () => {
+        const host = await hostFor(engine, runtime)
         const reference = await referenceOf(module, name, run)
         const sharedPort = Number(new URL(host.url).port)
         assert.equal(await outcome(run, module, sharedPort), reference, 'shared port')
@@ -160,5 +174,6 @@ for (const { engine, runtime } of RUNS) {
       })
     }
   }
-  same.run()
 }
+
+same.run()

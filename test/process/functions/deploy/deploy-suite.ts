@@ -24,10 +24,12 @@ import {
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
+import { story } from '../../story.ts'
 import { HONO_APP, ITTY_APP, projectOf } from './apps.ts'
 import { KV_CASES, KV_WORKER } from './kv-cases.ts'
 
 const deploys = suite('deploy')
+const step = story(deploys)
 
 const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
 const hono = projectOf(HONO_APP)
@@ -99,35 +101,32 @@ deploys.after(async () => {
   await cleanUp()
 })
 
-deploys(
-  'a secret is set before the first deploy, and every node serves when it returns',
-  async () => {
-    assert.match(await run(['deploy', hono]), /^2: .*not set: COOKIE_KEY/)
-    assert.is(
-      await run(['functions', 'secret', 'notes', 'COOKIE_KEY'], 'a long random key'),
-      '0: notes has env.COOKIE_KEY, once it is deployed',
-    )
-    const { stdout, stderr } = await raft(
-      ['deploy', hono, ...first, '--host', 'localhost', '--json'],
-      {
-        env,
-      },
-    )
-    assert.is(stderr, '')
-    const answers = await Promise.all(ports.map((port) => ask(port, 'localhost/theme')))
-    assert.equal(answers, Array(3).fill(`200 ${HONO_APP['public/style.css']}`))
-    const shown = JSON.parse(stdout)
-    assert.is(shown.engine, engine)
-    assert.equal([shown.version, shown.crons], [1, ['* * * * *', '0 3 * * 2-6']])
-    assert.equal(
-      shown.nodes.map(({ state }: { state: string }) => state),
-      Array(3).fill('serving'),
-    )
-    assert.is(await db.get('functions/notes/pending'), null)
-  },
-)
+step('a secret is set before the first deploy, and every node serves when it returns', async () => {
+  assert.match(await run(['deploy', hono]), /^2: .*not set: COOKIE_KEY/)
+  assert.is(
+    await run(['functions', 'secret', 'notes', 'COOKIE_KEY'], 'a long random key'),
+    '0: notes has env.COOKIE_KEY, once it is deployed',
+  )
+  const { stdout, stderr } = await raft(
+    ['deploy', hono, ...first, '--host', 'localhost', '--json'],
+    {
+      env,
+    },
+  )
+  assert.is(stderr, '')
+  const answers = await Promise.all(ports.map((port) => ask(port, 'localhost/theme')))
+  assert.equal(answers, Array(3).fill(`200 ${HONO_APP['public/style.css']}`))
+  const shown = JSON.parse(stdout)
+  assert.is(shown.engine, engine)
+  assert.equal([shown.version, shown.crons], [1, ['* * * * *', '0 3 * * 2-6']])
+  assert.equal(
+    shown.nodes.map(({ state }: { state: string }) => state),
+    Array(3).fill('serving'),
+  )
+  assert.is(await db.get('functions/notes/pending'), null)
+})
 
-deploys('the Hono app works in a browser', async () => {
+step('the Hono app works in a browser', async () => {
   if (!hasBrowser) return console.log('SKIP no browser is installed here')
   const { page, errors } = await openPage(`http://localhost:${ports[0]}/`)
   assert.is(page.url(), `http://localhost:${ports[0]}/login`)
@@ -149,7 +148,7 @@ deploys('the Hono app works in a browser', async () => {
   assert.ok(stored !== null && file.buffer.equals(stored))
 })
 
-deploys('a stack trace names the source file and line', async () => {
+step('a stack trace names the source file and line', async () => {
   assert.match(await ask(ports[0], 'localhost/fail'), /^500 /)
   await eventually('the trace', () => nodes[0]?.running.stderr.includes('src/index.tsx:10:'))
 })
@@ -242,7 +241,7 @@ deploys('--engine moves a function to the other engine, and a rollback moves it 
   }
 })
 
-deploys('each of several schedules runs', async () => {
+step('each of several schedules runs', async () => {
   const crons = ['0,30 * * * * *', '* * * * * *', '*/2 * * * * *']
   assert.match(await run(['deploy', ...crons.flatMap((one) => ['--cron', one]), hono]), /^0: /)
   assert.match(await run(['functions']), `notes  version 2  localhost  at ${crons.join('  at ')}`)
@@ -254,7 +253,7 @@ deploys('each of several schedules runs', async () => {
   }
 })
 
-deploys('the others answer while the leader is killed, and deploy names it', async () => {
+step('the others answer while the leader is killed, and deploy names it', async () => {
   const leader = await leaderOf(nodes)
   const { name } = await leader.status()
   const others = ports.filter((_, at) => nodes[at] !== leader)

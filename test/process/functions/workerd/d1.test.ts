@@ -1,6 +1,8 @@
 // timeout: 300 s
 // long
 /** `raft-p2p d1`. */
+
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -46,11 +48,13 @@ test('racing commands apply each migration once, in the order of their numbers',
 })
 
 test('a broken migration changes nothing, and stops the later ones', async () => {
+  await app.raft('d1', 'migrate', project)
   writeFiles(project, {
     'migrations/11.sql': 'DELETE FROM runs; SELEKT',
     'migrations/12.sql': 'DELETE FROM runs',
   })
   const { code, stderr } = await app.attempt(['d1', 'migrate', project])
+  for (const name of ['11.sql', '12.sql']) rmSync(join(project, 'migrations', name))
   assert.equal([code, /11\.sql: .*SELEKT/.test(stderr)], [1, true], stderr)
   assert.equal(await rows('SELECT (SELECT count(*) FROM runs), count(*) FROM d1_migrations'), [
     [1, 3],
@@ -58,6 +62,7 @@ test('a broken migration changes nothing, and stops the later ones', async () =>
 })
 
 test('an export restores every value exactly', async () => {
+  await app.raft('d1', 'migrate', project)
   await rows(`CREATE TABLE "odd ""name""" (id INTEGER PRIMARY KEY AUTOINCREMENT, value, parent REFERENCES later (id), twice AS (id * 2));
     CREATE TABLE later (id INTEGER PRIMARY KEY);
     CREATE VIEW odd AS SELECT * FROM "odd ""name""";

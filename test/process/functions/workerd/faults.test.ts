@@ -17,6 +17,7 @@ import {
   type NatLab,
   natLabAllowed,
 } from '../../../support/process/nat-lab.ts'
+import { story } from '../../story.ts'
 import { useAllState } from './all-state.ts'
 import { type AppNode, ownerOf, signalAll, startApps } from './app-cluster.ts'
 import { databaseOwnerOf } from './database-owner.ts'
@@ -24,6 +25,7 @@ import { databaseOwnerOf } from './database-owner.ts'
 const BALLAST_MB = Number(process.env.BALLAST_MB ?? 3)
 const KINDS = ['object', 'd1']
 const inLab = natLabAllowed() ? test : test.skip
+const step = story(inLab)
 const nowUs = () => Math.round(performance.now() * 1000)
 
 let lab: NatLab
@@ -100,7 +102,7 @@ test.after(async () => {
   await cleanUp()
 })
 
-inLab('every binding works across the homes', async () => {
+step('every binding works across the homes', async () => {
   lab = await createNatLab(['keep', 'keep', 'keep'])
   apps = await startApps(lab.hosts.map((machine) => ({ machine })))
   await apps[0]?.deployStateful()
@@ -117,7 +119,7 @@ inLab('every binding works across the homes', async () => {
 })
 
 for (const [at, [name, begin]] of Object.entries(FAULTS).entries()) {
-  inLab(`the others take over after ${name}, and the old owner serves no stale read`, async () => {
+  step(`the others take over after ${name}, and the old owner serves no stale read`, async () => {
     const owner = await ownerOf(apps, 'register')
     const other = apps.find((app) => app !== owner) as AppNode
     // A pending write blocks an object's reads, which would hide a stale one. So this object gets no other requests.
@@ -133,7 +135,7 @@ for (const [at, [name, begin]] of Object.entries(FAULTS).entries()) {
 }
 
 for (const name of ['a partition', 'a frozen instance', 'a killed machine']) {
-  inLab(`the database moves after ${name}, and its old owner serves no stale read`, async () => {
+  step(`the database moves after ${name}, and its old owner serves no stale read`, async () => {
     const owner = await databaseOwnerOf(apps)
     const other = apps.find((app) => app !== owner) as AppNode
     await owner.until('d1-write/moved?old')
@@ -147,7 +149,7 @@ for (const name of ['a partition', 'a frozen instance', 'a killed machine']) {
   })
 }
 
-inLab(
+step(
   'the registers and counters are linearizable, and every queued message has arrived',
   async () => {
     isOver = true

@@ -36,18 +36,23 @@ test.after(async () => {
   await cleanUp()
 })
 
+test.before(async () => {
+  if (inLab !== test) return
+  lab = await createNatLab(['open', 'keep'])
+  const env = {
+    NODE_EXTRA_CA_CERTS: `${writeFiles(temporaryDirectory(), { 'ca.pem': AUTHORITY })}/ca.pem`,
+  }
+  const apps = await startApps(lab.hosts.map((machine) => ({ machine, env })))
+  ;[n1, n2] = apps as [AppNode, AppNode]
+})
+
 inLab(
   "a function reaches the internet and its LAN, but not its own machine's address",
   async () => {
-    lab = await createNatLab(['open', 'keep'])
     const [server, home] = lab.hosts as [NatHost, NatHost]
     const neighbour = home.addNeighbour()
     await serveOn(neighbour, LAB_PORT)
-    const env = {
-      NODE_EXTRA_CA_CERTS: `${writeFiles(temporaryDirectory(), { 'ca.pem': AUTHORITY })}/ca.pem`,
-    }
-    const apps = await startApps(lab.hosts.map((machine) => ({ machine, env })))
-    ;[n1, n2] = apps as [AppNode, AppNode]
+
     const code = `export default {
     fetch: ({ url }) => fetch('http://' + url.split('?')[1] + ':${LAB_PORT}/readyz').then(() => new Response('true'), () => new Response('false')),
   }`

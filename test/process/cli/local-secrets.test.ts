@@ -10,6 +10,7 @@ import {
   eventually,
   NodeProcess,
   Running,
+  type RuntimeName,
   raft,
   runtimeCommand,
   temporaryDirectory,
@@ -20,12 +21,22 @@ secrets.after(cleanUp)
 
 const commandLine = (pid: number): string => readFileSync(`/proc/${pid}/cmdline`, 'latin1')
 
+const topic = randomTopic()
+let onNode: NodeProcess
+
+function start(runtime: RuntimeName): NodeProcess {
+  const args = ['--no-lan', '--no-local', '--expect', '1']
+  return new NodeProcess({ runtime, topic, data: temporaryDirectory(), args })
+}
+
+secrets.before(() => {
+  onNode = start('node')
+})
+
 for (const runtime of ['node', 'bun', 'deno'] as const) {
   secrets(`on ${runtime} the list of processes shows no topic and no token`, async () => {
     if (process.platform !== 'linux') return
-    const topic = randomTopic()
-    const args = ['--no-lan', '--expect', '1']
-    const node = new NodeProcess({ runtime, topic, data: temporaryDirectory(), args })
+    const node = runtime === 'node' ? onNode : start(runtime)
     await node.url()
     assert.match(commandLine(node.pid), /raft-p2p join/)
     assert.not.match(commandLine(node.pid), topic)
@@ -45,15 +56,14 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
     await eventually('a title', () => commandLine(shell.pid).includes('raft-p2p repl'))
     assert.not.match(commandLine(shell.pid), token)
     await shell.kill()
-    await node.stop()
+    if (node !== onNode) await node.stop()
   })
 }
 
 secrets('a backup does not follow a link that another user has left', async () => {
-  const data = temporaryDirectory()
+  const { data = '' } = onNode.options
   const folder = temporaryDirectory()
-  const node = new NodeProcess({ data, args: ['--no-lan', '--expect', '1'] })
-  await node.ready()
+  await onNode.ready()
   const precious = join(folder, 'precious')
   writeFileSync(precious, 'do not touch')
   symlinkSync(precious, join(folder, 'backup.part'))
@@ -63,7 +73,6 @@ secrets('a backup does not follow a link that another user has left', async () =
   const file = lstatSync(join(folder, 'backup'))
   assert.is(file.isFile(), true)
   assert.is(file.mode & 0o777, 0o600)
-  await node.stop()
 })
 
 secrets.run()

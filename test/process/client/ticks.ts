@@ -5,6 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import {
@@ -61,13 +62,14 @@ export async function countTicks({
     await leader.kill()
     await agreed(nodes.filter((node) => node !== leader))
     leader.restart()
-    await eventually('the next kill', () => Date.now() >= nextMs, 2 * everyMs)
+    const { length } = runsIn(directory)
+    await sleep(Math.max(0, nextMs - Date.now()))
     const ended = apps.find(({ exit }) => exit !== null)
     if (ended !== undefined) throw new Error(`an app ended: ${ended.tail()}`)
+    await eventually('a run after the kill', () => runsIn(directory).length > length)
     log(`${kill} kills, ${JSON.stringify(judge(runsIn(directory)))}`)
   }
-  const { length } = runsIn(directory)
-  await eventually('runs after the last kill', () => runsIn(directory).length > length)
+
   for (const app of apps) app.signal('SIGINT')
   for (const app of apps) {
     const { code } = await app.ended()

@@ -3,6 +3,7 @@
 /** Three `join demo` with nothing but a common data root are one cluster, and stay it through kill -9. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { randomTopic } from '../../../protocol/secure/topic.ts'
 import {
   agreed,
   cleanUp,
@@ -107,7 +108,7 @@ cluster('all applied the same: equal indexes have equal hashes', async () => {
 
 cluster('a fourth node of another topic stays out of it', async () => {
   const stranger = new NodeProcess({
-    topic: 'another word',
+    topic: randomTopic(),
     data: temporaryDirectory(),
     args: ['--peer', (await nodes[0]?.url())?.replace('http', 'ws') ?? ''],
   })

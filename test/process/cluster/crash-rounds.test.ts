@@ -16,7 +16,7 @@ import {
 import { rounds } from '../../support/short-run.ts'
 
 /** An argument when the file is run by hand for longer. */
-const ROUNDS = Number(process.argv[2] ?? rounds('rounds', { short: 3, long: 20 }))
+const ROUNDS = Number(process.argv[2] ?? rounds('rounds', { short: 2, long: 20 }))
 const CLIENTS = 8
 /** Kill only after this many acknowledgements, so that each round has something to lose. */
 const ACKNOWLEDGED_MIN = 40

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import WebSocket from 'ws'
+import { randomTopic } from '../../../protocol/secure/topic.ts'
 import {
   cleanUp,
   DEADLINE_MS,
@@ -168,7 +169,7 @@ failures('a peer with another topic is turned away', async () => {
   const node = await soundNode()
   const url = await node.ready()
   const stranger = new NodeProcess({
-    topic: 'not the same word',
+    topic: randomTopic(),
     data: temporaryDirectory(),
     args: ['--no-lan', '--no-local', '--peer', url.replace('http', 'ws')],
   })

@@ -2,7 +2,7 @@
 // long
 /**
  * The same seeded requests go to a real etcd 3.5 and to a follower of three nodes. Answers, errors and watch events must be equal, apart
- * from ids. ETCD_REQUESTS sets their number, and ETCD_SEED the seed.
+ * from ids. ETCD_REQUESTS sets their number, and TEST_SEED the seed.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
@@ -13,12 +13,12 @@ import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../support/etcd-requests.ts'
 import type { Message } from '../../support/grpc.ts'
 import { cleanUp, raft } from '../../support/process/harness.ts'
+import { SEED } from '../../support/seed.ts'
 import { story } from '../story.ts'
 import { CHOSEN_BY_SERVER, Judged } from './judged.ts'
 import { areInstalled, leading, startEndpoints, startEtcd } from './programs.ts'
 
 const REQUESTS = Number(process.env.ETCD_REQUESTS ?? 1500)
-const SEED = Number(process.env.ETCD_SEED ?? 1)
 const WATCHES_MAX = 6
 
 /** Up to 12 items, etcd's sort keeps ties in the order of their keys. */

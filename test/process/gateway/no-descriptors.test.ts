@@ -2,12 +2,12 @@
 /** A running node that gets no new descriptor from the system, for longer than any of its timers rests. */
 import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
 import {
   cleanUp,
-  eventually,
   NodeProcess,
   putUntilAcknowledged,
   temporaryDirectory,
@@ -34,11 +34,11 @@ none('the node lives on, serves its clients, and recovers by itself', async () =
   let lowestFree = 0
   while (open.has(lowestFree)) lowestFree++
   limit(lowestFree)
-  const { uptimeMs } = await client.status()
-  await eventually('time passes', async () => {
+  for (let waitedMs = 0; waitedMs < WITHOUT_MS; waitedMs += 1000) {
+    await sleep(1000)
     assert.is(node.running.exit, null, node.running.tail())
-    return (await client.status()).uptimeMs > uptimeMs + WITHOUT_MS
-  })
+    await client.status()
+  }
   await client.put('a', '2')
   limit(4096)
   await putUntilAcknowledged(url, 'b', '1')

@@ -1,7 +1,7 @@
 /**
  * The integrity test: values go into a real cluster through each way in, and must come out of each way out as they were sent. A round is
  * one node with one kind of delivery. In it every writer and every reader carries all sizes up to 64 KiB; the larger sizes, and which
- * writer and reader are paired, change by the round. `INTEGRITY_SEED=7` draws other values and cuts.
+ * writer and reader are paired, change by the round. `TEST_SEED=7` draws other values and cuts.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,6 +26,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { SEED } from '../../support/seed.ts'
 import { rounds } from '../../support/short-run.ts'
 import { addUser, asAdmin, type Credentials, endpointOf } from '../objects/s3-cluster.ts'
 import { DELIVERIES, type Delivery, relayTo } from './delivery.ts'
@@ -34,7 +35,6 @@ import { S3_READERS, S3_WRITERS, type S3Client, signed } from './s3-ways.ts'
 import { drawObjects, drawValues, randomBytes } from './values.ts'
 import { type Clients, FUNCTION, type Item, READERS, WRITERS } from './ways.ts'
 
-const SEED = Number(process.env.INTEGRITY_SEED ?? 1)
 const ROLES = ['leader', 'follower'] as const
 /** The rounds of the S3 port. A slow delivery sends its requests whole. */
 const OBJECT_ROUNDS = [
@@ -214,14 +214,14 @@ async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, 
 }
 
 /** The port reads a connection's first bytes itself, and then hands it to node:http, while more TLS records are already there. */
-async function checkHandOver(admin: Client, { http, dice }: Clients): Promise<void> {
+async function checkHandOver(admin: Client, { http, dice }: Clients, count: number): Promise<void> {
   const small = { method: 'PUT', path: '/v1/kv/first/small', body: Buffer.from('small') }
   const before = [small, { method: 'GET', path: small.path }]
-  for (let round = 0; round < 12; round++) {
-    const items = [0, 1, 2, 2, 2, 2, 2, 2].map((count, at) => ({
+  for (let round = 0; round < count; round++) {
+    const items = [0, 1, 2, 2, 2, 2, 2, 2].map((requests, at) => ({
       key: `first/large/${at}`,
       value: randomBytes(dice, 300_000),
-      first: before.slice(0, count),
+      first: before.slice(0, requests),
     }))
     // A node that is busy with other connections reads more records at once.
     await Promise.all(
@@ -268,8 +268,9 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
       const opened = await clusterWith(isTls)
       return withClients(opened, how, (clients) => use(opened.admin, clients, dice))
     }
+    const handOvers = isTls ? 12 : rounds('hand-overs without TLS', { short: 2, long: 12 })
     test(`${name}: a large PUT behind the first bytes of a connection`, () =>
-      inRound(0, checkHandOver))
+      inRound(0, (admin, clients) => checkHandOver(admin, clients, handOvers)))
     // The short run takes another round with TLS than without.
     const first = isTls ? all.length + 3 : 1
     for (let round = first; round < first + count; round++) {

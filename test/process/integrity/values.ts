@@ -1,4 +1,6 @@
 /** The seeded values of the integrity test. */
+
+import { createCipheriv } from 'node:crypto'
 import type { Dice } from '../../../node/testing/dice.ts'
 import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
 import { VALUE_BYTES_MAX } from '../../../protocol/protocol.ts'
@@ -82,9 +84,10 @@ function around(bytes: number): number[] {
   return [bytes - 1, bytes, bytes + 1]
 }
 
+/** A key stream is as reproducible as one roll for each word, and takes far less CPU time. */
 export function randomBytes(dice: Dice, size: number): Buffer {
-  const words = new Uint32Array(Math.ceil(size / 4)).map(() => dice.next())
-  return Buffer.from(words.buffer, 0, size)
+  const key = new Uint32Array(4).map(() => dice.next())
+  return createCipheriv('aes-128-ctr', key, Buffer.alloc(16)).update(Buffer.alloc(size))
 }
 
 /** JSON carries valid UTF-8 as text, and everything else as base64. */

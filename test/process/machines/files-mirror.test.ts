@@ -6,6 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { StateMachine } from '../../../node/state/machine.ts'
 import { encodeCall, readResult } from '../../../protocol/calls.ts'
+import { SEED } from '../../support/seed.ts'
 import { STORE_FOLDER } from './file-store.ts'
 
 type Call = [name: string, ...args: unknown[]]
@@ -71,7 +72,7 @@ mirrors('it equals the catalog after any commands and snapshots', async () => {
     }
     await check()
   })
-  await fc.assert(property, { seed: 25, numRuns: 200 })
+  await fc.assert(property, { seed: SEED, numRuns: 200 })
 })
 
 mirrors('it reads a large catalog in pages while that changes, and then only follows', async () => {

@@ -1,9 +1,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { V8Flags } from '../../../cli/node/v8-flags.ts'
-import { keepSurvivors, run, thinOutHeap } from './v8-programs.ts'
-
-const MIB = 1024 * 1024
+import { keepSurvivors, MIB, run, thinOutHeap } from './v8-programs.ts'
 
 function lab(given = '') {
   const set: string[] = []

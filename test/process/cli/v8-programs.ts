@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url'
 import { TYPESCRIPT } from '../../runner/run-file.ts'
 import { ROOT } from '../../support/process/harness.ts'
 
-const MIB = 1024 * 1024
+export const MIB = 1024 * 1024
 
 export function run(program: string) {
   const module = pathToFileURL(join(ROOT, 'cli/node/v8-flags.ts')).href

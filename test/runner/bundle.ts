@@ -1,6 +1,6 @@
 /**
- * Makes each test file and all that it imports one file of JavaScript. Loading a hundred modules one by one takes more CPU time
- * than the tests of most files.
+ * Compiles the test files and all that they import, once for a run. Modules that several files share
+ * go into common chunks: a separate bundle for each file takes seven times the CPU time.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -43,6 +43,7 @@ export async function bundle(
     outbase: root,
     outExtension: { '.js': '.mjs' },
     bundle: true,
+    splitting: true,
     packages: 'external',
     platform: 'node',
     format: 'esm',

@@ -6,6 +6,7 @@
 import { resolve } from 'node:path'
 import { CommandError } from '../base/command-error.ts'
 import { toHex } from '../base/pure/hex.ts'
+import { withLineFeeds } from '../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
 import { bareToken } from '../base/text/token.ts'
 import type { LocalAccess } from '../client/connection/local-web-socket.ts'
@@ -350,7 +351,7 @@ function certificatesIn(wanted: Wanted): string | undefined {
   const path = textFlag(wanted, 'tls-ca') ?? credentialIn(wanted, 'RAFT_P2P_TLS_CA')
   if (path === null) return undefined
   try {
-    const pem = readTextFile(path, INPUT_BYTES_MAX.certificate)
+    const pem = withLineFeeds(readTextFile(path, INPUT_BYTES_MAX.certificate))
     if (pem.includes('-----BEGIN CERTIFICATE-----')) return pem
   } catch (error) {
     if (isMissing(error)) throw new UsageError(`--tls-ca ${path}: there is no such file`)

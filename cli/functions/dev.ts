@@ -1,15 +1,14 @@
 /** `raft-p2p dev`: runs a project on a throwaway node, and deploys it again whenever one of its files changes. */
+
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { dirname, join } from 'node:path'
-import { parseEnv } from 'node:util'
+import { dirname } from 'node:path'
 import { failureText } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import { expandHome } from '../../base/text/read.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { FunctionHost } from '../../functions/host/host.ts'
-import type { Variables } from '../../functions/store/record.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
@@ -31,6 +30,7 @@ import { type DevNode, startDevNode } from './dev-node.ts'
 import { chooseEngine, engineNote, engineOfFlag, localDestination } from './engine.ts'
 import { hostSettings } from './host-settings.ts'
 import { isFolder } from './project/entry.ts'
+import { localVariables } from './project/local-variables.ts'
 import { planOf } from './project/plan.ts'
 import { codeFor, projectOf } from './project/project.ts'
 import type { Touch } from './project/wrangler-file.ts'
@@ -166,21 +166,6 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
   invocation.io.stdout.write([ready, ...first, ...notes, ''].join('\n'))
   return true
-}
-
-/** Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`, preferring the variant for the environment. */
-function localVariables(
-  folders: readonly string[],
-  environment: string | null,
-  touch: Touch,
-): Variables {
-  const names = ['.dev.vars', '.env'].flatMap((name) =>
-    environment === null ? name : [`${name}.${environment}`, name],
-  )
-  const paths = folders.flatMap((folder) => names.map((name) => join(folder, name)))
-  for (const path of paths) touch(path)
-  const file = paths.find((path) => existsSync(path) && !isFolder(path))
-  return file ? (parseEnv(readTextFile(file, INPUT_BYTES_MAX.secret)) as Variables) : {}
 }
 
 /** Returns `port` if it is free, or any free port for 0. Rejects if the port is in use. */

@@ -1,6 +1,8 @@
 /** Reads the value of `functions secret` from stdin. An argument would show in the process list and the shell history. */
+
 import { isUtf8 } from 'node:buffer'
 import { declaredEncoding, decodeSource, encodingOf } from '../../base/text/decode.ts'
+import { withoutLastLineEnd } from '../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readStreamBytes } from '../../base/text/read.ts'
 import { type Invocation, switchFlag, UsageError } from '../command.ts'
 
@@ -25,7 +27,7 @@ export function secretIn(bytes: Uint8Array): string | Uint8Array {
   if (text === null) return bytes
   if (CONTROL.test(text) || !/[\r\n]/.test(text)) return text
   const line = text.trim()
-  return /[\r\n]/.test(line) ? text.replace(/\r?\n$/, '') : line
+  return /[\r\n]/.test(line) ? withoutLastLineEnd(text) : line
 }
 
 /**

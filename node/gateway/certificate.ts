@@ -2,10 +2,12 @@
  * The node's TLS certificate. It is read at the start, and again whenever its files have changed, so that a renewed one needs no restart. It must
  * never replace a working pair of certificate and key by a broken one, as it may see when a renewal has written only one of the two files.
  */
+
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import { decodeSource, encodingOf } from '../../base/text/decode.ts'
+import { withLineFeeds } from '../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../../base/text/read.ts'
 import type { Log } from '../../options/log.ts'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
@@ -125,7 +127,8 @@ export class Certificate {
 /** OpenSSL reads PEM only as ASCII, so a file with a detected Unicode encoding is converted. Text around the blocks may be in any code page. */
 function pemIn(path: string): Buffer {
   const bytes = readFileBytes(path, INPUT_BYTES_MAX.certificate)
-  return encodingOf(bytes) === null ? bytes : Buffer.from(decodeSource(bytes, path))
+  const text = encodingOf(bytes) === null ? bytes.toString('latin1') : decodeSource(bytes, path)
+  return Buffer.from(withLineFeeds(text))
 }
 
 /** Reads the client CA file. One without a certificate is refused, because OpenSSL would silently take it as an empty list. */

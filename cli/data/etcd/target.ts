@@ -1,5 +1,7 @@
 /** Reads the flags that say how to reach etcd. The TLS flags have the names that etcdctl uses. */
+
 import { createSecureContext, type SecureContext } from 'node:tls'
+import { withLineFeeds, withoutLastLineEnd } from '../../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import { type Invocation, textFlag, UsageError } from '../../command.ts'
 import { timeoutOf } from '../../connect/with-client.ts'
@@ -26,7 +28,8 @@ function tlsOf(invocation: Invocation, url: string): SecureContext {
   const [ca, cert, key] = ['cacert', 'cert', 'key'].map((flag) => {
     const path = textFlag(invocation, flag)
     if (path === null) return undefined
-    if (url.startsWith('https:')) return readTextFile(path, INPUT_BYTES_MAX.certificate)
+    if (url.startsWith('https:'))
+      return withLineFeeds(readTextFile(path, INPUT_BYTES_MAX.certificate))
     throw new UsageError(`--${flag} requires an https:// endpoint, but it is ${url}`)
   })
   requireBoth(invocation, ['cert', 'key'])
@@ -43,7 +46,7 @@ function loginOf(invocation: Invocation): EtcdTarget['login'] {
   requireBoth(invocation, ['user', 'password-file'])
   const [name, path] = [textFlag(invocation, 'user'), textFlag(invocation, 'password-file')]
   if (name === null || path === null) return null
-  return { name, password: readTextFile(path, INPUT_BYTES_MAX.secret).replace(/\r?\n$/, '') }
+  return { name, password: withoutLastLineEnd(readTextFile(path, INPUT_BYTES_MAX.secret)) }
 }
 
 function requireBoth(invocation: Invocation, flags: readonly [string, string]): void {

@@ -1,8 +1,10 @@
 /** Reads a project's folder of static assets into blobs (the files' contents, named by hash) and a manifest that maps each URL path to its blob. */
+
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, join } from 'node:path'
 import ignore from 'ignore'
 import { lookup } from 'mime-types'
+import { withLineFeeds } from '../../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import type { AssetFile, Manifest } from '../../../functions/bindings/asset-manifest.ts'
 import { idOfBlob } from '../../../functions/store/blobs.ts'
@@ -51,7 +53,7 @@ export function assetFilesIn(directory: string, touch: Touch): AssetFiles {
   const special = (name: string): [text: string, path: string] => {
     const path = join(directory, name)
     touch(path)
-    return [existsSync(path) ? readTextFile(path, INPUT_BYTES_MAX.config) : '', path]
+    return [existsSync(path) ? withLineFeeds(readTextFile(path, INPUT_BYTES_MAX.config)) : '', path]
   }
   const ignored = ignore().add(NEVER_SERVED).add(special(IGNORE_FILE)[0])
   const files: Record<string, AssetFile> = {}

@@ -105,7 +105,7 @@ export async function compile(job: Job, forEngine: BuildOptions): Promise<Compil
 }
 
 export function needsTranspiling(path: string): boolean {
-  return extname(path) in LOADERS
+  return extname(path).toLowerCase() in LOADERS
 }
 
 export function checkSize({ path }: MainModule, sizeBytes: number): void {
@@ -137,7 +137,7 @@ function sourceFiles({ main, touch }: Job): Plugin {
       onLoad({ filter: /./, namespace: 'file' }, ({ path }) => {
         if (!path.includes('node_modules')) for (const one of [path, dirname(path)]) touch(one)
         if (path !== resolve(main.path)) return null
-        return { contents: main.text, loader: LOADERS[extname(path)] ?? 'jsx' }
+        return { contents: main.text, loader: LOADERS[extname(path).toLowerCase()] ?? 'jsx' }
       })
     },
   }

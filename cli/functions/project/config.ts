@@ -132,7 +132,8 @@ export function configOf(
       'docs/reference/wrangler.md lists the supported keys',
     )
   }
-  if (main?.endsWith('.py')) throw table.error('main', 'is Python, which is not supported')
+  if (main?.toLowerCase().endsWith('.py'))
+    throw table.error('main', 'is Python, which is not supported')
   return config
 }
 

@@ -33,7 +33,7 @@ const USUAL_MAINS = ['src/index', 'src/worker', 'worker/index', 'index', 'worker
 const NAME_THE_MODULE = 'Set "main", or name the module: raft-p2p deploy <name> <file>'
 
 export function namesModule(path: string): boolean {
-  return !/\.(jsonc?|toml)$/.test(path) && !isFolder(path)
+  return !/\.(jsonc?|toml)$/i.test(path) && !isFolder(path)
 }
 
 export function isFolder(path: string): boolean {
@@ -119,7 +119,7 @@ function mainInScripts(root: string, touch: Touch): string | null {
   const calls =
     own.match(/\bwrangler (deploy|publish)\b[^&|;\n]*/g) ?? own.match(/\bwrangler dev\b[^&|;\n]*/g)
   const mains = new Set(
-    calls?.map((call) => /\s["']?([\w./][\w./-]*\.[cm]?[jt]sx?)\b/.exec(call)?.[1]),
+    calls?.map((call) => /\s["']?([\w./][\w./-]*\.[cm]?[jt]sx?)\b/i.exec(call)?.[1]),
   )
   return mains.size === 1 ? ([...mains][0] ?? null) : null
 }

@@ -105,7 +105,7 @@ export function additionalFiles(
     touch(folder)
     for (const entry of readdirSync(folder, { withFileTypes: true })) {
       const path = join(folder, entry.name)
-      if (path === packages || /^(\.git|\.wrangler|wrangler\.(jsonc?|toml))$/.test(entry.name))
+      if (path === packages || /^(\.git|\.wrangler|wrangler\.(jsonc?|toml))$/i.test(entry.name))
         continue
       if (entry.isDirectory()) visit(path)
       const type = matchers.find(({ pattern }) => pattern.test(relative(base, path)))?.type

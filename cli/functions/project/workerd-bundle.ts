@@ -121,7 +121,7 @@ class SeparateFiles {
     const base = options.baseDirectory ?? dirname(mainPath)
     const inBase = relative(base, mainPath)
     const name = inBase.startsWith('../') ? basename(mainPath) : inBase
-    this.mainName = name.replace(/\.([cm]?ts|[jt]sx)$/, '.js')
+    this.mainName = name.replace(/\.([cm]?ts|[jt]sx)$/i, '.js')
     if (!options.findsModules) return
     if (!existsSync(base)) throw new UsageError(`"base_dir": there is no folder ${base}`)
     for (const [path, type] of additionalFiles(options, base, touch)) {

@@ -1,8 +1,10 @@
 /** Finds and parses a project's wrangler.jsonc, wrangler.json or wrangler.toml. config.ts gives the keys their meaning. */
+
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse, TomlError } from 'smol-toml'
 import { parseJsonText } from '../../../base/text/json-text.ts'
+import { withLineFeeds } from '../../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import { UsageError } from '../../command.ts'
 
@@ -29,9 +31,9 @@ export function wranglerFileIn(folder: string, touch: Touch): string {
 }
 
 export function tableOf(file: string): Table {
-  const text = readTextFile(file, INPUT_BYTES_MAX.config)
+  const text = withLineFeeds(readTextFile(file, INPUT_BYTES_MAX.config))
   try {
-    return new Table(file, '', file.endsWith('.toml') ? parse(text) : parseJsonText(text, file))
+    return new Table(file, '', /\.toml$/i.test(file) ? parse(text) : parseJsonText(text, file))
   } catch (error) {
     if (!(error instanceof TomlError)) throw error
     const cause = error.message.replace(/^Invalid TOML document: |\n.*/gs, '')

@@ -1,15 +1,25 @@
 /** Durations, sizes, numbers, tokens, secrets and lines of the shell in the forms that people write. */
+
+import { X509Certificate } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseDurationMs } from '../../../base/duration.ts'
 import { parseBytes, parseWholeNumber } from '../../../base/text/numbers.ts'
 import { bareToken } from '../../../base/text/token.ts'
+import type { Invocation } from '../../../cli/command.ts'
+import { targetOf } from '../../../cli/data/etcd/target.ts'
 import { secretIn } from '../../../cli/functions/given-secret.ts'
+import { localVariables } from '../../../cli/functions/project/local-variables.ts'
 import { LineReader, wordFor } from '../../../cli/output/words.ts'
 import { findCommand, loadLineReaders } from '../../../cli/shell/dispatch.ts'
 import { linesOf } from '../../../cli/shell/script-lines.ts'
 import { secretValue, storedSecret } from '../../../functions/store/secret-value.ts'
+import { findKnownCluster } from '../../../locate/known-cluster.ts'
+import { CERTIFICATE, CERTIFICATE_KEY } from '../../support/network/certificate.ts'
+import { temporaryDirectory } from '../../support/storage/storage.ts'
 
 const SEEDED = { seed: 24, numRuns: 500 }
 const space = fc.constantFrom('', ' ')
@@ -100,6 +110,7 @@ test('a secret that is text is the same however it was saved', () => {
     [latin1('caf\xe9\r\n'), 'café'],
     [Buffer.from(' a '), ' a '],
     [Buffer.from('-----A\r\n b\r\n'), '-----A\r\n b'],
+    [Buffer.from('-----A\r b\r'), '-----A\r b'],
   ]
   for (const [bytes, text] of texts) assert.is(secretIn(bytes), text)
 })
@@ -184,5 +195,42 @@ test('a script may be Windows-1252 or end its lines with CR; an undecodable line
   const refusal = 'line 2 is not valid UTF-8 or Windows-1252'
   assert.equal(await lines(latin1('a\nb \x81\nc\n')), ['a', refusal])
 })
+
+for (const [ends, end] of Object.entries({ LF: '\n', CRLF: '\r\n', CR: '\r' })) {
+  const saved = (name: string, text: string): string => {
+    const path = join(temporaryDirectory(), name)
+    writeFileSync(path, text.replaceAll('\n', end))
+    return path
+  }
+  const given = (flags: Invocation['flags']): Invocation =>
+    ({ flags, io: { env: { HOME: temporaryDirectory() } } }) as unknown as Invocation
+  const endpoint = 'https://127.0.0.1:1'
+
+  test(`.dev.vars and .env may have ${ends} line ends`, () => {
+    for (const name of ['.dev.vars', '.env']) {
+      const folder = dirname(saved(name, 'A=1\n# a comment\nB="two\nlines"\nC=3\n'))
+      assert.equal(
+        { ...localVariables([folder], null, () => {}) },
+        { A: '1', B: 'two\nlines', C: '3' },
+      )
+    }
+  })
+
+  test(`a password file for etcd may end with ${ends}`, () => {
+    const flags = { endpoint, user: 'root', 'password-file': saved('password', ' a b \n') }
+    assert.equal(targetOf(given(flags)).login, { name: 'root', password: ' a b ' })
+  })
+
+  test(`a certificate and key for etcd may have ${ends} line ends`, () => {
+    const flags = { endpoint, cert: saved('cert', CERTIFICATE), key: saved('key', CERTIFICATE_KEY) }
+    assert.not.throws(() => targetOf(given(flags)))
+  })
+
+  test(`--tls-ca may have ${ends} line ends`, async () => {
+    const flags = { connect: endpoint, token: 'token', 'tls-ca': saved('ca', CERTIFICATE) }
+    const { tls } = await findKnownCluster(given(flags), async () => null)
+    assert.is(new X509Certificate(tls?.ca ?? '').subject, 'CN=localhost')
+  })
+}
 
 test.run()

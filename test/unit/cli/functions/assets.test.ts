@@ -114,4 +114,16 @@ assets('_redirects and _headers apply, and an invalid line is reported', async (
   assert.match(warnings.join(), '_redirects:5 is skipped')
 })
 
+assets('.assetsignore may have CR line ends', async () => {
+  const { check } = await siteOf({}, { '.assetsignore': '# private\rraw\r*.js\r' })
+  await check('/raw -> 200 app; /app.js -> 200 app; /a -> 200 a.html')
+})
+
+assets('_redirects and _headers may have CR line ends', async () => {
+  const files = { _redirects: '# moved\r/x /a 301\r/y /b/\r', _headers: '# all\r/*\r  X-A: 1\r' }
+  const { get, check, warnings } = await siteOf({}, files)
+  await check('/x -> 301 /a; /y -> 302 /b/')
+  assert.equal([(await get('/a')).headers.get('x-a'), warnings], ['1', []])
+})
+
 assets.run()

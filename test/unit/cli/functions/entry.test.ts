@@ -67,4 +67,35 @@ entries("a rule matches the import's text, or the file's path as in 0.2.0", asyn
   }
 })
 
+const WRANGLER_TEXTS = {
+  toml: '# a comment\nname = "app"\nmain = "index.ts"\n[vars]\nA = 1\n',
+  jsonc: '// a comment\n{ "name": "app", "main": "index.ts",\n"vars": { "A": 1 } }\n',
+}
+for (const [extension, text] of Object.entries(WRANGLER_TEXTS)) {
+  entries(`a wrangler file may end in .${extension.toUpperCase()}`, async () => {
+    const file = `wrangler.${extension.toUpperCase()}`
+    assert.equal((await build({ [file]: text }, { file })).stored.bindings.vars, { A: 1 })
+  })
+
+  entries(`wrangler.${extension} may have CR line ends`, async () => {
+    const file = `wrangler.${extension}`
+    const { stored } = await build({ [file]: text.replaceAll('\n', '\r') }, { file })
+    assert.equal(stored.bindings.vars, { A: 1 })
+  })
+}
+
+entries('a main module that ends in .TS is TypeScript', async () => {
+  const files = {
+    'wrangler.jsonc': { ...APP, main: 'app.TS' },
+    'app.TS': "export default { text: 'the code' as string }",
+  }
+  assert.match((await build(files)).source.code, 'the code')
+  assert.is(await refusalOf(files, { engine: 'workerd' }), 'accepted')
+})
+
+entries('a main module that ends in .PY is refused as Python', async () => {
+  const files = { 'wrangler.jsonc': { ...APP, main: 'app.PY' }, 'app.PY': 'import os' }
+  assert.match(await refusalOf(files), 'is Python')
+})
+
 entries.run()

@@ -58,4 +58,14 @@ renewal('is asked for in time, and a wrong clock is told from an old certificate
   assert.match(problemOn('2127-01-01'), /expired on 2126-11-23: clients refuse it/)
 })
 
+renewal('may have CRLF or CR line ends, also in UTF-16', () => {
+  const folder = temporaryDirectory()
+  const files = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') }
+  for (const end of ['\r\n', '\r\r\n', '\r']) {
+    writeFileSync(files.cert, NAMED.cert.replaceAll('\n', end))
+    writeFileSync(files.key, NAMED.key.replaceAll('\n', end), 'utf16le')
+    assert.is(new Certificate(files).fingerprint, fingerprintsIn(NAMED.cert)[0])
+  }
+})
+
 renewal.run()

@@ -1,0 +1,27 @@
+/** The secrets that `dev` gives to a project. */
+
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseEnv } from 'node:util'
+import { withLineFeeds } from '../../../base/text/line-ends.ts'
+import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
+import type { Variables } from '../../../functions/store/record.ts'
+import { isFolder } from './entry.ts'
+import type { Touch } from './wrangler-file.ts'
+
+/** Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`, preferring the variant for the environment. */
+export function localVariables(
+  folders: readonly string[],
+  environment: string | null,
+  touch: Touch,
+): Variables {
+  const names = ['.dev.vars', '.env'].flatMap((name) =>
+    environment === null ? name : [`${name}.${environment}`, name],
+  )
+  const paths = folders.flatMap((folder) => names.map((name) => join(folder, name)))
+  for (const path of paths) touch(path)
+  const file = paths.find((path) => existsSync(path) && !isFolder(path))
+  return file
+    ? (parseEnv(withLineFeeds(readTextFile(file, INPUT_BYTES_MAX.secret))) as Variables)
+    : {}
+}

@@ -1,11 +1,13 @@
 /** Splits SQL into statements, because workerd limits the whole text of a call to 100 kB. */
 
 /** Matches a comment, a quoted text or name, a word, or any other character. An unclosed quote is left for SQLite to refuse. */
-const TOKEN = /(--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$]+|\S/g
+const TOKEN =
+  /(--[^\r\n]*(?:\r\n?)?|\/\*[\s\S]*?(?:\*\/|$))|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$]+|\S/g
 const TRIGGER = /^(EXPLAIN )?CREATE (TEMP |TEMPORARY )?TRIGGER\b/i
 
 /** As in `sqlite3_complete`, a trigger ends only with `; END ;`. */
-export function* statementsOf(text: string): Generator<string> {
+export function* statementsOf(script: string): Generator<string> {
+  const text = withEndedComments(script)
   let tokens: string[] = []
   let [start, end] = [0, 0]
   for (const { 0: token, 1: comment, index } of text.matchAll(TOKEN)) {
@@ -19,6 +21,14 @@ export function* statementsOf(text: string): Generator<string> {
     end = index + token.length
   }
   if (tokens.length > 0) yield text.slice(start, end)
+}
+
+/** SQLite ends a `--` comment only at LF, so a CR that ends one becomes LF. Other CRs stay. */
+function withEndedComments(script: string): string {
+  if (!/\r(?!\n)/.test(script)) return script
+  return script.replace(TOKEN, (token) =>
+    token.startsWith('--') ? token.replace(/\r$/, '\n') : token,
+  )
 }
 
 function isComplete(tokens: readonly string[]): boolean {

@@ -9,6 +9,9 @@ import type { Variables } from '../../../functions/store/record.ts'
 import { isFolder } from './entry.ts'
 import type { Touch } from './wrangler-file.ts'
 
+/** Matches a line `NAME=value`, with the further lines of a quoted value. */
+const ASSIGNMENT = /^[^#=\r\n]+=[ \t]*("[^"]*"|'[^']*'|`[^`]*`)?[^\n]*/gm
+
 /** Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`, preferring the variant for the environment. */
 export function localVariables(
   folders: readonly string[],
@@ -21,7 +24,14 @@ export function localVariables(
   const paths = folders.flatMap((folder) => names.map((name) => join(folder, name)))
   for (const path of paths) touch(path)
   const file = paths.find((path) => existsSync(path) && !isFolder(path))
-  return file
-    ? (parseEnv(withLineFeeds(readTextFile(file, INPUT_BYTES_MAX.secret))) as Variables)
-    : {}
+  return file ? variablesIn(readTextFile(file, INPUT_BYTES_MAX.secret)) : {}
+}
+
+/**
+ * Parses each assignment alone, because the `parseEnv` of Node 20 takes a line of spaces or an
+ * indented comment for a part of a name.
+ */
+function variablesIn(text: string): Variables {
+  const assignments = withLineFeeds(text).match(ASSIGNMENT) ?? []
+  return Object.assign({}, ...assignments.map((one) => parseEnv(`${one.trim()}\n`)))
 }

@@ -216,6 +216,12 @@ for (const [ends, end] of Object.entries({ LF: '\n', CRLF: '\r\n', CR: '\r' })) 
     }
   })
 
+  test(`blank and indented ${ends} lines in .dev.vars change no variable`, () => {
+    const text = `A=1\n  \nB="x\n  \n# y\nZ=0"\n  # C=3\n\t\n\texport D='4' # d\nE= \nF=a=b\n# G=7`
+    const variables = localVariables([dirname(saved('.dev.vars', text))], null, () => {})
+    assert.equal({ ...variables }, { A: '1', B: 'x\n  \n# y\nZ=0', D: '4', E: '', F: 'a=b' })
+  })
+
   test(`a password file for etcd may end with ${ends}`, () => {
     const flags = { endpoint, user: 'root', 'password-file': saved('password', ' a b \n') }
     assert.equal(targetOf(given(flags)).login, { name: 'root', password: ' a b ' })

@@ -294,6 +294,7 @@ export const requestFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
     ),
   }),
   fc.record({ type: fc.constant('leaderView' as const), term, body: bytes }),
+  fc.record({ type: fc.constant('report' as const), body: bytes }),
   fc.record({ type: fc.constant('reach' as const), term, body: bytes }),
   fc.record({ type: fc.constant('removed' as const) }),
   fc.record({ type: fc.constant('memberProof' as const), proofs: bytes }),
@@ -370,8 +371,8 @@ const controlFrame: fc.Arbitrary<ControlFrame> = fc.oneof(
 
 export const wireFrame: fc.Arbitrary<WireFrame> = fc.oneof(
   { weight: 3, arbitrary: raftMessage.map((message) => ({ type: 'raft' as const, message })) },
-  { weight: 1, arbitrary: requestFrame },
-  { weight: 1, arbitrary: controlFrame },
+  { weight: 2, arbitrary: requestFrame },
+  { weight: 2, arbitrary: controlFrame },
   { weight: 1, arbitrary: bytes.map((body) => ({ type: 'founding' as const, body })) },
 )
 

@@ -20,6 +20,7 @@ import type {
   Term,
 } from '../../../node/raft/types.ts'
 import { peerIdOf } from '../../../node/raft/types.ts'
+import { isolate, nodeNamed, release, route, settle } from './manual-network.ts'
 
 export interface Flight {
   readonly from: PeerId
@@ -104,6 +105,32 @@ export function configurationOf(size: number, learners = 0): Configuration {
   }
 }
 
+/** Returns a disk whose entries have these terms. The first is the committed configuration. */
+export function memberDisk(
+  configuration: Configuration,
+  { terms = [1], settings = {} }: { terms?: readonly Term[]; settings?: Record<string, number> },
+): DiskImage {
+  const clusterId = '0'.repeat(32)
+  const payload = encodeConfigurationRecord({ clusterId, foundingSet: [], settings, configuration })
+  return {
+    hardState: { term: terms.at(-1) ?? 1, vote: null, commit: 1 },
+    entries: terms.map((term, at) =>
+      at === 0
+        ? { term, index: 1, kind: 'configuration', payload }
+        : { term, index: at + 1, kind: 'command', payload: bytesOf(`${term}/${at + 1}`) },
+    ),
+  }
+}
+
+export const RAFT_LIMITS = {
+  electionTicks: 10,
+  heartbeatTicks: 1,
+  window: { messagesMax: 8, bytesMax: 1 << 20 },
+  appendBytesMax: 1 << 16,
+  saveBytesMax: 1 << 20,
+  applyCountMax: 64,
+} as const
+
 export class Cluster {
   readonly nodes: ClusterNode[] = []
   readonly random: Random
@@ -119,23 +146,9 @@ export class Cluster {
     this.random = new Random(options.seed ?? 1)
     this.#options = options.options ?? {}
     const configuration = configurationOf(options.size, options.learners)
-    const payload = encodeConfigurationRecord({
-      clusterId: '0'.repeat(32),
-      foundingSet: [],
-      settings: {},
-      configuration,
-    })
     for (const member of configuration.members) {
       const peer = peerIdOf(member)
-      const terms = options.logs?.[member.name] ?? [1]
-      const disk: DiskImage = {
-        hardState: { term: terms.at(-1) ?? 1, vote: null, commit: 1 },
-        entries: terms.map((term, at) =>
-          at === 0
-            ? { term, index: 1, kind: 'configuration', payload }
-            : { term, index: at + 1, kind: 'command', payload: bytesOf(`${term}/${at + 1}`) },
-        ),
-      }
+      const disk = memberDisk(configuration, { terms: options.logs?.[member.name] ?? [1] })
       this.nodes.push(new ClusterNode(member.name, peer, disk, this.#start(peer, disk)))
     }
     const members = this.nodes.length
@@ -151,22 +164,15 @@ export class Cluster {
       self: peer,
       tickMs: 100,
       ...startOf(disk),
-      electionTicks: 10,
-      heartbeatTicks: 1,
+      ...RAFT_LIMITS,
       random: new Random(this.random.next()),
-      window: { messagesMax: 8, bytesMax: 1 << 20 },
-      appendBytesMax: 1 << 16,
-      saveBytesMax: 1 << 20,
       uncommittedBytesMax: 1 << 22,
-      applyCountMax: 64,
       ...this.#options,
     })
   }
 
   node(name: string): ClusterNode {
-    const found = this.nodes.find((node) => node.name === name)
-    if (found === undefined) throw new Error(`no node ${name}`)
-    return found
+    return nodeNamed(this.nodes, name)
   }
 
   get leaders(): ClusterNode[] {
@@ -204,12 +210,7 @@ export class Cluster {
   }
 
   deliver(flight: Flight): void {
-    const to = this.nodes.find((node) => node.peer === flight.to)
-    const from = this.nodes.find((node) => node.peer === flight.from)
-    if (to === undefined || from === undefined || !to.up) return
-    if (this.cut.has(`${from.name}>${to.name}`)) return
-    if (this.hold?.(flight)) this.held.push(flight)
-    else to.raft.step(flight.from, flight.message)
+    route(this, flight)?.raft.step(flight.from, flight.message)
   }
 
   /** The returned list takes the answers to heartbeats, which are not delivered. */
@@ -225,10 +226,7 @@ export class Cluster {
 
   /** Delivers what was held, late and in order. */
   release(): void {
-    const late = this.held
-    this.hold = null
-    this.held = []
-    for (const flight of late) this.deliver(flight)
+    release(this)
   }
 
   /** Loses what was not saved: memory, messages to it stay in the air. */
@@ -245,11 +243,7 @@ export class Cluster {
   }
 
   isolate(name: string): void {
-    for (const other of this.nodes) {
-      if (other.name === name) continue
-      this.cut.add(`${name}>${other.name}`)
-      this.cut.add(`${other.name}>${name}`)
-    }
+    isolate(this, name)
   }
 
   heal(): void {
@@ -258,24 +252,7 @@ export class Cluster {
 
   /** Delivers and saves until nothing moves. */
   settle(): void {
-    for (let round = 0; round < 10_000; round++) {
-      let moved = false
-      for (const node of this.nodes) {
-        if (this.drain(node)) moved = true
-        if (node.saving !== null && !node.slowDisk) {
-          this.finishSave(node)
-          moved = true
-        }
-      }
-      const flights = this.flights
-      this.flights = []
-      for (const flight of flights) {
-        this.deliver(flight)
-        moved = true
-      }
-      if (!moved) return
-    }
-    throw new Error('the cluster does not settle')
+    settle(this)
   }
 
   tick(count = 1): void {

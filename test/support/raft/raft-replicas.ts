@@ -5,7 +5,6 @@
 
 import type { PeerFrame } from '../../../node/frames.ts'
 import type { AutopilotAlarm } from '../../../node/members/autopilot.ts'
-import { encodeConfigurationRecord } from '../../../node/raft/configuration.ts'
 import { Random } from '../../../node/raft/random.ts'
 import type { Save } from '../../../node/raft/ready.ts'
 import { type Member, type PeerId, peerIdOf } from '../../../node/raft/types.ts'
@@ -23,7 +22,15 @@ import {
   encodeKvQuery,
 } from '../../../protocol/protocol.ts'
 import { SESSION_KEY } from '../session-key.ts'
-import { configurationOf, type DiskImage, bytesOf as textBytes, writeTo } from './raft-cluster.ts'
+import { isolate, nodeNamed, release, route, settle } from './manual-network.ts'
+import {
+  configurationOf,
+  type DiskImage,
+  memberDisk,
+  RAFT_LIMITS,
+  bytesOf as textBytes,
+  writeTo,
+} from './raft-cluster.ts'
 
 export const TICK_MS = 10
 
@@ -91,18 +98,9 @@ export class ReplicaCluster {
     this.random = new Random(options.seed ?? 1)
     this.#options = options.options ?? {}
     const configuration = configurationOf(options.size ?? 3)
-    const payload = encodeConfigurationRecord({
-      clusterId: '0'.repeat(32),
-      foundingSet: [],
-      settings: options.settings ?? {},
-      configuration,
-    })
     for (const member of configuration.members) {
       const peer = peerIdOf(member)
-      const disk: DiskImage = {
-        hardState: { term: 1, vote: null, commit: 1 },
-        entries: [{ term: 1, index: 1, kind: 'configuration', payload }],
-      }
+      const disk = memberDisk(configuration, { settings: options.settings ?? {} })
       this.nodes.push(new ReplicaNode(member.name, peer, disk, this.#start(peer, disk)))
     }
   }
@@ -115,14 +113,9 @@ export class ReplicaCluster {
         hardState: disk.hardState,
         entries: disk.entries,
         tickMs: TICK_MS,
-        electionTicks: 10,
-        heartbeatTicks: 1,
+        ...RAFT_LIMITS,
         random: new Random(this.random.next()),
-        window: { messagesMax: 8, bytesMax: 1 << 20 },
-        appendBytesMax: 1 << 16,
-        saveBytesMax: 1 << 20,
         uncommittedBytesMax: 1 << 20,
-        applyCountMax: 64,
       },
       machine,
       tickMs: TICK_MS,
@@ -158,9 +151,7 @@ export class ReplicaCluster {
   }
 
   node(name: string): ReplicaNode {
-    const found = this.nodes.find((node) => node.name === name)
-    if (found === undefined) throw new Error(`no node ${name}`)
-    return found
+    return nodeNamed(this.nodes, name)
   }
 
   get leader(): ReplicaNode | undefined {
@@ -192,27 +183,15 @@ export class ReplicaCluster {
   }
 
   deliver(flight: FrameFlight): void {
-    const to = this.nodes.find((node) => node.peer === flight.to)
-    const from = this.nodes.find((node) => node.peer === flight.from)
-    if (to === undefined || from === undefined || !to.up) return
-    if (this.cut.has(`${from.name}>${to.name}`)) return
-    if (this.hold?.(flight)) this.held.push(flight)
-    else to.replica.receive(flight.from, flight.frame)
+    route(this, flight)?.replica.receive(flight.from, flight.frame)
   }
 
   release(): void {
-    const late = this.held
-    this.hold = null
-    this.held = []
-    for (const flight of late) this.deliver(flight)
+    release(this)
   }
 
   isolate(name: string): void {
-    for (const other of this.nodes) {
-      if (other.name === name) continue
-      this.cut.add(`${name}>${other.name}`)
-      this.cut.add(`${other.name}>${name}`)
-    }
+    isolate(this, name)
   }
 
   heal(): void {
@@ -237,24 +216,7 @@ export class ReplicaCluster {
   }
 
   settle(): void {
-    for (let round = 0; round < 10_000; round++) {
-      let moved = false
-      for (const node of this.nodes) {
-        if (this.drain(node)) moved = true
-        if (node.saving !== null && !node.slowDisk) {
-          this.finishSave(node)
-          moved = true
-        }
-      }
-      const { flights } = this
-      this.flights = []
-      for (const flight of flights) {
-        this.deliver(flight)
-        moved = true
-      }
-      if (!moved) return
-    }
-    throw new Error('the replicas do not settle')
+    settle(this)
   }
 
   tick(count = 1): void {

@@ -6,7 +6,6 @@ import {
   encodeConfigurationRecord,
   foundingConfiguration,
 } from '../../../../node/raft/configuration.ts'
-import type { RaftMessage } from '../../../../node/raft/messages.ts'
 import { type Entry, TERM_MAX } from '../../../../node/raft/types.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -15,21 +14,13 @@ import {
   FRAMES_MAX,
   frameBytes,
   MalformedFrame,
-  type WireFrame,
 } from '../../../../node/transport/links/codec.ts'
+import { clusterId as anyClusterId, wireFrame } from '../../../fuzz/arbitraries.ts'
+import { times } from '../../../fuzz/runs.ts'
 
 const codec = suite('transport codec')
 
-const u64 = fc.maxSafeNat()
-/** Terms above TERM_MAX are refused. */
-const term = fc.nat(TERM_MAX)
-const u32 = fc.nat(0xffff_ffff)
-const body = fc.uint8Array({ maxLength: 200 })
-const hex = (digits: number) =>
-  fc
-    .array(fc.constantFrom(...'0123456789abcdef'), { minLength: digits, maxLength: digits })
-    .map((all) => all.join(''))
-const clusterId = fc.option(hex(32).filter((id) => !/^0+$/.test(id)))
+const clusterId = fc.option(anyClusterId)
 
 const CONFIGURATION = encodeConfigurationRecord({
   clusterId: 'c'.repeat(32),
@@ -40,158 +31,8 @@ const CONFIGURATION = encodeConfigurationRecord({
   ]),
 })
 
-/** An Append as a leader may send it: entries follow prevIndex, terms rise up to the leader's. */
-const append = fc
-  .record({
-    prevIndex: fc.nat(2 ** 48),
-    prevTerm: fc.nat(2 ** 40),
-    commit: u64,
-    steps: fc.array(
-      fc.record({
-        rise: fc.nat(3),
-        what: fc.oneof(
-          fc.record({ kind: fc.constantFrom('command' as const, 'noop' as const), payload: body }),
-          fc.constant({ kind: 'configuration' as const, payload: CONFIGURATION }),
-        ),
-      }),
-      { maxLength: 20 },
-    ),
-    lead: fc.nat(5),
-  })
-  .map(({ prevIndex, prevTerm, commit, steps, lead }): RaftMessage => {
-    let term = prevTerm
-    const entries = steps.map(({ rise, what: { kind, payload } }, i): Entry => {
-      term += rise
-      return { term, index: prevIndex + 1 + i, kind, payload }
-    })
-    return { type: 'append', term: term + lead, prevIndex, prevTerm, commit, entries }
-  })
-
-const message: fc.Arbitrary<RaftMessage> = fc.oneof(
-  fc.record({ type: fc.constant('preVote' as const), term, lastIndex: u64, lastTerm: u64 }),
-  fc
-    .record({ term, askedTerm: u64, answer: fc.constantFrom('granted', 'refused', 'leader-alive') })
-    .map(({ answer, ...terms }) => ({
-      type: 'preVoteResponse' as const,
-      ...terms,
-      granted: answer === 'granted',
-      leaderAlive: answer === 'leader-alive',
-    })),
-  fc.record({
-    type: fc.constant('requestVote' as const),
-    term,
-    lastIndex: u64,
-    lastTerm: u64,
-    transfer: fc.boolean(),
-  }),
-  fc.record({ type: fc.constant('voteResponse' as const), term, granted: fc.boolean() }),
-  append,
-  fc.record({
-    type: fc.constant('appendResponse' as const),
-    term,
-    accepted: fc.constant(true as const),
-    matchIndex: u64,
-  }),
-  fc.record({
-    type: fc.constant('appendResponse' as const),
-    term,
-    accepted: fc.constant(false as const),
-    rejectedIndex: u64,
-    hintIndex: u64,
-    hintTerm: u64,
-  }),
-  fc.record({ type: fc.constant('heartbeat' as const), term, commit: u64, readRound: u64 }),
-  fc.record({ type: fc.constant('heartbeatResponse' as const), term, readRound: u64 }),
-  fc.record({ type: fc.constant('timeoutNow' as const), term }),
-  fc.record({ type: fc.constant('resigned' as const), term }),
-  fc
-    .record({ older: term, newer: term, lastIncludedIndex: u64, sizeBytes: u64, checksum: hex(64) })
-    .map(({ older, newer, ...rest }) => ({
-      type: 'installSnapshot' as const,
-      term: Math.max(older, newer),
-      lastIncludedTerm: Math.min(older, newer),
-      ...rest,
-    })),
-)
-
-const frame: fc.Arbitrary<WireFrame> = fc.oneof(
-  { weight: 4, arbitrary: fc.record({ type: fc.constant('raft' as const), message }) },
-  fc.record({ type: fc.constant('hello' as const), body }),
-  fc.record({ type: fc.constant('founding' as const), body }),
-  fc.record({ type: fc.constantFrom('ping' as const, 'pong' as const), nonce: u32 }),
-  fc.record({ type: fc.constant('part' as const), isChunk: fc.boolean(), sizeBytes: u32, body }),
-  fc.record({
-    type: fc.constant('goodbye' as const),
-    reason: fc.constantFrom(
-      'wrong-topic' as const,
-      'wrong-key' as const,
-      'wrong-cluster' as const,
-      'handshake-timeout' as const,
-      'malformed' as const,
-      'clone' as const,
-      'version' as const,
-    ),
-  }),
-  fc.record({
-    type: fc.constant('forward' as const),
-    requestId: u64,
-    request: fc.constantFrom('command' as const, 'readIndex' as const, 'change' as const),
-    body,
-  }),
-  fc.record({
-    type: fc.constant('forwardReply' as const),
-    replies: fc.array(
-      fc.record({
-        requestId: u64,
-        position: fc.nat(),
-        outcome: fc.constantFrom(
-          'done' as const,
-          'not-leader' as const,
-          'overloaded' as const,
-          'disk-full' as const,
-          'closing' as const,
-          'bad-request' as const,
-        ),
-        index: u64,
-        body,
-      }),
-      { maxLength: 4 },
-    ),
-  }),
-  fc.record({ type: fc.constant('leaderView' as const), term, body }),
-  fc.record({
-    type: fc.constant('stateHash' as const),
-    index: u64,
-    hashVersion: u32,
-    hash: hex(16),
-  }),
-  fc.record({ type: fc.constant('report' as const), body }),
-  fc.record({ type: fc.constant('reach' as const), term, body }),
-  fc.record({ type: fc.constant('removed' as const) }),
-  fc.record({
-    type: fc.constant('snapshotPull' as const),
-    checksum: hex(64),
-    offset: u64,
-    lengthBytes: u32,
-  }),
-  fc.record({
-    type: fc.constant('stream' as const),
-    streamId: u32,
-    isOpener: fc.boolean(),
-    event: fc.constantFrom('open', 'accept', 'more', 'data', 'end', 'reset'),
-    at: u64,
-    body: body,
-  }),
-  fc.record({
-    type: fc.constant('snapshotChunk' as const),
-    checksum: hex(64),
-    offset: u64,
-    bytes: body,
-  }),
-)
-
 const batch = fc
-  .record({ clusterId, frames: fc.array(frame, { maxLength: 12 }) })
+  .record({ clusterId, frames: fc.array(wireFrame, { maxLength: 12 }) })
   // fast-check makes objects without a prototype now and then; equality would see the difference.
   .map((made) => structuredClone(made))
 
@@ -219,7 +60,7 @@ codec('a batch comes back as it was', () => {
     }),
     { numRuns: 500 },
   )
-  assert.is(seen.size, 27, `every kind of frame was tried: ${[...seen]}`)
+  assert.is(seen.size, 33, `every kind of frame was tried: ${[...seen]}`)
 })
 
 codec('a decoded batch stands at any offset of its buffer', () => {
@@ -258,7 +99,7 @@ codec('random bytes', () => {
       if (hasVersion && bytes.length > 0) bytes[0] = 1
       tryDecode(bytes)
     }),
-    { numRuns: 2000 },
+    { numRuns: times(2000) },
   )
 })
 
@@ -280,19 +121,19 @@ codec('mutated batches', () => {
         tryDecode(bytes.subarray(0, cut % bytes.length))
       },
     ),
-    { numRuns: 2000 },
+    { numRuns: times(2000) },
   )
 })
 
 codec('every truncation of a frame is malformed', () => {
   fc.assert(
-    fc.property(clusterId, frame, (id, one) => {
+    fc.property(clusterId, wireFrame, (id, one) => {
       const bytes = encodeBatch(id, [one])
       for (let length = BATCH_HEADER_BYTES + 1; length < bytes.length; length++) {
         assert.is(tryDecode(bytes.subarray(0, length)), null)
       }
     }),
-    { numRuns: 200 },
+    { numRuns: times(200) },
   )
 })
 

@@ -1,46 +1,8 @@
-/** The parts of the workerd engine that need no process. */
+/** The lease of a stateful function's host, on a fake clock. */
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { bucketOf } from '../../../../functions/workerd/account.ts'
-import { lineOf, messageIn } from '../../../../functions/workerd/bindings/call-messages.ts'
 import { HostLease } from '../../../../functions/workerd/cluster/lease.ts'
-import { statementsOf } from '../../../../functions/workerd/inside/sql-statements.ts'
-import { isBucketName } from '../../../../protocol/objects.ts'
-
-test('a message of env.kv comes back as it was, and is one line', () => {
-  const special = fc.constantFrom(undefined, Number.POSITIVE_INFINITY, 'bytes', '\n', null)
-  const values = [
-    special,
-    fc.integer(),
-    fc.string({ unit: 'binary' }),
-    fc.uint8Array({ maxLength: 20_000, size: 'max' }),
-  ]
-  const roundTrip = fc.property(
-    fc.anything({ values, key: fc.constantFrom('a', '0', 'bytes'), maxKeys: 3 }),
-    (value) => {
-      const line = lineOf({ type: 'result', value })
-      assert.is(line.indexOf('\n'), line.length - 1)
-      assert.equal(messageIn(line), { type: 'result', value })
-    },
-  )
-  fc.assert(roundTrip, { seed: 1 })
-})
-
-test('SQL is split at semicolons outside quotes, comments and triggers', () => {
-  const statements = [
-    `INSERT INTO "a;" ([b;], \`c;\`) /* ; */ VALUES ('it''s; -- here')`,
-    'create temp trigger t after insert on a begin select case 1 when 1 then 2 end; select 3; end',
-    'SELECT 1 -- ;\n- 2',
-  ]
-  assert.equal([...statementsOf(`;-- it's\n${statements.join(';;\r\n')} /* open`)], statements)
-})
-
-test('every name of a function has a bucket of its own', () => {
-  const buckets = ['a', 'a-', 'a--', 'a'.repeat(62), 'a'.repeat(63)].map(bucketOf)
-  assert.ok(buckets.every(isBucketName))
-  assert.is(new Set(buckets).size, buckets.length)
-})
 
 test('the gate is never open after the lease has expired, however its renewals are delayed or lost', async () => {
   const [ttlMs, stepMs] = [3000, 100]

@@ -1,0 +1,26 @@
+/** The encoding of the calls of `env.kv` between workerd and its node. */
+import fc from 'fast-check'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { lineOf, messageIn } from '../../../../functions/workerd/bindings/call-messages.ts'
+
+test('a message of env.kv comes back as it was, and is one line', () => {
+  const special = fc.constantFrom(undefined, Number.POSITIVE_INFINITY, 'bytes', '\n', null)
+  const values = [
+    special,
+    fc.integer(),
+    fc.string({ unit: 'binary' }),
+    fc.uint8Array({ maxLength: 20_000, size: 'max' }),
+  ]
+  const roundTrip = fc.property(
+    fc.anything({ values, key: fc.constantFrom('a', '0', 'bytes'), maxKeys: 3 }),
+    (value) => {
+      const line = lineOf({ type: 'result', value })
+      assert.is(line.indexOf('\n'), line.length - 1)
+      assert.equal(messageIn(line), { type: 'result', value })
+    },
+  )
+  fc.assert(roundTrip, { seed: 1 })
+})
+
+test.run()

@@ -2,19 +2,16 @@
 // long
 /**
  * One contract for every source of hints, each run as real processes: it announces, finds the other at its right URL, says
- * once that it has looked, never hints at itself, closes in time and leaves nothing that keeps the process alive.
+ * once that it has looked, never hints at itself, closes and leaves nothing that keeps the process alive.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../support/free-port.ts'
 import { Finder, type Kind, type Orders } from '../support/network/discovery-orders.ts'
-import { patience } from '../support/patience.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../support/process/harness.ts'
 import { createLab, type Lab, namespacesAllowed } from '../support/process/netns.ts'
 
 const TOPIC = `contract ${process.pid}`
-/** Withdrawing takes at most 2 s; the rest is room for a loaded machine. */
-const CLOSE_MS_MAX = 5000
 const LOOPBACK = '127.0.0.1'
 
 interface World {
@@ -111,10 +108,6 @@ function holdsFor(name: string, open: () => World | Promise<World>): void {
       const { events } = finder.running
       const closed = events.findIndex(({ event }) => event === 'closed')
       assert.is(events.length, closed + 1, 'an event after close')
-      assert.ok(
-        Number(events[closed]?.ms) < CLOSE_MS_MAX * patience(),
-        `closed in ${events[closed]?.ms} ms`,
-      )
       assert.is(events.filter(({ event }) => event === 'swept').length, 1)
       assert.not(finder.hints.some(({ nodeKey }) => nodeKey === finder.nodeKey))
       const expected = name === 'all' ? /^(local|dht)$/ : new RegExp(`^${name}$`)

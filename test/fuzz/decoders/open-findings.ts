@@ -41,10 +41,3 @@ function isOpen(row: string, error: unknown, input: unknown): boolean {
     (finding) => finding.row === row && error instanceof Error && finding.matches(error, input),
   )
 }
-
-/** Decoders that do not manage a large input, and how that shows. */
-export const HANGS: Readonly<Record<string, RegExp>> = {}
-
-export function isHanging(row: string, error: unknown): boolean {
-  return error instanceof Error && HANGS[row]?.test(error.message) === true
-}

@@ -13,9 +13,11 @@ import {
   encodeKvQuery,
   encodeMultiKeyOperation,
 } from '../../../protocol/protocol.ts'
-import { patience } from '../../support/patience.ts'
 import { failure, plain, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
 import { eventually } from '../../support/wait.ts'
+
+useTurnClock()
 
 interface Fixture {
   readonly cluster: StandInCluster
@@ -544,7 +546,7 @@ refusals('time: a write that was sent may have been applied, a read never', () =
   using({}, async ({ cluster, db }) => {
     await db.put('k', 'v')
     cluster.node(1).judge = () => 'ignore'
-    assert.equal(plain(await failure(db.put('k', 'w', { timeoutMs: 60 * patience() }))), {
+    assert.equal(plain(await failure(db.put('k', 'w', { timeoutMs: 60 }))), {
       code: 'timeout',
       retriable: true,
       maybeApplied: true,
@@ -563,7 +565,7 @@ refusals('time: a write that never found a leader says so, and was not applied',
   using({}, async ({ cluster, db }) => {
     await db.put('k', 'v')
     cluster.node(1).judge = () => 'no-leader'
-    assert.equal(plain(await failure(db.put('k', 'w', { timeoutMs: 1000 * patience() }))), {
+    assert.equal(plain(await failure(db.put('k', 'w', { timeoutMs: 1000 }))), {
       code: 'no-leader',
       retriable: true,
       maybeApplied: false,
@@ -577,7 +579,7 @@ refusals('a write given up can not be applied later, once a newer one was', () =
     await db.put('k', 'v')
     const node = cluster.node(1)
     node.judge = () => 'ignore'
-    await failure(db.put('k', 'late', { timeoutMs: 30 * patience() }))
+    await failure(db.put('k', 'late', { timeoutMs: 30 }))
     const late = node.requests.at(-1)
     node.judge = () => 'serve'
     await db.put('k', 'newer')

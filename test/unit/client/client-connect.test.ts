@@ -4,9 +4,11 @@ import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import { type Client, connect as connectInBrowser } from '../../../client/client.ts'
 import { connect } from '../../../client/node.ts'
-import { patience } from '../../support/patience.ts'
 import { failure, plain, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
 import { eventually } from '../../support/wait.ts'
+
+useTurnClock()
 
 const connecting = suite('client connect')
 
@@ -39,7 +41,7 @@ connecting('a token that is withdrawn fails the calls that wait', async () => {
     await db.put('k', 'v')
     await cluster.stop()
     // One node refuses and the other is down. That differs from "all refuse", so the call waits for its timeout.
-    const error = await failure(db.get('k', { timeoutMs: 400 * patience() }))
+    const error = await failure(db.get('k', { timeoutMs: 400 }))
     assert.is(error.code, 'unauthorised')
     assert.is(error.maybeApplied, false)
   } finally {
@@ -74,7 +76,7 @@ connecting(
       await db.put('k', 'v')
       cluster.node(2).clusterId = 'e'.repeat(32)
       await cluster.node(1).stop()
-      const error = await failure(db.get('k', { timeoutMs: 300 * patience() }))
+      const error = await failure(db.get('k', { timeoutMs: 300 }))
       assert.is(error.code, 'wrong-cluster')
       assert.is(cluster.node(2).requests.length, 0)
     } finally {
@@ -104,7 +106,7 @@ connecting('nothing there: unreachable, when the time is up', async () => {
   const cluster = await StandInCluster.start(1)
   const { url } = cluster.node(1)
   await cluster.stop()
-  const error = await failure(connect(url, { timeoutMs: 200 * patience() }))
+  const error = await failure(connect(url, { timeoutMs: 200 }))
   assert.equal(plain(error), { code: 'unreachable', retriable: true, maybeApplied: false })
   assert.match(error.message, 'ECONNREFUSED')
 })

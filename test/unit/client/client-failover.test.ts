@@ -6,9 +6,11 @@ import * as assert from 'uvu/assert'
 import { type Client, type ConnectOptions, connect } from '../../../client/node.ts'
 import { equalBytes } from '../../../protocol/bytes.ts'
 import { decodeCommand, type Request } from '../../../protocol/protocol.ts'
-import { patience } from '../../support/patience.ts'
 import { failure, StandInCluster, type Verdict, within } from '../../support/stand-in-cluster.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
 import { eventually } from '../../support/wait.ts'
+
+useTurnClock()
 
 interface Fixture {
   readonly cluster: StandInCluster
@@ -144,7 +146,7 @@ once('after a lost connection a refusal proves nothing: the write may have been 
     await db.put('k', 'v')
     let attempts = 0
     cluster.node(1).judge = () => (++attempts === 1 ? 'dropAfter' : 'no-leader')
-    const error = await failure(db.put('k', 'w', { timeoutMs: 300 * patience() }))
+    const error = await failure(db.put('k', 'w', { timeoutMs: 300 }))
     assert.ok(attempts > 1)
     assert.is(error.code, 'timeout')
     assert.is(error.maybeApplied, true)
@@ -272,7 +274,7 @@ sessions('the first outstanding sequence only passes what was answered or given 
     const node = cluster.node(1)
     await db.put('a', '1')
     node.judge = first(1, 'ignore')
-    const stuck = failure(db.put('b', '2', { timeoutMs: 300 * patience() }))
+    const stuck = failure(db.put('b', '2', { timeoutMs: 300 }))
     await db.put('c', '3')
     await db.put('d', '4')
     await stuck
@@ -301,7 +303,7 @@ sessions('a session that can not be opened for the moment is opened when it can'
     const error = await failure(
       using(1, async (other) => {
         other.cluster.node(1).judge = () => 'no-leader'
-        await other.db.put('a', '1', { timeoutMs: 150 * patience() })
+        await other.db.put('a', '1', { timeoutMs: 150 })
       }),
     )
     assert.is(error.code, 'no-leader')
@@ -421,7 +423,7 @@ leading('followLeader: false stays with the given nodes, whoever leads', () =>
       await db.put('k', 'v')
       assert.is((await db.status()).memberId, 1)
       await cluster.node(1).stop()
-      const error = await failure(db.get('k', { timeoutMs: 300 * patience() }))
+      const error = await failure(db.get('k', { timeoutMs: 300 }))
       assert.is(error.code, 'unreachable')
       assert.is(cluster.node(2).connections, 0)
     },
@@ -523,7 +525,7 @@ nodes(
     using(2, async ({ cluster, db }) => {
       await db.put('k', 'v')
       cluster.node(1).silent = true
-      await db.put('k', 'w', { timeoutMs: 2500 * patience() })
+      await db.put('k', 'w', { timeoutMs: 2500 })
       assert.is(cluster.runs, 2)
       assert.is(cluster.node(2).open, 1)
     }),

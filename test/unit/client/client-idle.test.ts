@@ -3,7 +3,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
 import { failure, StandInCluster, within } from '../../support/stand-in-cluster.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
 import { eventually } from '../../support/wait.ts'
+
+useTurnClock()
 
 const idle = suite('idle client')
 const now = performance.now.bind(performance)

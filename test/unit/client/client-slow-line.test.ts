@@ -11,6 +11,9 @@ import type { AcceptClient } from '../../../node/transport/links/peer-link.ts'
 import { createTransport } from '../../../node/transport/web-socket-transport.ts'
 import { closeLabs, type Lab, openLab } from '../../support/gateway-lab.ts'
 import { CAPABILITY, TestPeer } from '../../support/network/transport-lab.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
+
+useTurnClock()
 
 const DELAY_MS = 100
 const BYTES_PER_MS = 180

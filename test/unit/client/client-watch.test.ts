@@ -216,20 +216,32 @@ hostile('a target has the length of a key at most', async () => {
   assert.is((await client.errorOf(id)).code, 'too-large')
 })
 
-hostile('a client that reads nothing costs no memory for changes', async () => {
+hostile('changes are not read ahead for a client that takes no answers', async () => {
   const lab = await openLab()
   const writer = await connect(`ws://127.0.0.1:${lab.port}`)
   for (let i = 0; i < 60; i++) await writer.put('a', new Uint8Array(200_000))
   const client = await new TestClient(lab).open()
   client.socket.pause()
+  let reads = 0
+  const readChanges = lab.service.readChanges.bind(lab.service)
+  lab.service.readChanges = (...args) => {
+    reads++
+    return readChanges(...args)
+  }
   // Each of these 20 bytes asks for 256 KiB or more.
   const watch = { type: 'watch', cursor: { ...CURSOR, target: bytes('a') } } as const
   client.send(...Array.from({ length: 900 }, () => watch))
-  await new Promise((resolve) => setTimeout(resolve, 200))
+  await eventually('the first answer', () => reads > 0)
+  // Without backpressure, each turn of the event loop would answer at least one watch.
+  for (let turn = 0; turn < 900; turn++) await new Promise(setImmediate)
   await writer.put('a', 'still served')
   assert.is(await writer.get('a'), 'still served')
   writer.close()
+  // The kernel's socket buffers take some megabytes.
+  const unread = reads
+  assert.ok(unread < 150, `${unread} of 900 watches were answered`)
   client.socket.resume()
+  await eventually('more answers', () => reads > unread)
   client.socket.terminate()
 })
 

@@ -8,8 +8,10 @@ import { WebSocketServer } from 'ws'
 import { ClientCall } from '../../../client/connection/call.ts'
 import { connect } from '../../../client/node.ts'
 import { ByteReader } from '../../../protocol/bytes.ts'
-import { patience } from '../../support/patience.ts'
 import { failure } from '../../support/stand-in-cluster.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
+
+useTurnClock()
 
 const messages = suite('messages about invalid answers')
 
@@ -36,7 +38,7 @@ messages('another kind of WebSocket service answers', async () => {
   await once(service, 'listening')
   try {
     const url = `ws://127.0.0.1:${(service.address() as AddressInfo).port}`
-    const { message } = await failure(connect(url, { timeoutMs: 500 * patience() }))
+    const { message } = await failure(connect(url, { timeoutMs: 500 }))
     assert.match(message, /does not speak this protocol: .+ address of a raft-p2p node/)
   } finally {
     service.close()

@@ -17,9 +17,11 @@ import type { Channel, ChannelEvents } from '../../../protocol/secure/channel.ts
 import { WebSocketOverChannel } from '../../../protocol/secure/web-socket-over-channel.ts'
 import { closeLabs, type Lab, openLab, TOKENS } from '../../support/gateway-lab.ts'
 import { CAPABILITY, TestPeer } from '../../support/network/transport-lab.ts'
-import { patience } from '../../support/patience.ts'
 import { StandInCluster } from '../../support/stand-in-cluster.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
 import { eventually } from '../../support/wait.ts'
+
+useTurnClock()
 
 const OTHER = new Uint8Array(32).fill(8)
 const topics = suite('clients with the topic')
@@ -179,7 +181,7 @@ topics('a malformed frame and a frame that is too large end a client', async () 
 })
 
 topics('a client that reads nothing is cut off, and no other', async () => {
-  const limits = { silenceMsMax: 500 * patience(), queueBytesMax: 256 * 1024 }
+  const limits = { silenceMsMax: 500, queueBytesMax: 256 * 1024 }
   const { url, gateway } = await openNode(CAPABILITY, limits)
   const db = await open(url, { topic: CAPABILITY })
   await db.put('a', 'x'.repeat(200_000))
@@ -219,7 +221,7 @@ topics('a client that reads nothing is cut off, and no other', async () => {
 
 topics('a stopping node answers what is pending and says goodbye', async () => {
   const { url, gateway, service } = await openNode()
-  const db = await open(url, { topic: CAPABILITY, timeoutMs: 300 * patience() })
+  const db = await open(url, { topic: CAPABILITY, timeoutMs: 300 })
   await db.put('a', 'b')
   const { closes } = await openRaw(url)
   service.holding = true
@@ -275,7 +277,7 @@ topics('a full node says overloaded, and keeps its reserve for the present epoch
   )
   const topic = CAPABILITY
   const refused = (options: ConnectOptions): Promise<string> =>
-    refusal(open(url, { topic, timeoutMs: 700 * patience(), ...options }))
+    refusal(open(url, { topic, timeoutMs: 700, ...options }))
   await open(url, { topic })
   const ordinary = await refused({})
   await open(url, { topic, role: 'admin' })

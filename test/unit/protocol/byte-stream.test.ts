@@ -1,5 +1,4 @@
 /** A link's byte stream shares the event loop: it moves a bounded amount in each turn, and loses nothing by pausing. */
-import { randomBytes } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import http from 'node:http'
 import https from 'node:https'
@@ -10,6 +9,7 @@ import * as assert from 'uvu/assert'
 import { WebSocket, WebSocketServer } from 'ws'
 import { WebSocketByteStream } from '../../../protocol/secure/web-socket-byte-stream.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../support/network/certificate.ts'
+import { seededBytes } from '../../support/seeded-bytes.ts'
 
 const KIB = 1024
 
@@ -47,7 +47,7 @@ for (const scheme of ['ws', 'wss']) {
   test(`${scheme}: a burst arrives whole before the end, and at most 512 KiB in a turn`, async () => {
     const { sender, receiver } = await connected(scheme)
     await nextTurn()
-    const sent = randomBytes(8192 * KIB)
+    const sent = seededBytes(8192 * KIB)
     const chunks: Buffer[] = []
     let [turnBytes, mostBytes, isClosed] = [0, 0, false]
     receiver.on('data', (chunk) => {

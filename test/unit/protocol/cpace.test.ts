@@ -2,7 +2,6 @@
  * CPace against the vectors of draft-irtf-cfrg-cpace (appendix "Test vector for CPace using group X25519 and hash SHA-512"), and what
  * an attacker gets who takes part in the topic proof.
  */
-import { randomBytes } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -17,6 +16,7 @@ import {
   type ProofStep,
   TopicProof,
 } from '../../../protocol/secure/topic-proof.ts'
+import { seededBytes } from '../../support/seeded-bytes.ts'
 
 const cpace = suite('CPace')
 const bytes = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'))
@@ -85,7 +85,7 @@ cpace('points of small order are refused, others multiplied as the draft says', 
 
 // --- the topic proof ------------------------------------------------------------------------------------------------------
 
-const hash = new Uint8Array(randomBytes(64))
+const hash = new Uint8Array(seededBytes(64))
 
 function proofs(
   capabilities: readonly [Uint8Array, Uint8Array],
@@ -118,7 +118,7 @@ cpace('two ends with one topic prove it to each other, others do not', () => {
   const [pizza, pasta] = [word('pizza'), word('pasta')]
   assert.equal(outcomes(proofs([pizza, pizza])), ['proved', 'proved'])
   assert.equal(outcomes(proofs([pizza, pasta])), ['wrong-topic', 'wrong-topic'])
-  const relayed = [hash, new Uint8Array(randomBytes(64))] as const
+  const relayed = [hash, new Uint8Array(seededBytes(64))] as const
   assert.equal(outcomes(proofs([pizza, pizza], relayed)), ['wrong-topic', 'wrong-topic'])
 })
 
@@ -133,7 +133,7 @@ cpace('whoever takes part tests the one word that he had chosen, and no other af
   for (const chosen of words) {
     const [victim] = proofs([word('pizza'), word('pizza')])
     const share = victim.start().subarray(2)
-    const scalar = randomBytes(32)
+    const scalar = seededBytes(32)
     const fake = new CPace(inputsOf(chosen), 'responder', scalar)
     const step = victim.receive(encodeProofMessage({ type: 'share', body: fake.share }))
     const proof = hex(step.say as Uint8Array)?.slice(4)

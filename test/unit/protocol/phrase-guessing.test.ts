@@ -2,7 +2,7 @@
  * A stranger who knows a list of words meets a node whose topic is one of them. He connects to the node, lures it into dialling him,
  * takes part in the handshake as far as he can, and writes everything down. What he has then must not tell him which word it is.
  */
-import { createHmac, randomBytes } from 'node:crypto'
+import { createHmac } from 'node:crypto'
 import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -11,8 +11,11 @@ import { deriveTopic } from '../../../options/topic.ts'
 import { NoiseChannel } from '../../../protocol/secure/noise-channel.ts'
 import { WebSocketByteStream } from '../../../protocol/secure/web-socket-byte-stream.ts'
 import { newPair, SocketLab } from '../../support/network/transport-lab.ts'
-import { patience } from '../../support/patience.ts'
+import { seededBytes } from '../../support/seeded-bytes.ts'
+import { useTurnClock } from '../../support/turn-clock.ts'
 import { eventually } from '../../support/wait.ts'
+
+useTurnClock()
 
 const WORDS = ['margherita', 'pizza toppings', 'quattro stagioni']
 const CLUSTER = 'c1'.repeat(16)
@@ -79,12 +82,12 @@ function isConfirmed(capability: Uint8Array, notes: Notes): boolean {
 guessing('neither a dialler nor a fake node can test a list of words at home', async () => {
   const topics = await Promise.all(WORDS.map((word) => deriveTopic(word)))
   const capability = topics[1]?.linkCapability as Uint8Array
-  const limits = { handshakeMs: 400 * patience() }
+  const limits = { handshakeMs: 400 }
   const victim = (await lab.peer({ capability, clusterId: CLUSTER, limits })).start()
   await eventually('the fake node listens', () => fake.address())
 
-  const share = Buffer.concat([Buffer.from([2, 1]), randomBytes(32)])
-  const proof = Buffer.concat([Buffer.from([2, 2]), randomBytes(64)])
+  const share = Buffer.concat([Buffer.from([2, 1]), seededBytes(32)])
+  const proof = Buffer.concat([Buffer.from([2, 2]), seededBytes(64)])
   const all: Notes[] = []
   for (const answers of [[], [share], [share, proof]]) {
     const socket = new WebSocket(`${victim.url}/v1/peer`)

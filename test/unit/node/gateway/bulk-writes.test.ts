@@ -1,11 +1,11 @@
 /** Large writes that arrive together on many connections reach the log over several event-loop turns, whole. */
-import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../../client/node.ts'
 import { TOKENS } from '../../../support/gateway-lab.ts'
+import { seededBytes } from '../../../support/seeded-bytes.ts'
 import { b, closeEtcd, type EtcdLab, openEtcd } from './etcd/lab.ts'
 
 const VALUE_BYTES = 60_000
@@ -50,7 +50,7 @@ for (const [name, open] of Object.entries(WRITERS)) {
       Array.from({ length: 32 }, async (_, at) => {
         const put = await open(lab)
         await put('first', b(''))
-        return { put, key: `k${at}`, value: randomBytes(VALUE_BYTES) }
+        return { put, key: `k${at}`, value: seededBytes(VALUE_BYTES) }
       }),
     )
     const { machine } = lab.service

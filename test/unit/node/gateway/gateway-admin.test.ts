@@ -10,6 +10,9 @@ import {
   openLab,
   TOKENS,
 } from '../../../support/gateway-lab.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
+
+useTurnClock()
 
 const admin = suite('members, leader and settings over HTTP')
 admin.after.each(closeLabs)

@@ -25,7 +25,10 @@ import {
   TOKENS,
 } from '../../../support/gateway-lab.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+useTurnClock()
 
 const ws = suite('client WebSocket')
 ws.after.each(closeLabs)

@@ -17,8 +17,10 @@ import {
   TOKENS,
   Wire,
 } from '../../../support/gateway-lab.ts'
-import { patience } from '../../../support/patience.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+useTurnClock()
 
 const full = suite('a node at its limit of clients')
 const clients: Client[] = []
@@ -36,11 +38,11 @@ async function open(urls: string | string[], options: ConnectOptions): Promise<C
   return client
 }
 
-/** Long enough for a round of dials on a busy machine. */
+/** Long enough for a round of dials. */
 const REFUSAL_MS = 700
 
 function refusalOf(urls: string | string[], options: ConnectOptions): Promise<RaftError> {
-  return open(urls, { ...options, timeoutMs: REFUSAL_MS * patience() }).then(
+  return open(urls, { ...options, timeoutMs: REFUSAL_MS }).then(
     () => Promise.reject(new Error('the client was let in')),
     (error: RaftError) => error,
   )

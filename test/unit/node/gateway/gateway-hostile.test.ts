@@ -1,5 +1,4 @@
 /** What a hostile or broken client costs: it meets a limit, the node lives on, and others are served. */
-import { randomBytes } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -14,8 +13,11 @@ import {
   TestClient,
   Wire,
 } from '../../../support/gateway-lab.ts'
-import { patience } from '../../../support/patience.ts'
+import { seededBytes } from '../../../support/seeded-bytes.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+useTurnClock()
 
 const hostile = suite('hostile clients')
 hostile.after.each(closeLabs)
@@ -64,7 +66,7 @@ hostile('garbage instead of HTTP', async () => {
   }
   for (let round = 0; round < 50; round++) {
     const wire = new Wire(lab.port)
-    wire.socket.write(randomBytes(200))
+    wire.socket.write(seededBytes(200))
     wire.send('\r\n\r\n')
     await eventually('an answer or the end', () => wire.closed || wire.text !== '')
     wire.socket.destroy()
@@ -78,8 +80,8 @@ hostile('random and mutated frames', async () => {
   const good = [0, 0, 0, 10 + query.length, 2, 0, 0, 0, 1, 0, 0, 0, 0, 0, ...query]
   for (let round = 0; round < 100; round++) {
     const client = await new TestClient(lab).open()
-    const frame = round % 2 === 0 ? new Uint8Array(randomBytes(round)) : new Uint8Array(good)
-    if (round % 2 === 1) frame[round % frame.length] = randomBytes(1)[0] as number
+    const frame = round % 2 === 0 ? new Uint8Array(seededBytes(round)) : new Uint8Array(good)
+    if (round % 2 === 1) frame[round % frame.length] = seededBytes(1)[0] as number
     client.socket.send(frame)
     await eventually('an answer or the end', () => {
       const answered = client.answers.some((answer) => answer.type !== 'leader')
@@ -235,7 +237,7 @@ hostile('1,500 reads of a megabyte, confirmed at once, leave each turn to other 
 })
 
 hostile('a client that never reads is cut off', async () => {
-  const lab = await openLab({ limits: { queueBytesMax: 64 * 1024, silenceMsMax: 50 * patience() } })
+  const lab = await openLab({ limits: { queueBytesMax: 64 * 1024, silenceMsMax: 50 } })
   const client = await new TestClient(lab).open()
   client.socket.pause()
   await eventually('the cut', () => lab.gateway.clientCount === 0)
@@ -244,7 +246,7 @@ hostile('a client that never reads is cut off', async () => {
 })
 
 hostile('a client that leaves its answers lying is cut off', async () => {
-  const lab = await openLab({ limits: { silenceMsMax: 300 * patience() } })
+  const lab = await openLab({ limits: { silenceMsMax: 300 } })
   await http(lab, '/v1/kv/big', { method: 'PUT', body: 'v'.repeat(1_000_000) })
   const client = await new TestClient(lab).open()
   client.socket.pause()

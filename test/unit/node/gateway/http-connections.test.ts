@@ -3,7 +3,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { closeLabs, openLab, Wire } from '../../../support/gateway-lab.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+useTurnClock()
 
 function requestOf(line: string, headers: readonly string[] = [], body = ''): string {
   const length = body === '' ? [] : [`Content-Length: ${body.length}`]

@@ -1,5 +1,4 @@
 /** The gateway against RFC 9110, RFC 9112 and the draft of Idempotency-Key. Each test names its section. */
-import { randomBytes } from 'node:crypto'
 import { deflateSync, gzipSync } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -12,6 +11,7 @@ import {
   TOKENS,
   Wire,
 } from '../../../support/gateway-lab.ts'
+import { seededBytes } from '../../../support/seeded-bytes.ts'
 
 type Headers = NonNullable<HttpCall['headers']>
 
@@ -50,7 +50,7 @@ standards('9110, 8.4: a compressed body is decoded, within the limit', async () 
   const gzip = { 'content-encoding': 'gzip' }
   await put(lab, gzipSync('{"a":1}'), { ...gzip, 'content-type': 'application/json' })
   assert.is(await stored(lab), '{"a":1}')
-  const noise = randomBytes(10_000)
+  const noise = seededBytes(10_000)
   await put(lab, gzipSync(noise), gzip)
   assert.equal((await http(lab, '/v1/kv/a')).bytes, noise)
   const body = deflateSync('{"then": [{"op": "put", "key": "a", "value": "kept"}]}')

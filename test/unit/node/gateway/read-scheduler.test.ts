@@ -3,6 +3,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Call } from '../../../../node/gateway/requests/call.ts'
 import { type Reader, ReadScheduler } from '../../../../node/gateway/requests/read-scheduler.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
+
+useTurnClock()
 
 const LIMITS = {
   turnBytesMax: 10_000,
@@ -81,8 +84,7 @@ budget('when all room is taken, those who take nothing are cut off, and others g
   await nextTurn()
   assert.not.ok(lab.served.includes('good'))
   lab.nowMs = 1000
-  const endMs = Date.now() + 10_000
-  while (!lab.served.includes('good') && Date.now() < endMs) {
+  while (!lab.served.includes('good') && lab.nowMs < 10_000) {
     await new Promise((resolve) => setTimeout(resolve, 5))
     lab.nowMs += 5
   }

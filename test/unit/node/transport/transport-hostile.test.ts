@@ -1,6 +1,5 @@
 // timeout: 90 s
 /** What a hostile or broken peer costs a node, over real sockets: it is cut off within a limit, and good links are made as before. */
-import { randomBytes } from 'node:crypto'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
@@ -20,8 +19,11 @@ import {
   type TestPeer,
   text,
 } from '../../../support/network/transport-lab.ts'
-import { patience } from '../../../support/patience.ts'
+import { seededBytes } from '../../../support/seeded-bytes.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+useTurnClock()
 
 const hostile = suite('hostile peers')
 let lab: SocketLab
@@ -52,17 +54,17 @@ async function stillGood(peer: TestPeer): Promise<void> {
 }
 
 hostile('garbage instead of Noise', async () => {
-  const peer = await victim({ limits: { handshakeMs: 500 * patience() } })
+  const peer = await victim({ limits: { handshakeMs: 500 } })
   // Each ends another way: a bad key, a length without end, a large length, text, many small messages.
   const endings: (string | Buffer)[][] = [
     [
-      Buffer.concat([Buffer.from([32, 0, 0]), randomBytes(32)]),
+      Buffer.concat([Buffer.from([32, 0, 0]), seededBytes(32)]),
       Buffer.from([9, 0, 0]),
       'x'.repeat(9),
     ],
-    [Buffer.from([255, 255, 255]), randomBytes(100)],
-    [Buffer.from([0, 64, 0]), randomBytes(64 * 64)],
-    [Buffer.concat([Buffer.from([0, 128, 0]), randomBytes(1000)])],
+    [Buffer.from([255, 255, 255]), seededBytes(100)],
+    [Buffer.from([0, 64, 0]), seededBytes(64 * 64)],
+    [Buffer.concat([Buffer.from([0, 128, 0]), seededBytes(1000)])],
     ['GET / HTTP/1.1\r\n\r\n'.repeat(2000)],
     Array.from({ length: 30_000 }, () => Buffer.from([0])),
     [Buffer.alloc(40_000)],
@@ -99,14 +101,14 @@ hostile('garbage inside Noise', async () => {
   const { socket, isClosed } = await rawSocket(peer)
   const stranger = new Stranger(socket)
   await eventually('Noise', () => stranger.hash)
-  const noise = randomBytes(100)
+  const noise = seededBytes(100)
   socket.send(Buffer.concat([Buffer.from([100, 0, 0]), noise]))
   await eventually('cut off', isClosed)
   await stillGood(peer)
 })
 
 hostile('somebody who connects and says nothing', async () => {
-  const peer = await victim({ limits: { handshakeMs: 100 * patience() } })
+  const peer = await victim({ limits: { handshakeMs: 100 } })
   const { isClosed } = await rawSocket(peer)
   const afterNoise = await Stranger.at(peer)
   const afterProof = await Stranger.at(peer)
@@ -128,7 +130,7 @@ hostile('addresses where nobody answers as a node should', async () => {
   const sockets = new Set<Socket>()
   const peer = await victim({
     limits: {
-      handshakeMs: 100 * patience(),
+      handshakeMs: 100,
       hintFailuresMax: 3,
       redialMsMin: 1,
       redialMsMax: 2,
@@ -161,8 +163,8 @@ hostile('addresses where nobody answers as a node should', async () => {
 
 hostile('another topic, an echoed share, a proof of another handshake', async () => {
   const peer = await victim()
-  const share = encodeProofMessage({ type: 'share', body: randomBytes(32) })
-  const proof = encodeProofMessage({ type: 'proof', body: randomBytes(64) })
+  const share = encodeProofMessage({ type: 'share', body: seededBytes(32) })
+  const proof = encodeProofMessage({ type: 'proof', body: seededBytes(64) })
   const liar = await Stranger.at(peer)
   liar.write(share)
   await eventually('their share', () => liar.messages[0])
@@ -219,7 +221,7 @@ hostile('a man in the middle who passes every message on', async () => {
 
 hostile('more exchanges than a node can afford wait for their turn', async () => {
   const peer = await victim({ limits: { unprovenMax: 1000, handshakeMs: 60_000 } })
-  const share = encodeProofMessage({ type: 'share', body: randomBytes(32) })
+  const share = encodeProofMessage({ type: 'share', body: seededBytes(32) })
   const crowd = await Promise.all(Array.from({ length: 220 }, () => Stranger.at(peer)))
   for (const one of crowd) one.write(share)
   const impatient = crowd.at(-1) as Stranger
@@ -322,7 +324,7 @@ hostile('a member that changes who it is', async () => {
 
 hostile('a member that sends garbage, another proof, giant and countless frames', async () => {
   const attacks: ((one: Stranger) => void)[] = [
-    (one) => one.channel.write(randomBytes(200)),
+    (one) => one.channel.write(seededBytes(200)),
     (one) => one.prove(),
     (one) => one.channel.write(new Uint8Array(15 * 1024 * 1024)),
     (one) => one.say(...Array(20_000).fill({ type: 'ping', nonce: 1 })),
@@ -354,7 +356,7 @@ hostile('a member of another cluster cannot speak, whatever its frames claim', a
 })
 
 hostile('a crowd that proves nothing meets a limit, and is gone after it', async () => {
-  const peer = await victim({ limits: { unprovenMax: 3, handshakeMs: 300 * patience() } })
+  const peer = await victim({ limits: { unprovenMax: 3, handshakeMs: 300 } })
   const friend = await victim()
   friend.transport.hint({ nodeKey: peer.nodeKey, url: peer.url, source: 'test' })
   await eventually('a friend is there before', () => friend.linkTo(peer) && peer.linkTo(friend))
@@ -369,7 +371,7 @@ hostile('a crowd that proves nothing meets a limit, and is gone after it', async
     const cut = await rawSocket(peer)
     cut.socket.terminate()
     const liar = await Stranger.at(peer)
-    liar.write(randomBytes(32))
+    liar.write(seededBytes(32))
     await liar.closed()
     const proven = await Stranger.at(peer)
     proven.prove()

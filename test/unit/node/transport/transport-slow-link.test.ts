@@ -3,7 +3,10 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SocketLab } from '../../../support/network/transport-lab.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+useTurnClock()
 
 const FRAME_BYTES = 512 * 1024
 /** The frame takes over a second, with links cut after 400 ms of silence. */
@@ -52,10 +55,13 @@ test('is kept while a large frame crawls through it', async () => {
   try {
     a.transport.hint({ nodeKey: b.nodeKey, url: proxy.url, source: 'seeds' })
     await eventually('the link is up', () => a.linkTo(b) && b.linkTo(a))
-    const startMs = Date.now()
+    const startMs = performance.now()
     a.transport.send(b.identity, [{ type: 'founding', body: new Uint8Array(FRAME_BYTES) }])
     await eventually('the frame is there', () => b.frames.length > 0)
-    assert.ok(Date.now() - startMs > 2 * LIMITS.linkTimeoutMs, 'it was slow enough to matter')
+    assert.ok(
+      performance.now() - startMs > 2 * LIMITS.linkTimeoutMs,
+      'it was slow enough to matter',
+    )
     assert.is(a.count('down') + b.count('down'), 0, 'the link was never cut')
   } finally {
     proxy.close()

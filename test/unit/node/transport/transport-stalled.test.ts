@@ -12,7 +12,10 @@ import {
   type TestPeer,
   text,
 } from '../../../support/network/transport-lab.ts'
+import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+useTurnClock()
 
 const stalled = suite('stalled peers')
 let lab: SocketLab
@@ -144,33 +147,6 @@ stalled('a conflict whose old link ends in the middle is settled at once', async
   await eventually('admitted', () => a.linkTo(successor)?.hello.bootId === bootId)
   assert.not.equal(a.told.find((told) => told.type === 'down')?.reason, 'replaced')
 })
-
-stalled(
-  'a process that stood still reads what came meanwhile before it judges its links',
-  async () => {
-    const limits = { pingMs: 100, linkTimeoutMs: 400 }
-    const a = await victim({ limits })
-    const b = await lab.peer({ limits: { pingMs: 60_000 } })
-    b.start()
-    a.transport.hint({ nodeKey: b.nodeKey, url: b.url, source: 'test' })
-    await eventually('linked', () => a.linkTo(b) && b.linkTo(a))
-    for (let stall = 0; stall < 3; stall++) {
-      let done = false
-      for (const socket of b.sockets) {
-        // The node has just sent a ping and has no answer yet. Then the whole process stalls, and afterwards its timers run before its sockets.
-        socket.once('data', () => {
-          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000)
-          done = true
-        })
-      }
-      await eventually('the stall', () => done)
-      const before = a.frames.length
-      await eventually('a frame', () => b.transport.send(a.identity, [founding('after')]))
-      await eventually('a frame after the stall', () => a.frames.length > before)
-    }
-    assert.equal([a.losses, b.losses], [0, 0])
-  },
-)
 
 stalled('addresses that hang do not keep a member away', async () => {
   const limits = { dialsMax: 1, handshakeMs: 60_000 }

@@ -10,8 +10,11 @@ import { damaged, damages } from '../../../../fuzz/decoders/mutations.ts'
 import { deleteRange, span } from '../../../../support/etcd-requests.ts'
 import { http, Wire } from '../../../../support/gateway-lab.ts'
 import { framed, type Message } from '../../../../support/grpc.ts'
+import { useTurnClock } from '../../../../support/turn-clock.ts'
 import { eventually } from '../../../../support/wait.ts'
 import { b, b64, closeEtcd, openEtcd } from './lab.ts'
+
+useTurnClock()
 
 const bad = suite('bad input to the etcd API')
 bad.after.each(closeEtcd)

@@ -4,7 +4,7 @@
  *   --seed N              one world; its options are printed first
  *   --seeds A..B          these worlds
  *   --minutes M           fresh worlds until the time is over
- *   --preset NAME         lite, default, apps or hell
+ *   --preset NAME         lite, default, apps, hosts or hell
  *   --nodes N             N founders, and no other machines
  *   --trace               the story of the one seed
  *   --history FILE        what its clients saw, as JSON lines
@@ -16,19 +16,18 @@
  * Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness (of the first finding).
  */
 import { randomInt } from 'node:crypto'
-import { appendFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { bundleProgram } from './bundle.ts'
 import { EXIT_CODES, type FailureKind } from './failure.ts'
 import { writeHistory } from './history.ts'
 import { drawOptions, PRESETS, type Preset } from './options.ts'
 import { jsonReport, repeatLine, textReport } from './report.ts'
+import { recordSeed } from './seeds.ts'
 import { addTally, emptyTally, type Finding, type Tally } from './tally.ts'
 import type { WorkerTask } from './worker.ts'
 
-const SEEDS_FILE = fileURLToPath(new URL('./seeds.txt', import.meta.url))
 const TWICE_EVERY = 64
 const COUNT_MAX = 2 ** 31
 
@@ -169,11 +168,8 @@ function shown(finding: Finding): string {
 }
 
 function record(findings: readonly Finding[]): void {
-  const lines = findings.map(
-    ({ seed, preset, nodes, kind, check }) =>
-      `${seed} ${preset} ${nodes ?? '-'} # ${kind}: ${check}\n`,
-  )
-  if (lines.length > 0) appendFileSync(SEEDS_FILE, lines.join(''))
+  for (const finding of findings)
+    recordSeed({ ...finding, note: `${finding.kind}: ${finding.check}` })
 }
 
 async function main(): Promise<number> {

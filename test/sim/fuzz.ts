@@ -6,6 +6,7 @@
  *   --seed N              this world alone
  *   --from N              the first seed; default a random one
  *   --json                one JSON object at the end and nothing else
+ *   --no-record           a finding is not written to seeds.txt
  *
  * It stops at the first finding. Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness.
  */
@@ -13,6 +14,7 @@ import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { EXIT_CODES } from './failure.ts'
 import { FuzzWorld } from './fuzz-world.ts'
+import { recordSeed } from './seeds.ts'
 
 const SEEDS = 2 ** 32
 
@@ -30,6 +32,7 @@ function main(): number {
       seed: { type: 'string' },
       from: { type: 'string', default: String(randomInt(SEEDS)) },
       json: { type: 'boolean', default: false },
+      'no-record': { type: 'boolean', default: false },
     },
   })
   const from = numberOf('from', values.seed ?? values.from)
@@ -51,6 +54,9 @@ function main(): number {
       found = { kind: failure.kind, check: failure.check, what: failure.message }
       say(`\nFOUND seed ${seed}: ${found.kind} (${found.check})\n${found.what}`)
       say(`  npm run sim:fuzz -- --seed ${seed}\n`)
+      if (values.seed === undefined && !values['no-record']) {
+        recordSeed({ seed, preset: 'fuzz', nodes: null, note: `${found.kind}: ${found.check}` })
+      }
       break
     }
     if (values.seed !== undefined || Date.now() >= endMs) break

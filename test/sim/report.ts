@@ -22,7 +22,11 @@ export interface JsonReport {
   readonly counts: Readonly<Record<string, number>>
 }
 
-export function repeatLine({ seed, preset, nodes }: Finding): string {
+export function repeatLine({
+  seed,
+  preset,
+  nodes,
+}: Pick<Finding, 'seed' | 'preset' | 'nodes'>): string {
   const size = nodes === null ? '' : ` --nodes ${nodes}`
   return `npm run sim -- --seed ${seed} --preset ${preset}${size} --trace`
 }

@@ -1,0 +1,34 @@
+// long
+// timeout: 600 s
+/** Runs all of seeds.txt, and fixed seeds of each preset and of the hostile clients. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { FuzzWorld } from './fuzz-world.ts'
+import { drawOptions, PRESETS } from './options.ts'
+import { repeatLine } from './report.ts'
+import { type FixedSeed, readSeeds } from './seeds.ts'
+import { SimWorld } from './world.ts'
+
+/** Other tests and seeds.txt have many of the lower seeds. */
+const FIRST_SEED = 101
+const WORLDS = { lite: 8, default: 16, apps: 6, hosts: 4, hell: 4, fuzz: 20 }
+
+const fixed = [...PRESETS, 'fuzz' as const].flatMap((preset) =>
+  Array.from({ length: WORLDS[preset] }, (_, at): FixedSeed => {
+    return { seed: FIRST_SEED + at, preset, nodes: null, note: 'no finding' }
+  }),
+)
+
+for (const { seed, preset, nodes, note } of [...readSeeds(), ...fixed]) {
+  test(`seed ${seed} of ${preset}: ${note}`, async () => {
+    if (preset === 'fuzz') {
+      const { failure } = new FuzzWorld(seed).run()
+      assert.is(failure, null, `${failure?.message}\nnpm run sim:fuzz -- --seed ${seed}`)
+    } else {
+      const { failure } = await new SimWorld(drawOptions(seed, preset, nodes)).run()
+      assert.is(failure, null, `${failure?.what}\n${repeatLine({ seed, preset, nodes })}`)
+    }
+  })
+}
+
+test.run()

@@ -11,6 +11,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['slow disk'],
+    seed: 1,
   },
   {
     name: 'objects: files are deleted by a catalog that is older than their list',
@@ -19,6 +20,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '    for (const name of names) {',
     breaks,
     objectTroubles: ['lagging replica'],
+    seed: 1,
   },
   {
     name: 'objects: a late PUT commits an abandoned blob',
@@ -27,6 +29,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['late writes'],
+    seed: 1,
   },
   {
     name: 'objects: garbage is freed while it is read',
@@ -35,6 +38,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     breaks,
     objectTroubles: ['slow disk'],
+    seed: 1,
   },
   {
     name: 'objects: the leader does not wait for a reader that is out of reach',
@@ -43,6 +47,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'host.view().members.filter((one) => one.isReachable)',
     breaks,
     objectTroubles: ['partition', 'freeze'],
+    seed: 2,
   },
   {
     name: 'objects: a copy is given up before the targets have read theirs',
@@ -51,6 +56,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     breaks,
     objectTroubles: ['flipped bits beside a stopped member'],
+    seed: 1,
   },
   {
     name: 'objects: the holders are set without a comparison',
@@ -59,6 +65,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'chunk === null',
     breaks,
     objectTroubles: ['new member with late writes'],
+    seed: 2,
   },
   {
     name: 'objects: a removal relies on a member that is leaving',
@@ -67,6 +74,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '[member]',
     breaks,
     objectTroubles: ['two removals'],
+    seed: 1,
   },
   {
     name: 'objects: the mark of a removal is set without the check',
@@ -75,6 +83,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['two removals'],
+    seed: 1,
   },
   {
     name: 'objects: a blob is committed whose holders have all left',
@@ -83,6 +92,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     breaks,
     objectTroubles: ['two removals during an upload'],
+    seed: 1,
   },
   {
     name: 'objects: a restore does not hold collection',
@@ -91,6 +101,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['restore'],
+    seed: 1,
   },
   {
     name: 'objects: a read does not check the CRC',
@@ -99,6 +110,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['flipped bits'],
+    seed: 1,
   },
   {
     name: 'objects: scrubbing reads nothing',
@@ -107,6 +119,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['flipped bits'],
+    seed: 1,
   },
   {
     name: 'objects: one copy is enough for a PUT',
@@ -115,6 +128,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '1',
     breaks,
     objectTroubles: ['full disk', 'slow disk'],
+    seed: 1,
   },
   {
     name: 'objects: a copy does not count its references',
@@ -123,6 +137,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['slow disk'],
+    seed: 1,
   },
   {
     name: 'objects: a read does not catch up',
@@ -131,5 +146,6 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '    return this.#readApplied(',
     breaks,
     objectTroubles: ['partition', 'lagging replica'],
+    seed: 1,
   },
 ]

@@ -12,4 +12,22 @@ test('SQL is split at semicolons outside quotes, comments and triggers', () => {
   assert.equal([...statementsOf(`;-- it's\n${statements.join(';;\r\n')} /* open`)], statements)
 })
 
+test('a CR ends a comment between statements', () => {
+  const text = "-- it's first\rSELECT 1; -- second\rSELECT 2 -- last\r"
+  assert.equal([...statementsOf(text)], ['SELECT 1', 'SELECT 2'])
+})
+
+test('a comment inside a statement reaches SQLite with the LF that ends it', () => {
+  const text = 'DELETE FROM t -- one row\rWHERE a = 1 -- only\r\nAND b = 2;\r'
+  assert.equal(
+    [...statementsOf(text)],
+    ['DELETE FROM t -- one row\nWHERE a = 1 -- only\r\nAND b = 2'],
+  )
+})
+
+test('a CR in a quoted text or name keeps its bytes', () => {
+  const statement = `SELECT 'a\rb''-- c\r;\r\n', "--\r", [--\r], \`--\r\``
+  assert.equal([...statementsOf(`-- it's\r${statement};\r`)], [statement])
+})
+
 test.run()

@@ -54,9 +54,10 @@ test('each mark stands in one place, as `part: event`', () => {
 })
 
 if (IS_WHOLE) {
-  test('the runs reach every mark', () => {
+  // Some of the catalog's marks need more data than a run has. cli.ts reports those too.
+  test('the runs reach every mark outside the catalog', () => {
     assert.equal(
-      objectMarks().filter((name) => !reached.has(name)),
+      objectMarks().filter((name) => !reached.has(name) && !name.startsWith('catalog: ')),
       [],
     )
   })

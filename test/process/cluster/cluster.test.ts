@@ -29,6 +29,11 @@ cluster.before(async () => {
   await putUntilAcknowledged(await (await leaderOf(nodes)).url(), 'kept', 'from the start')
 })
 
+cluster.before.each(async () => {
+  for (const node of nodes) if (node.running.exit !== null) node.restart()
+  await agreed(nodes)
+})
+
 cluster('three processes found one cluster', async () => {
   const all = await agreed(nodes)
   assert.match(all[0]?.clusterId ?? '', /^[0-9a-f]{32}$/)

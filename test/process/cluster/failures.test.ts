@@ -36,7 +36,7 @@ let sound: NodeProcess | null = null
 
 /** A node that tests may disturb in every way that it must live through. */
 async function soundNode(): Promise<NodeProcess> {
-  sound ??= single(temporaryDirectory())
+  if (sound === null || sound.running.exit !== null) sound = single(temporaryDirectory())
   await sound.ready()
   return sound
 }

@@ -45,6 +45,7 @@ const OBJECT_ROUNDS = [
 ] as const
 /** No request is retried, so the load must not cause an election. */
 const CALM = ['--heartbeat', '200ms', '--election', `${2 * patience()}s`]
+const NODES = rounds('nodes in each cluster', { short: 2, long: 3 })
 const SERVED = /served at (http:\S+)\/fn\//
 
 interface Cluster {
@@ -70,7 +71,7 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
   })
   const functions = ['--functions', '127.0.0.1:0', '--functions-unconfined']
   const args = ['--no-lan', ...CALM, ...functions, '--s3', '127.0.0.1:0', ...(isTls ? tls : [])]
-  const nodes = startCluster(3, { runtime, args })
+  const nodes = startCluster(NODES, { runtime, args: ['--expect', `${NODES}`, ...args] })
   const urls = await Promise.all(nodes.map((node) => node.url()))
   for (const node of nodes) await functionsUrl(node)
   const env = nodes[0]?.options.env ?? {}

@@ -171,10 +171,9 @@ access('only a bucket with a public listing tells anybody that a key is absent',
   const answers = ['/listed/absent', '/listed/key', '/bucket/absent'].map((path) =>
     send(null, `GET ${path}`),
   )
-  assert.equal(
-    (await Promise.all(answers)).map(({ code }) => code),
-    ['NoSuchKey', 'AccessDenied', 'AccessDenied'],
-  )
+  const codes = (await Promise.all(answers)).map(({ code }) => code)
+  for (const path of ['/listed/key', '/listed']) await send(cluster.credentials, `DELETE ${path}`)
+  assert.equal(codes, ['NoSuchKey', 'AccessDenied', 'AccessDenied'])
 })
 
 access('a presigned URL allows one request until it expires', async () => {

@@ -36,23 +36,26 @@ const DENIED = 'ERR_ACCESS_DENIED'
 
 const confined = suite('confinement of functions')
 let host: FunctionNode
-let folder: string
+const folder = temporaryDirectory()
 
-async function start(runtime: RuntimeName): Promise<void> {
-  host = await new FunctionNode({ runtime }).ready()
-  await host.deploy('evaluate', EVALUATE)
-  folder = temporaryDirectory()
+async function start(runtime: RuntimeName): Promise<FunctionNode> {
+  const env = { RAFT_P2P_NO_LAN: '1', RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  const started = await new FunctionNode({ runtime, env }).ready()
+  await started.deploy('evaluate', EVALUATE)
+  return started
 }
 
 /** Runs the body of an async function inside the deployed function. `file` is a path that must not come to exist. */
-async function evaluate(code: string): Promise<string> {
+async function evaluate(code: string, { url }: FunctionNode = host): Promise<string> {
   const body = `const file = ${JSON.stringify(join(folder, 'file'))}; ${code}`
-  const answer = await (await fetch(`${host.url}/fn/evaluate/`, { method: 'POST', body })).text()
+  const answer = await (await fetch(`${url}/fn/evaluate/`, { method: 'POST', body })).text()
   assert.equal(readdirSync(folder), [], code)
   return answer
 }
 
-confined.before(() => start('node'))
+confined.before(async () => {
+  host = await start('node')
+})
 confined.after(async () => {
   await host.stop()
   await cleanUp()
@@ -146,10 +149,16 @@ if (isBuiltin('node:sqlite')) {
 }
 
 confined('on Deno there is no localStorage, and SQLite opens no file', async () => {
-  await host.stop()
-  await start('deno')
-  assert.is(await evaluate("return 'localStorage' in globalThis"), 'false')
-  assert.is(await evaluate("new (require('node:sqlite').DatabaseSync)(file)"), 'ERR_SQLITE_ERROR')
+  const deno = await start('deno')
+  try {
+    assert.is(await evaluate("return 'localStorage' in globalThis", deno), 'false')
+    assert.is(
+      await evaluate("new (require('node:sqlite').DatabaseSync)(file)", deno),
+      'ERR_SQLITE_ERROR',
+    )
+  } finally {
+    await deno.stop()
+  }
 })
 
 confined.run()

@@ -119,6 +119,7 @@ const APP = `function fail(env) {
 }
 const cases = {
   ${Object.entries(CASES).map(([name, [code]]) => `'${name}': async (env, K) => { ${code} }`)},
+  version: (env) => env.MATH.version(),
   send: (env) => env.MAIL.send({ to: new Set(['n2']) }, { contentType: 'v8' }),
   abandon: (env, K) => new Promise((resolve) => env.lock(K, () => new Promise(() => resolve(1)))),
 }
@@ -132,10 +133,11 @@ export default {
   changed: ({ key, value }, env) => env.kv.put('apps/app/change', key + value),
 }`
 
-function otherApp(factor: number): string {
+function otherApp(version: number): string {
   const code = `import { WorkerEntrypoint } from 'cloudflare:workers'
   export class Arithmetic extends WorkerEntrypoint {
-    twice(number, then) { return then(${factor} * number) }
+    twice(number, then) { return then(2 * number) }
+      version() { return ${version} }
   }
   export default {
     fetch: async (request) => Response.json([request.url, await request.text()]),
@@ -165,7 +167,7 @@ test.before(async () => {
   url = await app.node.url()
   await app.attempt(['functions', 'secret', 'app', 'RAW', '--bytes'], RAW)
   await app.attempt(['functions', 'secret', 'app', 'PASSWORD'], 'hunter"22')
-  await app.raft('deploy', otherApp(2))
+  await app.raft('deploy', otherApp(1))
   const project = projectOf('app', APP, {
     vars: { TEXT, LIST: [1, null], PORT: new URL(url).port },
     ai: { binding: 'AI' },
@@ -204,7 +206,7 @@ test('a queue leads to its one consumer in another function', async () => {
   await app.ask('send', 'app')
   await has('apps/other/mail', 'n2')
   assert.match(
-    (await app.attempt(['deploy', 'second', otherApp(2)])).stderr,
+    (await app.attempt(['deploy', 'second', otherApp(1)])).stderr,
     /other already consumes mail/,
   )
 })
@@ -266,8 +268,9 @@ test("the node's loopback ports serve only a caller with their secret", async ()
 })
 
 test('RPC follows a deploy of the called function', async () => {
-  await app.raft('deploy', otherApp(3))
-  assert.is(await app.until('service-rpc', (sum) => sum > 42, 'app'), 62)
+  assert.is(await app.ask('version', 'app'), 1)
+  await app.raft('deploy', otherApp(2))
+  assert.is(await app.until('version', (version) => version > 1, 'app'), 2)
 })
 
 test('a version that cannot start is refused, and the running one stays', async () => {
@@ -287,11 +290,16 @@ test('a version that cannot start is refused, and the running one stays', async 
 })
 
 test("the operator's grants open further keys, and removing the user closes all", async () => {
-  await app.raft('user', 'grant', 'fn_app', '--read', 'apps/other/')
-  assert.is(await app.ask('other-keys', 'app'), null)
-  await app.raft('user', 'remove', 'fn_app')
-  for (const name of ['other-keys', 'increment'])
-    assert.match(await app.ask(name, 'app'), /^RaftError/)
+  const code = `export default {
+    fetch: async ({ url }, { kv }) => Response.json(await kv.get(url.split('?')[1]).catch(String)),
+  }`
+  await app.raft('deploy', projectOf('reader', code))
+  const read = (name: string) => app.ask(`?apps/${name}/key`, 'reader')
+  assert.match(await read('other'), /^RaftError/)
+  await app.raft('user', 'grant', 'fn_reader', '--read', 'apps/other/')
+  for (const name of ['other', 'reader']) assert.is(await read(name), null)
+  await app.raft('user', 'remove', 'fn_reader')
+  for (const name of ['other', 'reader']) assert.match(await read(name), /^RaftError/)
 })
 
 test.run()

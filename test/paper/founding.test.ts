@@ -2,6 +2,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { World, WorldError } from '../support/founding/founding-world.ts'
+import { rounds } from '../support/short-run.ts'
+
+const KILL_SEEDS = rounds('seeds for each kill', { short: 1, long: 2 })
+const WORLDS = rounds('worlds with faults', { short: 10, long: 40 })
 
 const founding = suite('rule 16: one cluster a topic')
 
@@ -9,7 +13,7 @@ founding(
   '16: at most one clusterId per topic for up to 2N-1 candidates: N = 2 and 3 in cruel worlds that turn kind',
   () => {
     let crashes = 0
-    for (let seed = 1; seed <= 40; seed++) {
+    for (let seed = 1; seed <= WORLDS; seed++) {
       const expect = 2 + (seed % 2)
       const severity = 0.2 + (seed % 5) / 5
       const world = new World({ seed, expect, candidates: 2 * expect - 1, severity })
@@ -22,7 +26,7 @@ founding(
       assert.is(world.founded.size, 1, `seed ${seed}`)
       crashes += world.crashes
     }
-    assert.ok(crashes > 40, `${crashes} crashes`)
+    assert.ok(crashes > WORLDS, `${crashes} crashes`)
   },
 )
 
@@ -51,7 +55,7 @@ function foundWithKill(seed: number, victim: number, atMs: number): number {
 
 founding('16: kill at every step resumes', () => {
   let longest = 0
-  for (let seed = 1; seed <= 2; seed++) {
+  for (let seed = 1; seed <= KILL_SEEDS; seed++) {
     for (let victim = 0; victim < 3; victim++) {
       // From before the first link until all are bound.
       for (let atMs = 50; atMs <= 5_000; atMs += 50) {

@@ -20,6 +20,9 @@ import {
   termsOf,
   textOf,
 } from '../support/raft/raft-cluster.ts'
+import { rounds } from '../support/short-run.ts'
+
+const WORLDS = rounds('worlds for each property', { short: 20, long: 100 })
 
 function textOfEntry({ term, index, kind, payload }: Entry): string {
   return `${term}/${index}/${kind}/${kind === 'command' ? textOf(payload) : ''}`
@@ -55,10 +58,10 @@ function step(cluster: Cluster, nextText: () => string): void {
   if (flights.length > 60) flights.splice(0, 20)
 }
 
-/** Runs worlds of three and of five nodes; returns how much the property has seen. */
+/** Runs worlds of three and of five nodes; returns how much the property has seen per 100 worlds. */
 function holds(property: Property): number {
   let seen = 0
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= WORLDS; seed++) {
     // Small batches show what large ones hide (figure 8).
     const small = seed % 2 === 0 ? { appendBytesMax: 1, saveBytesMax: 1 } : {}
     const options = { electionTicks: 4, ...small }
@@ -71,7 +74,7 @@ function holds(property: Property): number {
     }
     seen += watched.seen()
   }
-  return seen
+  return (100 * seen) / WORLDS
 }
 
 const figure3 = suite('figure 3')

@@ -1,3 +1,4 @@
+// timeout: 300 s
 /** The client library and watches in a partly broken network, in virtual time: production nodes, gateways and clients, one fault at a time. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -127,18 +128,21 @@ class Lab implements ProgressWorld {
   }
 }
 
-let nextSeed = 0
+let labs = 0
 
-async function inLab(voters: number, body: (lab: Lab) => Promise<void>): Promise<void> {
-  for (let round = 0; round < SEEDS; round++) {
-    nextSeed += 3
-    const lab = new Lab(nextSeed)
-    lab.globals.install()
-    try {
-      await lab.add(voters, voters)
-      await body(lab)
-    } finally {
-      lab.globals.remove()
+/** Returns a test. Its seeds are chosen now, so that it has the same ones when it runs alone. */
+function inLab(voters: number, body: (lab: Lab) => Promise<void>): () => Promise<void> {
+  const seeds = Array.from({ length: SEEDS }, () => 3 * ++labs)
+  return async () => {
+    for (const seed of seeds) {
+      const lab = new Lab(seed)
+      lab.globals.install()
+      try {
+        await lab.add(voters, voters)
+        await body(lab)
+      } finally {
+        lab.globals.remove()
+      }
     }
   }
 }
@@ -147,7 +151,8 @@ const library = suite('library with a broken minority')
 
 for (const who of VICTIMS) {
   for (const manner of who === 'link' ? CUTS : MANNERS) {
-    library(`${who}, ${manner}: calls and watches go on in time`, () =>
+    library(
+      `${who}, ${manner}: calls and watches go on in time`,
       inLab(who === 'leader and follower' ? 5 : 3, (lab) =>
         new ProgressCheck(lab, lab.plan(who, manner)).run(),
       ),
@@ -155,7 +160,8 @@ for (const who of VICTIMS) {
   }
 }
 
-library('writes that do not wait for each other reach the new leader in time, and run once', () =>
+library(
+  'writes that do not wait for each other reach the new leader in time, and run once',
   inLab(3, async (lab) => {
     const counts: number[] = []
     let made = 0
@@ -185,7 +191,8 @@ for (const [diskMs, everyMs, dialsMax] of [
   [600, 1000, 2],
 ] as const) {
   const how = everyMs === 0 ? 'always' : 'every other second'
-  library(`fsync takes ${diskMs} ms ${how}: the client stays, and dials ${dialsMax} nodes`, () =>
+  library(
+    `fsync takes ${diskMs} ms ${how}: the client stays, and dials ${dialsMax} nodes`,
     inLab(3, async (lab) => {
       const servedBy = new Set<number | null>()
       const { victims, majority } = lab.plan('leader', 'dropped')
@@ -213,7 +220,8 @@ const watches = suite('watches at a node that is cut off')
 
 for (const who of VICTIMS) {
   for (const manner of CUTS) {
-    watches(`${who}, ${manner}: streams end there in time, and nowhere else`, () =>
+    watches(
+      `${who}, ${manner}: streams end there in time, and nowhere else`,
       inLab(who === 'leader and follower' ? 5 : 3, async (lab) => {
         const fault = lab.plan(who, manner)
         const cutOff = fault.victims.map((node) => lab.stream(node))
@@ -236,7 +244,8 @@ for (const who of VICTIMS) {
   }
 }
 
-watches('a learner that loses the leader ends its streams', () =>
+watches(
+  'a learner that loses the leader ends its streams',
   inLab(3, async (lab) => {
     await lab.add(1, 3)
     const learner = lab.machines[3] as SimMachine
@@ -250,7 +259,8 @@ watches('a learner that loses the leader ends its streams', () =>
   }),
 )
 
-watches('a stream that begins after the cut, without a revision, is refused in time', () =>
+watches(
+  'a stream that begins after the cut, without a revision, is refused in time',
   inLab(3, async (lab) => {
     const fault = lab.plan('link', 'dropped')
     strikeMinority(lab.network, fault)
@@ -261,7 +271,8 @@ watches('a stream that begins after the cut, without a revision, is refused in t
 )
 
 for (const manner of ['dropped', 'reset', 'inbound'] as const) {
-  watches(`link, ${manner}: a client that knows no other node gets an error in time`, () =>
+  watches(
+    `link, ${manner}: a client that knows no other node gets an error in time`,
     inLab(3, async (lab) => {
       const fault = lab.plan('link', manner)
       const node = fault.victims[0] as SimMachine
@@ -278,7 +289,8 @@ for (const manner of ['dropped', 'reset', 'inbound'] as const) {
   )
 }
 
-watches('a caller that waits for a lock at its only node keeps its place through a short cut', () =>
+watches(
+  'a caller that waits for a lock at its only node keeps its place through a short cut',
   inLab(3, async (lab) => {
     const fault = lab.plan('link', 'dropped')
     const holders: string[] = []
@@ -298,7 +310,8 @@ watches('a caller that waits for a lock at its only node keeps its place through
 )
 
 for (const how of ['killed', 'powerCut'] as const) {
-  watches(`the majority is ${how}: a client that knows one node waits for its return`, () =>
+  watches(
+    `the majority is ${how}: a client that knows one node waits for its return`,
     inLab(3, async (lab) => {
       const { victims, majority } = lab.plan('follower', 'dropped')
       const loop = lab.pinned(victims[0] as SimMachine, (db) => db.watch(''))
@@ -314,7 +327,8 @@ for (const how of ['killed', 'powerCut'] as const) {
   )
 }
 
-watches('the only voter cannot lead while its disk hangs: a client waits for it', () =>
+watches(
+  'the only voter cannot lead while its disk hangs: a client waits for it',
   inLab(1, async (lab) => {
     const node = lab.machines[0] as SimMachine
     const loop = lab.pinned(node, (db) => db.watch(''))

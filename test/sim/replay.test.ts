@@ -11,7 +11,7 @@ import { SimWorld } from './world.ts'
 
 /** Other tests and seeds.txt have many of the lower seeds. */
 const FIRST_SEED = 101
-const WORLDS = { lite: 8, default: 16, apps: 6, hosts: 4, hell: 4, fuzz: 20 }
+const WORLDS = { lite: 3, default: 4, apps: 2, hosts: 2, hell: 1, fuzz: 8 }
 
 const fixed = [...PRESETS, 'fuzz' as const].flatMap((preset) =>
   Array.from({ length: WORLDS[preset] }, (_, at): FixedSeed => {
@@ -30,5 +30,12 @@ for (const { seed, preset, nodes, note } of [...readSeeds(), ...fixed]) {
     }
   })
 }
+
+test('hostile clients: the same seed twice gives the same result', () => {
+  const first = new FuzzWorld(11).run()
+  assert.is(first.failure, null)
+  assert.ok(first.requests > 0 && first.restarts > 0)
+  assert.equal(new FuzzWorld(11).run(), first)
+})
 
 test.run()

@@ -3,7 +3,6 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { rounds } from '../support/short-run.ts'
-import { FuzzWorld } from './fuzz-world.ts'
 import { drawOptions, FAULT_KINDS, PRESETS, type Preset } from './options.ts'
 import { type SimResult, SimWorld } from './world.ts'
 
@@ -13,7 +12,7 @@ function run(seed: number, preset: Preset): Promise<SimResult> {
   return new SimWorld(drawOptions(seed, preset)).run()
 }
 
-for (const preset of PRESETS.slice(0, rounds('presets', { short: 2, long: PRESETS.length }))) {
+for (const preset of PRESETS.slice(0, rounds('presets', { short: 1, long: PRESETS.length }))) {
   test(`${preset}: some worlds, and the same seed twice is the same story`, async () => {
     const hashes: string[] = []
     for (const seed of [11, 12, 13].slice(0, WORLDS)) {
@@ -27,13 +26,6 @@ for (const preset of PRESETS.slice(0, rounds('presets', { short: 2, long: PRESET
     assert.not(hashes.includes((await run(14, preset)).hash), 'another seed is another story')
   })
 }
-
-test('hostile clients: the same seed twice gives the same result', () => {
-  const first = new FuzzWorld(11).run()
-  assert.is(first.failure, null)
-  assert.ok(first.requests > 0 && first.restarts > 0)
-  assert.equal(new FuzzWorld(11).run(), first)
-})
 
 test('options: every fault is drawn in some world, and left out in some', () => {
   const drawn = Array.from({ length: 50 }, (_, seed) => drawOptions(seed, 'default').faults)

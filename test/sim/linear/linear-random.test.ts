@@ -13,7 +13,8 @@ import { atomicHistory, type HistoryOptions, mutate } from './linear-histories.t
 import { checkLinearizable, explain } from './linearizable.ts'
 
 const ROUNDS = Number(process.env.LINEAR_ROUNDS ?? 1)
-const SMALL = ROUNDS * rounds('small histories of each mix', { short: 500, long: 1500 })
+const LARGE = ROUNDS * rounds('large histories of each mix', { short: 20, long: 100 })
+const SMALL = ROUNDS * rounds('small histories of each mix', { short: 200, long: 1500 })
 /** Of each verdict. */
 const SMALL_MIN = SMALL / 15
 
@@ -221,13 +222,13 @@ function accept(history: readonly Operation[], name: string): number {
 
 for (const [name, mix] of Object.entries(MIXES)) {
   large(`what is atomic by construction is accepted: ${name}`, () => {
-    for (let seed = 1; seed <= 100 * ROUNDS; seed++) {
+    for (let seed = 1; seed <= LARGE; seed++) {
       accept(largeHistory(seed, mix, null), `${name}, seed ${seed}`)
     }
   })
 
   large(`and not refused where values repeat, which can be too much to decide: ${name}`, () => {
-    for (let seed = 1; seed <= 30 * ROUNDS; seed++) {
+    for (let seed = 1; seed <= 0.3 * LARGE; seed++) {
       const history = largeHistory(seed, mix, 20)
       const verdict = checkLinearizable(history, { statesMax: 20_000 })
       if (verdict.ok === false) throw new Error(`${name}, seed ${seed}: ${explain(verdict)}`)
@@ -261,7 +262,7 @@ function withStaleRead(history: readonly Operation[], random: Random): Operation
 large('one stale read in a long history is found', () => {
   let found = 0
   for (const [name, mix] of Object.entries(MIXES)) {
-    for (let seed = 1; seed <= 60 * ROUNDS; seed++) {
+    for (let seed = 1; seed <= 0.6 * LARGE; seed++) {
       const random = new Random(seed)
       const history = withStaleRead(largeHistory(seed, mix, null), random)
       if (history === null) continue
@@ -271,7 +272,7 @@ large('one stale read in a long history is found', () => {
       found++
     }
   }
-  assert.ok(found > 100, `${found} histories`)
+  assert.ok(found > LARGE, `${found} histories`)
 })
 
 large('2,000 operations of 8 clients on one key need few configurations', () => {

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { lineOf, messageIn } from '../../../../functions/workerd/bindings/call-messages.ts'
+import { times } from '../../../fuzz/runs.ts'
 
 test('a message of env.kv comes back as it was, and is one line', () => {
   const special = fc.constantFrom(undefined, Number.POSITIVE_INFINITY, 'bytes', '\n', null)
@@ -20,7 +21,7 @@ test('a message of env.kv comes back as it was, and is one line', () => {
       assert.equal(messageIn(line), { type: 'result', value })
     },
   )
-  fc.assert(roundTrip, { seed: 1 })
+  fc.assert(roundTrip, { numRuns: times(100) })
 })
 
 test.run()

@@ -14,8 +14,11 @@ import {
   Wire,
 } from '../../../support/gateway-lab.ts'
 import { seededBytes } from '../../../support/seeded-bytes.ts'
+import { rounds } from '../../../support/short-run.ts'
 import { useTurnClock } from '../../../support/turn-clock.ts'
 import { eventually } from '../../../support/wait.ts'
+
+const ROUNDS = rounds('random frames', { short: 40, long: 100 })
 
 useTurnClock()
 
@@ -64,7 +67,7 @@ hostile('garbage instead of HTTP', async () => {
     await wire.shows(/^HTTP\/1.1 4\d\d /)
     wire.socket.destroy()
   }
-  for (let round = 0; round < 50; round++) {
+  for (let round = 0; round < ROUNDS / 2; round++) {
     const wire = new Wire(lab.port)
     wire.socket.write(seededBytes(200))
     wire.send('\r\n\r\n')
@@ -78,7 +81,7 @@ hostile('random and mutated frames', async () => {
   const lab = await openLab()
   const query = encodeKvQuery({ type: 'get', key: bytes('a') })
   const good = [0, 0, 0, 10 + query.length, 2, 0, 0, 0, 1, 0, 0, 0, 0, 0, ...query]
-  for (let round = 0; round < 100; round++) {
+  for (let round = 0; round < ROUNDS; round++) {
     const client = await new TestClient(lab).open()
     const frame = round % 2 === 0 ? new Uint8Array(seededBytes(round)) : new Uint8Array(good)
     if (round % 2 === 1) frame[round % frame.length] = seededBytes(1)[0] as number

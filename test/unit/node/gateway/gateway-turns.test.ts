@@ -117,7 +117,8 @@ turns('a list is of one revision, and a get does not wait for it', async () => {
   const { service } = lab
   const lists = await withoutStall(lab, async () => {
     const answers = together(lab, () => http(lab, `/v1/kv?limit=${KEYS}`, { headers }))
-    await eventually('the first list', () => service.reads > 0)
+    // A timer would let any number of turns pass.
+    while (service.reads === 0) await new Promise(setImmediate)
     fill(lab, bytes('new'))
     assert.is((await http(lab, '/v1/kv/k00000', { headers })).text, 'new')
     assert.ok(service.reads <= CALLERS, 'all lists were read before the get')

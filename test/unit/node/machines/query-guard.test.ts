@@ -19,11 +19,20 @@ guard.after.each(() => {
   for (const program of programs.splice(0)) program.close()
 })
 
+// The guard spends a share of the time on checks. On this clock only snapshots take long.
+let nowMs = 0
+performance.now = () => nowMs++
+
 function start(padding: number, quirk = '') {
   const logged: string[] = []
   const log = logInto((_, event, fields) => logged.push(`${event} ${fields?.what}`), 'warn')
   const command = `exec '${process.execPath}' '${FILE}' ${padding} ${quirk}`
   const program = new Program({ command, timeoutMs: 30_000, log })
+  const compact = program.compact.bind(program)
+  program.compact = (journal) => {
+    nowMs += 10
+    compact(journal)
+  }
   programs.push(program)
   const machine = new ProgramMachine(program)
   return {

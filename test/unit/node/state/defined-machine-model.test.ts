@@ -8,8 +8,9 @@ import { Dice } from '../../../../node/testing/dice.ts'
 import { SimulatedCluster } from '../../../../node/testing/testing.ts'
 import { encodeCall } from '../../../../protocol/calls.ts'
 import { PlainCopy, RANDOM_COMMANDS, resultText } from '../../../support/random-commands.ts'
+import { rounds } from '../../../support/short-run.ts'
 
-const SEEDS = Number(process.env.MACHINE_SEEDS ?? 30)
+const SEEDS = Number(process.env.MACHINE_SEEDS ?? rounds('seeds', { short: 6, long: 30 }))
 const COMMANDS = 100
 const ARGUMENT = { list: [1, { a: 2 }], b: {} }
 const ALL = encodeCall('all', [])

@@ -30,6 +30,7 @@ import {
 } from '../../../support/etcd-requests.ts'
 import { encodedOperations } from '../../../support/kv-codecs.ts'
 import { KvModel, wordOf } from '../../../support/kv-model.ts'
+import { rounds } from '../../../support/short-run.ts'
 
 const ALL = span('\0', '\0')
 const KEYS = ['a', 'a/1', 'a/2', 'b', 'lock/a/1', 'lock/a/2', 'lock/a/3', 'z']
@@ -115,7 +116,8 @@ test('answers as the model does, among native operations, expiry, snapshots and 
     { seed: 1, numRuns: 200 },
   )
   let forgetful = 0
-  for (let seed = 1; seed <= Number(process.env.MACHINE_SEEDS ?? 8); seed++) {
+  const seeds = Number(process.env.MACHINE_SEEDS ?? rounds('seeds', { short: 2, long: 8 }))
+  for (let seed = 1; seed <= seeds; seed++) {
     const dice = new Dice(seed)
     const model = Object.assign(new KvModel(), { level: 2 })
     const revision = (): number => model.revision

@@ -17,8 +17,11 @@ import {
   encodeKvOperation,
   encodeKvQuery,
 } from '../../../../protocol/protocol.ts'
+import { times } from '../../../fuzz/runs.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
+import { rounds } from '../../../support/short-run.ts'
 
+const FAILOVERS = rounds('clusters with failovers', { short: 2, long: 12 })
 const TTL_MS = 1000
 const NOTHING = new Uint8Array(0)
 
@@ -157,7 +160,7 @@ table('any life: against a plain map, with clones and restores', () => {
         assert.equal([keys.lanes, [...keys.pieces()]], [lanes, shown])
       }
     }),
-    { numRuns: 300 },
+    { numRuns: times(300) },
   )
 })
 
@@ -244,7 +247,7 @@ function command(key: number, name: string, value: string, accepted = 0): Uint8A
 const cluster = suite('idempotency keys through failures')
 
 cluster('the retry after a failover gets the answer of the first time, from any node', () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= FAILOVERS; seed++) {
     const three = new SimulatedCluster({ machine: () => new KvMachine(), seed })
     three.untilReady()
     let answered = 0

@@ -26,6 +26,7 @@ import {
   type Outcome,
 } from '../../../../protocol/protocol.ts'
 import { SESSION_IDLE_MS } from '../../../../protocol/session.ts'
+import { times } from '../../../fuzz/runs.ts'
 import {
   openSession,
   outcomeOf,
@@ -142,7 +143,7 @@ expiry('lives at least the TTL after its last use, at most twice that and a mome
       // One entry causes at most one more, a TTL later; the first after a long silence comes at once.
       assert.ok(entries <= 2 * (realMs / TTL_MS) + 2, `${entries} entries in ${realMs} ms`)
     }),
-    { numRuns: 300 },
+    { numRuns: times(300) },
   )
 })
 

@@ -8,6 +8,7 @@ import type { Encoded } from '../../../../node/state/kv/packed-item.ts'
 import { PackedItems } from '../../../../node/state/kv/packed-items.ts'
 import { ByteWriter, compareBytes } from '../../../../protocol/bytes.ts'
 import { writeItem } from '../../../../protocol/protocol.ts'
+import { times } from '../../../fuzz/runs.ts'
 
 interface Step {
   readonly key: number
@@ -140,7 +141,7 @@ packed('any changes, on the origin and on its clones', () => {
         assert.equal([items.hash, items.contentBytes], [hash, contentBytes])
       }
     }),
-    { numRuns: 250 },
+    { numRuns: times(250) },
   )
 })
 

@@ -16,7 +16,9 @@ import {
 } from '../../../../protocol/protocol.ts'
 import { bytesOf, textOf } from '../../../support/raft/raft-cluster.ts'
 import { OTHER_KEY, SESSION_KEY } from '../../../support/session-key.ts'
+import { rounds } from '../../../support/short-run.ts'
 
+const FULL_TABLES = rounds('full tables of sessions', { short: 1, long: 5 })
 const NOTHING = new Uint8Array(0)
 
 /** Sessions with a machine that only counts: the reply to every run is its number. */
@@ -178,7 +180,7 @@ sessions('1,000 connections of one address push out no other client', () => {
 
 sessions('whatever callers open, those that have more give way to those that have fewer', () => {
   const random = new Random(5)
-  for (let round = 0; round < 5; round++) {
+  for (let round = 0; round < FULL_TABLES; round++) {
     const lab = new Lab()
     const opened = Array.from({ length: SESSIONS_MAX }, () => {
       const address = 1 + Math.floor(random.below(900) ** 2 / 20_000)

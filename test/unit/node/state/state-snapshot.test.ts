@@ -19,6 +19,7 @@ import {
   encodeKvOperation,
   encodeKvQuery,
 } from '../../../../protocol/protocol.ts'
+import { times } from '../../../fuzz/runs.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
 
 const OPTIONS = { hashEveryEntries: 4, hashesKept: 3, sessionTtlMs: 5000, keyTtlMs: 2000 }
@@ -120,7 +121,7 @@ snapshots('what is captured stays as it was, however much is applied while it is
       }
       assert.equal(shown(restored(pieces)), before)
     }),
-    { numRuns: 150 },
+    { numRuns: times(150) },
   )
 })
 
@@ -137,7 +138,7 @@ snapshots('and who was restored answers every later entry as who never stopped',
       assert.equal(shown(other), shown(state))
       assert.equal([other.logTimeMs, other.dueMs], [state.logTimeMs, state.dueMs])
     }),
-    { numRuns: 100 },
+    { numRuns: times(100) },
   )
 })
 

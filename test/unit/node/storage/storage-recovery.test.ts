@@ -19,6 +19,7 @@ import {
   storageSeed,
 } from '../../../../node/storage/wal/segment.ts'
 import { createWal, openWal } from '../../../../node/storage/wal/wal.ts'
+import { times } from '../../../fuzz/runs.ts'
 import {
   close,
   contents,
@@ -129,7 +130,7 @@ torn('is cut whichever of its bytes did not reach the disk', async () => {
       fs.writeFileSync(file, bytes)
       assert.equal(await openedContents(directory), AFTER_TWO)
     }),
-    { numRuns: 60 },
+    { numRuns: times(60) },
   )
 })
 
@@ -363,7 +364,7 @@ hostile('any bytes are decoded or refused, and nothing else', () => {
       assert.is(decodeRecord(bytes, 0, seed).ok, false)
       assert.is(findLaterRecord(bytes, 0, seed, 0), null)
     }),
-    { numRuns: 500 },
+    { numRuns: times(500) },
   )
 })
 
@@ -411,7 +412,7 @@ hostile(
           assert.ok(['corrupt-log', 'storage-lost'].includes(failure.code), failure.code)
         }
       }),
-      { numRuns: 250 },
+      { numRuns: times(250) },
     )
   },
 )

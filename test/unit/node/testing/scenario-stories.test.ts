@@ -9,8 +9,11 @@ import { PLAIN } from '../../../../node/testing/scenario/scenario.ts'
 import { ELECTION_MS, type Stage } from '../../../../node/testing/scenario/stage.ts'
 import type { StageNode } from '../../../../node/testing/scenario/stage-node.ts'
 import { STORIES, type StoryName } from '../../../../node/testing/scenario/stories.ts'
+import { rounds } from '../../../support/short-run.ts'
 
-const SEEDS = Number(process.env.STORY_SEEDS ?? 2)
+const SEEDS = Number(
+  process.env.STORY_SEEDS ?? rounds('seeds of each story', { short: 1, long: 2 }),
+)
 
 class Scene {
   readonly stage: Stage

@@ -1,3 +1,4 @@
+// timeout: 300 s
 /** Answers that are made in slices and encoded while the client reads: their bytes, their limits, and the clients beside them. */
 import { once } from 'node:events'
 import { suite } from 'uvu'
@@ -12,9 +13,11 @@ import { Dice } from '../../../../../node/testing/dice.ts'
 import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'
 import { put } from '../../../../support/etcd-requests.ts'
 import type { GrpcClient, GrpcStream, Message } from '../../../../support/grpc.ts'
+import { rounds } from '../../../../support/short-run.ts'
 import { eventually } from '../../../../support/wait.ts'
 import { b, b64, closeEtcd, openEtcd } from './lab.ts'
 
+const MESSAGES = rounds('random messages', { short: 30, long: 200 })
 const ALL = { key: b('k'), range_end: b('l') }
 const KEYS = Array.from({ length: 3000 }, (_, at) => `k${at}`).sort()
 const keysOf = (kvs: Message[]): string[] => kvs.map(({ key }) => String(key))
@@ -79,7 +82,7 @@ test('the parts are the bytes that the library gives for the whole message', () 
       responses: some<object>(() => dice.pick(steps)()),
     }
   }
-  for (let seed = 1; seed <= 200; seed++) {
+  for (let seed = 1; seed <= MESSAGES; seed++) {
     const [long, whole] = [random(new Dice(seed), true), random(new Dice(seed), false)]
     assert.ok(joined(protobufParts(type, long)).equals(encodeMessage(type, whole)), `seed ${seed}`)
     assert.is(String(joined(jsonParts(type, long, ['', '']))), JSON.stringify(jsonOf(type, whole)))

@@ -3,18 +3,10 @@
  * machine. Only a node's own gateway makes these encodings, and it refuses them from clients. Pure.
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
-import {
-  type Checked,
-  hex,
-  listOf,
-  objectOf,
-  oneOf,
-  optional,
-  type Shape,
-  text,
-} from '../base/pure/shapes.ts'
+import { type Checked, hex, type Shape, text } from '../base/pure/shapes.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { writeAscii } from './kv/items.ts'
+import { ALL_LEVELS, choice, fits, levelOf, list, optional, record } from './schema.ts'
 
 export const USERS_LEVEL = 3
 /** The operation codes (first bytes) of a user change, whose body is ASCII JSON, and of an envelope. The operation table must not use these codes. */
@@ -45,37 +37,38 @@ export const isName: Shape<string> = (value): value is string =>
 const isKey: Shape<string> = (value): value is string =>
   text(GRANT_KEY_BYTES_MAX)(value) && !/[\u0100-\uffff]/.test(value)
 
-export const isGrant = objectOf({
+export const isGrant = record({
   /** `write` means write-only. Only etcd's API creates such grants. */
-  access: oneOf(['read', 'write', 'readwrite']),
+  access: [3, choice({ read: 3, write: 3, readwrite: 3 })],
   /**
    * A `prefix` covers the keys, locks, elections, `once` runs and schedules that begin with `key`. A `range` covers only keys. A `bucket` covers the
    * objects whose `BUCKET/KEY` begins with `key`.
    */
-  kind: oneOf(['prefix', 'range', 'bucket']),
-  key: isKey,
+  kind: [3, choice({ prefix: 3, range: 3, bucket: 3 })],
+  key: [3, isKey],
   /** A range ends as in etcd: '' means only `key`, a zero byte means no end, and anything else is exclusive. The other kinds have ''. */
-  end: isKey,
+  end: [3, isKey],
 })
 export type Grant = Checked<typeof isGrant>
 
-const isUserChange = objectOf({
+/** Each field and each choice has its feature level (schema.ts). */
+export const USER_CHANGE = record({
   /**
    * `credentials` replaces the token or password that it names, and readmits a revoked user. `revoke` locks a user out, and keeps its grants.
    * `grant` adds grants and roles, and `ungrant` removes them. Grants match by `kind`, `key` and `end`, so granting again replaces the access.
    */
-  action: oneOf(['add', 'remove', 'grant', 'ungrant', 'credentials', 'revoke']),
+  action: [3, choice({ add: 3, remove: 3, grant: 3, ungrant: 3, credentials: 3, revoke: 3 })],
   /** A role has only a name and grants. */
-  of: oneOf(['user', 'role']),
-  name: isName,
-  grants: optional(listOf(isGrant, GRANTS_MAX)),
-  roles: optional(listOf(isName, ROLES_PER_USER_MAX)),
+  of: [3, choice({ user: 3, role: 3 })],
+  name: [3, isName],
+  grants: [3, optional(list(isGrant, GRANTS_MAX))],
+  roles: [3, optional(list(isName, ROLES_PER_USER_MAX))],
   /** The SHA-256 of the token. */
-  tokenHash: optional(hex(64)),
+  tokenHash: [3, optional(hex(64))],
   /** The method, salt and hash of the password, as the gateway has written them. */
-  passwordHash: optional(text(256)),
+  passwordHash: [3, optional(text(256))],
 })
-export type UserChange = Checked<typeof isUserChange>
+export type UserChange = Checked<typeof USER_CHANGE>
 
 /** The result of a change is two bytes: 1, and the index in this list. So add only at the end. */
 export const CHANGE_OUTCOMES = [
@@ -94,10 +87,19 @@ export function encodeUserChange(change: UserChange): Uint8Array {
   return new ByteWriter().u8(USER_CHANGE_CODE).raw(encodeAsciiJson(change)).finish()
 }
 
-/** Returns null if the change is malformed. */
-export function decodeUserChange(operation: Uint8Array): UserChange | null {
+/**
+ * Decodes a change as the release of this level does, and returns null if it is malformed there.
+ * Fields at the top that the level does not know are dropped.
+ */
+export function decodeUserChange(operation: Uint8Array, level = ALL_LEVELS): UserChange | null {
   const change = decodeAsciiJson(operation.subarray(1))
-  return operation[0] === USER_CHANGE_CODE && isUserChange(change) ? change : null
+  if (operation[0] !== USER_CHANGE_CODE || !fits(USER_CHANGE, change, level)) return null
+  return USER_CHANGE.pick(change as UserChange, level)
+}
+
+/** Returns the feature level from which the operation may enter the log, or NO_LEVEL. */
+export function levelOfUserChange(operation: Uint8Array): number {
+  return levelOf(USER_CHANGE, decodeAsciiJson(operation.subarray(1)))
 }
 
 /**

@@ -7,7 +7,7 @@ import { isHex } from './hex.ts'
 export type Shape<T> = (value: unknown) => value is T
 
 /** Makes every field optional whose type allows undefined. */
-type Fields<T> = {
+export type Fields<T> = {
   readonly [Name in keyof T as undefined extends T[Name] ? never : Name]: T[Name]
 } & {
   readonly [Name in keyof T as undefined extends T[Name] ? Name : never]?: Exclude<

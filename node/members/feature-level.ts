@@ -3,8 +3,10 @@
  * to its own. The replicated level says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
- * Levels 1 (0.1.0) and 2 (0.2.0) are released, and so frozen: whatever is new needs level 3. Three tables name what a later level brings:
- * protocol/kv/operation-table.ts, COMMANDS in protocol/protocol.ts, and LEVELS below.
+ * Levels 1 (0.1.0), 2 (0.2.0) and 3 (0.3.0) are released, and so frozen: whatever is new needs
+ * level 4. These tables name what each level brings: protocol/kv/operation-table.ts, COMMANDS in
+ * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in objects/catalog/changes.ts,
+ * and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'
 import type { RaftMessage } from '../raft/messages.ts'
@@ -12,7 +14,7 @@ import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
 /** The highest feature level that this build supports. */
-export const FEATURE_LEVEL = 3
+export const FEATURE_LEVEL = 4
 /** The level assumed for a configuration or a hello that names none. */
 export const FEATURE_LEVEL_FIRST = 1
 

@@ -1,4 +1,5 @@
 /** Applies one operation from the log to the catalog, identically on every member. A refused change writes nothing. Pure. */
+import { mark } from '../../base/pure/marks.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage, type Message, type ObjectRights } from '../../protocol/objects.ts'
 import {
@@ -22,9 +23,10 @@ import { changeUpload, removeUpload, writeUpload } from './uploads.ts'
 export function* applyChange(
   catalog: Catalog,
   operation: Uint8Array,
+  level: number,
   rights?: ObjectRights,
 ): Sliced<Uint8Array> {
-  const change = decodeChange(operation)
+  const change = decodeChange(operation, level)
   const outcome = change === null ? 'malformed' : yield* run(catalog, change, rights)
   return encodeOutcomes(typeof outcome === 'string' ? [outcome] : outcome)
 }
@@ -45,12 +47,7 @@ function* run(
     return 'NoSuchBucket'
   switch (change.type) {
     case 'configureBucket':
-      catalog.table.set(
-        KEYS.bucket(change.bucket),
-        encodeMessage({ ...catalog.bucket(change.bucket), ...change.settings }),
-      )
-      addTo(catalog, KEYS.bucketChanges, 1)
-      return 'done'
+      return configureBucket(catalog, change)
     case 'deleteBucket':
       return yield* deleteBucket(catalog, change.bucket)
     case 'putInline':
@@ -100,6 +97,17 @@ function createBucket(
   return 'done'
 }
 
+function configureBucket(
+  catalog: Catalog,
+  { bucket, settings, remove = [] }: Change<'configureBucket'>,
+): Outcome {
+  const kept = { ...catalog.bucket(bucket) }
+  for (const name of remove) delete kept[name]
+  catalog.table.set(KEYS.bucket(bucket), encodeMessage({ ...kept, ...settings }))
+  addTo(catalog, KEYS.bucketChanges, 1)
+  return 'done'
+}
+
 /** As in S3, unfinished uploads end with their bucket. */
 function* deleteBucket(catalog: Catalog, bucket: string): Sliced<Outcome> {
   if (catalog.has(KEYS.usage(bucket))) return 'BucketNotEmpty'
@@ -112,6 +120,7 @@ function* deleteBucket(catalog: Catalog, bucket: string): Sliced<Outcome> {
       limit: 1,
     }).entries
     if (first === undefined) break
+    mark('catalog: an upload ends with its bucket')
     yield* removeUpload(catalog, { bucket, key: first.key, upload: first.id })
     yield
   }

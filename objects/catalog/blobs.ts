@@ -9,6 +9,8 @@
  *
  * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that is not pending is refused.
  */
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage } from '../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'
@@ -38,9 +40,15 @@ export function* commitBlob(
   size: number,
 ): Sliced<Outcome> {
   if (chunks.length !== Math.ceil(size / CHUNK_BYTES)) return 'malformed'
-  if (!catalog.has(KEYS.pending(id))) return 'outdated'
+  if (!catalog.has(KEYS.pending(id))) {
+    mark('catalog: a write names an abandoned blob')
+    return 'outdated'
+  }
   const leaving = catalog.store?.leaving ?? []
-  if (chunks.some(({ holders }) => holders.every((one) => leaving.includes(one)))) return 'outdated'
+  if (chunks.some(({ holders }) => holders.every((one) => leaving.includes(one)))) {
+    mark('catalog: a new chunk is only on leaving members')
+    return 'outdated'
+  }
   catalog.table.delete(KEYS.pending(id))
   const pace = new Pace()
   for (const [index, { crc, holders }] of chunks.entries()) {
@@ -72,7 +80,10 @@ export function* freeBlobs(catalog: Catalog, { blobs }: Change<'freeBlobs'>): Sl
       left--
       if (pace.isDue()) yield
     }
-    if (left === 0) break
+    if (left === 0) {
+      mark('catalog: garbage is left for the next change')
+      break
+    }
     catalog.table.delete(KEYS.garbage(blob))
   }
   addTo(catalog, KEYS.chunkChanges, 1)
@@ -84,7 +95,10 @@ export function setHolders(
   { chunk: name, version, holders }: Change<'setHolders'>,
 ): Outcome {
   const chunk = catalog.chunk(name)
-  if (chunk?.version !== version) return 'outdated'
+  if (chunk?.version !== version) {
+    mark('catalog: holders were chosen from an outdated record')
+    return 'outdated'
+  }
   removeChunk(catalog, chunk)
   addChunk(catalog, { ...chunk, version: version + 1, holders })
   addTo(catalog, KEYS.chunkChanges, 1)
@@ -93,10 +107,10 @@ export function setHolders(
 
 export function markMember(
   catalog: Catalog,
-  { member, mark, isSet }: Omit<Change<'mark'>, 'type'>,
+  { member, mark: name, isSet }: Omit<Change<'mark'>, 'type'>,
 ): Outcome {
-  const others = catalog.store?.[mark].filter((one) => one !== member) ?? []
-  updateStore(catalog, { [mark]: isSet ? [...others, member] : others })
+  const others = catalog.store?.[name].filter((one) => one !== member) ?? []
+  updateStore(catalog, { [name]: isSet ? [...others, member] : others })
   return 'done'
 }
 
@@ -116,12 +130,18 @@ export function lastCopiesOn(
 }
 
 function addChunk(catalog: Catalog, chunk: Chunk): void {
+  // Only a blob without chunks can become pending, and its commit ends that state.
+  invariant(!catalog.has(KEYS.chunk(chunk.name)), 'a chunk is counted for one set of holders')
   const holders = [...new Set(chunk.holders)].sort((a, b) => a - b)
   catalog.table.set(KEYS.chunk(chunk.name), encodeChunk({ ...chunk, holders }))
   addTo(catalog, KEYS.holders(holders), 1, chunk.size)
 }
 
 function removeChunk(catalog: Catalog, { name, holders, size }: Chunk): void {
+  invariant(
+    holders.every((one, at) => one > (holders[at - 1] ?? -1)),
+    'the holders of a chunk are distinct and ascending',
+  )
   catalog.table.delete(KEYS.chunk(name))
   addTo(catalog, KEYS.holders(holders), -1, -size)
 }

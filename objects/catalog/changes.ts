@@ -1,14 +1,5 @@
 /** The changes of the catalog as they stand in the log: OBJECTS_CODE, then a Message whose body is the data of an inline object. Pure. */
-import {
-  type Checked,
-  flag,
-  integer,
-  isObject,
-  listOf,
-  objectOf,
-  oneOf,
-  optional,
-} from '../../base/pure/shapes.ts'
+import { type Checked, flag, integer, isObject } from '../../base/pure/shapes.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import {
   decodeMessage,
@@ -17,9 +8,21 @@ import {
   type Message,
   OBJECTS_CODE,
 } from '../../protocol/objects.ts'
+import {
+  ALL_LEVELS,
+  choice,
+  fits,
+  levelOf,
+  list,
+  NO_LEVEL,
+  nameIn,
+  optional,
+  record,
+} from '../../protocol/schema.ts'
 import { isCondition } from './conditions.ts'
 import {
   BLOB_CHUNKS_MAX,
+  BUCKET_SETTINGS,
   isAttributes,
   isBucketSettings,
   isChunkName,
@@ -29,7 +32,7 @@ import {
   isObjectKey,
   isPairs,
   isUploadSummary,
-  MARKS,
+  MARK_LEVELS,
   PARTS_MAX,
 } from './records.ts'
 
@@ -37,76 +40,100 @@ import {
 export const BATCH_MAX = 1000
 
 const isU32 = integer(0, 0xffff_ffff)
-const isMembers = listOf(isU32, 1024)
-const isNewBlob = objectOf({
-  id: isId,
-  chunks: listOf(objectOf({ crc: isU32, holders: isMembers }), BLOB_CHUNKS_MAX),
+const isMembers = list(isU32, 1024)
+const isNewBlob = record({
+  id: [3, isId],
+  chunks: [3, list(record({ crc: [3, isU32], holders: [3, isMembers] }), BLOB_CHUNKS_MAX)],
 })
 /** A pending blob whose chunks are written. */
 export type NewBlob = Checked<typeof isNewBlob>
 
-const PATH = { bucket: isBucketName, key: isObjectKey }
-const isSource = objectOf({ ...PATH, version: integer(0) })
+const PATH = { bucket: [3, isBucketName], key: [3, isObjectKey] } as const
+const isSource = record({ ...PATH, version: [3, integer(0)] })
 /** The object that a copy has read. The copy is refused if that has changed, so it reads and writes at one point in time. */
 export type Source = Checked<typeof isSource>
-const OBJECT = { ...PATH, content: isContent, condition: isCondition }
-const PUT = { ...OBJECT, attributes: isAttributes, source: optional(isSource) }
-const isExtents = listOf(isExtent, PARTS_MAX)
+const OBJECT = { ...PATH, content: [3, isContent], condition: [3, isCondition] } as const
+const PUT = { ...OBJECT, attributes: [3, isAttributes], source: [3, optional(isSource)] } as const
+const isExtents = list(isExtent, PARTS_MAX)
 
-const SHAPES = {
+/** Each change, like each field, begins with its feature level (protocol/schema.ts). */
+export const CHANGES = {
   /** The `store` of the first bucket becomes the id of the StoreRecord. */
-  createBucket: objectOf({
-    bucket: isBucketName,
-    store: isId,
-    createdMs: integer(0),
-    settings: isBucketSettings,
-  }),
-  /** Replaces the settings that it names. */
-  configureBucket: objectOf({ bucket: isBucketName, settings: isBucketSettings }),
-  deleteBucket: objectOf({ bucket: isBucketName }),
+  createBucket: [
+    3,
+    record({
+      bucket: [3, isBucketName],
+      store: [3, isId],
+      createdMs: [3, integer(0)],
+      settings: [3, isBucketSettings],
+    }),
+  ],
+  /** Removes the settings that `remove` names, and then replaces those in `settings`. */
+  configureBucket: [
+    3,
+    record({
+      bucket: [3, isBucketName],
+      settings: [3, isBucketSettings],
+      remove: [4, optional(list(nameIn(BUCKET_SETTINGS), 64))],
+    }),
+  ],
+  deleteBucket: [3, record({ bucket: [3, isBucketName] })],
   /** `shareBytes` is the limit on the data of all inline objects. */
-  putInline: objectOf({ ...PUT, shareBytes: integer(0) }),
-  putBlob: objectOf({ ...PUT, blob: isNewBlob }),
+  putInline: [3, record({ ...PUT, shareBytes: [3, integer(0)] })],
+  putBlob: [3, record({ ...PUT, blob: [3, isNewBlob] })],
   /** Shares the blobs of the source. It repeats their extents, because the quota bounds growth by the length of an operation. */
-  copy: objectOf({ ...PUT, source: isSource, extents: isExtents }),
-  tag: objectOf({ ...PATH, tags: isPairs }),
+  copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents] })],
+  tag: [3, record({ ...PATH, tags: [3, isPairs] })],
   /** It has one outcome for each object. */
-  delete: objectOf({
-    bucket: isBucketName,
-    objects: listOf(objectOf({ key: isObjectKey, condition: isCondition }), BATCH_MAX),
-  }),
-  createUpload: objectOf({
-    ...PATH,
-    upload: isId,
-    summary: isUploadSummary,
-    attributes: isAttributes,
-  }),
-  putPart: objectOf({
-    ...PATH,
-    upload: isId,
-    number: integer(1, PARTS_MAX),
-    content: isContent,
-    blob: isNewBlob,
-  }),
-  completeUpload: objectOf({ ...OBJECT, upload: isId, extents: isExtents }),
+  delete: [
+    3,
+    record({
+      bucket: [3, isBucketName],
+      objects: [3, list(record({ key: [3, isObjectKey], condition: [3, isCondition] }), BATCH_MAX)],
+    }),
+  ],
+  createUpload: [
+    3,
+    record({
+      ...PATH,
+      upload: [3, isId],
+      summary: [3, isUploadSummary],
+      attributes: [3, isAttributes],
+    }),
+  ],
+  putPart: [
+    3,
+    record({
+      ...PATH,
+      upload: [3, isId],
+      number: [3, integer(1, PARTS_MAX)],
+      content: [3, isContent],
+      blob: [3, isNewBlob],
+    }),
+  ],
+  completeUpload: [3, record({ ...OBJECT, upload: [3, isId], extents: [3, isExtents] })],
   /** With `activeMs`, it is refused if the upload has got a part since. */
-  abortUpload: objectOf({ ...PATH, upload: isId, activeMs: optional(integer(0)) }),
-  beginBlob: objectOf({ blob: isId, writer: isU32 }),
+  abortUpload: [3, record({ ...PATH, upload: [3, isId], activeMs: [3, optional(integer(0))] })],
+  beginBlob: [3, record({ blob: [3, isId], writer: [3, isU32] })],
   /** Ends pending blobs. A write that names one of them later is refused. */
-  abandonBlobs: objectOf({ blobs: listOf(isId, BATCH_MAX) }),
+  abandonBlobs: [3, record({ blobs: [3, list(isId, BATCH_MAX)] })],
   /** Forgets the chunks of garbage blobs, after which the nodes delete their files. */
-  freeBlobs: objectOf({ blobs: listOf(isId, BATCH_MAX) }),
-  setHolders: objectOf({ chunk: isChunkName, version: integer(0), holders: isMembers }),
-  mark: objectOf({ member: isU32, mark: oneOf(MARKS), isSet: flag }),
+  freeBlobs: [3, record({ blobs: [3, list(isId, BATCH_MAX)] })],
+  setHolders: [
+    3,
+    record({ chunk: [3, isChunkName], version: [3, integer(0)], holders: [3, isMembers] }),
+  ],
+  mark: [3, record({ member: [3, isU32], mark: [3, choice(MARK_LEVELS)], isSet: [3, flag] })],
   /** Marks a member as leaving, if each of its chunks is also on a member that stays and is `confirmed`, which means that it has checked its files. */
-  leave: objectOf({ member: isU32, confirmed: isMembers }),
-  resumeCollection: objectOf({}),
-}
+  leave: [3, record({ member: [3, isU32], confirmed: [3, isMembers] })],
+  resumeCollection: [3, record({})],
+} as const
+const isType = nameIn(CHANGES)
 
-export type ChangeType = keyof typeof SHAPES
-export const CHANGE_TYPES = Object.keys(SHAPES) as ChangeType[]
+export type ChangeType = keyof typeof CHANGES
+export const CHANGE_TYPES = Object.keys(CHANGES) as ChangeType[]
 export type Change<Type extends ChangeType = ChangeType> = {
-  [One in Type]: { readonly type: One } & Checked<(typeof SHAPES)[One]>
+  [One in Type]: { readonly type: One } & Checked<(typeof CHANGES)[One][1]>
 }[Type]
 
 /** A result is the byte 1, and the index in this list of each outcome. So add only at the end. The names in upper case are S3's error codes. */
@@ -128,8 +155,10 @@ export const OUTCOMES = [
 ] as const
 export type Outcome = (typeof OUTCOMES)[number]
 
-export function isChange(value: unknown): value is Change {
-  return isObject(value) && oneOf(CHANGE_TYPES)(value.type) && SHAPES[value.type](value)
+export function isChange(value: unknown, level = ALL_LEVELS): value is Change {
+  if (!isObject(value) || !isType(value.type)) return false
+  const [since, schema] = CHANGES[value.type]
+  return since <= level && fits(schema, value, level)
 }
 
 export function encodeChange(change: Change, inline?: Uint8Array): Uint8Array {
@@ -137,15 +166,35 @@ export function encodeChange(change: Change, inline?: Uint8Array): Uint8Array {
   return new ByteWriter(1 + message.length).u8(OBJECTS_CODE).raw(message).finish()
 }
 
-/** Returns null if the operation is malformed. */
-export function decodeChange(operation: Uint8Array): Message<Change> | null {
+/**
+ * Decodes an operation as the release of this level does, and returns null if it is malformed there.
+ * A field that the level does not know is treated by its place:
+ *
+ * - At the top it is dropped, because grants are checked by whether a change has a `bucket` and a
+ *   `key`.
+ * - Inside another field it is kept unchecked, and stored wherever that field is stored whole. The
+ *   state hash of level 3 depends on this.
+ *
+ * `levelOfChange` keeps both kinds out of the log.
+ */
+export function decodeChange(operation: Uint8Array, level = ALL_LEVELS): Message<Change> | null {
   const { head, body } = decodeMessage(operation.subarray(1))
-  if (operation[0] !== OBJECTS_CODE || !isChange(head)) return null
-  // Unknown fields are dropped, because grants are checked by whether a change has a `bucket` and a `key`.
+  if (operation[0] !== OBJECTS_CODE || !isChange(head, level)) return null
+  const [, schema] = CHANGES[head.type]
   return {
-    head: Object.assign(SHAPES[head.type].pick(head as never), { type: head.type }) as Change,
+    head: Object.assign(schema.pick(head as never, level), { type: head.type }) as Change,
     body,
   }
+}
+
+/** Returns the feature level from which the operation may enter the log, or NO_LEVEL. */
+export function levelOfChange(operation: Uint8Array): number {
+  const { head } = decodeMessage(operation.subarray(1))
+  if (!isObject(head)) return NO_LEVEL
+  const { type, ...fields } = head
+  if (!isType(type)) return NO_LEVEL
+  const [since, schema] = CHANGES[type]
+  return Math.max(since, levelOf(schema, fields))
 }
 
 export function encodeOutcomes(outcomes: readonly Outcome[]): Uint8Array {

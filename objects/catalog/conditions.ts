@@ -1,16 +1,17 @@
 /** The conditions of a write, which the state machine checks in the same step as it writes. Pure. */
-import { type Checked, integer, listOf, objectOf, optional, text } from '../../base/pure/shapes.ts'
+import { type Checked, integer, text } from '../../base/pure/shapes.ts'
+import { list, optional, record } from '../../protocol/schema.ts'
 import type { ObjectSummary } from './records.ts'
 
 /** Accepts ETags without quotes, and '*'. */
-const isEtags = listOf(text(1024), 100)
+const isEtags = list(text(1024), 100)
 
-export const isCondition = objectOf({
-  match: optional(isEtags),
-  noneMatch: optional(isEtags),
-  size: optional(integer(0)),
-  modifiedMs: optional(integer(0)),
-  version: optional(integer(0)),
+export const isCondition = record({
+  match: [3, optional(isEtags)],
+  noneMatch: [3, optional(isEtags)],
+  size: [3, optional(integer(0))],
+  modifiedMs: [3, optional(integer(0))],
+  version: [3, optional(integer(0))],
 })
 export type Condition = Checked<typeof isCondition>
 

@@ -1,4 +1,5 @@
 /** Applies the changes of objects. Each checks everything before it writes anything. Pure. */
+import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { encodeMessage, type ObjectRights } from '../../protocol/objects.ts'
@@ -24,13 +25,19 @@ export function* putObject(
 ): Sliced<Outcome> {
   const { bucket, key, content, attributes, source } = change
   const copied = source && catalog.object(source.bucket, source.key)
-  if (copied?.version !== source?.version) return 'outdated'
+  if (copied?.version !== source?.version) {
+    mark('catalog: the source of a copy has changed')
+    return 'outdated'
+  }
   const failure = failureOf(change.condition, catalog.summary(bucket, key))
   if (failure !== null) return failure
   let extents: StoredObject['extents'] = []
   if (change.type === 'putInline') {
     if (inline.length !== content.size || inline.length > INLINE_BYTES_MAX) return 'malformed'
-    if (!fitsShare(catalog, change)) return 'share-full'
+    if (!fitsShare(catalog, change)) {
+      mark('catalog: the inline share fills before a put is applied')
+      return 'share-full'
+    }
   } else if (change.type === 'putBlob') {
     const outcome = yield* commitBlob(catalog, change.blob, content.size)
     if (outcome !== 'done') return outcome

@@ -4,19 +4,10 @@
  * A *blob* is the data of one PUT or one part. It has a random id, never changes, and is stored in *chunks* of CHUNK_BYTES.
  */
 import { fromHex, toHex } from '../../base/pure/hex.ts'
-import {
-  type Checked,
-  flag,
-  hex,
-  integer,
-  listOf,
-  objectOf,
-  optional,
-  type Shape,
-  text,
-} from '../../base/pure/shapes.ts'
+import { type Checked, flag, hex, integer, type Shape, text } from '../../base/pure/shapes.ts'
 import { packUtf8 } from '../../base/pure/utf8.ts'
 import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
+import { list, optional, record } from '../../protocol/schema.ts'
 
 export const CHUNK_BYTES = 2 * 1024 * 1024
 /** The chunks of one blob are listed in one log entry, which this limit keeps below 3 MiB. */
@@ -68,29 +59,29 @@ export const isObjectKey: Shape<string> = (value): value is string =>
   packUtf8(value).length <= OBJECT_KEY_BYTES_MAX
 
 export type Pair = readonly [name: string, value: string]
-const isTexts = listOf(text(16_384), 1024)
+const isTexts = list(text(16_384), 1024)
 const isPair: Shape<Pair> = (value): value is Pair => isTexts(value) && value.length === 2
-export const isPairs = listOf(isPair, 2048)
+export const isPairs = list(isPair, 2048)
 
 /** `value` is in base64. A checksum of the parts' checksums ends in a hyphen and the number of parts. */
-const isChecksum = objectOf({ algorithm: text(16), value: text(128) })
+const isChecksum = record({ algorithm: [3, text(16)], value: [3, text(128)] })
 export type Checksum = Checked<typeof isChecksum>
 
-export const isAttributes = objectOf({
+export const isAttributes = record({
   /** The headers that a GET returns, user metadata included. Their names are in lower case. */
-  headers: isPairs,
-  tags: optional(isPairs),
+  headers: [3, isPairs],
+  tags: [3, optional(isPairs)],
   /** Whether anybody may read the object. */
-  isPublic: optional(flag),
+  isPublic: [3, optional(flag)],
 })
 export type Attributes = Checked<typeof isAttributes>
 
-export const isContent = objectOf({
-  size: integer(0),
+export const isContent = record({
+  size: [3, integer(0)],
   /** The ETag, without quotes. */
-  etag: text(64),
-  checksum: optional(isChecksum),
-  modifiedMs: integer(0),
+  etag: [3, text(64)],
+  checksum: [3, optional(isChecksum)],
+  modifiedMs: [3, integer(0)],
 })
 export type Content = Checked<typeof isContent>
 
@@ -102,11 +93,11 @@ export interface ObjectSummary extends Content {
   readonly upload?: string | undefined
 }
 
-export const isUploadSummary = objectOf({
-  createdMs: integer(0),
+export const isUploadSummary = record({
+  createdMs: [3, integer(0)],
   /** When the upload was created or last got a part. */
-  activeMs: integer(0),
-  checksum: optional(objectOf({ algorithm: text(16), isComposite: flag })),
+  activeMs: [3, integer(0)],
+  checksum: [3, optional(record({ algorithm: [3, text(16)], isComposite: [3, flag] }))],
 })
 export type UploadSummary = Checked<typeof isUploadSummary>
 
@@ -115,45 +106,48 @@ export interface Part extends Content {
   readonly blob: string
 }
 
-const isCorsRule = objectOf({
-  id: optional(text(255)),
-  origins: isTexts,
-  methods: isTexts,
-  headers: isTexts,
-  exposed: isTexts,
-  maxAgeSeconds: optional(integer(0)),
+const isCorsRule = record({
+  id: [3, optional(text(255))],
+  origins: [3, isTexts],
+  methods: [3, isTexts],
+  headers: [3, isTexts],
+  exposed: [3, isTexts],
+  maxAgeSeconds: [3, optional(integer(0))],
 })
 export type CorsRule = Checked<typeof isCorsRule>
 
-const isLifecycleRule = objectOf({
-  prefix: isObjectKey,
-  tags: isPairs,
-  largerThan: optional(integer(0)),
-  smallerThan: optional(integer(0)),
-  days: optional(integer(1)),
-  dateMs: optional(integer(0)),
-  uploadDays: optional(integer(1)),
+const isLifecycleRule = record({
+  prefix: [3, isObjectKey],
+  tags: [3, isPairs],
+  largerThan: [3, optional(integer(0))],
+  smallerThan: [3, optional(integer(0))],
+  days: [3, optional(integer(1))],
+  dateMs: [3, optional(integer(0))],
+  uploadDays: [3, optional(integer(1))],
 })
 export type LifecycleRule = Checked<typeof isLifecycleRule>
 
-export const isBucketSettings = objectOf({
+export const BUCKET_SETTINGS = {
   /** Whether anybody may read all objects. */
-  isPublic: optional(flag),
+  isPublic: [3, optional(flag)],
   /** Whether anybody may list the objects. */
-  isListable: optional(flag),
-  tags: optional(isPairs),
-  cors: optional(listOf(isCorsRule, RULES_MAX)),
+  isListable: [3, optional(flag)],
+  tags: [3, optional(isPairs)],
+  cors: [3, optional(list(isCorsRule, RULES_MAX))],
   /** The enabled rules, and the XML of all rules for clients that read them back. */
-  lifecycle: optional(
-    objectOf({ rules: listOf(isLifecycleRule, RULES_MAX), xml: text(128 * 1024) }),
-  ),
-})
+  lifecycle: [
+    3,
+    optional(record({ rules: [3, list(isLifecycleRule, RULES_MAX)], xml: [3, text(128 * 1024)] })),
+  ],
+} as const
+export const isBucketSettings = record(BUCKET_SETTINGS)
 export type BucketSettings = Checked<typeof isBucketSettings>
 export type Bucket = BucketSettings & { readonly createdMs: number }
 
 /** `away`: long out of reach, so others take its copies. `full`: it has no room. `leaving`: it is being removed, or was. */
-export const MARKS = ['away', 'full', 'leaving'] as const
-export type Mark = (typeof MARKS)[number]
+export const MARK_LEVELS = { away: 3, full: 3, leaving: 3 }
+export type Mark = keyof typeof MARK_LEVELS
+export const MARKS = Object.keys(MARK_LEVELS) as readonly Mark[]
 
 /** It exists from the first bucket on. For each mark it lists the members that have it. */
 export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
@@ -175,7 +169,7 @@ export function decodeCounter(value: Uint8Array | null): Counter {
 }
 
 /** One whole blob within an object. */
-export const isExtent = objectOf({ blob: isId, size: integer(0) })
+export const isExtent = record({ blob: [3, isId], size: [3, integer(0)] })
 export type Extent = Checked<typeof isExtent>
 
 export function encodeExtents(extents: readonly Extent[]): Uint8Array {

@@ -1,4 +1,5 @@
 /** The writes to the table that several changes share. Pure. */
+import { invariant } from '../../base/pure/assert.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { encodeMessage } from '../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'
@@ -7,17 +8,12 @@ import { KEYS, type StoreRecord } from './records.ts'
 /** Adds to a Counter, and returns its new count. A Counter at zero has no row. */
 export function addTo(catalog: Catalog, key: string, count: number, bytes = 0): number {
   const before = catalog.counter(key)
-  const sum = before.count + count
-  if (sum === 0) catalog.table.delete(key)
-  else
-    catalog.table.set(
-      key,
-      new ByteWriter(16)
-        .u64(sum)
-        .u64(before.bytes + bytes)
-        .finish(),
-    )
-  return sum
+  const after = { count: before.count + count, bytes: before.bytes + bytes }
+  invariant(after.count >= 0 && after.bytes >= 0, 'a counter of the catalog is never negative')
+  invariant(after.count > 0 || after.bytes === 0, 'a counter of the catalog at zero has no bytes')
+  if (after.count === 0) catalog.table.delete(key)
+  else catalog.table.set(key, new ByteWriter(16).u64(after.count).u64(after.bytes).finish())
+  return after.count
 }
 
 /** Does nothing before the first bucket. */

@@ -1,4 +1,5 @@
 /** Applies the changes of multipart uploads. Each part holds one reference to its blob, which completion passes to the object. Pure. */
+import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage } from '../../protocol/objects.ts'
 import { commitBlob, releaseBlob } from './blobs.ts'
@@ -33,7 +34,10 @@ export function* changeUpload(
   if (upload === null) return 'NoSuchUpload'
   if (change.type === 'putPart') return yield* putPart(catalog, change, upload)
   if (change.type === 'completeUpload') return yield* complete(catalog, change, upload)
-  if ((change.activeMs ?? upload.activeMs) !== upload.activeMs) return 'outdated'
+  if ((change.activeMs ?? upload.activeMs) !== upload.activeMs) {
+    mark('catalog: an expiring upload has got another part')
+    return 'outdated'
+  }
   yield* removeUpload(catalog, change)
   return 'done'
 }
@@ -43,7 +47,10 @@ function* putPart(catalog: Catalog, change: Change<'putPart'>, upload: Upload): 
   const outcome = yield* commitBlob(catalog, blob, content.size)
   if (outcome !== 'done') return outcome
   const before = catalog.part(change.upload, number)
-  if (before !== null) releaseBlob(catalog, before.blob)
+  if (before !== null) {
+    mark('catalog: a part is replaced')
+    releaseBlob(catalog, before.blob)
+  }
   catalog.table.set(
     KEYS.part(change.upload, number),
     encodeMessage({ ...content, number, blob: blob.id } satisfies Part),

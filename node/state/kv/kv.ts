@@ -9,7 +9,7 @@
 import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
 import { applyChange, holdCollection } from '../../../objects/catalog/apply.ts'
 import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import { growthOfChange } from '../../../objects/catalog/changes.ts'
+import { growthOfChange, levelOfChange } from '../../../objects/catalog/changes.ts'
 import { ByteWriter, orNull } from '../../../protocol/bytes.ts'
 import {
   beginsLeaseTime,
@@ -50,6 +50,7 @@ import {
   decodeUserChange,
   ENVELOPE_CODE,
   headBytesOf,
+  levelOfUserChange,
   USER_CHANGE_CODE,
   USERS_LEVEL,
 } from '../../../protocol/users.ts'
@@ -239,7 +240,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     keyspace.leases.grantee = rights?.id ?? 0
     if (operation[0] === USER_CHANGE_CODE) return this.#changeUsers(operation)
     if (operation[0] === OBJECTS_CODE && this.catalog !== null)
-      return yield* applyChange(this.catalog, operation, rights?.objects)
+      return yield* applyChange(this.catalog, operation, keyspace.level, rights?.objects)
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return yield* applyEtcd(keyspace, request)
     if (!hasMultiKeyCode(operation)) return this.#applyToKey(operation)
@@ -271,7 +272,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   #changeUsers(operation: Uint8Array): Uint8Array {
-    const change = this.users && decodeUserChange(operation)
+    const change = this.users && decodeUserChange(operation, this.#keyspace.level)
     if (change === null) return MALFORMED_RESULT
     return Uint8Array.of(1, CHANGE_OUTCOMES.indexOf(this.#keyspace.users.apply(change)))
   }
@@ -336,11 +337,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
   levelOf(given: Uint8Array): number {
     if (isPlainPut(given)) return given[0] === ENVELOPE_CODE ? USERS_LEVEL : 1
     const operation = contentOf(given)
-    if (operation[0] === OBJECTS_CODE) return OBJECTS_LEVEL
+    if (operation[0] === OBJECTS_CODE) return levelOfChange(operation)
+    if (operation[0] === USER_CHANGE_CODE) return levelOfUserChange(operation)
     const level = operation[0] === ETCD_CODE ? ETCD_LEVEL : levelOfKvOperation(operation)
-    return operation !== given || operation[0] === USER_CHANGE_CODE
-      ? Math.max(level, USERS_LEVEL)
-      : level
+    return operation !== given ? Math.max(level, USERS_LEVEL) : level
   }
 
   /** Throws DeniedError for a query in the envelope of a user that may not ask it. */

@@ -21,7 +21,7 @@ import { clientOf, commandOf, nodeOf, outputOf, type Version } from './versions.
 
 const data = suite('data of several versions')
 data.after.each(cleanUp)
-const test = haveRelease('0.1.0') && haveRelease('0.2.0') ? data : data.skip
+const test = (Object.keys(RELEASES) as Release[]).every(haveRelease) ? data : data.skip
 
 const ALONE = ['--no-lan', '--expect', '1', ...QUICK_ELECTIONS]
 const EXPECTED = new Map(Array.from({ length: 130 }, (_, i) => [`key ${100 + i}`, `value ${i}`]))
@@ -77,7 +77,11 @@ async function checkServed(directory: string): Promise<void> {
   await node.kill()
 }
 
-async function checkRefused(version: Version, args: readonly string[], why: RegExp): Promise<void> {
+async function checkRefused(
+  version: Version,
+  args: readonly string[],
+  why: RegExp | string,
+): Promise<void> {
   const { code, said } = await commandOf(version, args)
   assert.is(code, 1, `${args.join(' ')}: ${said}`)
   assert.match(said, why)
@@ -95,7 +99,11 @@ for (const [kind, args] of [
       const recovered = copyData(directory, temporaryDirectory())
       await checkServed(directory)
       // What 0.1.0 wrote has been raised to a later level since.
-      await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 3/)
+      await checkRefused(
+        '0.1.0',
+        ['recover', '--data', directory, ...confirm],
+        `its format is ${FEATURE_LEVEL}`,
+      )
       await outputOf('present', ['recover', '--data', recovered, ...confirm])
       await checkServed(recovered)
       const restored = temporaryDirectory()
@@ -107,11 +115,19 @@ for (const [kind, args] of [
   test(`0.1.0 refuses what this build wrote, and changes nothing: ${kind}`, async () => {
     const { directory, backup, confirm } = await writtenBy('present', args)
     const before = digestOf(directory)
-    await checkRefused('0.1.0', joinOn(directory), /its format is 3, not 1/)
-    await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 3/)
+    await checkRefused('0.1.0', joinOn(directory), `its format is ${FEATURE_LEVEL}, not 1`)
+    await checkRefused(
+      '0.1.0',
+      ['recover', '--data', directory, ...confirm],
+      `its format is ${FEATURE_LEVEL}`,
+    )
     const restored = temporaryDirectory()
     const restore = ['snapshot', 'restore', backup, '--data', restored]
-    await checkRefused('0.1.0', restore, /its format version is 3, this program knows 1/)
+    await checkRefused(
+      '0.1.0',
+      restore,
+      `its format version is ${FEATURE_LEVEL}, this program knows 1`,
+    )
     assert.is(digestOf(directory), before)
 
     // The message of 0.1.0 advises to bring back an earlier identity.json.
@@ -119,7 +135,7 @@ for (const [kind, args] of [
     await checkRefused('0.1.0', ['recover', '--data', earlier, ...confirm], /./)
 
     await outputOf('present', restore)
-    await checkRefused('0.1.0', joinOn(restored), /its format is 3, not 1/)
+    await checkRefused('0.1.0', joinOn(restored), `its format is ${FEATURE_LEVEL}, not 1`)
     await checkServed(restored)
     await checkServed(directory)
   })

@@ -25,8 +25,8 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: a late PUT commits an abandoned blob',
     file: 'objects/catalog/blobs.ts',
-    find: "  if (!catalog.has(KEYS.pending(id))) return 'outdated'\n",
-    replace: '',
+    find: '!catalog.has(KEYS.pending(id))',
+    replace: 'false',
     breaks,
     objectTroubles: ['late writes'],
     seed: 1,

@@ -34,7 +34,7 @@ export interface ModelUpload {
 const NOTHING = new Uint8Array(0)
 
 export class CatalogModel {
-  readonly buckets = new Set<string>()
+  readonly buckets = new Map<string, object>()
   objects: ModelObject[] = []
   uploads: ModelUpload[] = []
   readonly pending = new Set<string>()
@@ -74,7 +74,8 @@ export class CatalogModel {
     const exists = 'bucket' in change ? this.buckets.has(change.bucket) : this.#hasStore
     if (change.type === 'createBucket') {
       this.#hasStore = true
-      this.buckets.add(change.bucket)
+      if (!exists)
+        this.buckets.set(change.bucket, { ...change.settings, createdMs: change.createdMs })
       return [exists ? 'BucketAlreadyOwnedByYou' : 'done']
     }
     if (!exists) return ['NoSuchBucket']
@@ -90,6 +91,15 @@ export class CatalogModel {
   /** Returns the refusal, if there is one. */
   #run(change: Change, inline: Uint8Array): Outcome | undefined {
     switch (change.type) {
+      case 'configureBucket': {
+        const kept = Object.entries(this.buckets.get(change.bucket) ?? {}).filter(
+          ([name]) => !change.remove?.some((one) => one === name),
+        )
+        return void this.buckets.set(change.bucket, {
+          ...Object.fromEntries(kept),
+          ...change.settings,
+        })
+      }
       case 'deleteBucket':
         if (this.objects.some(({ bucket }) => bucket === change.bucket)) return 'BucketNotEmpty'
         this.buckets.delete(change.bucket)

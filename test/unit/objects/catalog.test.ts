@@ -3,6 +3,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
 import { checkCommand } from '../../../node/gateway/requests/request-checks.ts'
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import type { Catalog } from '../../../objects/catalog/catalog.ts'
@@ -19,8 +20,14 @@ import {
   listUploads,
   type Page,
 } from '../../../objects/catalog/listing.ts'
-import { CHUNK_BYTES, KEYS, MARKS } from '../../../objects/catalog/records.ts'
-import { OBJECTS_LEVEL } from '../../../protocol/objects.ts'
+import {
+  CHUNK_BYTES,
+  chunkName,
+  encodeChunk,
+  KEYS,
+  MARKS,
+} from '../../../objects/catalog/records.ts'
+import { addTo } from '../../../objects/catalog/rows.ts'
 import {
   encodeCommand,
   encodeKvOperation,
@@ -54,11 +61,12 @@ function restored(machine: KvMachine): KvMachine {
   const restorer = machine.restorer()
   for (const piece of machine.clone().pieces()) restorer.write(piece.slice())
   const copy = restorer.finish()
-  copy.useLevel(OBJECTS_LEVEL)
+  copy.useLevel(FEATURE_LEVEL)
   return copy
 }
 
 function compareRows(catalog: Catalog, model: CatalogModel): void {
+  for (const [name, bucket] of model.buckets) assert.equal(catalog.bucket(name), bucket)
   for (const { bucket, key, ...object } of model.objects) {
     const { upload: _, ...stored } = catalog.object(bucket, key) ?? {}
     assert.equal(stored, object)
@@ -91,7 +99,7 @@ function compareCounters(catalog: Catalog, model: CatalogModel): void {
   })
   assert.equal(
     catalog.buckets().map(({ name, objects, bytes }) => [name, { count: objects, bytes }]),
-    [...model.buckets]
+    [...model.buckets.keys()]
       .sort()
       .map((name) => [name, counted(model.objects.filter(({ bucket }) => bucket === name))]),
   )
@@ -264,6 +272,38 @@ test('a blob with more chunks than one change frees stays garbage until the last
   )
   host.change({ type: 'freeBlobs', blobs: [ID] })
   assert.equal([host.catalog.garbage('', ALL), host.catalog.holderSets()], [[], []])
+})
+
+test('a counter that would contradict itself stops the node', () => {
+  const { catalog } = new FakeHost()
+  addTo(catalog, KEYS.inline, 1, 5)
+  assert.throws(() => addTo(catalog, KEYS.inline, -2, -5), /never negative/)
+  assert.throws(() => addTo(catalog, KEYS.inline, 0, -6), /never negative/)
+  assert.throws(() => addTo(catalog, KEYS.inline, -1, -4), /at zero has no bytes/)
+  assert.is(addTo(catalog, KEYS.inline, -1, -5), 0)
+})
+
+test('a chunk with repeated or uncounted holders, or of a pending blob, stops the node', () => {
+  const name = chunkName(ID, 0)
+  const move: Change = { type: 'setHolders', chunk: name, version: 0, holders: [] }
+  const put: Change = {
+    type: 'putBlob',
+    ...{ bucket: 'abc', key: 'k', condition: {}, attributes: { headers: [] } },
+    content: { size: 1, etag: '', modifiedMs: 0 },
+    blob: { id: ID, chunks: [{ crc: 0, holders: [1] }] },
+  }
+  for (const [holders, change, why] of [
+    [[1, 1], move, /distinct and ascending/],
+    [[1, 2], move, /never negative/],
+    [[1, 2], put, /one set of holders/],
+  ] as const) {
+    const host = new FakeHost()
+    host.change(CREATE)
+    host.change({ type: 'beginBlob', blob: ID, writer: 1 })
+    const damaged = encodeChunk({ name, size: 1, crc: 0, version: 0, holders })
+    host.catalog.table.set(KEYS.chunk(name), damaged)
+    assert.throws(() => host.change(change), why)
+  }
 })
 
 test('a restore holds collection until it is resumed', () => {

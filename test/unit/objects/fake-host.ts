@@ -1,4 +1,6 @@
 /** A Host for one node with no log: a change is applied at once. Its clocks move only in `run`, or when a test sets the wall clock. */
+
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { Timeline } from '../../../node/testing/timeline.ts'
@@ -6,7 +8,6 @@ import type { Catalog } from '../../../objects/catalog/catalog.ts'
 import { type Change, decodeOutcomes, encodeChange } from '../../../objects/catalog/changes.ts'
 import { ID_DIGITS } from '../../../objects/catalog/records.ts'
 import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../../objects/host.ts'
-import { OBJECTS_LEVEL } from '../../../protocol/objects.ts'
 
 export class FakeHost implements Host {
   readonly machine = new KvMachine()
@@ -44,7 +45,7 @@ export class FakeHost implements Host {
   }
 
   constructor() {
-    this.machine.useLevel(OBJECTS_LEVEL)
+    this.machine.useLevel(FEATURE_LEVEL)
   }
 
   get catalog(): Catalog {

@@ -3,6 +3,7 @@ import type { Dice } from '../../../node/testing/dice.ts'
 import type { Change, ChangeType, NewBlob } from '../../../objects/catalog/changes.ts'
 import type { Condition } from '../../../objects/catalog/conditions.ts'
 import {
+  type BucketSettings,
   blobOf,
   CHUNK_BYTES,
   type Content,
@@ -30,6 +31,17 @@ export function drawText(dice: Dice, lettersMin: number, lettersMax: number): st
   return Array.from({ length: dice.between(lettersMin, lettersMax) }, () =>
     dice.pick(LETTERS),
   ).join('')
+}
+
+function drawSettings(dice: Dice): Required<BucketSettings> {
+  const text = drawText(dice, 0, 3)
+  return {
+    isPublic: dice.below(2) === 0,
+    isListable: dice.below(2) === 0,
+    tags: [['tag', text]],
+    cors: [{ origins: [text], methods: ['GET'], headers: [], exposed: [] }],
+    lifecycle: { rules: [{ prefix: text, tags: [], days: 1 }], xml: text },
+  }
 }
 
 export function drawChange(dice: Dice, model: CatalogModel): Change {
@@ -68,9 +80,20 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
   const upload = mostly(model.uploads, { ...fresh, id, attributes, parts: new Map(), activeMs: 0 })
   const inUpload = { bucket: upload.bucket, key: upload.key, upload: upload.id }
   const blobs = some([...model.pending, ...model.blobs.keys()])
+  const someSettings = (): BucketSettings =>
+    Object.fromEntries(some(Object.entries(drawSettings(dice))))
   const makers: { readonly [Type in ChangeType]: () => Omit<Change<Type>, 'type'> } = {
-    createBucket: () => ({ bucket: fresh.bucket, store: id, createdMs: 0, settings: {} }),
-    configureBucket: () => ({ bucket, settings: { isPublic: dice.below(2) === 0 } }),
+    createBucket: () => ({
+      bucket: fresh.bucket,
+      store: id,
+      createdMs: 0,
+      settings: someSettings(),
+    }),
+    configureBucket: () => ({
+      bucket,
+      settings: someSettings(),
+      ...dice.pick([{}, { remove: Object.keys(someSettings()) as (keyof BucketSettings)[] }]),
+    }),
     deleteBucket: () => ({ bucket: fresh.bucket }),
     putInline: () => ({
       ...put,

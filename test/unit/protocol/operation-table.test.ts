@@ -58,6 +58,7 @@ table('nothing joins a level that a release knows, and no level is beyond this b
   assert.is(at(1, stepLevels), `${both} get list`, hint)
   assert.is(at(2, levels), 'claim', hint)
   assert.is(at(2, stepLevels), '', hint)
+  assert.is(at(3, [...levels, ...stepLevels]), '', hint)
   assert.is(
     [...COMPARE_TARGETS, ...RELATIONS].join(' '),
     'value revision createRevision version lease = != < >',
@@ -70,13 +71,13 @@ table('nothing joins a level that a release knows, and no level is beyond this b
 })
 
 table("no kind of command or of etcd's requests joins a released level", () => {
-  /** Returns the codes, in the second byte, of which some body is decoded at level 1 or 2. */
+  /** Returns the codes, in the second byte, of which some body is decoded at a released level. */
   const known = (first: number, levelOf: (bytes: Uint8Array) => number): number[] =>
     Array.from({ length: 256 }, (_, code) => code).filter((code) =>
       [0, 1].some((filler) =>
         Array.from({ length: 120 }, (_, length) => Buffer.alloc(length, filler)).some((body) => {
           const bytes = Buffer.concat([Buffer.of(first, code), body])
-          return (orNull(() => levelOf(bytes)) ?? 3) <= 2
+          return (orNull(() => levelOf(bytes)) ?? 4) <= 3
         }),
       ),
     )
@@ -95,7 +96,7 @@ table("no kind of command or of etcd's requests joins a released level", () => {
   const codes = Array.from({ length: 256 }, (_, code) => code)
   const kinds = codes.filter(
     (code) =>
-      reasonOf(code) !== reasonOf(0) && machine.levelOf(Uint8Array.of(ETCD_CODE, code)) <= 2,
+      reasonOf(code) !== reasonOf(0) && machine.levelOf(Uint8Array.of(ETCD_CODE, code)) <= 3,
   )
   assert.equal(kinds, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11])
 })

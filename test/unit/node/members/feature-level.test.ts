@@ -158,7 +158,7 @@ levels('no frame joins a released level', () => {
   const codes = [...Object.values(PEER_FRAMES), ...Object.values(RAFT_FRAMES)].map(
     ({ code }) => code,
   )
-  const released = codes.filter((_, at) => !(levelOfFrame(frames[at] as PeerFrame) > 2))
+  const released = codes.filter((_, at) => !(levelOfFrame(frames[at] as PeerFrame) > 3))
   const from = (first: number, count: number) =>
     Array.from({ length: count }, (_, at) => first + at)
   assert.equal(released.sort(), [...from(16, 13), ...from(32, 12)])

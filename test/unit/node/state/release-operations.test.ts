@@ -6,12 +6,27 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
+import {
+  CHANGE_TYPES,
+  CHANGES,
+  decodeOutcomes,
+  encodeChange,
+} from '../../../../objects/catalog/changes.ts'
 import type { KvRequest } from '../../../../protocol/etcd/messages.ts'
 import { encodeEtcdRequest } from '../../../../protocol/etcd/requests.ts'
 import type { Condition } from '../../../../protocol/protocol.ts'
+import {
+  BY_NAME,
+  CHANGE_OUTCOMES,
+  encodeUserChange,
+  envelopeOf,
+  type UserChange,
+} from '../../../../protocol/users.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../../support/etcd-requests.ts'
 import { encodedOperations } from '../../../support/kv-codecs.ts'
 import { haveRelease, importRelease, RELEASES } from '../../../support/release.ts'
+import { CatalogModel } from '../../objects/catalog-model.ts'
+import { drawChange } from '../../objects/random-changes.ts'
 
 const alike = suite('operations of released levels')
 
@@ -37,6 +52,7 @@ const expiring = encodedOperations({ ...parts, keyTtlMs: fc.constantFrom(1, 700,
 for (const [release, path, whole] of [
   ['0.1.0', 'node/state/kv.js', encodedOperations(parts)],
   ['0.2.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
+  ['0.3.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
 ] as const) {
   const test = haveRelease(release) ? alike : alike.skip
   const level = RELEASES[release].featureLevel
@@ -63,6 +79,94 @@ for (const [release, path, whole] of [
     fc.assert(property, { seed: 1, numRuns: 500 })
   })
 }
+
+const NAMES = ['a', 'b', 'root']
+
+function drawUserChange(dice: Dice): UserChange {
+  const grant = {
+    access: dice.pick(['read', 'write', 'readwrite'] as const),
+    kind: dice.pick(['prefix', 'range', 'bucket'] as const),
+    key: dice.pick(['', 'abc/', 'abc/a']),
+    end: dice.pick(['', '', '\0']),
+  }
+  return {
+    action: dice.pick([
+      'add',
+      'remove',
+      'grant',
+      'grant',
+      'ungrant',
+      'credentials',
+      'revoke',
+    ] as const),
+    of: dice.pick(['user', 'user', 'role'] as const),
+    name: dice.pick(NAMES),
+    ...dice.pick([{}, { grants: [grant] }, { grants: [grant] }, { roles: [dice.pick(NAMES)] }]),
+    ...dice.pick([{}, { tokenHash: dice.hex(64) }, { passwordHash: dice.hex(8) }]),
+  }
+}
+
+/** Returns a copy in which one field, at any depth, is added, replaced or left out. */
+function mutated<T extends object>(dice: Dice, change: T): T {
+  const partsOf = (one: unknown): object[] =>
+    typeof one === 'object' && one !== null ? [one, ...Object.values(one).flatMap(partsOf)] : []
+  const copy = structuredClone(change)
+  const part = dice.pick(partsOf(copy))
+  const name = dice.pick([...Object.keys(part), 'unknown', 'key', 'remove'])
+  Object.assign(part, { [name]: dice.pick([undefined, null, 0, -1, 2 ** 32, '', 'abc', [], {}]) })
+  return copy
+}
+
+const third = haveRelease('0.3.0') ? alike : alike.skip
+
+// A leader of 0.3.0 appends any change, so those that this build would refuse are applied too.
+third(
+  '0.3.0: random catalog and user changes, also malformed ones and those of later levels',
+  async () => {
+    const released = await importRelease<{ KvMachine: typeof KvMachine }>(
+      '0.3.0',
+      'node/state/kv/kv.js',
+    )
+    const seen = new Set<unknown>()
+    for (let seed = 1; seed <= 8; seed++) {
+      const [dice, model] = [new Dice(seed), new CatalogModel()]
+      const [old, present] = [new released.KvMachine(), new KvMachine()]
+      for (const machine of [old, present]) machine.useLevel(3)
+      const compare = (bytes: Uint8Array, ours: KvMachine, theirs: KvMachine): Uint8Array => {
+        const result = ours.apply(bytes)
+        assert.equal(
+          [result, ours.hash(), ours.bytes],
+          [theirs.apply(bytes), theirs.hash(), theirs.bytes],
+          `seed ${seed}: ${Buffer.from(bytes)}`,
+        )
+        return result
+      }
+      for (let step = 0; step < 400; step++) {
+        const [change, ofUser] = [drawChange(dice, model), drawUserChange(dice)]
+        const inline = new Uint8Array(change.type === 'putInline' ? change.content.size : 0).fill(
+          step,
+        )
+        const operation = encodeChange(change, inline)
+        // The variants run on clones, so that the model still describes the machines.
+        for (const variant of [
+          encodeChange(mutated(dice, change), inline),
+          encodeUserChange(mutated(dice, ofUser)),
+          Buffer.concat([envelopeOf({ key: dice.pick(NAMES), generation: BY_NAME }), operation]),
+        ])
+          compare(variant, present.clone(), old.clone())
+        if (decodeOutcomes(compare(operation, present, old)).includes('done')) seen.add(change.type)
+        model.apply(change, inline)
+        seen.add(CHANGE_OUTCOMES[compare(encodeUserChange(ofUser), present, old)[1] ?? -1])
+      }
+    }
+    const types = CHANGE_TYPES.filter((type) => CHANGES[type][0] === 3)
+    const outcomes = CHANGE_OUTCOMES.slice(0, CHANGE_OUTCOMES.indexOf('too-many'))
+    assert.equal(
+      [...types, ...outcomes].filter((one) => !seen.has(one)),
+      [],
+    )
+  },
+)
 
 const large = haveRelease('0.2.0') ? alike : alike.skip
 

@@ -4,5 +4,7 @@ import { marksInCode } from '../marks-in-code.ts'
 
 /** It reads the source, so a bundled simulator must not call it. */
 export function objectMarks(): string[] {
-  return marksInCode(fileURLToPath(new URL('../../../objects', import.meta.url)))
+  const all = marksInCode(fileURLToPath(new URL('../../../objects', import.meta.url)))
+  // The random changes of test/unit/objects/catalog.test.ts reach those of the catalog.
+  return all.filter((name) => !name.startsWith('catalog: '))
 }

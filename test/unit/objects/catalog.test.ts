@@ -1,6 +1,8 @@
 /** The object catalog in the key-value machine, against a plain model with random changes. `CATALOG_SEEDS=200` runs more of them. */
+import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { listenToMarks } from '../../../base/pure/marks.ts'
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
 import { checkCommand } from '../../../node/gateway/requests/request-checks.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
@@ -34,6 +36,7 @@ import {
   encodeMultiKeyOperation,
   MALFORMED_RESULT,
 } from '../../../protocol/protocol.ts'
+import { marksInCode } from '../../sim/marks-in-code.ts'
 import { SESSION_KEY } from '../../support/session-key.ts'
 import { rounds } from '../../support/short-run.ts'
 import { bytesOf, byUtf8, CatalogModel, listingOf } from './catalog-model.ts'
@@ -56,6 +59,10 @@ const CREATE: Change = {
 }
 /** A change that the quota always admits may add a row for a set of holders or a counter, or a garbage row for each blob that it releases. */
 const ADMITTED_BYTES_MAX = 150
+/** The random blobs are too small for this mark, so it has a test of its own. */
+const GARBAGE_LEFT = 'catalog: garbage is left for the next change'
+
+test.after.each(() => listenToMarks(null))
 
 function restored(machine: KvMachine): KvMachine {
   const restorer = machine.restorer()
@@ -196,8 +203,11 @@ function runSeed(seed: number, seen: Set<string>): void {
 
 test('random changes have the outcomes, rows, counters and listings of the model, also in a clone and after a snapshot', () => {
   const seen = new Set<string>()
+  listenToMarks((name) => seen.add(name))
   for (let seed = 1; seed <= SEEDS; seed++) runSeed(seed, seen)
+  const marks = marksInCode(fileURLToPath(new URL('../../../objects/catalog', import.meta.url)))
   const wanted = [
+    ...marks.filter((name) => name !== GARBAGE_LEFT),
     ...CHANGE_TYPES.map((type) => `${type} done`),
     ...['putBlob', 'putPart', 'copy', 'setHolders', 'abortUpload'].map(
       (type) => `${type} outdated`,
@@ -265,7 +275,10 @@ test('a blob with more chunks than one change frees stays garbage until the last
   host.change(put)
   assert.ok(host.machine.bytes - bytes <= growthOfChange(encodeChange(put)))
   host.change({ type: 'delete', bucket: 'abc', objects: [{ key: 'k', condition: {} }] })
+  const marks: string[] = []
+  listenToMarks((name) => marks.push(name))
   host.change({ type: 'freeBlobs', blobs: [ID] })
+  assert.ok(marks.includes(GARBAGE_LEFT))
   assert.equal(
     [host.catalog.garbage('', ALL), host.catalog.chunks('', '', ALL).length],
     [[ID], 3000 - 2048],

@@ -1,10 +1,10 @@
 // timeout: 120 s
 /** The data directory and the backup that 0.2.0 wrote (test/fixtures/v2) open whole. This needs no git history. */
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { gunzipSync } from 'node:zlib'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { unpackFixture } from '../../fixtures/packed.ts'
 import { contentsOf } from '../../fixtures/v2/contents.ts'
 import {
   cleanUp,
@@ -16,22 +16,12 @@ import {
 import { clientOf, nodeOf, outputOf } from './versions.ts'
 
 const FIXTURES = join(ROOT, 'test/fixtures/v2')
-const ENDING = '.gz.bin'
 const expected = JSON.parse(readFileSync(join(FIXTURES, 'expected.json'), 'utf8'))
 
 const format = suite('format 2')
 format.after.each(cleanUp)
 
-function unpacked(): { data: string; backup: string } {
-  const folder = temporaryDirectory()
-  for (const name of readdirSync(FIXTURES, { recursive: true, encoding: 'utf8' })) {
-    if (!name.endsWith(ENDING)) continue
-    const path = join(folder, name.slice(0, -ENDING.length))
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
-    writeFileSync(path, gunzipSync(readFileSync(join(FIXTURES, name))), { mode: 0o600 })
-  }
-  return { data: join(folder, 'data'), backup: join(folder, 'backup') }
-}
+const unpacked = () => unpackFixture(FIXTURES, temporaryDirectory())
 
 /** Starts a node on the directory, and checks its keys and what belongs to those under `at`. */
 async function checkServed(data: string, contents: object, at: string, etcdLease: number) {

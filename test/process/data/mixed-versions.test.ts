@@ -14,15 +14,22 @@ import {
   eventually,
   get,
   http,
-  leaderOf,
-  type NodeOptions,
   type NodeProcess,
   putUntilAcknowledged,
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { haveRelease, RELEASES, type Release } from '../../support/release.ts'
-import { clientOf, commandOf, nodeOf, outputOf, type Version } from './versions.ts'
+import {
+  checkInStep,
+  clientOf,
+  commandOf,
+  dataOf,
+  lead,
+  nodeOf,
+  outputOf,
+  type Version,
+} from './versions.ts'
 
 const mixed = suite('mixed versions')
 mixed.after.each(cleanUp)
@@ -36,18 +43,6 @@ async function clusterOf(
   const nodes = versions.map((one) => nodeOf(one, { ...common, data: temporaryDirectory() }))
   await agreed(nodes)
   return nodes
-}
-
-const dataOf = ({ options }: { options: NodeOptions }) => ['--data', options.data as string]
-
-async function lead(nodes: readonly NodeProcess[], wanted: NodeProcess): Promise<void> {
-  const { memberId } = await wanted.status()
-  await eventually(`member ${memberId} leads`, async () => {
-    const leader = await leaderOf(nodes)
-    if (leader === wanted) return true
-    await commandOf('present', ['leader', 'transfer', String(memberId), ...dataOf(leader)])
-    return false
-  })
 }
 
 /** Each part of the library once, on keys that begin with `at`. */
@@ -88,19 +83,6 @@ async function useLevel2(db: Client, node: NodeProcess, at: string): Promise<voi
   const { status, text } = await http(await node.url(), '/v3/kv/put', { method: 'POST', body })
   assert.is(status, 200, text)
   assert.is(await db.get(`${at}/etcd`), 'by etcd')
-}
-
-/** Every node has the same state, no node has an alarm, and none has sent a frame that its peer could not read. */
-async function checkInStep(nodes: readonly NodeProcess[]): Promise<void> {
-  await eventually('one state hash on all nodes', async () => {
-    const hashes = (await agreed(nodes)).map(({ stateHash }) => JSON.stringify(stateHash))
-    return new Set(hashes).size === 1
-  })
-  for (const { running } of nodes) {
-    const isFault = ({ event, reason }: Record<string, unknown>) =>
-      event === 'state.diverged' || (event === 'link.refused' && reason === 'malformed')
-    assert.equal(running.events.filter(isFault), [])
-  }
 }
 
 for (const release of Object.keys(RELEASES) as Release[]) addTests(release)

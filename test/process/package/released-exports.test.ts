@@ -1,0 +1,29 @@
+/**
+ * The package keeps the exports of 0.3.0. test/fixtures/v3/exports.json has each subpath of that
+ * release with its conditions, and for each default the names that its module exports.
+ */
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { ROOT } from '../../support/process/harness.ts'
+
+const jsonIn = (path: string) => JSON.parse(readFileSync(join(ROOT, path), 'utf8'))
+
+test('every subpath, condition and name of 0.3.0 is exported', async () => {
+  const manifest = jsonIn('package.json')
+  for (const [entry, names] of Object.entries<string[]>(jsonIn('test/fixtures/v3/exports.json'))) {
+    const target = entry.split(' ').reduce((map, key) => map?.[key], manifest.exports)
+    assert.ok(typeof target === 'string' && existsSync(join(ROOT, target)), `${entry} is missing`)
+    if (names.length === 0) continue
+    const exported = await import(pathToFileURL(join(ROOT, target)).href)
+    assert.equal(
+      names.filter((name) => exported[name] === undefined),
+      [],
+      entry,
+    )
+  }
+})
+
+test.run()

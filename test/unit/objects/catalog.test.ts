@@ -59,7 +59,8 @@ const CREATE: Change = {
 }
 /** A change that the quota always admits may add a row for a set of holders or a counter, or a garbage row for each blob that it releases. */
 const ADMITTED_BYTES_MAX = 150
-/** The random blobs are too small for this mark, so it has a test of its own. */
+/** Random changes reach these marks rarely or never, so each has a test of its own. */
+const UPLOAD_ENDED = 'catalog: an upload ends with its bucket'
 const GARBAGE_LEFT = 'catalog: garbage is left for the next change'
 
 test.after.each(() => listenToMarks(null))
@@ -207,7 +208,7 @@ test('random changes have the outcomes, rows, counters and listings of the model
   for (let seed = 1; seed <= SEEDS; seed++) runSeed(seed, seen)
   const marks = marksInCode(fileURLToPath(new URL('../../../objects/catalog', import.meta.url)))
   const wanted = [
-    ...marks.filter((name) => name !== GARBAGE_LEFT),
+    ...marks.filter((name) => name !== GARBAGE_LEFT && name !== UPLOAD_ENDED),
     ...CHANGE_TYPES.map((type) => `${type} done`),
     ...['putBlob', 'putPart', 'copy', 'setHolders', 'abortUpload'].map(
       (type) => `${type} outdated`,
@@ -285,6 +286,25 @@ test('a blob with more chunks than one change frees stays garbage until the last
   )
   host.change({ type: 'freeBlobs', blobs: [ID] })
   assert.equal([host.catalog.garbage('', ALL), host.catalog.holderSets()], [[], []])
+})
+
+test('an upload ends with its bucket, and its parts become garbage', () => {
+  const host = new FakeHost()
+  const path = { bucket: 'abc', key: 'k', upload: ID }
+  const [summary, attributes] = [{ createdMs: 0, activeMs: 0 }, { headers: [] }]
+  const content = { size: 1, etag: '', modifiedMs: 0 }
+  const blob = { id: ID, chunks: [{ crc: 0, holders: [1] }] }
+  host.change(CREATE)
+  host.change({ type: 'createUpload', ...path, summary, attributes })
+  host.change({ type: 'beginBlob', blob: ID, writer: 1 })
+  host.change({ type: 'putPart', ...path, number: 1, content, blob })
+  const marks: string[] = []
+  listenToMarks((name) => marks.push(name))
+  host.change({ type: 'deleteBucket', bucket: 'abc' })
+  assert.ok(marks.includes(UPLOAD_ENDED))
+  const { catalog } = host
+  assert.equal([catalog.upload('abc', 'k', ID), catalog.part(ID, 1)], [null, null])
+  assert.equal(catalog.garbage('', ALL), [ID])
 })
 
 test('a counter that would contradict itself stops the node', () => {

@@ -4,6 +4,7 @@
  * Each real release beside this build: they form one cluster, serve both client libraries whichever of them leads, and are upgraded one by
  * one under writes.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'
@@ -153,6 +154,8 @@ function addTests(release: Release): void {
         for (let count = 1; !isOver; counts[at] = count++) {
           assert.is((await db.increment(`count ${at}`)).value, count)
           assert.is(await db.get(`count ${at}`), String(count))
+          // The pause leaves CPU time for the nodes that start.
+          await sleep(20)
         }
       }),
     )

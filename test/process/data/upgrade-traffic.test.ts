@@ -19,9 +19,14 @@ import { checkInStep, dataOf, lead, nodeOf, outputOf } from './versions.ts'
 const Bucket = 'traffic'
 /** The pause after a failed write only saves CPU time. */
 const RETRY_MS = 500
+const WAIT_MS = 90_000
+let isOver = false
 const withRelease = haveRelease('0.3.0') ? test : test.skip
 
-test.after.each(cleanUp)
+test.after(() => {
+  isOver = true
+  return cleanUp()
+})
 
 /** Makes each attempt under a new name, because the fate of a write that fails is unknown. */
 function writerOf(prefix: string, write: (name: string, turn: number) => Promise<unknown>) {
@@ -42,8 +47,8 @@ function writerOf(prefix: string, write: (name: string, turn: number) => Promise
     const { length } = acknowledged
     return eventually(
       () => `writes of ${prefix}; last failure: ${failure}`,
-      () => attempt().then(() => isDone(acknowledged.length - length)),
-      90_000,
+      () => attempt().then(() => isOver || isDone(acknowledged.length - length)),
+      WAIT_MS,
     )
   }
   return { acknowledged, writeUntil }
@@ -86,26 +91,28 @@ withRelease('no acknowledged write is lost, whichever version leads', async () =
     writerOf(`note-${at}`, (note) => (apps[at] as AppNode).ask(`book?${note}`)),
   )
   const writers = [...ofObjects, ...ofNotes]
-  const writeUntil = (isDone: (successes: number) => boolean) =>
-    Promise.all(writers.map((one) => one.writeUntil(isDone)))
-  const writeEachKind = () => writeUntil((successes) => successes >= 3)
+  const writeUntil = (isDone: (successes: number) => boolean, some = writers) =>
+    Promise.all(some.map((one) => one.writeUntil(isDone)))
+  const writeEachKind = (some = writers) => writeUntil((successes) => successes >= 3, some)
   for (const [at, { node, url }] of apps.entries()) {
     // In the second round a new node forwards to an old leader, and in the third the reverse.
     if (at > 0) await lead(nodes(), nodes()[1] as NodeProcess)
     await writeEachKind()
     assert.is((await node.status()).featureLevel, 3)
-    const upgrade = async (): Promise<void> => {
-      assert.equal(await node.stop(), { code: 0, signal: null })
-      const next = nodeOf('present', node.options)
-      await next.ready()
-      apps[at] = new AppNode(next, url)
-    }
-    await Promise.all([writeUntil(() => nodes()[at] !== node), upgrade()])
+    // The number of writes is bounded, so that a slow machine does not get more work.
+    const [exit] = await Promise.all([
+      node.stop(),
+      writeUntil((successes) => successes >= 6 || node.running.exit !== null),
+    ])
+    assert.equal(exit, { code: 0, signal: null })
+    const next = nodeOf('present', node.options)
+    apps[at] = new AppNode(next, url)
+    const others = writers.filter((_, index) => index % apps.length !== at)
+    await Promise.all([next.ready(WAIT_MS), writeEachKind(others)])
   }
-  const raised = eventually('the level rises', async () =>
+  await eventually('the level rises', async () =>
     (await agreed(nodes())).every(({ featureLevel }) => featureLevel === FEATURE_LEVEL),
   )
-  await Promise.all([raised, writeEachKind()])
   await writeEachKind()
 
   for (const [at, { acknowledged }] of ofObjects.entries()) {

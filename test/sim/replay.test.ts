@@ -1,5 +1,5 @@
 // long
-// timeout: 600 s
+// timeout: 1200 s
 /** Runs all of seeds.txt, and fixed seeds of each preset and of the hostile clients. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

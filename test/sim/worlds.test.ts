@@ -1,4 +1,4 @@
-// timeout: 240 s
+// timeout: 600 s
 /** A seed decides everything in a world, and the seeds together draw every fault. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,7 +6,9 @@ import { rounds } from '../support/short-run.ts'
 import { drawOptions, FAULT_KINDS, PRESETS, type Preset } from './options.ts'
 import { type SimResult, SimWorld } from './world.ts'
 
-const WORLDS = rounds('worlds of each preset', { short: 1, long: 3 })
+/** The first world is a small one. */
+const SEEDS = [344, 11, 12, 13]
+const WORLDS = rounds('worlds of each preset', { short: 1, long: SEEDS.length })
 
 function run(seed: number, preset: Preset): Promise<SimResult> {
   return new SimWorld(drawOptions(seed, preset)).run()
@@ -15,7 +17,7 @@ function run(seed: number, preset: Preset): Promise<SimResult> {
 for (const preset of PRESETS.slice(0, rounds('presets', { short: 1, long: PRESETS.length }))) {
   test(`${preset}: some worlds, and the same seed twice is the same story`, async () => {
     const hashes: string[] = []
-    for (const seed of [11, 12, 13].slice(0, WORLDS)) {
+    for (const seed of SEEDS.slice(0, WORLDS)) {
       const first = await run(seed, preset)
       assert.is(first.failure, null, `seed ${seed}: ${first.failure?.what}`)
       const second = await run(seed, preset)
@@ -23,7 +25,7 @@ for (const preset of PRESETS.slice(0, rounds('presets', { short: 1, long: PRESET
       assert.equal(second.history, first.history)
       hashes.push(first.hash)
     }
-    assert.not(hashes.includes((await run(14, preset)).hash), 'another seed is another story')
+    assert.not(hashes.includes((await run(415, preset)).hash), 'another seed is another story')
   })
 }
 

@@ -30,7 +30,7 @@ export interface Bundle {
 
 /** `changed`: texts that the bundle has in place of files, by absolute path. */
 export async function bundleProgram(
-  program: 'worker.ts' | 'fuzz.ts' | 'objects/cli.ts',
+  program: 'worker.ts' | 'planted/search.ts',
   changed: ReadonlyMap<string, string> = new Map(),
 ): Promise<Bundle> {
   const directory = mkdtempSync(join(tmpdir(), 'rp-sim-'))

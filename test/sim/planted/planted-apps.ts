@@ -11,6 +11,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
+    seed: 305,
   },
   {
     name: 'a watch that waited is told what an earlier one was told',
@@ -19,6 +20,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'if (this.#last?.name === name) {\n',
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
+    seed: 305,
   },
   {
     name: 'a watch leaves out what changes while it reads the present values',
@@ -28,6 +30,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
+    seed: 188,
   },
   {
     name: 'a watch that goes on at another node begins with the present',
@@ -39,6 +42,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
+    seed: 188,
   },
   {
     name: 'a watch that was pushed changes repeats its request from the first cursor',
@@ -49,6 +53,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
+    seed: 188,
   },
   {
     name: 'a watch shares the request of an equal one at another place',
@@ -58,6 +63,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
+    seed: 188,
   },
   {
     name: 'equal watches get the same bytes',
@@ -67,6 +73,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
+    seed: 188,
   },
   {
     name: 'a node that is out of touch keeps its watches',
@@ -76,6 +83,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'progress',
+    seed: 128,
   },
   // --- hosts of stateful functions --------------------------------------------------------------------------------
   {
@@ -86,6 +94,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'hosts',
     breaks: 'docs/internals/workerd.md, takeover',
     check: 'gate',
+    seed: 4,
   },
   // --- locks and elections ----------------------------------------------------------------------------------------
   {
@@ -96,6 +105,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, the signal',
     check: 'holders',
+    seed: 9,
   },
   {
     name: 'a holder does not notice that its machine slept',
@@ -113,6 +123,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'if (isHeld) {',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, locks',
+    seed: 305,
   },
   {
     name: 'a lock lets the second caller in beside the first',
@@ -122,6 +133,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, locks',
     check: 'lock-order',
+    seed: 188,
   },
   {
     name: 'the proof of a lock holds when the lock is lost',
@@ -131,6 +143,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, fencing',
     check: 'proof',
+    seed: 305,
   },
   {
     name: 'the newest candidate is shown as elected',
@@ -140,6 +153,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, elections',
     check: 'elected-shown',
+    seed: 305,
   },
   {
     name: 'a range delete removes claims',
@@ -148,6 +162,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'let { start } = run\n    if (start < run.end) return run\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, claims',
+    seed: 452,
   },
   {
     name: 'a release does not wake the next caller',
@@ -157,6 +172,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, claims',
     check: 'progress',
+    seed: 452,
   },
   {
     name: 'an outage ends the wait for a lock',
@@ -166,6 +182,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, locks',
     check: 'waits',
+    seed: 195,
   },
   // --- once and schedules -----------------------------------------------------------------------------------------
   {
@@ -176,6 +193,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
+    seed: 459,
   },
   {
     name: 'a function that did not finish runs again, though it may not',
@@ -185,6 +203,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
+    seed: 369,
   },
   {
     name: 'two processes take the same tick',
@@ -194,6 +213,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
+    seed: 188,
   },
   {
     name: 'a clock that is behind takes an old tick',
@@ -203,6 +223,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
+    seed: 188,
   },
   {
     name: 'a full state ends a schedule',
@@ -212,6 +233,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
+    seed: 581,
   },
   {
     name: 'a clock that is a year ahead stops a schedule silently',
@@ -221,6 +243,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
+    seed: 188,
   },
   {
     name: "a schedule takes a user's value for a time",
@@ -230,6 +253,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
+    seed: 222,
   },
   // --- the client library -----------------------------------------------------------------------------------------
   {
@@ -239,6 +263,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: '        call.command = this.#number(call, request.operation)\n',
     preset: 'apps',
     breaks: 'thesis 6.3',
+    seed: 42,
   },
   {
     name: 'a client stays with a node that answers but does not serve',
@@ -248,5 +273,6 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/client.md, failover',
     check: 'progress',
+    seed: 305,
   },
 ]

@@ -27,10 +27,8 @@ export interface PlantedBug {
   readonly objectTroubles?: readonly string[]
   /** Which check must be the one that finds it, where only one will do. */
   readonly check?: string
-  /** Where the search begins, for a bug that few worlds show. If a change makes this world miss it, the search goes on with the next seeds. */
-  readonly seed?: number
-  /** It takes minutes to find, so a share of the table leaves it out. */
-  readonly isRare?: boolean
+  /** A world that shows it. For a new row write 1, and run `npm run sim:planted -- --record`. */
+  readonly seed: number
 }
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -42,6 +40,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       '    if (to !== this.self) return this.#send(to, message)\n    this.#disk.hold({ to, message }, index)\n',
     breaks: 'rule 1',
+    seed: 1,
   },
   {
     name: 'entries are acknowledged before their fsync',
@@ -49,6 +48,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: "    this.#promise(from, { type: 'appendResponse', term, accepted: true, matchIndex }, matchIndex)\n",
     replace: "    this.#send(from, { type: 'appendResponse', term, accepted: true, matchIndex })\n",
     breaks: 'rule 1',
+    seed: 1,
   },
   {
     name: 'the leader counts itself before its own fsync',
@@ -56,6 +56,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: 'this.#tracker.agreed(this.#log.stableIndex)',
     replace: 'this.#tracker.agreed(this.#log.lastIndex)',
     breaks: 'rule 2',
+    seed: 2,
   },
   {
     name: 'an entry leaves memory before it is durable',
@@ -63,6 +64,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: 'const to = Math.min(this.#appliedIndex, this.#stableIndex)',
     replace: 'const to = this.#appliedIndex',
     breaks: 'docs/internals/wal.md',
+    seed: 7,
   },
   {
     name: 'a replaced entry is read back from the disk',
@@ -82,6 +84,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    const soon = (go: (error: StorageError | null) => void) => this.#disk.soon(() => go(null))\n' +
       '    soon((error) => {\n      this.#writing = false\n',
     breaks: 'rule 12',
+    seed: 7,
   },
   {
     name: 'what was rewritten during a save counts as saved',
@@ -106,7 +109,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '      leftover !== null &&\n      leftover.position < 0 &&\n      (leftover.segment',
     preset: 'hell',
     breaks: 'docs/internals/wal.md, saves',
-    isRare: true,
     seed: 142,
   },
   {
@@ -115,6 +117,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: 'oldest.lastIndex <= this.#floor &&',
     replace: 'oldest.lastIndex <= this.#last.index &&',
     breaks: 'docs/internals/wal.md, compaction',
+    seed: 2,
   },
   {
     name: 'a segment gets its new header under its old name',
@@ -124,6 +127,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    const head = this.#headOf({ number, sizeBytes, isReused: true })\n' +
       '    file.write([head], 0, () => this.#disk.move(oldest.path, unfinished, unnamed))\n',
     breaks: 'docs/internals/wal.md, compaction',
+    seed: 2,
   },
   {
     name: 'a segment is used again before it has its new name',
@@ -132,6 +136,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       '    const headed = next(() => named(null))\n    this.#disk.soon(() => this.#disk.move(unfinished, path, () => {}))\n',
     breaks: 'docs/internals/wal.md, compaction',
+    seed: 1,
   },
   {
     name: 'a torn last batch is taken for a whole one',
@@ -139,6 +144,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '  if (view.getUint32(bodyEnd) !== checksum || view.getUint32(bodyEnd + 4) !== END_MAGIC) {\n',
     replace: '  if (view.getUint32(bodyEnd) !== checksum && header.bodyBytes < 64) {\n',
     breaks: 'rule 12',
+    seed: 585,
   },
   // --- elections --------------------------------------------------------------------------------------------------
   {
@@ -147,6 +153,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    this.#vote = parts.hardState?.vote ?? null\n',
     replace: '    this.#vote = null\n',
     breaks: 'rule 1',
+    seed: 1,
   },
   {
     name: 'the term is forgotten over a restart',
@@ -154,6 +161,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    this.#term = parts.hardState?.term ?? 0\n',
     replace: '    this.#term = parts.log.lastTerm\n',
     breaks: 'paper 5.1',
+    seed: 1,
   },
   {
     name: 'a node votes for two candidates in one term',
@@ -161,6 +169,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: "  if (voter.vote !== null && voter.vote !== candidate) return 'already-voted'\n",
     replace: '',
     breaks: 'paper 5.2',
+    seed: 1,
   },
   {
     name: 'a candidate with an older log gets votes',
@@ -168,6 +177,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)\n',
     replace: '    return lastTerm + lastIndex >= 0\n',
     breaks: 'paper 5.4.1',
+    seed: 9,
   },
   {
     name: 'half of an even number is a majority',
@@ -175,6 +185,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '  return Math.floor(count / 2) + 1\n',
     replace: '  return Math.max(1, Math.ceil(count / 2))\n',
     breaks: 'paper 5.2',
+    seed: 6,
   },
   {
     name: 'a candidate leads before its own vote is saved',
@@ -182,6 +193,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: "    if (result === 'won' && this.#votes.get(self) !== true) {\n",
     replace: "    if (result === 'won' && this.#votes.size === 0) {\n",
     breaks: 'rule 44',
+    seed: 384,
   },
   {
     name: 'the target of a transfer counts its own vote before it is saved',
@@ -191,6 +203,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       "    if (transfer) this.onVoteResponse(self, { type: 'voteResponse', term, granted: true })\n" +
       "    else this.#transitions.promise(self, { type: 'voteResponse', term, granted: true })\n",
     breaks: 'rule 1, thesis 3.10',
+    seed: 3,
   },
   {
     name: 'a late pre-vote counts as a vote',
@@ -199,6 +212,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       "    if (this.#core.role === 'follower' || message.askedTerm > this.#core.term) return\n",
     breaks: 'thesis 9.6',
+    seed: 1,
   },
   {
     name: 'a node without a leader takes Appends of an older term',
@@ -215,6 +229,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (agreed <= this.#log.commitIndex || this.#log.termAt(agreed) !== this.#term) return\n',
     replace: '    if (agreed <= this.#log.commitIndex) return\n',
     breaks: 'rule 3, figure 8',
+    seed: 10,
   },
   {
     name: 'a late Append cuts what follows it',
@@ -231,6 +246,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '        commit: Math.min(progress.matchIndex, this.#log.commitIndex),\n',
     replace: '        commit: this.#log.commitIndex,\n',
     breaks: 'paper 5.3',
+    seed: 9,
   },
   {
     name: 'entries are merged without the consistency check',
@@ -247,6 +263,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    this.becomeProbe(Math.max(rejectedIndex + 1, this.matchIndex + 1))\n',
     breaks: 'paper 5.3',
     check: 'kind',
+    seed: 2,
   },
   // --- reads ------------------------------------------------------------------------------------------------------
   {
@@ -255,6 +272,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (!this.#reads.underWay || !this.#tracker.quorumAnswered(this.#reads.round)) return\n',
     replace: '    if (!this.#reads.underWay) return\n',
     breaks: 'rule 4',
+    seed: 1,
   },
   {
     name: 'a read joins a round that has already been sent',
@@ -272,6 +290,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    return this.#log.commitIndex >= this.#noopIndex\n',
     replace: '    return this.#log.commitIndex >= 1\n',
     breaks: 'rule 4',
+    seed: 2,
   },
   {
     name: 'a read does not wait until its index is applied',
@@ -279,6 +298,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '      if (index > appliedIndex) return true\n',
     replace: '      if (index < 0) return appliedIndex < 0\n',
     breaks: 'thesis 6.4',
+    seed: 420,
   },
   ...MEMBER_BUGS,
   ...KEY_BUGS,
@@ -296,6 +316,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (known !== undefined) {\n',
     replace: '    if (known !== undefined && command.sequence < 0) {\n',
     breaks: 'rule 10',
+    seed: 585,
   },
   {
     name: 'replies are forgotten while the client still needs them',
@@ -303,6 +324,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    this.#raiseFloor(id, session, Math.min(command.firstOutstanding, command.sequence))\n',
     replace: '    this.#raiseFloor(id, session, command.sequence)\n',
     breaks: 'thesis 6.3',
+    seed: 585,
   },
   {
     name: 'forwarded requests are numbered from 1 in every life',
@@ -311,6 +333,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    this.#nextId = 1\n',
     preset: 'hell',
     breaks: 'rule 27',
+    seed: 336,
   },
   {
     name: 'the machine is not deterministic',
@@ -319,6 +342,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       '      for (let at = 0; at < commands.length; at++) {\nif (Math.random() < 0.001 && outcomes.push(NOTHING)) continue\n',
     breaks: 'rule 13',
+    seed: 346,
   },
   {
     name: 'only half of the commands of an entry run',
@@ -327,6 +351,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       'for (let at = 0; at < commands.length; at++) {\nif (2 * at > commands.length) commands[at] = commands[0]\n',
     breaks: 'rule 13',
+    seed: 346,
   },
   {
     name: 'a write gets the answer of its neighbour in the entry',
@@ -335,6 +360,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: 'const outcome = outcomes[position ^ 1] ?? outcomes[position]\n',
     breaks: 'thesis 6.3',
     check: 'answers',
+    seed: 346,
   },
   {
     name: 'two writes in one entry share a revision',
@@ -344,6 +370,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '      for (let at = 0; at < commands.length; at++) {\nif (outcomes.length > 0) this.#machine.skip?.(-1)\n',
     breaks: 'rule 14',
     check: 'answers',
+    seed: 420,
   },
   {
     name: 'two sessions that are opened in one entry share an id',
@@ -352,6 +379,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       'for (let at = 0; at < commands.length; at++) {\nif (commands[at]?.kind === "openSession" && commands[at - 1]?.kind === "openSession") this.#sessions.skip(-1)\n',
     breaks: 'rule 10',
+    seed: 346,
   },
   {
     name: 'an entry is skipped between two batches that are applied',
@@ -361,6 +389,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    this.#appliedIndex += taken.length\n' +
       '    if (to < this.#commitIndex && to > 8) this.#appliedIndex++\n',
     breaks: 'rule 13',
+    seed: 346,
   },
   // --- log time ---------------------------------------------------------------------------------------------------
   {
@@ -370,6 +399,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: "entry.kind === 'time' && Math.random() < 0.9)",
     breaks: 'rule 11',
     check: 'state-hash',
+    seed: 346,
   },
   {
     name: 'sessions expire by the clock of each member',
@@ -379,6 +409,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    this.#sessions.advance(timeMs + Math.floor(Math.random() * 1000), this.#sessionTtlMs)\n',
     breaks: 'rule 11',
     check: 'state-hash',
+    seed: 346,
   },
   {
     name: 'log time runs ahead of the clocks',
@@ -387,6 +418,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '2 * Math.min(nowMs - this.#readMs, GAP_MS_MAX)',
     breaks: 'rule 49',
     check: 'lease',
+    seed: 420,
   },
   {
     name: 'ticks from before the last time entry count once more',
@@ -398,6 +430,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    self.fromMs = this.#options.logTimeMs()\n',
     breaks: 'rule 49',
     check: 'lease',
+    seed: 420,
   },
   {
     name: 'a session expires after half its life',
@@ -405,6 +438,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: 'shared.lastUsedMs + ttlMs <= timeMs',
     replace: 'shared.lastUsedMs + ttlMs / 2 <= timeMs',
     breaks: 'rule 49',
+    seed: 346,
   },
   {
     name: 'an expired session is made again by asking',
@@ -412,6 +446,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: "      mark('sessions: a command of no session')\n      return encode('expired')\n",
     replace: '      this.#open(command)\n      return this.#operate(command, run)\n',
     breaks: 'rule 50',
+    seed: 346,
   },
   {
     name: 'a time entry does not mark the sessions used before it',
@@ -419,6 +454,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '        session.used = false\n',
     replace: '',
     breaks: 'thesis 6.3',
+    seed: 346,
   },
   {
     name: 'using a session does not keep it',
@@ -426,6 +462,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    session.used = true\n',
     replace: '',
     breaks: 'thesis 6.3',
+    seed: 346,
   },
   {
     name: 'a late copy of a named write runs again',
@@ -433,6 +470,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (isLate) {\n',
     replace: '    if (isLate && this.count < 0) {\n',
     breaks: 'rule 10',
+    seed: 130,
   },
   {
     name: 'a repeated named write runs again',
@@ -440,6 +478,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (known !== undefined) {\n',
     replace: '    if (known !== undefined && isLate) {\n',
     breaks: 'rule 10',
+    seed: 435,
   },
   // --- founding ---------------------------------------------------------------------------------------------------
   {
@@ -450,6 +489,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    foundersOf(offer).filter((founder) => hasPledged(founder, offer, evidence)).length >=\n' +
       '      Math.max(2, foundersOf(offer).length - 1) ||\n',
     breaks: 'founding F6',
+    seed: 92,
   },
   {
     name: 'the node is bound before its first log is durable',
@@ -459,6 +499,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    storage.save(batch, () => {})\n    this.#parts.transport.links.length\n    ;((go: (error: StorageError | null) => void) => go(null))((error) => {\n' +
       '      if (error !== null) return fatal(error.code, error.message)\n',
     breaks: 'founding F6',
+    seed: 92,
   },
   {
     name: 'a pledge is not saved',
@@ -469,6 +510,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    const bytes = encodeIdentity(record)\n' +
       '    if (booting || record.clusterId !== null) this.#disk.replace(this.#path, bytes)\n',
     breaks: 'founding F3',
+    seed: 358,
   },
   // --- one state ------------------------------------------------------------------------------------------------
   {
@@ -478,6 +520,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       'const now = (): string => this.hash()\n      const noted = { index: entry.index, get hash() { return now() } }',
     breaks: 'rule 51',
+    seed: 92,
   },
   {
     name: 'a state is judged odd without a quorum',
@@ -485,6 +528,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: "voteResult(quorum, votes) !== 'won'",
     replace: "voteResult(quorum, votes) === 'lost'",
     breaks: 'rule 52',
+    seed: 420,
   },
   {
     name: 'a member is not told that its state is odd',
@@ -492,6 +536,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '        else say(to, verdict.agreed)\n',
     replace: '',
     breaks: 'rule 13',
+    seed: 100,
   },
   // --- snapshots ------------------------------------------------------------------------------------------------
   {
@@ -501,6 +546,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'rule 54',
     check: 'read-back',
+    seed: 344,
   },
   {
     name: 'a client may use a session of which it knows only the id',
@@ -508,6 +554,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (isSameKey(session.key, command.sessionKey)) return session\n',
     replace: '    if (session.key.length === command.sessionKey.length) return session\n',
     breaks: 'docs/internals/sessions.md',
+    seed: 292,
   },
   {
     name: 'a client may use the highest sequence, and no snapshot can be made any more',
@@ -516,6 +563,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '  if (sequence > SEQUENCE_MAX + 1) throw',
     breaks: 'rule 53',
     isForFuzz: true,
+    seed: 10,
   },
   {
     name: 'an installed snapshot is acknowledged before its base is durable',
@@ -523,6 +571,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    this.#stableIndex = Math.min(this.#stableIndex, id.index - 1)\n',
     replace: '    this.#stableIndex = id.index\n',
     breaks: 'rule 1',
+    seed: 292,
   },
   {
     name: 'the log on disk is compacted beyond the snapshot',
@@ -530,6 +579,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    this.#parts.logStorage.compact(to)\n',
     replace: '    this.#parts.logStorage.compact(log.stableIndex)\n',
     breaks: 'paper 7',
+    seed: 344,
   },
   {
     name: 'a snapshot is whole before the log of its node is durable up to it',
@@ -537,6 +587,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: 'if (taking.index > this.#parts.durableIndex())',
     replace: 'if (taking.index < 0)',
     breaks: 'rule 45',
+    seed: 682,
   },
   {
     name: 'sessions are left out of the snapshot',
@@ -544,6 +595,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: 'piecesOf(meta, [sessions.pieces(), ',
     replace: 'piecesOf({ ...meta, sessions: 0 }, [[], ',
     breaks: 'rule 10',
+    seed: 344,
   },
   {
     name: 'a snapshot takes every session for one in use',
@@ -552,6 +604,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '      record.u8(1)\n',
     breaks: 'rule 11',
     check: 'state-hash',
+    seed: 292,
   },
   {
     name: 'the snapshot of before goes when another is loaded, not when its base is durable',
@@ -560,7 +613,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    this.#installing = info\n    this.#parts.storage.keepOnly([info])\n',
     breaks: 'paper 7',
     preset: 'hell',
-    isRare: true,
     seed: 44,
   },
   {
@@ -570,6 +622,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    if (this.#installing !== null) return\n',
     breaks: 'paper 7',
     preset: 'hell',
+    seed: 11,
   },
   {
     name: 'a restart takes the newest snapshot, whether its log knows it or not',
@@ -578,5 +631,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    const info = found[0] ?? null\n',
     breaks: 'paper 7',
     preset: 'hell',
+    seed: 40,
   },
 ]

@@ -9,6 +9,7 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     replace: 'replica.drain(() => false)',
     breaks: 'docs/internals/decisions.md, applying',
     check: 'keeps-up',
+    seed: 272,
   },
   {
     name: 'a late `more` of a stream is answered with a reset',
@@ -17,6 +18,7 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     replace: "const isLost = event === 'more' || event === 'data' || ",
     breaks: 'docs/guide/applications.md, large data',
     check: 'stream',
+    seed: 384,
   },
   {
     name: 'a stream whose writer gives up ends without an error',
@@ -25,6 +27,7 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     replace: '    if (!this.#hasEnded || reason !== CLOSED || isWriting) this.push(null)\n',
     breaks: 'docs/guide/applications.md, large data',
     check: 'stream',
+    seed: 272,
   },
   {
     name: 'a node that leaves stops without an answer to its request',

@@ -11,6 +11,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: 'if (limits.relayBytesPerSecond >= 0) return',
     breaks,
     check: 'carrier',
+    seed: 92,
   },
   {
     name: 'carriers: a node that reaches itself at a private address reports wrong-key',
@@ -19,6 +20,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: 'if (this.#isNewRefusal(link, reason))',
     breaks,
     check: 'refusal',
+    seed: 92,
   },
   {
     name: 'carriers: a relayed link is never replaced by a direct one',
@@ -27,6 +29,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: '!this.#options.isLinked(key)',
     breaks,
     check: 'carrier',
+    seed: 92,
   },
   {
     name: 'carriers: frames on the new link overtake those on the old one',
@@ -44,6 +47,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: "this.#heard.has('bulk')",
     breaks,
     check: 'move',
+    seed: 92,
   },
   {
     name: 'carriers: a move resets member streams',
@@ -52,6 +56,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     check: 'stream',
+    seed: 92,
   },
   {
     name: 'carriers: the loss of a relay starts an election',

@@ -9,6 +9,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     replace: 'const isTree = false',
     breaks: 'docs/guide/applications.md',
     check: 'defined',
+    seed: 585,
   },
   {
     name: 'an object at two places of a defined state stays one object',
@@ -16,6 +17,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     find: '    this.#placed.add(draft)\n',
     replace: '',
     breaks: 'docs/guide/applications.md',
+    seed: 130,
   },
   {
     name: 'the hash of a defined state keeps an element that was shifted out',
@@ -24,6 +26,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     replace: 'let slot = branch.start + 1; slot < Math.min(start, keptEnd)',
     breaks: 'rule 13',
     check: 'read-back',
+    seed: 130,
   },
   {
     name: 'a snapshot forgets the feature level',
@@ -32,5 +35,6 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/operating/upgrades.md',
     check: 'read-back',
+    seed: 130,
   },
 ]

@@ -7,30 +7,35 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/reading/lost-changes.ts',
     find: '  if (first > last) return false\n',
     replace: '  return first <= last\n',
+    seed: 229,
   },
   {
     name: 'etcd: a watch skips the changes that a noisy neighbour has pushed out',
     file: 'node/state/kv/reading/lost-changes.ts',
     find: 'if (first > last) return false',
     replace: 'return false',
+    seed: 229,
   },
   {
     name: 'etcd: a read beside a noisy neighbour sees half of a large write',
     file: 'node/replica/replica.ts',
     find: 'return this.#applier.isMidEntry',
     replace: 'return false',
+    seed: 101,
   },
   {
     name: 'users: a node keeps the rights of a revoked user',
     file: 'node/state/kv/users/users.ts',
     find: '    this.#rights.clear()\n',
     replace: '',
+    seed: 259,
   },
   {
     name: 'users: a replaced token stays valid',
     file: 'node/state/kv/users/users.ts',
     find: 'generation === known.generation',
     replace: 'generation <= known.generation',
+    seed: 305,
   },
   {
     name: 'users: a watch outlives its grant',
@@ -38,18 +43,21 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     find: 'this.mayRead(scope?.range ?? rangeOfCursor(cursor))',
     replace: 'this.rank !== null',
     check: 'users',
+    seed: 305,
   },
   {
     name: 'etcd: an outage extends a lease again and again',
     file: 'node/state/kv/leases.ts',
     find: 'lease.isExtended || ',
     replace: '',
+    seed: 29,
   },
   {
     name: 'etcd: a read does not see the put before it in its transaction',
     file: 'node/state/kv/etcd/transactions.ts',
     find: '    this.#view.set(item.key, item)\n',
     replace: '',
+    seed: 509,
   },
   {
     name: 'etcd: a past read shows the state before the last change, not the first',
@@ -57,12 +65,14 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     find: ' || previousRevision > this.#revision',
     replace: '',
     check: 'etcd',
+    seed: 509,
   },
   {
     name: 'etcd: a read-only request is answered without a quorum',
     file: 'node/gateway/requests/etcd/etcd-store.ts',
     find: "return isStale ? 'stale' : 'linearizable'",
     replace: "return 'stale'",
+    seed: 248,
   },
   {
     name: 'etcd: a snapshot loses which lease has a chosen id',
@@ -77,6 +87,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     find: 'const quiet = this.#isWaiting ?',
     replace: 'const quiet = this.revision > 0 ?',
     check: 'etcd-watch',
+    seed: 305,
   },
   {
     name: 'etcd: a watch tells the whole prefix of its range',
@@ -84,6 +95,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     find: 'scope?.range ?? rangeOfCursor',
     replace: 'rangeOfCursor',
     check: 'etcd-watch',
+    seed: 305,
   },
 ]
 

@@ -8,6 +8,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: "    if (typeof plan === 'string') return plan\n",
     replace: "    if (typeof plan === 'string') break\n",
     breaks: 'docs/guide/keys.md, transactions',
+    seed: 344,
   },
   {
     name: 'each change of a transaction has a revision of its own',
@@ -15,6 +16,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: 'writeKey(keyspace, step, { after, place, revision })',
     replace: 'writeKey(keyspace, step, { after, place, revision: keyspace.revision + 1 })',
     breaks: 'docs/guide/keys.md, transactions',
+    seed: 344,
   },
   {
     name: 'the queries of a transaction see its own writes',
@@ -22,6 +24,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: "      return isTooLong(keyspace.items.find(step.key).item) ? 'too-long' : answer(keyspace, step)\n",
     replace: '      return () => answer(keyspace, step)\n',
     breaks: 'docs/guide/keys.md, transactions',
+    seed: 344,
   },
   {
     name: 'an increment of an absent key counts nothing',
@@ -29,6 +32,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: '  const before = present.length === 0 ? 0 : wholeNumberOf(present)\n',
     replace: '  const before = present.length === 0 ? -1 : wholeNumberOf(present)\n',
     breaks: 'docs/guide/keys.md, counters',
+    seed: 344,
   },
   {
     name: 'a lease begins at the time of the last entry, not now',
@@ -37,6 +41,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'if (estimateMs >= 0) return true',
     breaks: 'docs/guide/keys.md, leases',
     check: 'lease',
+    seed: 420,
   },
   {
     name: 'a lease that is kept alive ends when it would have ended before',
@@ -44,6 +49,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: 'endsMs: this.#endOf(lease.ttlMs), isExtended',
     replace: 'isExtended',
     breaks: 'docs/guide/keys.md, leases',
+    seed: 420,
   },
   {
     name: 'a lease that ends leaves a key behind',
@@ -51,6 +57,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: 'yield* this.leases.endingKeys(id)',
     replace: '(yield* this.leases.endingKeys(id)).slice(1)',
     breaks: 'docs/guide/keys.md, leases',
+    seed: 420,
   },
   {
     name: 'expiry: a tick counts nine tenths of its time',
@@ -59,6 +66,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: '0.9 * Math.min(nowMs - this.#readMs, GAP_MS_MAX)',
     breaks: 'docs/guide/keys.md, leases',
     check: 'ends-on-time',
+    seed: 420,
   },
   {
     name: 'expiry: log time has no checkpoints',
@@ -67,6 +75,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'if (logTimeMs() >= 0)',
     breaks: 'docs/internals/sessions.md, log time',
     check: 'ends-on-time',
+    seed: 420,
   },
   {
     name: 'expiry: log time follows the wall clock',
@@ -74,6 +83,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: '{ ...options, nowMs: this.#parts.nowMs }',
     replace: '{ ...options, nowMs: () => this.#parts.wallClock().getTime() }',
     breaks: 'rule 11',
+    seed: 420,
   },
   {
     name: 'expiry: a put in a transaction counts from the last time entry',
@@ -82,6 +92,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'return false',
     breaks: 'docs/guide/keys.md, keys that expire',
     check: 'ends-early',
+    seed: 322,
   },
   {
     name: 'expiry: a key that is put again keeps its old deadline too',
@@ -89,6 +100,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: 'if (before > 0) this.#detach(',
     replace: 'if (before > 0 && before < 9e15) this.#detach(',
     breaks: 'docs/guide/keys.md, keys that expire',
+    seed: 9,
   },
   {
     name: 'a deletion is missing in the history',
@@ -97,5 +109,6 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: "    if (revision < 0) this.history.append('delete', ",
     breaks: 'docs/guide/keys.md, history',
     check: 'history',
+    seed: 344,
   },
 ]

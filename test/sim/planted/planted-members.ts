@@ -8,6 +8,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     find: '  return Math.min(incoming, halfAgreed(quorum.outgoing, indexOf))\n',
     replace: '  return incoming\n',
     breaks: 'rule 5',
+    seed: 201,
   },
   {
     name: 'in a joint configuration the new half alone elects',
@@ -16,6 +17,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace:
       '    return voteResult({ ...this.#quorum, outgoing: [] }, (voter) => votes.get(voter))\n',
     breaks: 'rule 5',
+    seed: 567,
   },
   {
     name: 'in a joint configuration the new half alone confirms reads',
@@ -34,6 +36,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     find: '    return this.#configurations.at(-1) ?? null\n',
     replace: '    return this.configurationAt(this.#commitIndex)\n',
     breaks: 'rule 5',
+    seed: 201,
   },
   {
     name: 'truncation leaves the configuration in force',
@@ -43,6 +46,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
       '    const isNewer = (after?.index ?? 0) > (before?.index ?? 0)\n' +
       '    if (isNewer) this.#tracker.useConfiguration(after?.record.configuration ?? null)\n',
     breaks: 'rule 5',
+    seed: 201,
   },
   {
     name: 'a second change begins while one is not committed',
@@ -50,6 +54,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     find: '      present.index > log.commitIndex ||\n',
     replace: '',
     breaks: 'rule 5',
+    seed: 358,
   },
   {
     name: 'the joint configuration is left before it is committed',
@@ -57,6 +62,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     find: '    if (!mayAppend || present === null || present.index > log.commitIndex) return\n',
     replace: '    if (!mayAppend || present === null) return\n',
     breaks: 'paper 6',
+    seed: 201,
   },
   {
     name: 'a learner counts as a voter',
@@ -65,6 +71,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace:
       '      incoming: peersOf([...this.#configuration.voters, ...this.#configuration.learners]),\n',
     breaks: 'rule 28',
+    seed: 201,
   },
   {
     name: 'a leader that leaves counts itself',
@@ -75,6 +82,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
       '    const all = [...new Set([...incoming, this.self])]\n' +
       '    return agreedIndex({ incoming: all, outgoing }, (voter) =>\n',
     breaks: 'rule 6',
+    seed: 577,
   },
   {
     name: 'a removed node is not told',
@@ -83,6 +91,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '    this.#parts.node.transport.links.length + hello.name.length\n',
     breaks: 'rule 6',
     check: 'kind',
+    seed: 109,
   },
   {
     name: 'the id of a removed member is given again',
@@ -97,6 +106,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
       '  draft.members.push({ memberId, nodeKey, storageId, name, urls })\n' +
       '  draft.members.sort((a, b) => a.memberId - b.memberId)\n',
     breaks: 'rule 14',
+    seed: 201,
   },
   {
     name: 'a copy of a node is refused in silence',
@@ -105,6 +115,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'rule 37',
     check: 'copy',
+    seed: 10,
   },
   {
     name: 'a start does not count itself',
@@ -112,6 +123,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     find: 'bootCounter: this.#record.bootCounter + 1 }',
     replace: 'bootCounter: Math.max(this.#record.bootCounter, 1) }',
     breaks: 'rule 39',
+    seed: 344,
   },
   {
     name: 'a member is removed, and the secret is not revoked',
@@ -120,6 +132,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/access.md',
     check: 'revoked',
+    seed: 109,
   },
   {
     name: 'no leader renews a revoked secret',
@@ -128,6 +141,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/access.md',
     check: 'kind',
+    seed: 109,
   },
   {
     name: 'a revoked secret is renewed while the removed member still gets entries',
@@ -136,6 +150,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/access.md',
     check: 'revoked',
+    seed: 494,
   },
   {
     name: 'a revoked secret counts again while a start applies the log',

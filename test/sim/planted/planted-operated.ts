@@ -20,6 +20,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'successorsOf(gone, applicants.slice(0, 0))',
     breaks,
     check: 'remedy',
+    seed: 16,
   },
   {
     name: 'operated: recover is advised on the shortest log',
@@ -28,7 +29,6 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'a.term - b.term || a.index - b.index',
     breaks,
     check: 'remedy',
-    isRare: true,
     seed: 114,
   },
   {
@@ -38,6 +38,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'identity.update({})',
     breaks: 'rule 37',
     check: 'copy',
+    seed: 346,
   },
   {
     name: 'operated: an interrupted transfer begins the newest snapshot',
@@ -46,6 +47,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'if (position < 0) this.#interrupted',
     breaks: 'docs/internals/snapshots.md',
     check: 'transfer',
+    seed: 106,
   },
   {
     name: 'operated: a --peer address is given up',
@@ -54,6 +56,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'return isMember',
     breaks: 'docs/internals/links.md',
     check: 'late-network',
+    seed: 39,
   },
   {
     name: 'operated: only the first address of a name is dialled',
@@ -62,5 +65,6 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'isSeveral ? addresses.slice(0, 0) : []',
     breaks: 'docs/internals/links.md',
     check: 'late-network',
+    seed: 346,
   },
 ]

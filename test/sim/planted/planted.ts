@@ -1,42 +1,38 @@
 /**
- * Plants each bug of the table in a bundle of the simulator and lets that look for it: the check of the checks. Prints what found
- * it, after how many seeds and how long. `npx tsx test/sim/planted/planted.ts [--seconds S] [--only WORDS,..] [--from SEED] [--share N]
- * [--draw N]`; `--draw` chooses the share in place of chance. Exit code 1 when one was not found.
+ * `npm run sim:planted -- ...` bundles the simulator with each mutant, and demands a finding. It
+ * tries the mutant's recorded seed, and then the following ones.
+ *
+ *   --only WORDS,..   the mutants whose name contains one of these
+ *   --from SEED       the first seed, in place of the recorded one
+ *   --seeds-max N     a mutant survives after this many worlds; default 1000
+ *   --record          writes each new seed into its row
+ *
+ * Exit codes: 0 all were found, 1 a mutant survived, 2 an invalid value.
  */
-import { randomInt } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { bundleProgram } from '../bundle.ts'
-import type { Finding } from '../tally.ts'
-import type { WorkerTask } from '../worker.ts'
 import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts'
+import type { Found, SearchTask } from './search.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
-const SEEDS_MAX = 2 ** 24
-
-type Found = Pick<Finding, 'kind' | 'check' | 'seed'>
-
-/** What a line of worker.ts and the lines of fuzz.ts and objects/cli.ts have in common. */
-interface News {
-  readonly seeds: number
-  readonly findings: readonly Found[]
-}
+const TABLES = join(ROOT, 'test/sim/planted')
 
 interface Search {
-  readonly seconds: number
-  /** The first seed. By default it is the bug's own, or 1. */
+  readonly seedsMax: number
+  /** The first seed. By default it is the mutant's own. */
   readonly from?: number | undefined
 }
 
 export interface Hunt {
   readonly bug: PlantedBug
-  /** Null: not within the time. */
+  /** The finding, or null if the mutant survived. */
   readonly found: Found | null
+  /** The number of worlds that ran. */
   readonly seeds: number
-  readonly seconds: number
 }
 
 /** Throws when the text to change does not stand in the file exactly once. */
@@ -48,56 +44,43 @@ export function plant(bug: PlantedBug, source: string): string {
   return parts.join(bug.replace)
 }
 
+/** Returns the source of a table with another seed in the row of this name, if it has that row. */
+export function withSeed(table: string, name: string, seed: number): string {
+  return table.replace(/^ {4}name: ['"](.+)['"],\n( {4}.*\n)+/gm, (text, own) =>
+    own === name ? text.replace(/^ {4}seed: [\d_]+,$/m, `    seed: ${seed},`) : text,
+  )
+}
+
+function record(name: string, seed: number): void {
+  for (const file of readdirSync(TABLES).filter((one) => one.startsWith('planted-'))) {
+    const table = readFileSync(join(TABLES, file), 'utf8')
+    const changed = withSeed(table, name, seed)
+    if (changed !== table) return writeFileSync(join(TABLES, file), changed)
+  }
+  throw new Error(`--record needs a row with the name "${name}" and a seed, but found none`)
+}
+
 /** Looks for one bug, in one process. */
-async function hunt(bug: PlantedBug, how: Search): Promise<Hunt> {
+async function hunt(bug: PlantedBug, { seedsMax, from = bug.seed }: Search): Promise<Hunt> {
   const path = join(ROOT, bug.file)
   const changed = new Map([[path, plant(bug, readFileSync(path, 'utf8'))]])
-  const program = await bundleProgram(programFor(bug), changed)
-  const startedMs = Date.now()
-  let found: Found | null = null
-  let seeds = 0
+  const program = await bundleProgram('planted/search.ts', changed)
+  const task: SearchTask = { bug, from, seedsMax }
   try {
-    for await (const news of program.run<News>(argumentsFor(bug, how))) {
-      seeds += news.seeds
-      // Another check may see the bug first. A later world may still show that the expected check sees it, too.
-      found = news.findings.find(({ check }) => check === (bug.check ?? check)) ?? null
-      if (found !== null) break
+    for await (const found of program.run<Found>([JSON.stringify(task)])) {
+      return { bug, found, seeds: found.seed - from + 1 }
     }
+    return { bug, found: null, seeds: seedsMax }
   } catch (cause) {
     throw new Error(`the simulator did not report on "${bug.name}"`, { cause })
   } finally {
     program.remove()
   }
-  return { bug, found, seeds, seconds: (Date.now() - startedMs) / 1000 }
 }
 
-function programFor(bug: PlantedBug): Parameters<typeof bundleProgram>[0] {
-  if (bug.objectTroubles !== undefined) return 'objects/cli.ts'
-  return bug.isForFuzz === true ? 'fuzz.ts' : 'worker.ts'
-}
-
-function argumentsFor(bug: PlantedBug, { seconds, from = bug.seed ?? 1 }: Search): string[] {
-  if (programFor(bug) !== 'worker.ts') {
-    const troubles = bug.objectTroubles?.flatMap((name) => ['--trouble', name]) ?? []
-    return ['--json', '--from', `${from}`, '--minutes', `${seconds / 60}`, ...troubles]
-  }
-  const task: WorkerTask = {
-    from,
-    step: 1,
-    count: SEEDS_MAX,
-    deadlineMs: Date.now() + seconds * 1000,
-    preset: bug.preset ?? 'default',
-    nodes: null,
-    twiceEvery: 0,
-    findingsMax: SEEDS_MAX,
-  }
-  return [JSON.stringify(task)]
-}
-
-export function row({ bug, found, seeds, seconds }: Hunt): string {
+export function row({ bug, found, seeds }: Hunt): string {
   const by = found === null ? 'NOT FOUND' : `seed ${found.seed}, ${found.kind}: ${found.check}`
-  const effort = `${String(seeds).padStart(6)} seeds ${seconds.toFixed(1).padStart(6)} s`
-  return `${effort}  ${by.slice(0, 52).padEnd(52)}  ${bug.name} (${bug.breaks})`
+  return `${String(seeds).padStart(5)} seeds  ${by.slice(0, 52).padEnd(52)}  ${bug.name} (${bug.breaks})`
 }
 
 /** All of them, on all cores. */
@@ -118,36 +101,41 @@ export async function huntAll(
   return hunts
 }
 
-/** Every `share`-th one that is not rare, beginning anywhere: each run of a bounded share looks for others, and says for which. */
-function shareOf(bugs: readonly PlantedBug[], share: number, draw: number): readonly PlantedBug[] {
-  if (share <= 1) return bugs
-  const first = draw % share
-  const common = bugs.filter(({ isRare }) => isRare !== true)
-  console.log(`every ${share}th of ${common.length} planted bugs, from number ${first + 1} on`)
-  return common.filter((_, at) => at % share === first)
+function refuse(name: string, required: string, given: string): never {
+  console.error(`--${name} must be ${required}, but is "${given}"`)
+  process.exit(2)
+}
+
+function integerOf(name: string, text: string): number {
+  return /^\d{1,10}$/.test(text) ? Number(text) : refuse(name, 'an integer of at least 0', text)
 }
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
-      seconds: { type: 'string', default: '120' },
       only: { type: 'string', default: '' },
       from: { type: 'string' },
-      share: { type: 'string', default: '1' },
-      draw: { type: 'string', default: String(randomInt(2 ** 32)) },
+      'seeds-max': { type: 'string', default: '1000' },
+      record: { type: 'boolean', default: false },
     },
   })
   const words = values.only.split(',')
-  const chosen = PLANTED_BUGS.filter(({ name }) => words.some((word) => name.includes(word)))
-  const bugs = shareOf(chosen, Number(values.share), Number(values.draw))
+  const bugs = PLANTED_BUGS.filter(({ name }) => words.some((word) => name.includes(word)))
+  if (bugs.length === 0) refuse('only', "a part of a mutant's name", values.only)
   const hunts = await huntAll(bugs, {
-    seconds: Number(values.seconds),
-    from: values.from === undefined ? undefined : Number(values.from),
+    seedsMax: integerOf('seeds-max', values['seeds-max']),
+    from: values.from === undefined ? undefined : integerOf('from', values.from),
     told: (done) => console.log(row(done)),
   })
+  for (const { bug, found } of hunts) {
+    if (found === null || found.seed === bug.seed) continue
+    if (values.record) record(bug.name, found.seed)
+    const hint = values.record ? 'recorded' : '--record writes it into the row'
+    console.log(`NEW SEED ${found.seed} for "${bug.name}" (${hint})`)
+  }
   const missed = hunts.filter(({ found }) => found === null)
-  console.log(`${hunts.length - missed.length} of ${hunts.length} planted bugs found`)
-  return missed.length === 0 && hunts.length > 0 ? 0 : 1
+  console.log(`${hunts.length - missed.length} of ${hunts.length} mutants found`)
+  return missed.length === 0 ? 0 : 1
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) process.exitCode = await main()

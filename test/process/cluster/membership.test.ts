@@ -1,5 +1,6 @@
 // timeout: 300 s
 // long
+// alone
 /**
  * A cluster lives through what becomes of its machines, under load all the while: it grows from three nodes to nine, loses two
  * voters to kill -9 for good, is back at full strength by itself, and shrinks again by `leave`. What the clients saw is

@@ -39,10 +39,9 @@ function scratchIn(parent: string): string {
 async function runAll(jobs: readonly Job[], options: Options): Promise<Result[]> {
   if (!options['no-build']) buildIfStale()
   const isPacked = !options.short && jobs.some((job) => job.packed)
-  const isFiltered = options.test !== undefined || options.reverse
   const paths = jobs.map((job) => job.path)
   const [bundleOf, installed] = await Promise.all([
-    bundle(paths, { root: ROOT, directory: scratchIn(CACHE), isFiltered }),
+    bundle(paths, { root: ROOT, directory: scratchIn(CACHE) }),
     isPacked ? installPackage(scratchIn(tmpdir())) : undefined,
     jobs.some((job) => job.needsReleases) && buildReleases(),
   ])
@@ -77,7 +76,7 @@ async function runAll(jobs: readonly Job[], options: Options): Promise<Result[]>
 async function main(): Promise<number> {
   const options = readOptions(process.argv.slice(2))
   const selected = options.paths.map((path) => readPlan(ROOT, path))
-  const leftOut = selected.filter((plan) => options.short && plan.long)
+  const leftOut = selected.filter((plan) => plan.long && options.short && !options['with-long'])
   const once = selected
     .filter((plan) => !leftOut.includes(plan))
     .flatMap((plan) => [...new Set([SEED, ...plan.seeds])].map((seed) => ({ ...plan, seed })))

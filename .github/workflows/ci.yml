@@ -1,40 +1,52 @@
-# The stages of .ci/run, in parallel, and the short tests on macOS.
+# Every change gets the gate of .ci/run, and the short tests on macOS. All stages run nightly.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
-  stage:
-    name: ${{ matrix.stage }}
+  linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 70
+    timeout-minutes: 300
+    env:
+      ALL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     # The stages install Debian's packages, and the tests make network namespaces and mount small disks.
     container:
       image: node:20-bookworm
       options: --privileged --init
-    strategy:
-      fail-fast: false
-      matrix:
-        stage: [check, short, sim, long, node-20, mutants, node-26, node-22]
     steps:
       - uses: actions/checkout@v5
         with:
           # The tests build the releases from their commits.
           fetch-depth: 0
       - run: git config --system --add safe.directory '*'
-      - run: .ci/run ${{ matrix.stage }}
+      - if: env.ALL != 'true'
+        run: .ci/run
+      # The programs that judge the S3 and etcd APIs come from conda-forge.
+      - if: env.ALL == 'true'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-version: 2.9.0-0
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - if: env.ALL == 'true'
+        run: .ci/run --all
 
+  # The container of the job above has no Docker client, so it skips this stage.
   containers:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:

@@ -1,3 +1,4 @@
+// long
 /**
  * What comes after a configuration: every small one, and every change of it (paper, section 6). Quorums of neighbours share a
  * replica, ids are never handed out twice, a joint configuration can always be left, and every node can read what is made.

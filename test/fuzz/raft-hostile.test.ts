@@ -1,3 +1,4 @@
+// long
 // timeout: 300 s
 /**
  * One consensus core and authenticated peers that keep no rule at all. They can stop it (an InvariantError ends the process, which is

@@ -34,7 +34,7 @@ function standIn(name: string, file: string): Plugin {
 /** Writes the bundles below `directory`, and returns a function that finds that of a path. */
 export async function bundle(
   paths: readonly string[],
-  { root, directory, isFiltered }: { root: string; directory: string; isFiltered: boolean },
+  { root, directory }: { root: string; directory: string },
 ): Promise<(path: string) => string> {
   await build({
     absWorkingDir: root,
@@ -53,7 +53,7 @@ export async function bundle(
     plugins: [
       ownPlace,
       standIn('fast-check', './seeded-fast-check.ts'),
-      ...(isFiltered ? [standIn('uvu', './filtered-uvu.ts')] : []),
+      standIn('uvu', './wrapped-uvu.ts'),
     ],
   }).finally(stop)
   return (path) => join(directory, path.replace(/ts$/, 'mjs'))

@@ -9,6 +9,7 @@ export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const FLAG = { type: 'boolean', default: false } as const
 const FLAGS = {
   short: FLAG,
+  'with-long': FLAG,
   strict: FLAG,
   record: FLAG,
   reverse: FLAG,

@@ -1,3 +1,4 @@
+// long
 // timeout: 120 s
 /** Proves that the runner sees every way in which uvu, or a test file, can look as if it had passed. */
 import { spawn, spawnSync } from 'node:child_process'
@@ -83,6 +84,7 @@ whole('every silent pass is caught, and what passed beside it still counts', () 
     )
   }
   assert.match(stdout, /^FAILED .*assertion-fails.*\n {4}"does not hold"\n {6}Expected values/m)
+  assert.match(stdout, /^FAILED .*before-throws.*\n {4}"before"\n {6}Error: /m)
   assert.match(stdout, /^ok {3}test\/runner\/fixtures\/passes\.fixture\.ts {2}2 passed/m)
   assert.match(lastLine, /^\d+ passed, 14 failed, 2 skipped$/)
   assert.equal(processesWith(MARK), [])
@@ -147,6 +149,7 @@ whole('the short run leaves out long files and repeats less, and prints both', (
   assert.is(short.lastLine, '4 passed, 0 failed')
   assert.match(short.stdout, /^ {2}not run: test\/runner\/fixtures\/long\.fixture\.ts$/m)
   assert.match(short.stdout, /^ {2}2 of 4 sums: test\/runner\/fixtures\/repeats\.fixture\.ts$/m)
+  assert.is(run(['long', 'repeats'], {}, ['--short', '--with-long']).lastLine, '3 passed, 0 failed')
   const long = run(['passes', 'long', 'repeats'])
   assert.is(long.lastLine, '7 passed, 0 failed')
   assert.not.match(long.stdout, /short run/)

@@ -1,5 +1,5 @@
 /**
- * The checks that look at every node at once (paper, figure 3; docs/internals/testing.md): one leader a term, log matching, leader
+ * The checks that look at every node at once (paper, figure 3; docs/internals/simulation.md): one leader a term, log matching, leader
  * completeness, state machine safety, a committed prefix that never changes and lies on a majority of disks (in a joint configuration
  * of both halves), leaders with the votes of such a majority, equal state hashes, one cluster. It is asked after each turn of each process, and does work only for what has changed there since.
  */

@@ -1,3 +1,4 @@
+// long
 // timeout: 300 s
 /** The client library and watches in a partly broken network, in virtual time: production nodes, gateways and clients, one fault at a time. */
 import { suite } from 'uvu'

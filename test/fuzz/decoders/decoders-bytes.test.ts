@@ -1,3 +1,4 @@
+// long
 // timeout: 300 s
 /** Decoders of bytes: every byte of a valid input in turn becomes each of a list of values, and the input ends before it. */
 import fc from 'fast-check'

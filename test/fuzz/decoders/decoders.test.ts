@@ -1,3 +1,4 @@
+// long
 // timeout: 300 s
 /** Every decoder of the product against the same laws: valid input, noise, damage, and announced sizes (laws.ts). */
 import fc from 'fast-check'

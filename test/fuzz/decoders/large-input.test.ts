@@ -1,3 +1,4 @@
+// long
 // timeout: 300 s
 /** Each decoder accepts or refuses a large input without a crash. bench/decoders.ts times them. */
 import { inspect } from 'node:util'

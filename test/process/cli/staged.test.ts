@@ -15,7 +15,7 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 
 const scene = new Scene()
 const staged = suite('staged failures')

@@ -1,3 +1,4 @@
+// long
 /** A short share of what `npm run soak` does for ten minutes, and the counting itself. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,3 +1,4 @@
+// long
 // timeout: 240 s
 // packed
 /** All nodes killed with -9 at once under load, again and again: every acknowledged write is still there. */

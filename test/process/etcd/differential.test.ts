@@ -14,7 +14,7 @@ import { deleteRange, EtcdRequests, put, range, span, txn } from '../../support/
 import type { Message } from '../../support/grpc.ts'
 import { cleanUp, raft } from '../../support/process/harness.ts'
 import { SEED } from '../../support/seed.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 import { CHOSEN_BY_SERVER, Judged } from './judged.ts'
 import { areInstalled, leading, startEndpoints, startEtcd } from './programs.ts'
 

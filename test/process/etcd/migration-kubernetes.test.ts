@@ -18,7 +18,7 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 import { areInstalled, fileWith, leading, run, startEtcd, succeed, tlsFlags } from './programs.ts'
 
 const PODS = 200

@@ -19,7 +19,7 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 import { areInstalled, fileWith, startEtcd } from './programs.ts'
 
 const judge = suite('snapshot from-etcd')

@@ -17,7 +17,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 import { areInstalled, leading, startEndpoints, succeed } from './programs.ts'
 
 /** The least that later versions of Patroni accept. */

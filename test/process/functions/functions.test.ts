@@ -23,7 +23,7 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 
 const functions = suite('functions')
 const step = story(functions)

@@ -24,8 +24,8 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../../support/story.ts'
 import { read } from '../../tidy/source.ts'
-import { story } from '../story.ts'
 
 const page = read('docs/operating/metrics.md')
 const alerts = read('docs/metrics/alerts.yml')

@@ -16,7 +16,7 @@ import {
   startCluster,
   TOPIC,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 
 const openapi = suite('openapi')
 const step = story(openapi)

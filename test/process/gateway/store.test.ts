@@ -9,7 +9,7 @@ import { type Client, connect } from '../../../client/node.ts'
 import { OPERATIONS } from '../../../protocol/kv/operation-table.ts'
 import { DescribedNode, STORE_OPERATIONS } from '../../support/described-node.ts'
 import { agreed, cleanUp, NodeProcess, raft, TOPIC } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 
 const store = suite('store')
 /** The tests of routes need no order, but the last one checks which routes they have called. */

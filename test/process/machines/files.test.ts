@@ -13,7 +13,7 @@ import {
   type RuntimeName,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 import { filesCommand, type StoreMachine } from './file-store.ts'
 import { runTrial } from './files-trial.ts'
 

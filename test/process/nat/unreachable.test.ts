@@ -21,7 +21,7 @@ import {
   type NatLab,
   natLabAllowed,
 } from '../../support/process/nat-lab.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
 const step = story(inLab)

@@ -19,8 +19,8 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { story } from '../../support/story.ts'
 import { onTerminal } from '../cli/terminal.ts'
-import { story } from '../story.ts'
 import { asAdmin, chunkFilesOf, raw, sdkClient, startS3Cluster } from './s3-cluster.ts'
 
 const MIB = 1024 * 1024

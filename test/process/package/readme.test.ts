@@ -23,7 +23,7 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { REGISTRY_TRUST } from '../../support/process/installed.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 
 /** This file is part of it. */
 const TEST_COMMAND = 'npm ci && npm test'

@@ -7,7 +7,7 @@
  */
 import { suite } from 'uvu'
 import { cleanUp } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 import { COMMANDS } from './commands.ts'
 import { ENDINGS } from './endings.ts'
 import { FLAGS } from './flags.ts'

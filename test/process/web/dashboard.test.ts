@@ -22,7 +22,7 @@ import {
   NodeProcess,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { story } from '../story.ts'
+import { story } from '../../support/story.ts'
 
 const HOSTILE = '<img src=x onerror=alert(1)>'
 

@@ -1,6 +1,6 @@
 /**
  * Liveness of the client library while a minority is broken and stays broken. Clients sit at the leader and at a broken node, call and watch
- * without a pause, and must find the working majority within the bounds of docs/internals/testing.md.
+ * without a pause, and must find the working majority within the bounds of docs/internals/simulation.md.
  */
 import { type Client, connect } from '../../../client/client.ts'
 import { Dice } from '../../../node/testing/dice.ts'

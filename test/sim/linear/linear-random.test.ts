@@ -1,3 +1,4 @@
+// long
 // timeout: 120 s
 /**
  * The judge of histories on random ones: small ones against a search of all orders, larger ones that are right by

@@ -5,7 +5,6 @@
  *   --from N       the first seed; default a random one
  *   --seed N       this seed alone, with its story
  *   --trouble NAME only this kind of trouble; it can be repeated
- *   --json         one JSON object at the end and nothing else
  *
  * Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness.
  */
@@ -33,7 +32,6 @@ const { values } = parseArgs({
     from: { type: 'string', default: String(randomInt(SEEDS)) },
     seed: { type: 'string' },
     trouble: { type: 'string', multiple: true },
-    json: { type: 'boolean', default: false },
   },
 })
 const { trouble: troubles } = values
@@ -50,25 +48,20 @@ do {
   seed = (from + seeds++) % SEEDS
   const result = await runObjectWorld(seed, {
     troubles,
-    trace: isAlone && !values.json ? console.log : undefined,
+    trace: isAlone ? console.log : undefined,
   })
   for (const [what, count] of result.counts) totals.set(what, (totals.get(what) ?? 0) + count)
   for (const [name, count] of result.marks) marks.set(name, (marks.get(name) ?? 0) + count)
   failure = result.failure
 } while (failure === null && Date.now() < endMs)
 
-if (values.json) {
-  const findings = failure === null ? [] : [{ seed, kind: failure.kind, check: failure.check }]
-  console.log(JSON.stringify({ seeds, findings }))
-} else {
-  for (const what of [...totals.keys()].sort()) console.log(`${totals.get(what)}`.padStart(8), what)
-  console.log('marks:')
-  for (const name of objectMarks()) console.log(`${marks.get(name) ?? 'NEVER'}`.padStart(8), name)
-  console.log(`${seeds} seeds from ${from} on, ${failure === null ? 0 : 1} findings`)
-  if (failure !== null) {
-    console.log(`\nFOUND seed ${seed}: ${failure.kind} (${failure.check})\n${failure.message}`)
-    const flags = troubles?.map((name) => ` --trouble '${name}'`).join('') ?? ''
-    console.log(`  npx tsx test/sim/objects/cli.ts --seed ${seed}${flags}`)
-    process.exitCode = EXIT_CODES[failure.kind]
-  }
+for (const what of [...totals.keys()].sort()) console.log(`${totals.get(what)}`.padStart(8), what)
+console.log('marks:')
+for (const name of objectMarks()) console.log(`${marks.get(name) ?? 'NEVER'}`.padStart(8), name)
+console.log(`${seeds} seeds from ${from} on, ${failure === null ? 0 : 1} findings`)
+if (failure !== null) {
+  console.log(`\nFOUND seed ${seed}: ${failure.kind} (${failure.check})\n${failure.message}`)
+  const flags = troubles?.map((name) => ` --trouble '${name}'`).join('') ?? ''
+  console.log(`  npx tsx test/sim/objects/cli.ts --seed ${seed}${flags}`)
+  process.exitCode = EXIT_CODES[failure.kind]
 }

@@ -4,6 +4,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { rounds } from '../../support/short-run.ts'
+import { story } from '../../support/story.ts'
 import { objectMarks } from './object-marks.ts'
 import { type ObjectResult, runObjectWorld, TROUBLE_NAMES } from './object-world.ts'
 
@@ -25,6 +26,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length
 const reached = new Set<string>()
+const step = story(test)
 
 async function run({ seed, troubles }: (typeof RUNS)[number]): Promise<ObjectResult> {
   const result = await runObjectWorld(seed, { troubles, faultPhaseMs: IS_WHOLE ? 10_000 : 0 })
@@ -34,7 +36,7 @@ async function run({ seed, troubles }: (typeof RUNS)[number]): Promise<ObjectRes
 }
 
 for (const one of RUNS.slice(0, COUNT)) {
-  test(one.troubles.join(', '), async () => {
+  step(one.troubles.join(', '), async () => {
     const { counts } = await run(one)
     for (const what of ['healed', 'a history is linearizable', 'a file is collected'])
       assert.ok(counts.has(what), what)
@@ -54,15 +56,14 @@ test('each mark stands in one place, as `part: event`', () => {
 })
 
 if (IS_WHOLE) {
-  // Some of the catalog's marks need more data than a run has. cli.ts reports those too.
-  test('the runs reach every mark outside the catalog', () => {
+  step('the runs reach every mark outside the catalog', () => {
     assert.equal(
-      objectMarks().filter((name) => !reached.has(name) && !name.startsWith('catalog: ')),
+      objectMarks().filter((name) => !reached.has(name)),
       [],
     )
   })
 
-  test('the runs reach the situations that the checks are about', () => {
+  step('the runs reach the situations that the checks are about', () => {
     const wanted = [
       ...[
         'put of several chunks',

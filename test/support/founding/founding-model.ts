@@ -1,7 +1,7 @@
 /**
  * What a walk through every interleaving of a few founding nodes is given and what it answers. The rules are the real ones
  * (node/founding/rules.ts). Two walks go the same way: founding-steps.ts with each message, decision, save and crash as
- * a step of its own, and founding-folded.ts, which folds the steps that decide nothing. docs/internals/testing.md has the bounds.
+ * a step of its own, and founding-folded.ts, which folds the steps that decide nothing. docs/internals/simulation.md has the bounds.
  */
 import type { FoundingRecord } from '../../../node/founding/record.ts'
 import type { Decision, View } from '../../../node/founding/rules.ts'

@@ -1,5 +1,5 @@
 /**
- * The worlds that are walked (docs/internals/testing.md, "Founding, exhaustively"), by name. `quick` ones are walked to their end in
+ * The worlds that are walked (docs/internals/simulation.md, "Founding, exhaustively"), by name. `quick` ones are walked to their end in
  * test/unit, all of them by test/sim/founding-exhaustive.ts.
  */
 import { walkFolded } from './founding-folded.ts'

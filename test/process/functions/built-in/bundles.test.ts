@@ -1,3 +1,4 @@
+// long
 /** The modules that `deploy` makes for workerd load and run on the bare workerd, without a cluster. */
 import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'

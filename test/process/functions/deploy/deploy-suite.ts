@@ -24,7 +24,7 @@ import {
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import { story } from '../../story.ts'
+import { story } from '../../../support/story.ts'
 import { HONO_APP, ITTY_APP, projectOf } from './apps.ts'
 import { KV_CASES, KV_WORKER } from './kv-cases.ts'
 

@@ -17,7 +17,7 @@ import {
   type NatLab,
   natLabAllowed,
 } from '../../../support/process/nat-lab.ts'
-import { story } from '../../story.ts'
+import { story } from '../../../support/story.ts'
 import { useAllState } from './all-state.ts'
 import { type AppNode, ownerOf, signalAll, startApps } from './app-cluster.ts'
 import { databaseOwnerOf } from './database-owner.ts'

@@ -1,3 +1,4 @@
+// long
 /** The clients' WebSocket: frames, limits, and what happens to requests when either side goes. */
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'

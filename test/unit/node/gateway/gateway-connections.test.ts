@@ -1,3 +1,4 @@
+// long
 /** Connections that prove nothing, in every form: they never keep a client or a member out. */
 import { EventEmitter } from 'node:events'
 import { connect, type Socket } from 'node:net'

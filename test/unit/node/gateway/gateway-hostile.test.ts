@@ -1,3 +1,4 @@
+// long
 /** What a hostile or broken client costs: it meets a limit, the node lives on, and others are served. */
 import type { Duplex } from 'node:stream'
 import { suite } from 'uvu'

@@ -1,3 +1,4 @@
+// long
 /**
  * Large answers over HTTP and WebSocket: the work in one turn of the event loop is bounded, and the answers stay what they are. Time is
  * virtual: only the bytes that the state machine answers, and the JSON that is made or parsed, move the clock.

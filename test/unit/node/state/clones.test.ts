@@ -1,3 +1,4 @@
+// long
 /** A snapshot is written while every block of the original changes. The states are large enough for the resizable buffer of clones.ts. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

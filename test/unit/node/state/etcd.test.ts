@@ -1,3 +1,4 @@
+// long
 /** etcd's requests in the key-value machine: against the model among native operations and snapshots, and by example. */
 import fc from 'fast-check'
 import { suite } from 'uvu'

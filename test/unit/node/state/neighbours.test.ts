@@ -1,3 +1,4 @@
+// long
 // timeout: 300 s
 /** What keeps one client's load from another inside the state machine: lost changes by range, retention, frozen reads, slices and outages. */
 import { suite } from 'uvu'

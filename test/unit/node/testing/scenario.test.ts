@@ -1,3 +1,4 @@
+// long
 /** Links of the simulator's page, the runs that they make, and the checks that judge those runs. */
 import fc from 'fast-check'
 import { suite } from 'uvu'

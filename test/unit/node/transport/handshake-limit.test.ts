@@ -1,3 +1,4 @@
+// long
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HandshakeLimit } from '../../../../node/transport/links/handshake-limit.ts'

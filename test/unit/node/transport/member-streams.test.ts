@@ -1,3 +1,4 @@
+// long
 /** Streams between members: all bytes in order or an error, over links that delay, lose and end. */
 
 import { createHash } from 'node:crypto'

@@ -1,3 +1,4 @@
+// long
 /** Tests the in-memory network, stepped manually: nothing moves by itself, links can be half-open, and runs are deterministic. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,3 +1,4 @@
+// long
 // timeout: 300 s
 /** Answers that are made in slices and encoded while the client reads: their bytes, their limits, and the clients beside them. */
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// long
 /** Probes, deadlines and maintenance. The texts of healthy probes are compared with a real etcd in test/process/etcd/operators.test.ts. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** Describes a failed command by an error code, exit code, message and hint. The command line, the shell and the node's option parser use this file. */
+/**
+ * Describes a failed command by an error code, exit code, message and hint. The command line, the
+ * shell and the node's option parser use this file.
+ */
 import { shareClass } from './shared-class.ts'
 
 export const EXIT = {
@@ -12,7 +15,10 @@ export const EXIT = {
   unauthorised: 5,
 } as const
 
-/** A failure with everything the user needs: what failed and why (`message`), and what to try next (`hint`). */
+/**
+ * A failure with everything the user needs: what failed and why (`message`), and what to try next
+ * (`hint`).
+ */
 export class CommandError extends Error {
   override readonly name: string = 'CommandError'
   /** A stable error code, printed by `--json`. */
@@ -38,7 +44,10 @@ export class UsageError extends CommandError {
 
 shareClass(UsageError, 'UsageError')
 
-/** The exit code for each error code. An error code that is not listed exits with 1. An error marked `isUnavailable` always exits with 4. */
+/**
+ * The exit code for each error code. An error code that is not listed exits with 1. An error marked
+ * `isUnavailable` always exits with 4.
+ */
 const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   usage: EXIT.usage,
   'not-found': EXIT.absent,
@@ -79,7 +88,10 @@ const HINT_OF_CODE: Readonly<Record<string, string>> = {
   'wrong-cluster': 'Compare the cluster ids with: raft-p2p status',
 }
 
-/** Matches a message that already suggests a command. It gets no default hint, because two pieces of advice would confuse. */
+/**
+ * Matches a message that already suggests a command. It gets no default hint, because two pieces of
+ * advice would confuse.
+ */
 const NAMES_A_COMMAND = /`raft-p2p [a-z]/
 
 export type Failure = Readonly<ReturnType<typeof failureOf>>
@@ -99,7 +111,10 @@ export function failureOf(error: unknown) {
   }
 }
 
-/** Formats the message, with the hint indented below it. Print it through `escapeControls`, because names and paths are untrusted. */
+/**
+ * Formats the message, with the hint indented below it. Print it through `escapeControls`, because
+ * names and paths are untrusted.
+ */
 export function failureText({ code, message, hint, maybeApplied }: Failure): string {
   const what = code === 'aborted' ? 'cancelled' : message
   const isDoubtful = maybeApplied && !/may have been applied/i.test(what)

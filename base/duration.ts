@@ -1,7 +1,8 @@
 /** Parses the human-readable durations of flags, settings and the shell. */
 
 /**
- * The units, from the largest to the smallest, which is also their required order in `1h30m`. A capital M alone is refused: it often means months.
+ * The units, from the largest to the smallest, which is also their required order in `1h30m`. A
+ * capital M alone is refused: it often means months.
  */
 const UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(d|days?)$/i, 86_400_000],
@@ -12,7 +13,10 @@ const UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
 ]
 const PART = /(\d+(?:\.\d+)?|\.\d+) *([a-z]+) */giy
 
-/** Parses `250ms`, `2s`, `1.5h`, `7d`, `1h30m`, `10 minutes`, or a bare number of milliseconds. Returns null for anything else. */
+/**
+ * Parses `250ms`, `2s`, `1.5h`, `7d`, `1h30m`, `10 minutes`, or a bare number of milliseconds.
+ * Returns null for anything else.
+ */
 export function parseDurationMs(text: string): number | null {
   const trimmed = text.trim()
   const whole = /^\d+(\.\d+)?$/.test(trimmed) ? `${trimmed}ms` : trimmed

@@ -1,4 +1,7 @@
-/** Cuts a stream of bytes into chunks of `chunkBytes`. Only the last may be shorter, and none is empty. */
+/**
+ * Cuts a stream of bytes into chunks of `chunkBytes`. Only the last may be shorter, and none is
+ * empty.
+ */
 export async function* inChunks(
   source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   chunkBytes: number,
@@ -7,7 +10,8 @@ export async function* inChunks(
     throw new RangeError(
       `the size of a chunk must be an integer of at least 1, but is ${chunkBytes}`,
     )
-  // The pieces are copied at once, because keeping many tiny ones would waste memory. The buffer begins small, for short streams.
+  // The pieces are copied at once, because keeping many tiny ones would waste memory. The buffer
+  // begins small, for short streams.
   let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, 64 * 1024))
   let length = 0
   for await (const piece of source) {

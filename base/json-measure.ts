@@ -1,6 +1,6 @@
 /**
- * Measures JSON without parsing it. `JSON.parse` cannot be interrupted, and its time and memory grow with the number of values far more than
- * with their bytes. Pure.
+ * Measures JSON without parsing it. `JSON.parse` cannot be interrupted, and its time and memory
+ * grow with the number of values far more than with their bytes. Pure.
  */
 
 export const JSON_DEPTH_MAX = 64
@@ -10,7 +10,10 @@ const [QUOTE, BACKSLASH, COMMA, LIST, LIST_END, OBJECT, OBJECT_END] = Uint8Array
   (char) => char.charCodeAt(0),
 )
 
-/** Returns the first limit that the text exceeds, or null. An empty array or object counts as two values. The text is not checked for valid JSON. */
+/**
+ * Returns the first limit that the text exceeds, or null. An empty array or object counts as two
+ * values. The text is not checked for valid JSON.
+ */
 export function excessOfJson(
   json: Uint8Array,
   { depthMax, valuesMax }: { readonly depthMax: number; readonly valuesMax: number },

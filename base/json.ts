@@ -1,4 +1,7 @@
-/** JSON as UTF-8 bytes. What is decoded here comes from outside: the caller still has to check its shape. */
+/**
+ * JSON as UTF-8 bytes. What is decoded here comes from outside: the caller still has to check its
+ * shape.
+ */
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { fatal: true })

@@ -1,4 +1,7 @@
-/** Loads sodium-native, the addon that encrypted links need. The addon's loader only says that it failed, so this file adds the cause and the fix. */
+/**
+ * Loads sodium-native, the addon that encrypted links need. The addon's loader only says that it
+ * failed, so this file adds the cause and the fix.
+ */
 
 const NEEDS =
   'It needs macOS, or Linux with glibc 2.33 or later (Debian 12, Ubuntu 22.04, RHEL 9; not Alpine), on x64 or arm64.'
@@ -23,8 +26,9 @@ class NativeCodeError extends Error {
 let loading: Promise<unknown> | undefined
 
 /**
- * Loads the addon, or throws. Call this before importing a module that depends on sodium-native. Catching the error of that import is not enough:
- * when a CommonJS dependency of an ES module throws, Node 20 also ends the process with an unhandled rejection.
+ * Loads the addon, or throws. Call this before importing a module that depends on sodium-native.
+ * Catching the error of that import is not enough: when a CommonJS dependency of an ES module
+ * throws, Node 20 also ends the process with an unhandled rejection.
  */
 export async function loadNativeCode(): Promise<void> {
   loading ??= import('@hyperswarm/secret-stream').catch(explain)

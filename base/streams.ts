@@ -3,20 +3,27 @@ import { once } from 'node:events'
 import type { AddressInfo, Server } from 'node:net'
 import type { Duplex, Readable } from 'node:stream'
 
-/** Listens on a free port of 127.0.0.1, and returns it. A connection that cannot be accepted later does not end the process. */
+/**
+ * Listens on a free port of 127.0.0.1, and returns it. A connection that cannot be accepted later
+ * does not end the process.
+ */
 export async function listenOnLoopback(server: Server): Promise<number> {
   await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening')
   return (server.on('error', () => {}).address() as AddressInfo).port
 }
 
-/** Joins two connections until one closes. The bytes from `far` pass through `filter`, if there is one. */
+/**
+ * Joins two connections until one closes. The bytes from `far` pass through `filter`, if there is
+ * one.
+ */
 export function splice(near: Duplex, far: Duplex, filter?: Duplex): void {
   const close = (): void => {
     for (const stream of [near, far, filter]) stream?.destroy()
   }
   if (near.destroyed || far.destroyed) return close()
   for (const stream of [near, far, filter]) {
-    // After a clean end the other side may still have bytes to deliver. Its `finish` then closes all.
+    // After a clean end the other side may still have bytes to deliver. Its `finish` then closes
+    // all.
     stream?.on('error', close).once('close', () => stream.readableEnded || close())
   }
   near.once('end', () => (far.writableFinished ? close() : far.once('finish', close))).pipe(far)
@@ -26,7 +33,9 @@ export function splice(near: Duplex, far: Duplex, filter?: Duplex): void {
     .pipe(near)
 }
 
-/** Takes the first bytes of a stream, and leaves the rest in it. Rejects if the stream closes first. */
+/**
+ * Takes the first bytes of a stream, and leaves the rest in it. Rejects if the stream closes first.
+ */
 export function takeHead(stream: Readable, sizeBytes: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const take = (): void => {

@@ -1,4 +1,7 @@
-/** Limits the bytes that a stream handles in one event-loop turn. Node reads up to 2 MiB of a socket at once, and writes until the kernel refuses. */
+/**
+ * Limits the bytes that a stream handles in one event-loop turn. Node reads up to 2 MiB of a socket
+ * at once, and writes until the kernel refuses.
+ */
 
 /** Encrypting, copying and saving this much takes a few milliseconds. */
 export const TURN_BYTES = 256 * 1024
@@ -7,7 +10,10 @@ export const BULK_BYTES_MIN = 32 * 1024
 
 export class TurnBudget {
   readonly #renewed: () => void
-  /** The count spans turns until it reaches the limit, so that light traffic needs no callback in each turn. */
+  /**
+   * The count spans turns until it reaches the limit, so that light traffic needs no callback in
+   * each turn.
+   */
   #bytes = 0
 
   /** `renewed` is called when the event loop has run after the budget was spent. */

@@ -1,12 +1,15 @@
 /**
- * Spreads the bulk work of many connections over event-loop turns, in the order of its arrival. A limit for each connection would not do, because
- * the limits add up.
+ * Spreads the bulk work of many connections over event-loop turns, in the order of its arrival. A
+ * limit for each connection would not do, because the limits add up.
  */
 import { TurnBudget } from './turn-budget.ts'
 
 /** No work counts as less than this, which also bounds the length of the queue. */
 const WORK_BYTES_MIN = 1024
-/** Beyond this backlog the oldest work runs at once. The queue thus needs no backpressure, and overload reaches the limits that refuse requests. */
+/**
+ * Beyond this backlog the oldest work runs at once. The queue thus needs no backpressure, and
+ * overload reaches the limits that refuse requests.
+ */
 const WAITING_BYTES_MAX = 32 * 1024 * 1024
 
 export class TurnQueue {
@@ -14,7 +17,10 @@ export class TurnQueue {
   readonly #waiting: { readonly bytes: number; readonly work: () => void }[] = []
   #waitingBytes = 0
 
-  /** Calls `work`, which handles this many bytes: at once if the turn has room, and otherwise later. It must not throw. */
+  /**
+   * Calls `work`, which handles this many bytes: at once if the turn has room, and otherwise later.
+   * It must not throw.
+   */
   run(sizeBytes: number, work: () => void): void {
     const bytes = Math.max(WORK_BYTES_MIN, sizeBytes)
     this.#waiting.push({ bytes, work })

@@ -1,10 +1,12 @@
 /**
- * Compares this checkout's throughput with another's, finely enough to show a few percent. `npx tsx bench/against.ts DIR`, after both are
- * built. The DHT is private: nothing leaves this machine.
+ * Compares this checkout's throughput with another's, finely enough to show a few percent.
+ * `npx tsx bench/against.ts DIR`, after both are built. The DHT is private: nothing leaves this
+ * machine.
  *
- * A machine's speed drifts within seconds, so the two clusters alternate in short rounds. One process can also stay several percent faster than
- * its twin for its whole life, so the comparison is repeated with new processes. The result is the geometric mean of the starts' medians, with
- * its standard error.
+ * A machine's speed drifts within seconds, so the two clusters alternate in short rounds. One
+ * process can also stay several percent faster than its twin for its whole life, so the comparison
+ * is repeated with new processes. The result is the geometric mean of the starts' medians, with its
+ * standard error.
  *
  *   --cases LIST   as for `npm run bench`; by default its standard set, which needs wrk
  *   --grpc         loads both through the etcd API
@@ -22,8 +24,9 @@ import type { LoadCase } from './load.ts'
 type Times = Pick<LoadCase, 'warmUpMs' | 'measureMs'>
 
 /**
- * The middle round of `npm run bench` also begins after 5 s of load. Until then, V8's compilers take a tenth of the CPU time. The clusters warm up
- * in alternation, so that neither has idled longer than the other.
+ * The middle round of `npm run bench` also begins after 5 s of load. Until then, V8's compilers
+ * take a tenth of the CPU time. The clusters warm up in alternation, so that neither has idled
+ * longer than the other.
  */
 const WARM_UP: Times = { warmUpMs: 450, measureMs: 50 }
 const WARM_UPS = 10

@@ -1,6 +1,7 @@
 /**
- * What applying a put costs: processor time and memory, for the key-value machine alone and for the whole replicated state with its
- * sessions. One process, no disk and no network. `npm run bench:apply [-- KEYS...]`; each number of keys has a process of its own.
+ * What applying a put costs: processor time and memory, for the key-value machine alone and for the
+ * whole replicated state with its sessions. One process, no disk and no network.
+ * `npm run bench:apply [-- KEYS...]`; each number of keys has a process of its own.
  */
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

@@ -1,4 +1,7 @@
-/** The yardstick of the HTTP cases: a node:http server that checks and stores nothing. It prints its port. */
+/**
+ * The yardstick of the HTTP cases: a node:http server that checks and stores nothing. It prints its
+ * port.
+ */
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { VALUE_BYTES } from './cases.ts'

@@ -1,6 +1,6 @@
 /**
- * One node of bench/carriers.ts. Each line of stdin names a measurement towards the member `near`, and each line of stdout is its result.
- * Options come from the environment.
+ * One node of bench/carriers.ts. Each line of stdin names a measurement towards the member `near`,
+ * and each line of stdout is its result. Options come from the environment.
  */
 import { once } from 'node:events'
 import { join } from 'node:path'

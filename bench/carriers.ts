@@ -1,12 +1,14 @@
 /**
- * Punched and relayed links as ratios to direct ones. `npx tsx bench/carriers.ts` after `npm run build`; it needs root, iproute2 and
- * nftables, and takes about a minute. Nothing leaves this machine.
+ * Punched and relayed links as ratios to direct ones. `npx tsx bench/carriers.ts` after
+ * `npm run build`; it needs root, iproute2 and nftables, and takes about a minute. Nothing leaves
+ * this machine.
  *
  *   --rounds 3     the carriers take turns; the figures are medians of the rounds
  *   --seconds 1    of each measurement
  *
- * Each carrier gets a cluster of two homes and an open server. The home `far` sends a stream to the home `near`, which leads, and writes
- * through it. The direct link goes through a forwarded port, so all packets pass the same routers.
+ * Each carrier gets a cluster of two homes and an open server. The home `far` sends a stream to the
+ * home `near`, which leads, and writes through it. The direct link goes through a forwarded port,
+ * so all packets pass the same routers.
  */
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'

@@ -1,4 +1,6 @@
-/** The cases of a run: how they are written, what they are in words, and the sets that have a name. */
+/**
+ * The cases of a run: how they are written, what they are in words, and the sets that have a name.
+ */
 
 export type Operation = keyof typeof WORDS
 
@@ -27,7 +29,10 @@ export const VALUE_BYTES = 256
 const KEYS = 100_000
 
 export const STANDARD_SET = 'throughput'
-/** The largest first: it warms up all parts of a cluster, and one client alone would take seconds for that. */
+/**
+ * The largest first: it warms up all parts of a cluster, and one client alone would take seconds
+ * for that.
+ */
 const SIZES = ['1000/100', '256/32', '64/8', '1/1']
 const sizesOf = (operation: Operation) => SIZES.map((sizes) => `${operation}:${sizes}`)
 
@@ -52,7 +57,10 @@ export const SETS: Readonly<Record<string, readonly string[]>> = {
   overload: ['put:1000/100', 'put:10000/100', 'put:50000/100', 'put:200000/100'],
 }
 
-/** `put:64/8@1024#5000`: 64 clients on 8 connections, values of 1,024 bytes, 5,000 keys. The last two have defaults. */
+/**
+ * `put:64/8@1024#5000`: 64 clients on 8 connections, values of 1,024 bytes, 5,000 keys. The last
+ * two have defaults.
+ */
 export function readCase(text: string): Case {
   const [, operation = '', clients, connections, valueBytes, keys] = FORM.exec(text) ?? []
   if (!Object.hasOwn(WORDS, operation)) throw new Error(`not a case: ${text}`)

@@ -1,4 +1,7 @@
-/** Starts what the benchmark compares, as processes on this machine: raft-p2p on each runtime, etcd, the baseline, and a bare HTTP server. */
+/**
+ * Starts what the benchmark compares, as processes on this machine: raft-p2p on each runtime, etcd,
+ * the baseline, and a bare HTTP server.
+ */
 import { type ChildProcess, execFileSync, fork, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -42,7 +45,10 @@ export interface Contender {
   fill(load: LoadCase, firstKey: number): Promise<void>
   /** `edge`: the time that counts begins or ends; with the process that makes the load. */
   measure(load: LoadCase, edge: (client: number) => void): Promise<LoadOutcome>
-  /** Ends the load generator, which keeps this process alive. `cleanUp` of the harness ends the servers. */
+  /**
+   * Ends the load generator, which keeps this process alive. `cleanUp` of the harness ends the
+   * servers.
+   */
   close(): void
 }
 
@@ -65,7 +71,10 @@ export interface StartOptions {
 /** Room for all versions of the keys that a long run writes. */
 const ETCD_QUOTA_BYTES = 8 * 1024 ** 3
 
-/** A program of bench/ as one file of JavaScript. So it runs without the compiler that runs this one, which would slow it down. */
+/**
+ * A program of bench/ as one file of JavaScript. So it runs without the compiler that runs this
+ * one, which would slow it down.
+ */
 function compiled(program: string): string {
   const outfile = join(temporaryDirectory(), 'program.mjs')
   const entryPoints = [join(ROOT, 'bench', program)]

@@ -1,6 +1,7 @@
 /**
- * What a command of `defineMachine` costs at 100,000 entries, as a multiple of its cost at 1,000: alone, and through a node. The sizes take
- * turns, and the exit code is 1 when a ratio is above 2. `npm run bench:machine`.
+ * What a command of `defineMachine` costs at 100,000 entries, as a multiple of its cost at 1,000:
+ * alone, and through a node. The sizes take turns, and the exit code is 1 when a ratio is above 2.
+ * `npm run bench:machine`.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

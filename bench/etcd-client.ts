@@ -1,6 +1,7 @@
 /**
- * The least of a gRPC client that etcd needs for the load, so that the load takes as little of the machine as possible from
- * etcd: HTTP/2 (RFC 9113) on a bare socket, without TLS. etcd's own client for Go needs more processor time a request.
+ * The least of a gRPC client that etcd needs for the load, so that the load takes as little of the
+ * machine as possible from etcd: HTTP/2 (RFC 9113) on a bare socket, without TLS. etcd's own client
+ * for Go needs more processor time a request.
  */
 import { connect, type Socket } from 'node:net'
 
@@ -105,8 +106,8 @@ export class EtcdConnection {
   }
 
   /**
-   * `heard` is called when the watch has begun, and at each change. All watches of a connection share the first `heard`, and end
-   * together.
+   * `heard` is called when the watch has begun, and at each change. All watches of a connection
+   * share the first `heard`, and end together.
    */
   watch(key: string, heard: () => void): () => void {
     const request = [field(1, field(1, Buffer.from(key, 'latin1')))]
@@ -128,7 +129,10 @@ export class EtcdConnection {
     }
   }
 
-  /** Through etcd's Lock service. Each contender keeps its lease for all its turns, as a session of etcd's own client does. */
+  /**
+   * Through etcd's Lock service. Each contender keeps its lease for all its turns, as a session of
+   * etcd's own client does.
+   */
   async lock(name: string, contender: number): Promise<void> {
     const lease = contender + 1
     if (!LEASES.has(lease)) {
@@ -166,7 +170,10 @@ export class EtcdConnection {
     this.#sendMessages()
   }
 
-  /** HPACK (RFC 7541). The first request gives etcd the texts that all share, the others name them by their numbers, as clients do. */
+  /**
+   * HPACK (RFC 7541). The first request gives etcd the texts that all share, the others name them
+   * by their numbers, as clients do.
+   */
   #headers(path: string): Buffer {
     const common = this.#areNamesKnown
       ? Buffer.of(0x80 | 64, 0x80 | 63, 0x80 | 62)

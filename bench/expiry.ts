@@ -1,6 +1,7 @@
 /**
- * What a million results of `once` cost, which expire over 24 hours: first in the state machine alone, beside keys that do not expire, then
- * in a node. `npx tsx bench/expiry.ts [KEYS]` after `npm run build`. Nothing leaves this machine.
+ * What a million results of `once` cost, which expire over 24 hours: first in the state machine
+ * alone, beside keys that do not expire, then in a node. `npx tsx bench/expiry.ts [KEYS]` after
+ * `npm run build`. Nothing leaves this machine.
  */
 import { randomUUID } from 'node:crypto'
 import { connect } from '../client/node.ts'

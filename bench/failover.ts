@@ -1,7 +1,7 @@
 /**
- * How long clients wait when the leader dies: three real nodes of the built product, one writer in a loop through the library and one
- * over HTTP at a follower, and for each the gap between its last success before the blow and its first one after.
- * `npm run bench:failover` after `npm run build`.
+ * How long clients wait when the leader dies: three real nodes of the built product, one writer in
+ * a loop through the library and one over HTTP at a follower, and for each the gap between its last
+ * success before the blow and its first one after. `npm run bench:failover` after `npm run build`.
  *
  *   --mode kill|stop|both   SIGKILL, SIGSTOP (continued afterwards), or both in turn (default)
  *   --trials 20             of each
@@ -34,7 +34,10 @@ interface Figures {
   readonly gapsMs: readonly number[]
 }
 
-/** Two changes of leader within ten seconds let the fast path rest; a bench of single deaths keeps them apart. */
+/**
+ * Two changes of leader within ten seconds let the fast path rest; a bench of single deaths keeps
+ * them apart.
+ */
 const APART_MS = 11_000
 const WAYS = ['library', 'http'] as const
 const WARM_UP_MS = 500

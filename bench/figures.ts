@@ -1,6 +1,9 @@
 /** The arithmetic of the benchmarks, without processes or clocks, so that a test can hold it. */
 
-/** The smallest value that at least this share (0 to 1) of the values does not exceed. 0 without values. */
+/**
+ * The smallest value that at least this share (0 to 1) of the values does not exceed. 0 without
+ * values.
+ */
 export function percentile(ascending: ArrayLike<number>, share: number): number {
   return ascending[Math.max(0, Math.ceil(share * ascending.length) - 1)] ?? 0
 }
@@ -24,7 +27,10 @@ export interface LoadResult {
 /** What the machine says at one moment. All but the time and the memory are counters. */
 export interface Sample {
   readonly atMs: number
-  /** Processor time of the servers together, of the load generator, and of everything on the machine. */
+  /**
+   * Processor time of the servers together, of the load generator, and of everything on the
+   * machine.
+   */
   readonly serverCpuMs: number
   readonly clientCpuMs: number
   readonly machineCpuMs: number
@@ -38,13 +44,19 @@ export interface Sample {
 }
 
 export interface Figures extends LoadResult {
-  /** Processor time an operation, in microseconds: of all servers together, and of the load generator. */
+  /**
+   * Processor time an operation, in microseconds: of all servers together, and of the load
+   * generator.
+   */
   readonly serverCpuUs: number
   readonly clientCpuUs: number
   readonly flushesPerOperation: number
   readonly bytesPerOperation: number
   readonly rssMb: number
-  /** The share of the machine that neither the servers nor the load generator had: 0 when they were alone. */
+  /**
+   * The share of the machine that neither the servers nor the load generator had: 0 when they were
+   * alone.
+   */
   readonly othersShare: number
 }
 

@@ -1,8 +1,8 @@
 /**
  * Put and get of the file store (three machines, three copies), as a ratio to a plain HTTP server
  * that writes one copy and syncs it. Then the cost of a small put in a store of 100,000 files, as a
- * ratio to one of 1,000; it exits with 1 above 2. `npx tsx bench/files.ts [throughput|growth]` after
- * `npm run build`.
+ * ratio to one of 1,000; it exits with 1 above 2. `npx tsx bench/files.ts [throughput|growth]`
+ * after `npm run build`.
  */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -77,7 +77,10 @@ async function throughput(): Promise<void> {
   }
 }
 
-/** A store with so many files of one chunk each. They are put there directly, because so many uploads take minutes. */
+/**
+ * A store with so many files of one chunk each. They are put there directly, because so many
+ * uploads take minutes.
+ */
 async function storeOf(count: number): Promise<StoreMachine[]> {
   const place = temporaryDirectory()
   const start = async (): Promise<StoreMachine[]> => {
@@ -127,7 +130,8 @@ async function growth(): Promise<void> {
     const machines = await storeOf(count)
     stores.push({ count, machines, wallMs: 0, cpuMs: 0 })
   }
-  // The stores take turns put by put, so both meet the same noise. The pauses let their background work count.
+  // The stores take turns put by put, so both meet the same noise. The pauses let their background
+  // work count.
   for (let put = -WARM_PUTS; put < PUTS; put++) {
     for (const store of stores) {
       if (put === 0) Object.assign(store, { wallMs: 0, cpuMs: cpuMsOf(store.machines) })

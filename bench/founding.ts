@@ -1,6 +1,7 @@
 /**
- * How long blank nodes take from their start until they listen, and until the first write is acknowledged.
- * `npx tsx bench/founding.ts [nodes] [rounds]` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * How long blank nodes take from their start until they listen, and until the first write is
+ * acknowledged. `npx tsx bench/founding.ts [nodes] [rounds]` after `npm run build`. The DHT is
+ * private: nothing leaves this machine.
  */
 import { cleanUp, eventually, put, startCluster } from '../test/support/process/harness.ts'
 import { cpuMs } from './machine.ts'

@@ -1,6 +1,7 @@
 /**
- * Deployed functions in turns with workerd and bare node:http: hello world and a KV read, then what twenty idle functions cost and how soon one
- * starts. `npx tsx bench/functions.ts [seconds of a turn] [rounds]` after `npm run build`. Nothing leaves this machine.
+ * Deployed functions in turns with workerd and bare node:http: hello world and a KV read, then what
+ * twenty idle functions cost and how soon one starts. `npx tsx bench/functions.ts [seconds of a
+ * turn] [rounds]` after `npm run build`. Nothing leaves this machine.
  */
 import { once } from 'node:events'
 import { get } from 'node:http'

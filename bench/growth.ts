@@ -1,6 +1,7 @@
 /**
- * Puts a second while one thing grows: keys, log, nodes, idle clients, open requests, values. Runs throughput.ts for each, and writes a chart
- * to docs/benchmarks/. `npm run bench:growth -- [names]`; all of them take about a quarter of an hour.
+ * Puts a second while one thing grows: keys, log, nodes, idle clients, open requests, values. Runs
+ * throughput.ts for each, and writes a chart to docs/benchmarks/.
+ * `npm run bench:growth -- [names]`; all of them take about a quarter of an hour.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'

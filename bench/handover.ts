@@ -1,6 +1,8 @@
 /**
- * How long others wait for a lock when its holder is killed with -9, in raft-p2p and in etcd, if that and etcdctl are on the PATH. Both have three members on
- * this machine and leases of ten seconds, the default of both, and they take turns. `npx tsx bench/handover.ts` after `npm run build`.
+ * How long others wait for a lock when its holder is killed with -9, in raft-p2p and in etcd, if
+ * that and etcdctl are on the PATH. Both have three members on this machine and leases of ten
+ * seconds, the default of both, and they take turns. `npx tsx bench/handover.ts` after
+ * `npm run build`.
  *
  *   --trials 5   of each
  *   --json       one object instead of the table

@@ -1,6 +1,7 @@
 /**
- * What three idle nodes cost: memory as a ratio to an idle `node`, processor time as a share of one core.
- * `npx tsx bench/idle.ts [seconds]` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * What three idle nodes cost: memory as a ratio to an idle `node`, processor time as a share of one
+ * core. `npx tsx bench/idle.ts [seconds]` after `npm run build`. The DHT is private: nothing leaves
+ * this machine.
  */
 import { spawn } from 'node:child_process'
 import { agreed, cleanUp, startCluster } from '../test/support/process/harness.ts'

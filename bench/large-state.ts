@@ -1,6 +1,7 @@
 /**
- * What a million keys of 256 B cost: put throughput as a ratio to 100,000 keys, snapshots included; resident memory under that load; and
- * the restart of restart.ts. `npx tsx bench/large-state.ts` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * What a million keys of 256 B cost: put throughput as a ratio to 100,000 keys, snapshots included;
+ * resident memory under that load; and the restart of restart.ts. `npx tsx bench/large-state.ts`
+ * after `npm run build`. The DHT is private: nothing leaves this machine.
  *
  *   --seconds 120   of load for each of the two clusters. A million keys have a snapshot about every two million puts
  *   --keys 1000000
@@ -58,7 +59,10 @@ async function filled(keys: number) {
   return {
     close: () => cluster.close(),
     seconds: () => (rates.length * ROUND.measureMs) / 1000,
-    /** Goes on while a snapshot is under way, which would otherwise be finished at the other cluster's expense. */
+    /**
+     * Goes on while a snapshot is under way, which would otherwise be finished at the other
+     * cluster's expense.
+     */
     async takeTurn(): Promise<void> {
       usedCpuMs -= serversCpuMs()
       do {

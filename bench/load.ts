@@ -1,6 +1,7 @@
 /**
- * The load generator: a process of its own, so that its processor time is counted apart. `contenders.ts` starts it and sends it one
- * case after the other. Closed loop: each client has one request under way and sends the next one when it has the answer.
+ * The load generator: a process of its own, so that its processor time is counted apart.
+ * `contenders.ts` starts it and sends it one case after the other. Closed loop: each client has one
+ * request under way and sends the next one when it has the answer.
  */
 import type { Client } from '../client/node.ts'
 import { BaselineConnection } from './baseline/client.ts'
@@ -13,7 +14,10 @@ export interface LoadCase extends Case {
   readonly measureMs: number
 }
 
-/** What the process is asked for: one case, or to write once each key of the case from `firstKey` on. */
+/**
+ * What the process is asked for: one case, or to write once each key of the case from `firstKey`
+ * on.
+ */
 export type LoadRequest =
   | { readonly type: 'load'; readonly load: LoadCase }
   | { readonly type: 'fill'; readonly load: LoadCase; readonly firstKey: number }
@@ -174,7 +178,10 @@ class Run {
     }
   }
 
-  /** All clients watch one key. The returned function resolves when each of them has seen one more change. */
+  /**
+   * All clients watch one key. The returned function resolves when each of them has seen one more
+   * change.
+   */
   async #watchAll(): Promise<() => Promise<void>> {
     const { clients } = this.#load
     let missing = 0
@@ -199,7 +206,10 @@ class Run {
     return allSee
   }
 
-  /** The key changes when all have seen the last change. Each client that sees one counts as an operation. */
+  /**
+   * The key changes when all have seen the last change. Each client that sees one counts as an
+   * operation.
+   */
   async #tellAll(allSee: () => Promise<void>): Promise<void> {
     while (!this.#isOver) {
       const seen = allSee()

@@ -37,8 +37,9 @@ function machineCpu(): { readonly busyMs: number; readonly stolenMs: number } {
 }
 
 /**
- * What all disks of the machine did. What Linux counts for a process is no use here: a small write into a file with large pages counts as
- * the whole page, a hundred times of what reaches the disk. Flushes are counted for whole disks, not for partitions.
+ * What all disks of the machine did. What Linux counts for a process is no use here: a small write
+ * into a file with large pages counts as the whole page, a hundred times of what reaches the disk.
+ * Flushes are counted for whole disks, not for partitions.
  */
 function disks(): { readonly flushes: number; readonly writtenBytes: number } {
   const names = readdirSync('/sys/block').filter((name) => !/^(loop|z?ram|dm-|md)/.test(name))
@@ -56,7 +57,10 @@ export function memoryMb(pid: number, which: 'now' | 'peak' = 'now'): number {
   return numberIn(`/proc/${pid}/status`, pattern) / 1024
 }
 
-/** The part of `memoryMb` that is program code. Processes share it, and the kernel may take it from an idle one. */
+/**
+ * The part of `memoryMb` that is program code. Processes share it, and the kernel may take it from
+ * an idle one.
+ */
 export function codeMb(pid: number): number {
   return numberIn(`/proc/${pid}/status`, /^RssFile:\s+(\d+) kB/m) / 1024
 }

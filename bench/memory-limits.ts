@@ -1,6 +1,8 @@
 /**
- * Holds memory, and the CPU time of refusals, against fixed limits, which depend too much on the runtime and the machine for a test. It exits with 1 beyond a limit.
- * `npx tsx bench/memory-limits.ts` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * Holds memory, and the CPU time of refusals, against fixed limits, which depend too much on the
+ * runtime and the machine for a test. It exits with 1 beyond a limit.
+ * `npx tsx bench/memory-limits.ts` after `npm run build`. The DHT is private: nothing leaves this
+ * machine.
  */
 
 import { once } from 'node:events'

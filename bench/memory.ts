@@ -1,7 +1,9 @@
 /**
- * The memory of three nodes while 256 clients write keys of 256 B, under full load with snapshots, and in the three minutes after each.
- * V8 gives back the room for young objects a minute or two after a load.
- * `npx tsx bench/memory.ts [KEYS]` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * The memory of three nodes while 256 clients write keys of 256 B, under full load with snapshots,
+ * and in the three minutes after each. V8 gives back the room for young objects a minute or two
+ * after a load.
+ * `npx tsx bench/memory.ts [KEYS]` after `npm run build`. The DHT is private: nothing leaves this
+ * machine.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cleanUp } from '../test/support/process/harness.ts'

@@ -1,6 +1,7 @@
 /**
- * Whether one client's load breaks another's. A quiet client runs alone, and then beside each load of neighbours/loads.ts. Both use the
- * etcd API of the leader of three nodes. `npx tsx bench/neighbours.ts` after `npm run build`; it exits with 1 if raft-p2p misses a target.
+ * Whether one client's load breaks another's. A quiet client runs alone, and then beside each load
+ * of neighbours/loads.ts. Both use the etcd API of the leader of three nodes.
+ * `npx tsx bench/neighbours.ts` after `npm run build`; it exits with 1 if raft-p2p misses a target.
  * The DHT is private: nothing leaves this machine.
  *
  *   --keys 1000000         scales the data and the loads
@@ -145,10 +146,14 @@ async function rssRiseDuring(
   return riseMb
 }
 
-/** Starts the load's process, whose start-up is not measured. The returned function runs the load and records it in `row`. */
+/**
+ * Starts the load's process, whose start-up is not measured. The returned function runs the load
+ * and records it in `row`.
+ */
 async function readyLoad(load: string, url: string, row: Row): Promise<() => Promise<void>> {
   const args = ['bench/neighbours/noisy-client.ts', load, url, String(keys), String(windowMs)]
-  // A real client has a machine of its own. This one shares the nodes' cores, so V8 gets one helper thread instead of four.
+  // A real client has a machine of its own. This one shares the nodes' cores, so V8 gets one helper
+  // thread instead of four.
   const command = [process.execPath, '--v8-pool-size=1', ...process.execArgv, ...args]
   const noisy = new Running({ command, cwd: ROOT, stdin: true })
   await noisy.waitForEvent('ready')

@@ -1,5 +1,6 @@
 /**
- * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [large] [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [large]
+ * [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
  *
  *   transfer an object of 256 MB, in turns with Garage
  *   small    small objects, in turns with Garage
@@ -39,7 +40,10 @@ async function withBucket<T extends Target>(starting: Promise<T>): Promise<T> {
   return target
 }
 
-/** Prints each side's median, and the median and range of the rounds' ratios. The first round only warms up. */
+/**
+ * Prints each side's median, and the median and range of the rounds' ratios. The first round only
+ * warms up.
+ */
 async function inTurns<T>(
   sides: readonly [T, T],
   measure: (side: T) => Promise<Record<string, number>>,
@@ -98,7 +102,8 @@ async function small(): Promise<void> {
   await inTurns<Target>(sides, async (side) => ({
     '4 KiB GET/s': await rateOf(side, { seconds }, get),
   }))
-  // The larger size is above the limit of inline objects, and so shows what a small PUT costs once their share is full.
+  // The larger size is above the limit of inline objects, and so shows what a small PUT costs once
+  // their share is full.
   for (const kib of [4, 20]) {
     await inTurns<Target>(sides, async (side) => ({
       [`${kib} KiB PUT/s`]: await rateOf(side, { seconds }, (send) =>

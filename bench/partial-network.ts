@@ -1,6 +1,7 @@
 /**
- * How long clients wait in a partly broken network: three real nodes with default settings and the clients, each in a network namespace,
- * and faults made with nftables. `npx tsx bench/partial-network.ts` after `npm run build`; it needs root, iproute2 and nftables.
+ * How long clients wait in a partly broken network: three real nodes with default settings and the
+ * clients, each in a network namespace, and faults made with nftables.
+ * `npx tsx bench/partial-network.ts` after `npm run build`; it needs root, iproute2 and nftables.
  *
  *   --trials 3       of each fault
  *   --nodes DIR      a built checkout whose nodes run; default this one
@@ -30,7 +31,10 @@ interface Host extends LabHost {
 }
 
 interface Fault {
-  /** `link`: a follower loses only the leader. `leader`: it loses both followers. `host`: and the clients too. */
+  /**
+   * `link`: a follower loses only the leader. `leader`: it loses both followers. `host`: and the
+   * clients too.
+   */
   readonly victim: 'link' | 'leader' | 'host'
   readonly manner: 'drop' | 'reset' | 'inbound' | 'outbound' | 'SIGSTOP'
 }

@@ -29,13 +29,17 @@ function fileOf(url: string): string {
 }
 
 function nameOf({ functionName, url, lineNumber }: Frame): string {
-  // The profile begins inside this function of the profiler, which then stands for what no function does.
+  // The profile begins inside this function of the profiler, which then stands for what no function
+  // does.
   if (functionName === 'dispatch' && url === '') return EVENT_LOOP
   const place = url === '' ? '' : ` ${fileOf(url)}:${lineNumber + 1}`
   return `${functionName || 'anonymous'}${place}`
 }
 
-/** For each node of the profile the product's file that it works for: its own, or that of the nearest caller. */
+/**
+ * For each node of the profile the product's file that it works for: its own, or that of the
+ * nearest caller.
+ */
 function filesOf(nodes: Profile['nodes']): Map<number, string> {
   const files = new Map<number, string>()
   // A caller stands before what it calls.
@@ -51,8 +55,9 @@ function filesOf(nodes: Profile['nodes']): Map<number, string> {
 }
 
 /**
- * As shares of the time in which the main thread worked: first the functions with the most time of their own, without what they call;
- * then the product's files, with the time in libraries and system calls that they use.
+ * As shares of the time in which the main thread worked: first the functions with the most time of
+ * their own, without what they call; then the product's files, with the time in libraries and
+ * system calls that they use.
  */
 export function summarise({ nodes, samples, timeDeltas }: Profile): {
   readonly functions: string[]

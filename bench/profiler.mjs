@@ -1,6 +1,7 @@
 /**
- * Loaded into a process before its program (`node --import`): the signal SIGUSR2 starts a profile of its processor time, the next one
- * writes it into the folder PROFILE_DIR. JavaScript, because the processes that are measured run without a compiler.
+ * Loaded into a process before its program (`node --import`): the signal SIGUSR2 starts a profile
+ * of its processor time, the next one writes it into the folder PROFILE_DIR. JavaScript, because
+ * the processes that are measured run without a compiler.
  */
 import { writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector'

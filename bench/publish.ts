@@ -1,4 +1,7 @@
-/** Writes runs into the pages: all tables into docs/reference/benchmarks.md, and the headline figures into README.md. */
+/**
+ * Writes runs into the pages: all tables into docs/reference/benchmarks.md, and the headline
+ * figures into README.md.
+ */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describeCase, isHttp, readCase } from './cases.ts'
@@ -153,8 +156,9 @@ function kindOf({ machine, versions, nodes }: Run): string {
 }
 
 /**
- * Replaces what stands between the markers of both pages under `root`. Throws, and changes neither, if it cannot do both. The figures are
- * those of the first run's version of Node, and each other version adds a column of ratios.
+ * Replaces what stands between the markers of both pages under `root`. Throws, and changes neither,
+ * if it cannot do both. The figures are those of the first run's version of Node, and each other
+ * version adds a column of ratios.
  */
 export function publish(runs: readonly Run[], root: string): void {
   const refusal = runs.map(({ versions }) => whyNotPublished(versions)).find((why) => why !== null)

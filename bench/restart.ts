@@ -1,12 +1,14 @@
 /**
- * How long a node with a large state takes to restart, and what memory it needs: one real node of the built product, a million keys
- * of 256 bytes (or as told), stopped and started again. `npm run bench:restart` after `npm run build`.
+ * How long a node with a large state takes to restart, and what memory it needs: one real node of
+ * the built product, a million keys of 256 bytes (or as told), stopped and started again.
+ * `npm run bench:restart` after `npm run build`.
  *
  *   --keys 1000000 --value-bytes 256
  *   --kill      kill -9 in place of a stop: the log behind the last snapshot is longer then
  *   --json      one object instead of lines
  *
- * The DHT is private: nothing leaves this machine. Compared with reading the same number of bytes from the same disk in this run.
+ * The DHT is private: nothing leaves this machine. Compared with reading the same number of bytes
+ * from the same disk in this run.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { parseArgs } from 'node:util'

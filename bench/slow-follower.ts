@@ -1,6 +1,7 @@
 /**
- * Whether a follower keeps up when the program around it takes 20 ms of each turn of its event loop. Three processes embed a node each, and
- * a client writes to the leader at a fixed rate. `npx tsx bench/slow-follower.ts` after `npm run build`.
+ * Whether a follower keeps up when the program around it takes 20 ms of each turn of its event
+ * loop. Three processes embed a node each, and a client writes to the leader at a fixed rate.
+ * `npx tsx bench/slow-follower.ts` after `npm run build`.
  *
  *   --rate 200     writes a second
  *   --turn 20      ms of other work in each turn of the follower

@@ -1,6 +1,7 @@
 /**
- * What snapshots cost, with the production parts and a real disk: how long the event loop stands still while one of a million keys is taken
- * and written, and what moving it to another process adds to the memory of both. Nothing leaves this machine.
+ * What snapshots cost, with the production parts and a real disk: how long the event loop stands
+ * still while one of a million keys is taken and written, and what moving it to another process
+ * adds to the memory of both. Nothing leaves this machine.
  * `npx tsx bench/snapshot.ts [keys] [value bytes]`.
  */
 
@@ -35,7 +36,10 @@ const chunks = { chunkBytes: LIMITS.snapshotChunkBytes, pullsMax: LIMITS.snapsho
 const options = { machine: new KvMachine(), hashEveryEntries: 1024, hashesKept: 16 }
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** The longest turn of the loop from now until it is asked: as the clock says, and in processor time, which a busy machine does not disturb. */
+/**
+ * The longest turn of the loop from now until it is asked: as the clock says, and in processor
+ * time, which a busy machine does not disturb.
+ */
 function watchPauses(): () => string {
   let last = performance.now()
   let used = threadCpuMs()

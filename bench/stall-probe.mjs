@@ -1,7 +1,8 @@
 /**
- * Loaded into a node before its program (`node --import`): notes the longest time between two ticks of a timer, on three clocks. `wallMs` is the
- * monotonic clock, `ownMs` leaves out the time that the main thread waited for a free core, and `cpuMs` is that thread's CPU time.
- * The signal SIGUSR2 logs them with the spans of all longer stalls, and starts again. Linux only.
+ * Loaded into a node before its program (`node --import`): notes the longest time between two ticks
+ * of a timer, on three clocks. `wallMs` is the monotonic clock, `ownMs` leaves out the time that
+ * the main thread waited for a free core, and `cpuMs` is that thread's CPU time. The signal SIGUSR2
+ * logs them with the spans of all longer stalls, and starts again. Linux only.
  */
 import { openSync, readSync } from 'node:fs'
 

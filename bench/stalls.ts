@@ -1,6 +1,7 @@
 /**
- * The longest event-loop stall of a node under 100 large requests at once, and how long a small get takes meanwhile.
- * `npx tsx bench/stalls.ts [--cli dist/node/raft-p2p.cjs of another build] [part of a case's name]` after `npm run build`.
+ * The longest event-loop stall of a node under 100 large requests at once, and how long a small get
+ * takes meanwhile. `npx tsx bench/stalls.ts [--cli dist/node/raft-p2p.cjs of another build] [part
+ * of a case's name]` after `npm run build`.
  */
 import { Agent, request } from 'node:http'
 import { parseArgs } from 'node:util'

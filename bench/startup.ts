@@ -1,6 +1,7 @@
 /**
- * What a command costs from its start to its end, beside `node -e 0`, and what a node costs until it
- * listens. Processor time holds on a busy machine too; elapsed time needs a quiet one. Linux only.
+ * What a command costs from its start to its end, beside `node -e 0`, and what a node costs until
+ * it listens. Processor time holds on a busy machine too; elapsed time needs a quiet one. Linux
+ * only.
  * `npx tsx bench/startup.ts [executable of another build]` after `npm run build`.
  */
 import { execFileSync } from 'node:child_process'

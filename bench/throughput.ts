@@ -1,6 +1,7 @@
 /**
- * How many operations a second three real nodes of the built product do, and what each costs, beside etcd and the baseline in the same run.
- * `npm run bench -- --help` lists the flags, docs/reference/benchmarks.md says how to read the figures. The DHT is private: nothing leaves
+ * How many operations a second three real nodes of the built product do, and what each costs,
+ * beside etcd and the baseline in the same run. `npm run bench -- --help` lists the flags,
+ * docs/reference/benchmarks.md says how to read the figures. The DHT is private: nothing leaves
  * this machine.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
@@ -48,7 +49,10 @@ const WARM_UP_MS = 1500
 /** Until each client has its first answer. */
 const WARM_UP_MS_A_CLIENT = 0.02
 const FILLING = { clients: 256, warmUpMs: 0, measureMs: 0 } as const
-/** Who joins the usual contenders in a case of the standard set. In all of them, a run would take twice as long. */
+/**
+ * Who joins the usual contenders in a case of the standard set. In all of them, a run would take
+ * twice as long.
+ */
 const GUESTS: Readonly<Record<string, readonly ContenderName[]>> = {
   'put:256/32': ['grpc'],
   'put:64/8': ['bun', 'deno'],
@@ -114,7 +118,10 @@ async function measure(
   return figuresOf(result, { from, to, processors: PROCESSORS })
 }
 
-/** Of the last round: keeps the profiles of leader, a follower and the load generator, and prints where their time went. */
+/**
+ * Of the last round: keeps the profiles of leader, a follower and the load generator, and prints
+ * where their time went.
+ */
 async function showProfiles(name: string, folder: string): Promise<void> {
   for (const [role, pid] of Object.entries(profiled)) {
     if (pid === undefined) continue
@@ -152,8 +159,9 @@ async function startAll(names: readonly ContenderName[], notes: string[]): Promi
 }
 
 /**
- * The contenders take turns within each round, so that a change of the machine meets all of them. The order is reversed in every other round,
- * so that none always follows the same one, whose snapshots and garbage collection may still be running.
+ * The contenders take turns within each round, so that a change of the machine meets all of them.
+ * The order is reversed in every other round, so that none always follows the same one, whose
+ * snapshots and garbage collection may still be running.
  */
 async function measureCase(
   name: string,

@@ -1,6 +1,7 @@
 /**
- * What checking grants costs. Three nodes have 1,000 users, and take the same requests in turn with the write token and with the tokens of users.
- * `npx tsx bench/users.ts` after `npm run build`. The DHT is private: nothing leaves this machine.
+ * What checking grants costs. Three nodes have 1,000 users, and take the same requests in turn with
+ * the write token and with the tokens of users. `npx tsx bench/users.ts` after `npm run build`. The
+ * DHT is private: nothing leaves this machine.
  */
 import { parseArgs } from 'node:util'
 import type { Client } from '../client/node.ts'

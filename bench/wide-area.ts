@@ -1,6 +1,7 @@
 /**
- * A cluster on slow lines, with the kernel's TCP and real UDX streams: how long things take, and whether an election happens or a link
- * is lost. `npx tsx bench/wide-area.ts` after `npm run build`. Needs root, nftables and Python 3.
+ * A cluster on slow lines, with the kernel's TCP and real UDX streams: how long things take, and
+ * whether an election happens or a link is lost. `npx tsx bench/wide-area.ts` after
+ * `npm run build`. Needs root, nftables and Python 3.
  *
  *   --carrier direct    or punched, relayed: of the leader's link to one follower and to the new member
  *   --rtt 150           ms between two hosts; a relayed link has twice that
@@ -91,7 +92,10 @@ function print(name: string, ...cells: (string | number)[]): void {
   console.log(name.padEnd(24) + cells.map((cell) => String(cell).padStart(12)).join(''))
 }
 
-/** `bytes`: what the step carries over the leader's uplink. A linearizable read at `readAt` shows what a heartbeat waits for. */
+/**
+ * `bytes`: what the step carries over the leader's uplink. A linearizable read at `readAt` shows
+ * what a heartbeat waits for.
+ */
 async function step(
   name: string,
   run: () => Promise<unknown>,

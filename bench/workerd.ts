@@ -1,6 +1,8 @@
 /**
- * Stateful functions on three nodes: takeover, deploys under load, and durable writes in turns with workerd on one MinIO node, if `minio` is on the PATH.
- * `npx tsx bench/workerd.ts [rounds] [deploys,writes,takeover]` after `npm run build`. It needs root, iproute2 and nftables. Nothing leaves this machine.
+ * Stateful functions on three nodes: takeover, deploys under load, and durable writes in turns with
+ * workerd on one MinIO node, if `minio` is on the PATH. `npx tsx bench/workerd.ts [rounds]
+ * [deploys,writes,takeover]` after `npm run build`. It needs root, iproute2 and nftables. Nothing
+ * leaves this machine.
  */
 import { Agent, get } from 'node:http'
 import { join } from 'node:path'
@@ -162,7 +164,10 @@ async function writes(apps: readonly AppNode[]): Promise<void> {
   }
 }
 
-/** A machine without power sends no reset, so its line is cut before its processes are killed. The victim leads in every other round. */
+/**
+ * A machine without power sends no reset, so its line is cut before its processes are killed. The
+ * victim leads in every other round.
+ */
 async function takeover(): Promise<void> {
   const lab = await createNatLab(['open', 'open', 'open'])
   const apps = await startApps(lab.hosts.map((machine) => ({ machine })))

@@ -1,4 +1,7 @@
-/** The load of the HTTP cases, made by the program wrk: one thread, kept-alive connections, no pipelining. */
+/**
+ * The load of the HTTP cases, made by the program wrk: one thread, kept-alive connections, no
+ * pipelining.
+ */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,7 +15,10 @@ export function wrkVersion(): string | null {
   return error === undefined ? (/\d+\.\d+\.\d+/.exec(stdout)?.[0] ?? 'unknown') : null
 }
 
-/** In Lua. The keys are those of load.ts. Throughput counts from the end of the warm-up; wrk cannot reset its latencies. */
+/**
+ * In Lua. The keys are those of load.ts. Throughput counts from the end of the warm-up; wrk cannot
+ * reset its latencies.
+ */
 function scriptOf({ operation, keys, valueBytes, warmUpMs }: LoadCase): string {
   const [method, body] =
     operation === 'http-put' ? ['PUT', `string.rep("x", ${valueBytes})`] : ['GET', 'nil']
@@ -54,7 +60,8 @@ export async function measureWithWrk(
   const script = join(temporaryDirectory(), 'load.lua')
   writeFileSync(script, scriptOf(load))
   const command = ['wrk', '-t1', `-c${load.connections}`, '-d1h', '-s', script, url]
-  // A signal ends it, because its own duration is in whole seconds and a process that has ended has no CPU time to read.
+  // A signal ends it, because its own duration is in whole seconds and a process that has ended has
+  // no CPU time to read.
   const wrk = new Running({ command })
   // The warm-up runs on wrk's clock, which starts later than ours.
   await eventually(

@@ -1,9 +1,10 @@
 #!/usr/bin/env node
 /**
- * The executable `raft-p2p`: parses the command line by the table in table.ts and runs one command. It must never print a
- * stack trace unless `--log-level debug` asks for it.
+ * The executable `raft-p2p`: parses the command line by the table in table.ts and runs one command.
+ * It must never print a stack trace unless `--log-level debug` asks for it.
  *
- * The shebang line passes no flags to node: BusyBox and the shims of pnpm do not understand `env -S`.
+ * The shebang line passes no flags to node: BusyBox and the shims of pnpm do not understand
+ * `env -S`.
  */
 // These come first: signals must be handled, and secrets hidden, before anything else is loaded.
 import './signals.ts'
@@ -18,12 +19,14 @@ import { unwritable } from './output/unwritable.ts'
 import { closeOutput, isHarmless, standardInput, standardOutput } from './stdio.ts'
 import { COMMANDS, type CommandSpec, GROUPS, HELP_SECTIONS, helpBelow } from './table.ts'
 
-// A larger thread pool keeps hung fsyncs from holding up name lookups. The pool's size is set at the first asynchronous file operation. The
-// executable is CommonJS, because the loader of ES modules would do such an operation before this line runs.
+// A larger thread pool keeps hung fsyncs from holding up name lookups. The pool's size is set at
+// the first asynchronous file operation. The executable is CommonJS, because the loader of ES
+// modules would do such an operation before this line runs.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
 const io: Io = {
-  // This is a getter because Node creates the stdin stream at its first use, and most commands never read it.
+  // This is a getter because Node creates the stdin stream at its first use, and most commands
+  // never read it.
   get stdin() {
     return standardInput()
   },
@@ -32,7 +35,10 @@ const io: Io = {
   env: process.env,
 }
 
-/** Returns only the commands that the first argument names, or all if it names none. Setting up the flags of all commands would slow the start. */
+/**
+ * Returns only the commands that the first argument names, or all if it names none. Setting up the
+ * flags of all commands would slow the start.
+ */
 function commandsFor([first]: readonly string[]): readonly CommandSpec[] {
   const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === first)
   if (named.length > 0) return named
@@ -87,7 +93,10 @@ function buildProgram(
   return program
 }
 
-/** Formats a command for the list in `--help`, such as `put <key> <value...>`. It leaves out `[options]`, which every command has. */
+/**
+ * Formats a command for the list in `--help`, such as `put <key> <value...>`. It leaves out
+ * `[options]`, which every command has.
+ */
 function termOf(command: Command): string {
   const names = [command.name(), ...command.aliases()].join('|')
   return `${names} ${command.usage().replace(/^\[options\] ?|\[command\]$/g, '')}`.trim()
@@ -109,7 +118,10 @@ async function perform(spec: CommandSpec, command: Command): Promise<number> {
   return run(withContext(invocation))
 }
 
-/** Runs the command line and returns the exit code. The commander package prints its own parse errors; with --json they are printed here instead. */
+/**
+ * Runs the command line and returns the exit code. The commander package prints its own parse
+ * errors; with --json they are printed here instead.
+ */
 async function main(argv: readonly string[]): Promise<number> {
   const json = argv.includes('--json')
   const level = /\0--log-level[=\0](\w+)/.exec(`\0${argv.join('\0')}`)?.[1]
@@ -139,15 +151,18 @@ async function main(argv: readonly string[]): Promise<number> {
 }
 
 /**
- * Ends the process when stdout cannot be written. A closed pipe ends it silently, unless the output is useless when truncated, as a backup is.
- * Any other failure goes to stderr, even under --json.
+ * Ends the process when stdout cannot be written. A closed pipe ends it silently, unless the output
+ * is useless when truncated, as a backup is. Any other failure goes to stderr, even under --json.
  */
 function outputFailed(error: Error): never {
   if (isHarmless(error)) process.exit()
   process.exit(reportFailure(unwritable('stdout', error), { io, json: false, debug: false }))
 }
 
-/** Runs the command, and exits as soon as the output is flushed: a timer or socket that a command left open must not keep the process alive. */
+/**
+ * Runs the command, and exits as soon as the output is flushed: a timer or socket that a command
+ * left open must not keep the process alive.
+ */
 main(process.argv.slice(2)).then((code) => {
   process.exitCode = code
   io.stdout.write('', (error) => {

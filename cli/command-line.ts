@@ -1,6 +1,6 @@
 /**
- * Builds an Invocation (a command's arguments and flags) from what the commander package has parsed, and checks for mistakes that commander accepts
- * silently.
+ * Builds an Invocation (a command's arguments and flags) from what the commander package has
+ * parsed, and checks for mistakes that commander accepts silently.
  */
 import type { Command, Option } from 'commander'
 import { expandHome } from '../base/text/read.ts'
@@ -12,14 +12,17 @@ import { hasExactArguments } from './exact-arguments.ts'
 import { checkUnusedFlags } from './unused-flags.ts'
 
 /**
- * The arguments and flags that may contain invalid UTF-8. Version 0.1.0 read such bytes as U+FFFD, and the clusters and directories it made must
- * still open.
+ * The arguments and flags that may contain invalid UTF-8. Version 0.1.0 read such bytes as U+FFFD,
+ * and the clusters and directories it made must still open.
  */
 const MAY_BE_GARBLED = ['topic', 'data']
 /** The flags that have an environment variable but are not node options. */
 const VARIABLE_FLAGS = ['topic', 'config', 'connect', 'context', 'token', 'tls-ca', 'data-root']
 
-/** Collects every value of a repeated flag. `flagValue` joins them for a list flag, and otherwise takes the last one and warns. */
+/**
+ * Collects every value of a repeated flag. `flagValue` joins them for a list flag, and otherwise
+ * takes the last one and warns.
+ */
 export function collectValues(option: Option): Option {
   return option.argParser((text: string, before: unknown) =>
     Array.isArray(before) ? [...before, text] : [text],
@@ -68,7 +71,8 @@ function flagValue(
 ): string | readonly string[] {
   for (const text of values) {
     checkEncoding(text, long.slice(2), long)
-    // Refuse a value that is itself a flag. With `$T` unset, `--token $T --json` would otherwise take `--json` as the token.
+    // Refuse a value that is itself a flag. With `$T` unset, `--token $T --json` would otherwise
+    // take `--json` as the token.
     const isFlag = command.options.some((other) => other.long === text)
     if (isFlag && !process.argv.includes(`${long}=${text}`)) {
       throw new UsageError(`${long} needs a value, and ${text} is a flag`)
@@ -82,7 +86,8 @@ function flagValue(
     warn(io, '--log-level has no effect: it takes debug, info, warn or error')
   }
   if (declared.endsWith(',...>')) return values.join(',')
-  // A key can contain any separator, so the values of a flag that grants keys or buckets stay a list.
+  // A key can contain any separator, so the values of a flag that grants keys or buckets stay a
+  // list.
   if (/^--(read|write)(-range|-bucket)?$/.test(long)) return values
   // A cron expression can contain commas, so several are joined by newlines.
   if (long === '--cron') return values.join('\n')
@@ -94,8 +99,8 @@ function flagValue(
 }
 
 /**
- * Warns about misspelt RAFT_P2P_* environment variables. Only near misses of known names count, because Kubernetes sets RAFT_P2P_PORT and others
- * for a service named raft-p2p.
+ * Warns about misspelt RAFT_P2P_* environment variables. Only near misses of known names count,
+ * because Kubernetes sets RAFT_P2P_PORT and others for a service named raft-p2p.
  */
 function warnOfMisspeltVariables(io: Io): void {
   const flags = [...JOIN_FLAGS.map(({ flag }) => flag), ...VARIABLE_FLAGS]

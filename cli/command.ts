@@ -1,6 +1,6 @@
 /**
- * What the commands share: the options that cli.ts read for them, and how results and failures are printed. It must never print a
- * topic, a token or a stack trace by itself.
+ * What the commands share: the options that cli.ts read for them, and how results and failures are
+ * printed. It must never print a topic, a token or a stack trace by itself.
  */
 
 import { EXIT, failureOf, failureText } from '../base/command-error.ts'
@@ -17,8 +17,9 @@ export type ExitCode = number
 export interface Invocation {
   readonly args: readonly string[]
   /**
-   * Flag values by name, without the leading `--`. A flag without a value (a switch) is `true`. Repeated values of a list flag are joined by commas,
-   * those of `--cron` by newlines. The grants of `user` are arrays.
+   * Flag values by name, without the leading `--`. A flag without a value (a switch) is `true`.
+   * Repeated values of a list flag are joined by commas, those of `--cron` by newlines. The grants
+   * of `user` are arrays.
    */
   readonly flags: Readonly<Record<string, unknown>>
   readonly json: boolean
@@ -36,7 +37,10 @@ export interface Io {
 /** Runs one command. Resolves with the exit code, and throws on failure. */
 export type Run = (invocation: Invocation) => Promise<ExitCode>
 
-/** Prints a failure and returns its exit code. With --json it prints one JSON value on stdout, and otherwise text on stderr. */
+/**
+ * Prints a failure and returns its exit code. With --json it prints one JSON value on stdout, and
+ * otherwise text on stderr.
+ */
 export function reportFailure(
   error: unknown,
   where: { readonly io: Io; readonly json: boolean; readonly debug: boolean },

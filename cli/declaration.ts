@@ -1,6 +1,7 @@
 /**
- * How a command is declared. Each folder of cli/ lists its commands in its `commands.ts`; `--help`, completion and the shell follow from that.
- * Every start loads all declarations, so they import the code of a command only when it runs.
+ * How a command is declared. Each folder of cli/ lists its commands in its `commands.ts`; `--help`,
+ * completion and the shell follow from that. Every start loads all declarations, so they import the
+ * code of a command only when it runs.
  */
 import type { ClientRole } from '../client/node.ts'
 import type { OperationType, QueryType } from '../protocol/protocol.ts'
@@ -14,14 +15,23 @@ export interface CommandSpec {
   readonly usage: string
   readonly alias?: string
   readonly help: string
-  /** The usage variants for `--help` and completion, such as `members add <id>`, each with what it does. */
+  /**
+   * The usage variants for `--help` and completion, such as `members add <id>`, each with what it
+   * does.
+   */
   readonly forms?: Readonly<Record<string, string>>
   /** Lines that `--help` prints below the flags. */
   readonly notes?: readonly string[]
   readonly flags: Flags
-  /** Imports the command's code. `commands` is the whole command table, which shell completion needs. */
+  /**
+   * Imports the command's code. `commands` is the whole command table, which shell completion
+   * needs.
+   */
   readonly load: (commands: readonly CommandSpec[]) => Promise<Run>
-  /** The protocol's operations and queries that this command exposes. A test uses these lists to find any that no command exposes. */
+  /**
+   * The protocol's operations and queries that this command exposes. A test uses these lists to
+   * find any that no command exposes.
+   */
   readonly operations?: readonly (OperationType | QueryType)[]
   /** Omitted if the command is not available in the shell. */
   readonly shell?: ShellSpec
@@ -41,12 +51,15 @@ export interface ShellSpec {
   readonly load: () => Promise<ReadLine>
 }
 
-/** Parses the rest of a shell line after the command's name, and returns the function that runs the command. Throws UsageError. */
+/**
+ * Parses the rest of a shell line after the command's name, and returns the function that runs the
+ * command. Throws UsageError.
+ */
 export type ReadLine = (line: LineReader, dotCommands: DotCommands) => Work
 
 /**
- * A command of both the command line and the shell. `read` and `shell.read` parse their input into the same `Given`, and throw UsageError before
- * anything is sent.
+ * A command of both the command line and the shell. `read` and `shell.read` parse their input into
+ * the same `Given`, and throw UsageError before anything is sent.
  */
 export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load' | 'shell'> {
   /** The flags in addition to the common client flags. */

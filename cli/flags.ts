@@ -1,7 +1,10 @@
 /** The flags that several groups of commands share. */
 import type { FlagSpec } from '../options/config.ts'
 
-/** Help texts, keyed by flag name and placeholder, as in `timeout D`. D is a duration, BYTES a size, N a whole number. */
+/**
+ * Help texts, keyed by flag name and placeholder, as in `timeout D`. D is a duration, BYTES a size,
+ * N a whole number.
+ */
 export type Flags = Readonly<Record<string, string>>
 
 export const COMMON: Flags = {
@@ -17,7 +20,10 @@ export const DATA: Flags = {
   'data DIR': 'data directory of a node on this machine (or RAFT_P2P_DATA)',
 }
 export const TIMEOUT: Flags = { 'timeout D': 'give up after this time (default: 10s)' }
-/** The flags that select a cluster. `raft-p2p context add` can save them under a name, all but `--config`. */
+/**
+ * The flags that select a cluster. `raft-p2p context add` can save them under a name, all but
+ * `--config`.
+ */
 export const CLUSTER: Flags = {
   'connect URL,...': 'ws:// or wss:// addresses of nodes (or RAFT_P2P_CONNECT)',
   ...TOPIC,

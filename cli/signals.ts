@@ -1,12 +1,14 @@
 /**
- * Handles the signals that stop a command: SIGTERM, SIGINT and SIGHUP. cli.ts imports this file before all others, because a signal without a
- * handler ends the process as a failure. A service manager that stops a node while it starts must see exit code 0.
+ * Handles the signals that stop a command: SIGTERM, SIGINT and SIGHUP. cli.ts imports this file
+ * before all others, because a signal without a handler ends the process as a failure. A service
+ * manager that stops a node while it starts must see exit code 0.
  */
 import { isatty } from 'node:tty'
 
 /**
- * Node resets the SIG_IGN that `nohup` sets for SIGHUP. So that `nohup` still works, SIGHUP is ignored when the process looks as it does under
- * `nohup`: none of stdout, stderr and (on Linux) stdin is a terminal. The exceptions are `lock` and `elect`, which pass SIGHUP on to their child.
+ * Node resets the SIG_IGN that `nohup` sets for SIGHUP. So that `nohup` still works, SIGHUP is
+ * ignored when the process looks as it does under `nohup`: none of stdout, stderr and (on Linux)
+ * stdin is a terminal. The exceptions are `lock` and `elect`, which pass SIGHUP on to their child.
  */
 const ignoresHangUp =
   !(isatty(1) || isatty(2) || (process.platform === 'linux' && isatty(0))) &&
@@ -16,7 +18,10 @@ const SIGNALS: readonly NodeJS.Signals[] = ignoresHangUp
   : ['SIGTERM', 'SIGINT', 'SIGHUP']
 const cleanUps = new Set<() => void>()
 
-/** The current signal handler. Until a command sets one, there is nothing to stop and the process just exits. */
+/**
+ * The current signal handler. Until a command sets one, there is nothing to stop and the process
+ * just exits.
+ */
 let end: (signal: NodeJS.Signals) => void = () => process.exit(0)
 let isListening = false
 
@@ -27,8 +32,8 @@ export function onEndingSignal(ended: (signal: NodeJS.Signals) => void): void {
 }
 
 /**
- * Runs `cleanUp` once: when the returned function is called, or else before the process exits or dies of a stop signal. This replaces any handler set
- * with `onEndingSignal`.
+ * Runs `cleanUp` once: when the returned function is called, or else before the process exits or
+ * dies of a stop signal. This replaces any handler set with `onEndingSignal`.
  */
 export function atAnyEnd(cleanUp: () => void): () => void {
   const run = (): void => {
@@ -53,5 +58,6 @@ function listen(): void {
 }
 
 if (ignoresHangUp) process.on('SIGHUP', () => {})
-// Only `join` handles signals from the start. Other commands keep the default action until they have something to clean up.
+// Only `join` handles signals from the start. Other commands keep the default action until they
+// have something to clean up.
 if (process.argv[2] === 'join') listen()

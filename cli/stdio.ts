@@ -1,6 +1,7 @@
 /**
- * Replacements for stdin and stdout that never lose data silently. Node's own streams ignore a short write to a file, discard all output to a
- * block device, and read a directory or a block device as empty.
+ * Replacements for stdin and stdout that never lose data silently. Node's own streams ignore a
+ * short write to a file, discard all output to a block device, and read a directory or a block
+ * device as empty.
  */
 import { closeSync, createReadStream, fstatSync } from 'node:fs'
 import { Writable } from 'node:stream'
@@ -37,7 +38,10 @@ export function standardOutput(): NodeJS.WriteStream {
   return file as NodeJS.WriteStream
 }
 
-/** Closes stdout if it is a file, and returns the error, if any. NFS reports a full disk or an exceeded quota only at the close. */
+/**
+ * Closes stdout if it is a file, and returns the error, if any. NFS reports a full disk or an
+ * exceeded quota only at the close.
+ */
 export function closeOutput(): Error | null {
   try {
     if (fstatSync(STDOUT).isFile()) closeSync(STDOUT)
@@ -47,12 +51,17 @@ export function closeOutput(): Error | null {
   }
 }
 
-/** Makes a closed stdout pipe an error. For output that is useless when truncated, such as a backup. */
+/**
+ * Makes a closed stdout pipe an error. For output that is useless when truncated, such as a backup.
+ */
 export function needWholeOutput(): void {
   isWholeOutputNeeded = true
 }
 
-/** Whether the error only means that the reader closed the pipe early, as `head` does, and truncated output is acceptable. */
+/**
+ * Whether the error only means that the reader closed the pipe early, as `head` does, and truncated
+ * output is acceptable.
+ */
 export function isHarmless(error: Error): boolean {
   return (error as NodeJS.ErrnoException).code === 'EPIPE' && !isWholeOutputNeeded
 }

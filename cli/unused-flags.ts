@@ -1,4 +1,7 @@
-/** Flags that apply to only some forms of a command, as `--follow` does to `functions logs`. Elsewhere they cause a warning or an error. */
+/**
+ * Flags that apply to only some forms of a command, as `--follow` does to `functions logs`.
+ * Elsewhere they cause a warning or an error.
+ */
 import { type Invocation, UsageError, warn } from './command.ts'
 
 interface Use {
@@ -7,7 +10,10 @@ interface Use {
   /** The form of the command that `flags` apply to, as the warning or error names it. */
   readonly form: string
   readonly isUsed: (args: readonly string[], flags: Invocation['flags']) => boolean
-  /** True if ignoring the flag would do something other than what the user asked for. The command then fails instead of warning. */
+  /**
+   * True if ignoring the flag would do something other than what the user asked for. The command
+   * then fails instead of warning.
+   */
   readonly matters?: boolean
 }
 
@@ -73,7 +79,10 @@ const USES: readonly Use[] = [
   },
 ]
 
-/** Warns of each flag that this form of the command does not use. Throws UsageError for one that must not be ignored. */
+/**
+ * Warns of each flag that this form of the command does not use. Throws UsageError for one that
+ * must not be ignored.
+ */
 export function checkUnusedFlags(name: string, { args, flags, io }: Invocation): void {
   for (const use of USES.filter(
     ({ command, isUsed }) => command === name && !isUsed(args, flags),

@@ -1,6 +1,7 @@
 /**
- * Typed admin operations: changes of members, leadership and replicated settings. Each needs the admin role and goes to the connected node, which
- * asks the leader. The client never resends one that may have been applied.
+ * Typed admin operations: changes of members, leadership and replicated settings. Each needs the
+ * admin role and goes to the connected node, which asks the leader. The client never resends one
+ * that may have been applied.
  */
 
 import { checkOptions, FLAG, lenient, MS, NUMBER, type Rules } from '../base/options/check.ts'
@@ -14,12 +15,18 @@ export type MemberReference = number | string
 export interface ChangeOptions extends CallOptions {
   /** Reports what would be done, and changes nothing. */
   readonly dryRun?: boolean | undefined
-  /** Makes the change only if the current configuration has this log index. Fails with `compare-failed` otherwise. */
+  /**
+   * Makes the change only if the current configuration has this log index. Fails with
+   * `compare-failed` otherwise.
+   */
   readonly ifConfig?: number | undefined
 }
 
 export interface RemovalOptions extends ChangeOptions {
-  /** Removes the member even if it has the last reachable copy of some objects. Without it such a removal fails with `unsafe`. */
+  /**
+   * Removes the member even if it has the last reachable copy of some objects. Without it such a
+   * removal fails with `unsafe`.
+   */
   readonly loseData?: boolean | undefined
 }
 
@@ -32,7 +39,10 @@ export interface ClusterConfig {
   readonly settings: Readonly<Record<string, SettingValue>>
 }
 
-/** A `Client` with the admin role: `connect(url, { topic, role: 'admin' })`, or the token of `raft-p2p token --role admin`. */
+/**
+ * A `Client` with the admin role: `connect(url, { topic, role: 'admin' })`, or the token of
+ * `raft-p2p token --role admin`.
+ */
 interface AdminClient {
   /** Sends the admin operation `name` to the connected node, as `Client.admin` does. */
   admin(name: string, args?: unknown, options?: CallOptions): Promise<unknown>
@@ -57,7 +67,10 @@ function callOf({ signal, timeoutMs }: CallOptions): CallOptions {
   return { ...(signal && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) }
 }
 
-/** Adds a node that is waiting for admission to the cluster. It joins as a learner. `id` is its node key or name. */
+/**
+ * Adds a node that is waiting for admission to the cluster. It joins as a learner. `id` is its node
+ * key or name.
+ */
 export async function addMember(
   client: AdminClient,
   id: MemberReference,
@@ -68,8 +81,8 @@ export async function addMember(
 }
 
 /**
- * Removes a member permanently, and its node stops. With `revoke` the cluster's secret is rotated too, so that no credential on that machine is
- * valid any more. Needs the admin role.
+ * Removes a member permanently, and its node stops. With `revoke` the cluster's secret is rotated
+ * too, so that no credential on that machine is valid any more. Needs the admin role.
  */
 export async function removeMember(
   client: AdminClient,
@@ -91,7 +104,10 @@ export async function promoteMember(
   return change(client, 'members.promote', { id: String(id) }, options)
 }
 
-/** Removes the voter `id` permanently and promotes the learner `standBy`, in one change. With null the leader chooses the learner. */
+/**
+ * Removes the voter `id` permanently and promotes the learner `standBy`, in one change. With null
+ * the leader chooses the learner.
+ */
 export async function replaceMember(
   client: AdminClient,
   id: MemberReference,
@@ -103,7 +119,10 @@ export async function replaceMember(
   return change(client, 'members.replace', wanted, options)
 }
 
-/** Transfers leadership to `to`, or without it to the most up-to-date voter. Resolves when the transfer has begun. */
+/**
+ * Transfers leadership to `to`, or without it to the most up-to-date voter. Resolves when the
+ * transfer has begun.
+ */
 export async function transferLeadership(
   client: AdminClient,
   to: MemberReference | null = null,
@@ -114,8 +133,9 @@ export async function transferLeadership(
 }
 
 /**
- * Makes the connected node leave the cluster and then stop. By default a client moves to the leader, so the leader would leave. To choose another
- * node, connect to it with `followLeader: false`.
+ * Makes the connected node leave the cluster and then stop. By default a client moves to the
+ * leader, so the leader would leave. To choose another node, connect to it with
+ * `followLeader: false`.
  */
 export async function leaveCluster(
   client: AdminClient,
@@ -134,7 +154,10 @@ export async function getConfig(
   return (await client.admin('config.get', {}, callOf(options))) as ClusterConfig
 }
 
-/** Changes cluster settings, given by name or by flag: `{ maxVoters: 7 }` or `{ 'replace-after': '10m' }`. Other settings keep their values. */
+/**
+ * Changes cluster settings, given by name or by flag: `{ maxVoters: 7 }` or
+ * `{ 'replace-after': '10m' }`. Other settings keep their values.
+ */
 export async function setConfig(
   client: AdminClient,
   settings: Readonly<Record<string, SettingValue>>,
@@ -155,8 +178,9 @@ async function change(
 }
 
 /**
- * Rotates the cluster's secret, and with it every token. Old credentials stay valid for `graceMs`, 10 minutes by default. `revoke` shuts out
- * clients that know the old secret: no client is told the new one, and `graceMs` defaults to 0.
+ * Rotates the cluster's secret, and with it every token. Old credentials stay valid for `graceMs`,
+ * 10 minutes by default. `revoke` shuts out clients that know the old secret: no client is told the
+ * new one, and `graceMs` defaults to 0.
  */
 export async function rotateTokens(
   client: AdminClient,
@@ -171,8 +195,9 @@ export async function rotateTokens(
 }
 
 /**
- * Creates the invitation key that a new node needs to join a cluster whose secret was rotated. `key` is null while the topic alone is enough. The
- * invitation is valid for `validMs`, one day by default.
+ * Creates the invitation key that a new node needs to join a cluster whose secret was rotated.
+ * `key` is null while the topic alone is enough. The invitation is valid for `validMs`, one day by
+ * default.
  */
 export async function makeInvitation(
   client: AdminClient,

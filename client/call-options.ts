@@ -4,22 +4,32 @@ import type { Consistency } from '../protocol/protocol.ts'
 import type { CallOptions } from './connection/call.ts'
 
 export interface GrantOptions extends CallOptions {
-  /** Ends the lease early when this process exits. This works only on Linux, and only while the client is connected to a node on the same machine. */
+  /**
+   * Ends the lease early when this process exits. This works only on Linux, and only while the
+   * client is connected to a node on the same machine.
+   */
   readonly endsWithProcess?: boolean | undefined
 }
 
 export interface ReadOptions extends CallOptions {
-  /** The default is `linearizable`. `stale` answers from the node's own state, which may lag behind. */
+  /**
+   * The default is `linearizable`. `stale` answers from the node's own state, which may lag behind.
+   */
   readonly consistency?: Consistency | undefined
 }
 
 export interface GetOptions extends ReadOptions {
-  /** Reads the keys as they were at this revision. Fails with `compacted` if it predates the watch history, and `unsupported` on a 0.1.0 node. */
+  /**
+   * Reads the keys as they were at this revision. Fails with `compacted` if it predates the watch
+   * history, and `unsupported` on a 0.1.0 node.
+   */
   readonly atRevision?: number | undefined
 }
 
 export interface ListOptions extends GetOptions, ListRange {
-  /** The inclusive lower bound of the keys. `from` and `to` fail with `unsupported` on a 0.1.0 node. */
+  /**
+   * The inclusive lower bound of the keys. `from` and `to` fail with `unsupported` on a 0.1.0 node.
+   */
   readonly from?: BytesLike | undefined
   /** The exclusive upper bound of the keys. */
   readonly to?: BytesLike | undefined

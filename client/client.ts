@@ -1,9 +1,11 @@
 /**
- * The client library, for browsers, Node, Bun and Deno. Browsers bundle this file, so it may import only from client/, protocol/ and base/, and
- * nothing that loads a package, a Node module or native code. `client/node.ts` is the entry for Node, Bun and Deno.
+ * The client library, for browsers, Node, Bun and Deno. Browsers bundle this file, so it may import
+ * only from client/, protocol/ and base/, and nothing that loads a package, a Node module or native
+ * code. `client/node.ts` is the entry for Node, Bun and Deno.
  *
- * A call finds a node, follows the leader, and is retried across lost connections and elections until it times out. Each write runs exactly once,
- * or fails with an error that says whether it may have run. Calls that do not wait for one another are sent in one frame, and are applied in the
+ * A call finds a node, follows the leader, and is retried across lost connections and elections
+ * until it times out. Each write runs exactly once, or fails with an error that says whether it may
+ * have run. Calls that do not wait for one another are sent in one frame, and are applied in the
  * order in which they were made, unless a failure forces a retry.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
@@ -158,32 +160,52 @@ export const TIMEOUT_MS_DEFAULT = 10_000
 /** The timeout of the long poll that waits for a lock. A node answers well before it. */
 const CLAIM_POLL_MS_MAX = 30_000
 
-/** What `cas` expects of a key: a value, null for an absent key, a revision, or `{ exists: true }` for any value. */
+/**
+ * What `cas` expects of a key: a value, null for an absent key, a revision, or `{ exists: true }`
+ * for any value.
+ */
 export type Expected = BytesLike | null | { readonly revision: number } | { readonly exists: true }
 
 export interface ConnectOptions extends CallOptions {
   /**
-   * The token that `raft-p2p token` prints. On Linux, the user that runs the node needs none to read and write. The client sends it only to the
-   * given addresses and to wss:// addresses that it learns from a node. So with ws://, give the addresses of all nodes, or the client cannot fail
+   * The token that `raft-p2p token` prints. On Linux, the user that runs the node needs none to
+   * read and write. The client sends it only to the given addresses and to wss:// addresses that it
+   * learns from a node. So with ws://, give the addresses of all nodes, or the client cannot fail
    * over.
    */
   readonly token?: string | undefined
   /** The WebSocket class to use instead of the global one. */
   readonly WebSocket?: WebSocketConstructor | undefined
-  /** Refuses nodes of any other cluster. By default the client stays with the first cluster that it reaches. */
+  /**
+   * Refuses nodes of any other cluster. By default the client stays with the first cluster that it
+   * reaches.
+   */
   readonly clusterId?: string | undefined
-  /** Whether the client moves to the leader. Set it to false to use only the given addresses, as when querying one particular node. Default true. */
+  /**
+   * Whether the client moves to the leader. Set it to false to use only the given addresses, as
+   * when querying one particular node. Default true.
+   */
   readonly followLeader?: boolean | undefined
   /**
-   * Marks a short-lived admin tool, which a node still admits when it is at `--max-clients`. Needs the admin token, the topic, or the user that
-   * runs the node. Programs that stay connected must not set it: they would use up the spare connections that `status` and `stop` need.
+   * Marks a short-lived admin tool, which a node still admits when it is at `--max-clients`. Needs
+   * the admin token, the topic, or the user that runs the node. Programs that stay connected must
+   * not set it: they would use up the spare connections that `status` and `stop` need.
    */
   readonly operator?: boolean | undefined
-  /** Parses the cron expressions of `schedule`, in UTC. In Node, Bun and Deno the default uses the package `croner`. */
+  /**
+   * Parses the cron expressions of `schedule`, in UTC. In Node, Bun and Deno the default uses the
+   * package `croner`.
+   */
   readonly cron?: ((expression: string) => Promise<Ticks>) | undefined
-  /** The id of this process, so that a node on the same machine notices when it exits. In Node, Bun and Deno the default is `process.pid`. */
+  /**
+   * The id of this process, so that a node on the same machine notices when it exits. In Node, Bun
+   * and Deno the default is `process.pid`.
+   */
   readonly pid?: number | undefined
-  /** The name that is shown beside this client's locks. Outside a browser the default names the process. */
+  /**
+   * The name that is shown beside this client's locks. Outside a browser the default names the
+   * process.
+   */
   readonly caller?: string | undefined
 }
 
@@ -197,15 +219,17 @@ export interface PutItem {
 }
 
 /**
- * Connects to the cluster through any of the nodes at `urls`. Fails with `unreachable` when none answers in time, with `overloaded` when those
- * that answer stay at their client limit, and with `unauthorised` or `wrong-cluster` as soon as all refuse. `timeoutMs` limits connecting and is
- * the default for every call. Aborting `signal` closes the client, during or after connecting.
+ * Connects to the cluster through any of the nodes at `urls`. Fails with `unreachable` when none
+ * answers in time, with `overloaded` when those that answer stay at their client limit, and with
+ * `unauthorised` or `wrong-cluster` as soon as all refuse. `timeoutMs` limits connecting and is the
+ * default for every call. Aborting `signal` closes the client, during or after connecting.
  */
 export async function connect(
   urls: string | readonly string[],
   options: ConnectOptions = {},
 ): Promise<Client> {
-  // The type checker cannot catch a topic in the browser build: all builds share one set of types, and most bundles are for servers.
+  // The type checker cannot catch a topic in the browser build: all builds share one set of types,
+  // and most bundles are for servers.
   if ('topic' in options && options.topic !== undefined && options.token === undefined) {
     const message =
       'this is the build for browsers and edge runtimes, which cannot use a topic: pass a token, or bundle for Node'
@@ -238,11 +262,17 @@ export interface SnapshotInfo {
 }
 
 export interface Snapshot extends SnapshotInfo {
-  /** The content in order, in the file format of `raft-p2p snapshot restore`. It can be iterated only once. */
+  /**
+   * The content in order, in the file format of `raft-p2p snapshot restore`. It can be iterated
+   * only once.
+   */
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
-/** The result decoders are shared by all calls, because a closure per call would retain its key and value until the answer arrives. */
+/**
+ * The result decoders are shared by all calls, because a closure per call would retain its key and
+ * value until the answer arrives.
+ */
 const STEP_READERS = new Map(KV_OPERATION_TYPES.map((type) => [type, readerOf(type)]))
 
 const GOT = {
@@ -251,14 +281,20 @@ const GOT = {
   item: gotOf(copyOf),
 }
 
-/** Makes the compiler require a client method for every key-value operation. The method for `transaction` is `txn`. */
+/**
+ * Makes the compiler require a client method for every key-value operation. The method for
+ * `transaction` is `txn`.
+ */
 type OperationMethods = Record<KvOperation['type'], (key: BytesLike, ...rest: never[]) => unknown> &
   Record<Exclude<OperationType, 'transaction'> | 'txn', (...given: never[]) => unknown>
 
 METHODS satisfies MethodRules<Client>
 CONNECT satisfies Rules<ConnectOptions>
 
-/** A connection to a cluster, returned by `connect`. It keeps the process alive until you call `close`. */
+/**
+ * A connection to a cluster, returned by `connect`. It keeps the process alive until you call
+ * `close`.
+ */
 export class Client implements OperationMethods {
   readonly #dispatcher: Dispatcher
   readonly #signal: AbortSignal | undefined
@@ -267,10 +303,15 @@ export class Client implements OperationMethods {
   readonly #processLeases: ProcessLeases | null
   readonly #abort = () => this.close()
   readonly #closing = new Closing()
-  /** The name of the cluster's custom state machine. It is null for the key-value store, and before the first status. */
+  /**
+   * The name of the cluster's custom state machine. It is null for the key-value store, and before
+   * the first status.
+   */
   #machine: string | null = null
 
-  /** Prefer `connect`, which also waits for the first node. Throws TypeError for invalid options. */
+  /**
+   * Prefer `connect`, which also waits for the first node. Throws TypeError for invalid options.
+   */
   constructor(urls: readonly string[], options: ConnectOptions = {}) {
     const WebSocket =
       options.WebSocket ?? (globalThis as { WebSocket?: WebSocketConstructor }).WebSocket
@@ -321,15 +362,17 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Sets many keys, and returns the result of `put` for each, in the same order. The writes are sent together and applied in order, but they are
-   * not a transaction: when one fails, the others are still written, and PutManyError has the result of each.
+   * Sets many keys, and returns the result of `put` for each, in the same order. The writes are
+   * sent together and applied in order, but they are not a transaction: when one fails, the others
+   * are still written, and PutManyError has the result of each.
    */
   async putMany<const Items extends readonly PutItem[]>(
     items: Items,
     options: PutOptions = {},
   ): Promise<{ -readonly [Position in keyof Items]: { revision: number } }> {
     checkMethod('putMany', options)
-    // Types and options are checked before anything is sent. A key that the node refuses, such as an empty one, fails only its own write.
+    // Types and options are checked before anything is sent. A key that the node refuses, such as
+    // an empty one, fails only its own write.
     const puts = items.map(({ key, value, ttlMs }) => {
       if (ttlMs === undefined) return toPut(key, value, options)
       const own = { ...options, ttlMs }
@@ -355,8 +398,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Adds `by` to a counter, which is stored as a decimal integer. An absent key counts as 0. Returns the new value. Fails
-   * with `bad-request` when the key holds something else.
+   * Adds `by` to a counter, which is stored as a decimal integer. An absent key counts as 0.
+   * Returns the new value. Fails with `bad-request` when the key holds something else.
    */
   increment(
     key: BytesLike,
@@ -375,8 +418,9 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Compare and set: writes `value`, or deletes the key when it is null, if the key holds what is `expected`. When it does
-   * not, `succeeded` is false and `revision` is the key's present one, 0 if it is absent.
+   * Compare and set: writes `value`, or deletes the key when it is null, if the key holds what is
+   * `expected`. When it does not, `succeeded` is false and `revision` is the key's present one, 0
+   * if it is absent.
    */
   cas(
     key: BytesLike,
@@ -400,8 +444,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Deletes all keys of a range, in batches of 10,000. Each batch is atomic and has one revision. `revision` is that of the last batch, or 0 when
-   * there was nothing to delete.
+   * Deletes all keys of a range, in batches of 10,000. Each batch is atomic and has one revision.
+   * `revision` is that of the last batch, or 0 when there was nothing to delete.
    */
   async deleteRange(
     range: RangeLike,
@@ -437,8 +481,9 @@ export class Client implements OperationMethods {
    *       else: [['get', 'stock']],
    *     })
    *
-   * All changes share one revision. `get` and `list` see the state before the transaction. No key may be written twice. An unknown
-   * field that looks like a condition or a list of steps is a TypeError.
+   * All changes share one revision. `get` and `list` see the state before the transaction. No key
+   * may be written twice. An unknown field that looks like a condition or a list of steps is a
+   * TypeError.
    */
   async txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
     transaction: TransactionInput<Do, Else>,
@@ -457,8 +502,9 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Grants a lease. Keys that are put with it are deleted when it expires, `ttlMs` (1 second to 24 hours) after it was granted or last renewed.
-   * It may expire later, for example after a change of leader, but never earlier.
+   * Grants a lease. Keys that are put with it are deleted when it expires, `ttlMs` (1 second to 24
+   * hours) after it was granted or last renewed. It may expire later, for example after a change of
+   * leader, but never earlier.
    */
   async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<{ lease: number }> {
     checkMethod('grantLease', options)
@@ -479,7 +525,9 @@ export class Client implements OperationMethods {
     return { ttlMs }
   }
 
-  /** Ends a lease at once, and deletes its keys. Fails with `not-found` when it has already ended. */
+  /**
+   * Ends a lease at once, and deletes its keys. Fails with `not-found` when it has already ended.
+   */
   async revokeLease(lease: number, options: CallOptions = {}): Promise<void> {
     checkMethod('revokeLease', options)
     this.#processLeases?.delete(lease)
@@ -487,14 +535,18 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Ends the lease early once this process and the processes with the ids in `others` have all exited, like `endsWithProcess`. This cannot be
-   * undone, so name every process that works under the lease.
+   * Ends the lease early once this process and the processes with the ids in `others` have all
+   * exited, like `endsWithProcess`. This cannot be undone, so name every process that works under
+   * the lease.
    */
   async endLeaseWith(lease: number, others: readonly number[]): Promise<void> {
     await this.#processLeases?.add(lease, others)
   }
 
-  /** Lists one page of leases, ordered by id. If `more` is true, call it again with the last id as `after`. */
+  /**
+   * Lists one page of leases, ordered by id. If `more` is true, call it again with the last id as
+   * `after`.
+   */
   async leases(
     options: ReadOptions & { readonly after?: number; readonly limit?: number } = {},
   ): Promise<LeaseList> {
@@ -505,12 +557,14 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs `work` while holding the lock. Callers get the lock in arrival order, and it is released as soon as `work` ends:
+   * Runs `work` while holding the lock. Callers get the lock in arrival order, and it is released
+   * as soon as `work` ends:
    *
    *     await db.lock('billing', async ({ token, signal }) => { ... })
    *
-   * If this process is cut off or frozen for longer than `ttlMs`, another caller gets the lock. The signal aborts before that, or in a frozen
-   * process once it runs again. The call then fails with `lock-lost` when the work has ended.
+   * If this process is cut off or frozen for longer than `ttlMs`, another caller gets the lock. The
+   * signal aborts before that, or in a frozen process once it runs again. The call then fails with
+   * `lock-lost` when the work has ended.
    */
   async lock<T>(
     name: string,
@@ -521,7 +575,10 @@ export class Client implements OperationMethods {
     return this.#withPermit({ name, places: 1 }, work, options)
   }
 
-  /** Runs `work` under a lock that up to `places` callers can hold at once. All callers must pass the same number of permits. */
+  /**
+   * Runs `work` under a lock that up to `places` callers can hold at once. All callers must pass
+   * the same number of permits.
+   */
   async semaphore<T>(
     name: string,
     places: number,
@@ -533,15 +590,18 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Waits until this caller wins the election, and publishes `value` through `elected`. The caller stays elected until it resigns, its signal
-   * aborts or the client closes.
+   * Waits until this caller wins the election, and publishes `value` through `elected`. The caller
+   * stays elected until it resigns, its signal aborts or the client closes.
    */
   async elect(name: string, value: string, options: LockOptions = {}): Promise<Office> {
     checkMethod('elect', options)
     return this.#closing.waitFor(elect(this, name, value, options))
   }
 
-  /** Yields the elected caller, at once and after each change: `for await (const leader of db.elected('billing'))`. Yields null while there is none. */
+  /**
+   * Yields the elected caller, at once and after each change:
+   * `for await (const leader of db.elected('billing'))`. Yields null while there is none.
+   */
   elected(
     name: string,
     options: { readonly signal?: AbortSignal | undefined } = {},
@@ -550,7 +610,10 @@ export class Client implements OperationMethods {
     return elected(this, name, options.signal)
   }
 
-  /** Lists the holders and waiters of the lock, semaphore or election called `name`. Without `name` it lists all that have callers. */
+  /**
+   * Lists the holders and waiters of the lock, semaphore or election called `name`. Without `name`
+   * it lists all that have callers.
+   */
   async queues({
     name,
     ...options
@@ -571,8 +634,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * @internal Puts a claim, without a timeout. Once the write may have been applied, the call ignores `signal` and waits for the answer, or until the
-   * client has ended.
+   * @internal Puts a claim, without a timeout. Once the write may have been applied, the call
+   * ignores `signal` and waits for the answer, or until the client has ended.
    */
   claim(operation: ClaimOperation, signal: AbortSignal): Promise<ClaimResult> {
     const options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [CLEAN_UP]: true }
@@ -588,8 +651,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs `work` on one of the callers that name this key, at most once, and gives its result (JSON or bytes, 64 KiB) to all of them. `retry`
-   * says what happens when the run does not finish.
+   * Runs `work` on one of the callers that name this key, at most once, and gives its result (JSON
+   * or bytes, 64 KiB) to all of them. `retry` says what happens when the run does not finish.
    */
   async once<T>(
     key: string,
@@ -601,8 +664,9 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs `work` at each tick of a cron expression, on one of the processes that have registered this name, and never twice for one tick. Resolves
-   * when the signal aborts or the client closes. In a browser, pass `new Cron(expression, { timezone: 'UTC' })` from the package croner.
+   * Runs `work` at each tick of a cron expression, on one of the processes that have registered
+   * this name, and never twice for one tick. Resolves when the signal aborts or the client closes.
+   * In a browser, pass `new Cron(expression, { timezone: 'UTC' })` from the package croner.
    */
   async schedule(
     name: string,
@@ -630,8 +694,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Returns the milliseconds until the key expires, by its `ttlMs` or its lease. Returns Infinity when it does not expire, and null when it is
-   * absent. Fails with `unsupported` on a 0.1.0 node.
+   * Returns the milliseconds until the key expires, by its `ttlMs` or its lease. Returns Infinity
+   * when it does not expire, and null when it is absent. Fails with `unsupported` on a 0.1.0 node.
    */
   async ttl(key: BytesLike, options: ReadOptions = {}): Promise<number | null> {
     checkMethod('ttl', options)
@@ -646,7 +710,8 @@ export class Client implements OperationMethods {
    *     const { items, more } = await db.list('jobs/')           // one page
    *     for await (const { key, value } of db.list('jobs/')) { } // all, or `limit` at most
    *
-   * Each page is consistent in itself. A write between two pages shows only in the later page, unless all are read with `atRevision`.
+   * Each page is consistent in itself. A write between two pages shows only in the later page,
+   * unless all are read with `atRevision`.
    */
   list(prefix: BytesLike = '', options: ListOptions = {}): Listing<TextItem> {
     return listing((range) => this.#page('list', prefix, range, options), options, textItemOf)
@@ -664,13 +729,16 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Yields the changes of all keys that begin with `target`, or of the one key in `{ key }`, in order and exactly once each:
+   * Yields the changes of all keys that begin with `target`, or of the one key in `{ key }`, in
+   * order and exactly once each:
    *
    *     for await (const { type, key, value, revision } of db.watch('settings/', { initial: true })) { ... }
    *
-   * The watch starts with the first iteration, and resumes by itself after lost connections and changes of leader. The changes of a
-   * transaction are consecutive and share one revision. Fails with `compacted` when the history has dropped changes that it has not seen,
-   * and with `no-leader` when the only node that this client reaches is cut off from a cluster that goes on without it.
+   * The watch starts with the first iteration, and resumes by itself after lost connections and
+   * changes of leader. The changes of a transaction are consecutive and share one revision. Fails
+   * with `compacted` when the history has dropped changes that it has not seen, and with
+   * `no-leader` when the only node that this client reaches is cut off from a cluster that goes on
+   * without it.
    */
   watch(target: WatchTarget, options: WatchOptions = {}): AsyncGenerator<WatchEvent, never> {
     checkMethod('watch', options)
@@ -696,8 +764,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs a command of a state machine that was made with `defineMachine`, exactly once, and returns its result. Fails with `command-failed`
-   * when the command threw; then it changed nothing.
+   * Runs a command of a state machine that was made with `defineMachine`, exactly once, and returns
+   * its result. Fails with `command-failed` when the command threw; then it changed nothing.
    */
   async call<T = unknown>(
     name: string,
@@ -732,8 +800,9 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs an admin operation on the connected node. It never runs twice: if the connection is lost, it fails with `maybeApplied`. `stop` and
-   * `leave` apply to the node that was asked, and are never sent to another one.
+   * Runs an admin operation on the connected node. It never runs twice: if the connection is lost,
+   * it fails with `maybeApplied`. `stop` and `leave` apply to the node that was asked, and are
+   * never sent to another one.
    */
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
     checkMethod('admin', options)
@@ -751,9 +820,10 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Downloads the replicated state of the cluster, with every write that was acknowledged before the call. Needs the admin role, and a client that
-   * stays with its node: `followLeader: false`. `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks.
-   * The snapshot lacks the data of larger objects in buckets.
+   * Downloads the replicated state of the cluster, with every write that was acknowledged before
+   * the call. Needs the admin role, and a client that stays with its node: `followLeader: false`.
+   * `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks. The snapshot lacks
+   * the data of larger objects in buckets.
    */
   async snapshot(options: CallOptions = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)
@@ -771,14 +841,18 @@ export class Client implements OperationMethods {
     return { ...info, chunks: chunks() }
   }
 
-  /** Returns the leader that a node last reported for the highest known term, or null before the first report. */
+  /**
+   * Returns the leader that a node last reported for the highest known term, or null before the
+   * first report.
+   */
   leader(): LeaderInfo | null {
     return this.#dispatcher.leaderInfo
   }
 
   /**
-   * Aborts the signals of locks, elections and `once`, and fails all other calls with `aborted`. For up to a second the client then withdraws its
-   * claims, resigns, and releases each lock whose function has ended. `await db.end()` waits for that. Idempotent.
+   * Aborts the signals of locks, elections and `once`, and fails all other calls with `aborted`.
+   * For up to a second the client then withdraws its claims, resigns, and releases each lock whose
+   * function has ended. `await db.end()` waits for that. Idempotent.
    */
   close(): void {
     this.#signal?.removeEventListener('abort', this.#abort)
@@ -786,7 +860,9 @@ export class Client implements OperationMethods {
     this.#closing.close(this.#signal?.reason)
   }
 
-  /** Calls `close`, and resolves when the connection has ended: within a second. It never rejects. */
+  /**
+   * Calls `close`, and resolves when the connection has ended: within a second. It never rejects.
+   */
   end(): Promise<void> {
     this.close()
     return new Promise((resolve) => onAbort(this.ended, resolve))
@@ -834,7 +910,10 @@ export class Client implements OperationMethods {
     return this.#dispatcher.call(request, options, read)
   }
 
-  /** Throws if the cluster runs a custom state machine, which would misread key-value operations. `connect` has fetched the machine's name. */
+  /**
+   * Throws if the cluster runs a custom state machine, which would misread key-value operations.
+   * `connect` has fetched the machine's name.
+   */
   #needKeys(): void {
     if (this.#machine === null) return
     const message = `this cluster runs the state machine "${this.#machine}", which has no keys`
@@ -872,7 +951,10 @@ export class Client implements OperationMethods {
     return this.#closing.waitFor(withPermit(this, lock, work, { caller: this.#caller, ...options }))
   }
 
-  /** Writes one key unconditionally. The result is the same as that of a transaction with only this step. */
+  /**
+   * Writes one key unconditionally. The result is the same as that of a transaction with only this
+   * step.
+   */
   #step<Step extends KeyStep>(step: Step, options: CallOptions): Promise<StepResults[Step[0]]> {
     const read = STEP_READERS.get(step[0]) as (answer: CallResult) => StepResults[Step[0]]
     return this.#write(step[0], () => toOperation(step), options, read)
@@ -890,7 +972,8 @@ export class Client implements OperationMethods {
       const encoded = encodeBriefly(writeKvOperation, operation())
       return this.#dispatcher.call({ type: 'write', operation: encoded }, options, read)
     } catch (error) {
-      // This method is not async, because the extra promises would cost as much as the rest of the call.
+      // This method is not async, because the extra promises would cost as much as the rest of the
+      // call.
       return Promise.reject(error)
     }
   }

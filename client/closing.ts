@@ -1,6 +1,7 @@
 /**
- * The two steps in which a client closes. At once its signals abort and the program's calls fail. The connection then stays for a moment, and
- * carries only the clean-up of locks, elections and `once`: withdrawn claims, released leases, and results of functions that have just ended.
+ * The two steps in which a client closes. At once its signals abort and the program's calls fail.
+ * The connection then stays for a moment, and carries only the clean-up of locks, elections and
+ * `once`: withdrawn claims, released leases, and results of functions that have just ended.
  */
 
 /** After this time the connection ends, and what was not released expires by its TTL. */
@@ -22,14 +23,18 @@ export class Closing {
     return this.#ended.signal
   }
 
-  /** Delays `ended` until this work has settled, within the time limit. Returns a promise of the same result. */
+  /**
+   * Delays `ended` until this work has settled, within the time limit. Returns a promise of the
+   * same result.
+   */
   async waitFor<T>(work: Promise<T>): Promise<T> {
     this.#pending++
     try {
       return await work
     } finally {
       this.#pending--
-      // The check is deferred, because one step of a clean-up starts the next a few microtasks later.
+      // The check is deferred, because one step of a clean-up starts the next a few microtasks
+      // later.
       if (this.#pending === 0 && this.closed.aborted) setTimeout(() => this.#endIfDone())
     }
   }

@@ -1,6 +1,7 @@
 /**
- * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given, and must never read the environment. It uses the
- * WebSocket of the package `ws` (Node 20 has no global one), or an encrypted link if the client knows the topic.
+ * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given, and
+ * must never read the environment. It uses the WebSocket of the package `ws` (Node 20 has no global
+ * one), or an encrypted link if the client knows the topic.
  */
 import type { ClientRequest } from 'node:http'
 import { hostname } from 'node:os'
@@ -22,20 +23,30 @@ import { type LocalAccess, localWebSocket, type OpenSocket } from './connection/
 import type { OpenFinder } from './connection/node-finder.ts'
 import { CONNECT } from './options/methods.ts'
 
-/** The options of `connect` in Node, Bun and Deno. They include all options of the browser entry, such as `token` and `followLeader`. */
+/**
+ * The options of `connect` in Node, Bun and Deno. They include all options of the browser entry,
+ * such as `token` and `followLeader`.
+ */
 export interface ConnectOptions extends CommonOptions {
-  /** The certificates to trust for wss:// addresses. The default is the runtime's own list of certificate authorities. */
+  /**
+   * The certificates to trust for wss:// addresses. The default is the runtime's own list of
+   * certificate authorities.
+   */
   readonly tls?: TlsTrust | undefined
   /**
-   * The cluster's topic, as text or as the bytes of a topic file, or its link capability, the 32-byte key derived from it. Node and client
-   * authenticate each other with it and encrypt the connection, without a token or a certificate. It replaces `token`, `tls` and `WebSocket`.
+   * The cluster's topic, as text or as the bytes of a topic file, or its link capability, the
+   * 32-byte key derived from it. Node and client authenticate each other with it and encrypt the
+   * connection, without a token or a certificate. It replaces `token`, `tls` and `WebSocket`.
    */
   readonly topic?: string | Uint8Array | undefined
-  /** The `host:port` of the bootstrap nodes of a private DHT, like `--bootstrap` of `join`. It is used only with a topic and no addresses. */
+  /**
+   * The `host:port` of the bootstrap nodes of a private DHT, like `--bootstrap` of `join`. It is
+   * used only with a topic and no addresses.
+   */
   readonly bootstrap?: string | readonly string[] | undefined
   /**
-   * The role to ask for when connecting with a topic, `write` by default. Without a topic, `admin` uses the admin token of a local node of this
-   * user.
+   * The role to ask for when connecting with a topic, `write` by default. Without a topic, `admin`
+   * uses the admin token of a local node of this user.
    */
   readonly role?: ClientRole | undefined
 }
@@ -60,7 +71,10 @@ export interface Destination {
   readonly finder?: OpenFinder | undefined
 }
 
-/** Connects to the cluster. `local` looks up the tokens of this user's local nodes, and is ignored if the options have a `WebSocket`. */
+/**
+ * Connects to the cluster. `local` looks up the tokens of this user's local nodes, and is ignored
+ * if the options have a `WebSocket`.
+ */
 export async function connectTo(
   urls: string | readonly string[],
   all: ConnectOptions = {},
@@ -75,7 +89,8 @@ export async function connectTo(
     const own = local === undefined ? webSocketWith(tls) : localWebSocket(openerWith(tls), local)
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? own })
   }
-  // The topic client is imported lazily, because it needs native code that other clients do not load.
+  // The topic client is imported lazily, because it needs native code that other clients do not
+  // load.
   await loadNativeCode()
   const { connectByFinder, connectByTopic } = await import('./connection/topic-client.ts')
   const { token: _, ...others } = options
@@ -89,7 +104,10 @@ export async function connectTo(
   )
 }
 
-/** Like `connectTo` with a token, but returns without waiting for a node. The first call waits instead. */
+/**
+ * Like `connectTo` with a token, but returns without waiting for a node. The first call waits
+ * instead.
+ */
 export function openClient(
   urls: readonly string[],
   { token, tls }: { readonly token: string; readonly tls: TlsTrust },
@@ -113,8 +131,9 @@ async function readCron(expression: string): Promise<Ticks> {
 }
 
 /**
- * Matches loopback URLs. WebSocket masking protects proxies from cache poisoning (RFC 6455, 10.3), and costs both ends a pass over each byte.
- * There is no proxy on loopback, so the mask is zero there.
+ * Matches loopback URLs. WebSocket masking protects proxies from cache poisoning (RFC 6455, 10.3),
+ * and costs both ends a pass over each byte. There is no proxy on loopback, so the mask is zero
+ * there.
  */
 const NEEDS_NO_MASK = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?(\/|$)/
 
@@ -125,15 +144,19 @@ function openerWith(trust: TlsTrust): OpenSocket {
   return (url, protocols, shown) => {
     const fingerprint = shown?.fingerprint
     const known = fingerprint === undefined ? trust : { fingerprints: [fingerprint] }
-    // Before a local node's token is sent, `isStillThere` checks that this node still owns the port. The check is skipped with TLS,
-    // where the certificate proves it, and on Bun and Deno, which do not report when the socket is connected.
+    // Before a local node's token is sent, `isStillThere` checks that this node still owns the
+    // port. The check is skipped with TLS, where the certificate proves it, and on Bun and Deno,
+    // which do not report when the socket is connected.
     const mayAsk = url.startsWith('ws:') && !('Bun' in globalThis || 'Deno' in globalThis)
     const more = shown && mayAsk ? { finishRequest: sendingIf(shown.isStillThere) } : {}
     return new NodeWebSocket(openTls(known), more, url, protocols) as unknown as Socket
   }
 }
 
-/** Holds the WebSocket handshake back until the socket is connected. Then it is sent if `isWanted` returns true, and fails otherwise. */
+/**
+ * Holds the WebSocket handshake back until the socket is connected. Then it is sent if `isWanted`
+ * returns true, and fails otherwise.
+ */
 function sendingIf(isWanted: () => Promise<boolean>): (request: ClientRequest) => void {
   return (request) => {
     const decide = async (): Promise<void> => {
@@ -153,7 +176,10 @@ function webSocketWith(trust: TlsTrust): WebSocketConstructor {
   return NodeWebSocket.bind(null, openTls(trust), {})
 }
 
-/** All connections share this class. With a class per connection, V8 could not optimise the code that they share. */
+/**
+ * All connections share this class. With a class per connection, V8 could not optimise the code
+ * that they share.
+ */
 class NodeWebSocket extends WebSocket {
   constructor(open: OpenTls, more: ClientOptions, url: string, protocols: string[] = []) {
     const encryption = url.startsWith('wss:') ? { createConnection: open as never } : {}

@@ -1,6 +1,7 @@
 /**
- * All keys of a prefix as of one revision, in bounded memory. Nodes keep no old versions, but the watch history has what each change
- * replaced. So a page gives the keys that have not changed since that revision, and the history gives the others.
+ * All keys of a prefix as of one revision, in bounded memory. Nodes keep no old versions, but the
+ * watch history has what each change replaced. So a page gives the keys that have not changed since
+ * that revision, and the history gives the others.
  */
 import { compareBytes } from '../protocol/bytes.ts'
 import { toList } from '../protocol/kv/transaction.ts'
@@ -20,13 +21,16 @@ import type { Dispatcher } from './connection/dispatcher.ts'
 export interface ConsistentList {
   readonly revision: number
   /**
-   * Yields each key once, in order except for keys that change meanwhile. Fails with `compacted` when more changes happen between two pages than
-   * the history holds.
+   * Yields each key once, in order except for keys that change meanwhile. Fails with `compacted`
+   * when more changes happen between two pages than the history holds.
    */
   readonly pages: AsyncIterable<readonly KvItem[]>
 }
 
-/** The position for asking the current revision. A node answers a watch from here at once, with `from` = that revision + 1, read linearizably. */
+/**
+ * The position for asking the current revision. A node answers a watch from here at once, with
+ * `from` = that revision + 1, read linearizably.
+ */
 const PRESENT: WatchPosition = { from: 0, skip: 0 }
 
 export async function consistentList(
@@ -56,8 +60,9 @@ export async function consistentList(
     for (let after: Uint8Array | undefined; ; ) {
       const { items, more } = await pageAfter(after)
       const unchanged = items.filter((item) => item.revision <= revision)
-      // Whether an item that a change replaced must be yielded: it existed at `revision`, and is no duplicate. Keys up to `after` were yielded
-      // with earlier pages, and a key that changed only after this page was read is in `unchanged`.
+      // Whether an item that a change replaced must be yielded: it existed at `revision`, and is no
+      // duplicate. Keys up to `after` were yielded with earlier pages, and a key that changed only
+      // after this page was read is in `unchanged`.
       const isMissing = ({ key, revision: written }: KvItem): boolean =>
         written <= revision &&
         (after === undefined || compareBytes(key, after) > 0) &&

@@ -1,11 +1,20 @@
-/** An adapter for the package node-cron. After `setRunCoordinator(runCoordinator(db))`, each tick of a job runs on only one instance of an app. */
+/**
+ * An adapter for the package node-cron. After `setRunCoordinator(runCoordinator(db))`, each tick of
+ * a job runs on only one instance of an app.
+ */
 import type { Client } from './client.ts'
 
-/** The minimum time for which a tick is remembered, because a copy of the app whose clock is behind may ask this late. */
+/**
+ * The minimum time for which a tick is remembered, because a copy of the app whose clock is behind
+ * may ask this late.
+ */
 const KEEP_MS_MIN = 60 * 60 * 1000
 
 export interface RunCoordinator {
-  /** Resolves with true for at most one caller while the tick is remembered. `key` names a job and its tick. */
+  /**
+   * Resolves with true for at most one caller while the tick is remembered. `key` names a job and
+   * its tick.
+   */
   shouldRun(key: string, ttlMs: number): Promise<boolean>
 }
 

@@ -1,4 +1,7 @@
-/** Sends the requests for buckets and files, for the command line and the dashboard. Programs use an S3 client instead. */
+/**
+ * Sends the requests for buckets and files, for the command line and the dashboard. Programs use an
+ * S3 client instead.
+ */
 import {
   decodeMessage,
   encodeMessage,
@@ -9,10 +12,15 @@ import {
 import type { CallOptions, Client } from './client.ts'
 import { SINGLE } from './connection/call.ts'
 
-/** A second attempt at one of these would hide why the transfer has failed, or would skip a piece. */
+/**
+ * A second attempt at one of these would hide why the transfer has failed, or would skip a piece.
+ */
 const STEPS: readonly (keyof FileRequests)[] = ['write', 'commit', 'read']
 
-/** A transfer needs a client that stays with its node: `followLeader: false`. A request that may have run is never sent twice. */
+/**
+ * A transfer needs a client that stays with its node: `followLeader: false`. A request that may
+ * have run is never sent twice.
+ */
 export async function askFiles<Type extends keyof FileRequests>(
   client: Pick<Client, 'admin'>,
   type: Type,

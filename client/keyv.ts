@@ -1,8 +1,10 @@
 /**
- * A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv stores the expiry time inside each value, and checks it on reads.
+ * A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv stores the expiry time
+ * inside each value, and checks it on reads.
  *
- * Keyv prefixes each key with `NAMESPACE:` unless it has `useKeyPrefix: false`, and does not tell the store which applies. So the store
- * infers it from the key. The layout below the store's prefix is:
+ * Keyv prefixes each key with `NAMESPACE:` unless it has `useKeyPrefix: false`, and does not tell
+ * the store which applies. So the store infers it from the key. The layout below the store's prefix
+ * is:
  *
  *   NAMESPACE:KEY      a key that came with its namespace
  *   NAMESPACE:\0KEY    a bare key, which came without
@@ -35,10 +37,16 @@ export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvS
 
 /** Keyv's store interface. Made by `keyvStore`; only Keyv calls it. */
 export class KeyvStore {
-  /** Keyv 5 offers an iterator only for stores of the dialects that it knows. This store poses as etcd, whose keys are ordered too. */
+  /**
+   * Keyv 5 offers an iterator only for stores of the dialects that it knows. This store poses as
+   * etcd, whose keys are ordered too.
+   */
   readonly opts = { dialect: 'etcd', url: '' }
   #namespace: string | undefined
-  /** Every namespace that was set. Several instances of Keyv may share a store, and each sets its own. */
+  /**
+   * Every namespace that was set. Several instances of Keyv may share a store, and each sets its
+   * own.
+   */
   readonly #namespaces = new Set<string>()
   readonly #db: KeyvClient
   readonly #prefix: string
@@ -99,7 +107,10 @@ export class KeyvStore {
     await this.#leases.put(this.#prefix + BARE + namespace, '')
   }
 
-  /** Yields the entries of the namespace in the order of their stored keys, without the bare keys of 0.1.0. With no namespace, it yields all. */
+  /**
+   * Yields the entries of the namespace in the order of their stored keys, without the bare keys of
+   * 0.1.0. With no namespace, it yields all.
+   */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
     const prefix = this.#prefixOf(namespace)
     for await (const { key, value } of this.#db.list(prefix)) {
@@ -116,7 +127,10 @@ export class KeyvStore {
     return this.#isBare(key) ? this.#prefixOf(this.namespace) + BARE + key : this.#prefix + key
   }
 
-  /** Returns the item that 0.1.0 stored for a bare key, or null if there is none or its namespace was cleared since. */
+  /**
+   * Returns the item that 0.1.0 stored for a bare key, or null if there is none or its namespace
+   * was cleared since.
+   */
   async #oldItem(key: string): Promise<KvItem | null> {
     if (!this.#isBare(key)) return null
     const item = await this.#db.getItem(this.#prefix + key)
@@ -125,7 +139,10 @@ export class KeyvStore {
     return item.revision > (cleared?.revision ?? 0) ? item : null
   }
 
-  /** Deletes the item that 0.1.0 stored for a bare key. It would otherwise reappear when the newer value is gone. */
+  /**
+   * Deletes the item that 0.1.0 stored for a bare key. It would otherwise reappear when the newer
+   * value is gone.
+   */
   async #deleteOld(key: string): Promise<boolean> {
     const old = await this.#oldItem(key)
     return old !== null && (await this.#db.cas(old.key, { revision: old.revision }, null)).succeeded

@@ -16,7 +16,9 @@ export interface Page<Item> {
   readonly items: readonly Item[]
   /** Whether further keys follow the last item. */
   readonly more: boolean
-  /** The revision that the page shows. It is set only with the options `from`, `to` or `atRevision`. */
+  /**
+   * The revision that the page shows. It is set only with the options `from`, `to` or `atRevision`.
+   */
   readonly revision?: number
 }
 
@@ -39,7 +41,8 @@ export function listing<Item>(
     let left = range.limit ?? Number.POSITIVE_INFINITY
     for (let page = await first; ; ) {
       left -= page.items.length
-      // The next page starts after the key's raw bytes, because decoding alters a key that is not valid UTF-8.
+      // The next page starts after the key's raw bytes, because decoding alters a key that is not
+      // valid UTF-8.
       const after = page.items.at(-1)?.key
       if (!page.more || left <= 0 || after === undefined) return
       page = await readPage({ ...range, after, limit: Math.min(left, LIST_LIMIT_DEFAULT) })

@@ -1,6 +1,7 @@
 /**
- * The client library for Node, Bun and Deno, with the same API as for browsers. Addresses or credentials that a program omits come from the
- * environment and from the user's local nodes, as on the command line.
+ * The client library for Node, Bun and Deno, with the same API as for browsers. Addresses or
+ * credentials that a program omits come from the environment and from the user's local nodes, as on
+ * the command line.
  */
 import { checkOptions } from '../base/options/check.ts'
 import type { Client } from './client.ts'
@@ -21,11 +22,13 @@ const CREDENTIAL_VARIABLES = [
 ]
 
 /**
- * Connects to the cluster through any of the nodes at `urls`. Without `urls` it picks the cluster as the command line does: from `RAFT_P2P_DATA`,
- * `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved context, or else from this user's local nodes. A topic without a node on this machine is
- * looked up on the LAN and in the DHT, and on Node its nodes are reached behind NAT too. Without `token` and `topic` it uses those of the
- * environment, and for a local node of this user the token in its data directory. It fails like `connect` of the browser entry, and throws
- * TopicError when the topic is malformed.
+ * Connects to the cluster through any of the nodes at `urls`. Without `urls` it picks the cluster
+ * as the command line does: from `RAFT_P2P_DATA`, `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved
+ * context, or else from this user's local nodes. A topic without a node on this machine is looked
+ * up on the LAN and in the DHT, and on Node its nodes are reached behind NAT too. Without `token`
+ * and `topic` it uses those of the environment, and for a local node of this user the token in its
+ * data directory. It fails like `connect` of the browser entry, and throws TopicError when the
+ * topic is malformed.
  */
 export async function connect(
   urls?: string | readonly string[] | ConnectOptions,
@@ -46,7 +49,10 @@ export async function connect(
   )
 }
 
-/** Accepts only a plain object. A URL object must fail: taken for options, it would connect to the default cluster instead. */
+/**
+ * Accepts only a plain object. A URL object must fail: taken for options, it would connect to the
+ * default cluster instead.
+ */
 function isOptions(given: unknown): given is ConnectOptions {
   return Object.prototype.toString.call(given) === '[object Object]'
 }
@@ -61,7 +67,10 @@ function isSet(variable: string): boolean {
   return isGranted({ name: 'env', variable }) && Boolean(process.env[variable])
 }
 
-/** Checks a Deno permission without using it, because using one that is not granted would prompt the user. */
+/**
+ * Checks a Deno permission without using it, because using one that is not granted would prompt the
+ * user.
+ */
 function isGranted(permission: object): boolean {
   const { Deno } = globalThis as {
     Deno?: { permissions: { querySync(permission: object): { state: string } } }
@@ -70,8 +79,9 @@ function isGranted(permission: object): boolean {
 }
 
 /**
- * Returns a LocalAccess that looks up a local node's token only after a connection without it was refused. So where the node identifies the user
- * through the kernel, as on Linux, no file is read and no token is sent.
+ * Returns a LocalAccess that looks up a local node's token only after a connection without it was
+ * refused. So where the node identifies the user through the kernel, as on Linux, no file is read
+ * and no token is sent.
  */
 function afterRefusal(
   { token, topic }: ConnectOptions,

@@ -1,10 +1,14 @@
 /**
- * An async generator that pulls its values from a synchronous producer. Like `async function*`, it starts at the first `next()` and settles calls in
- * order. But a value costs one promise instead of four. That overhead is a third of a client's CPU time in watch fan-out.
+ * An async generator that pulls its values from a synchronous producer. Like `async function*`, it
+ * starts at the first `next()` and settles calls in order. But a value costs one promise instead of
+ * four. That overhead is a third of a client's CPU time in watch fan-out.
  */
 
 export interface Producer<T> {
-  /** Returns the next value, or null when there is none yet. After null it calls `wake` or `fail` of its Consumer once. Throwing ends the loop. */
+  /**
+   * Returns the next value, or null when there is none yet. After null it calls `wake` or `fail` of
+   * its Consumer once. Throwing ends the loop.
+   */
   take(): T | null
   /** Called when the loop has ended. */
   end(): void
@@ -20,8 +24,9 @@ export interface Consumer {
 type Resolve<T> = (result: IteratorResult<T, never>) => void
 
 /**
- * A pending call of `next`, `return` or `throw`. It is a class, because V8 would pretenure long-lived object literals into the old generation,
- * where each would retain its value until a full collection.
+ * A pending call of `next`, `return` or `throw`. It is a class, because V8 would pretenure
+ * long-lived object literals into the old generation, where each would retain its value until a
+ * full collection.
  */
 class Step<T> {
   /** True for `return` and `throw`. */

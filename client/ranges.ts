@@ -1,4 +1,7 @@
-/** Reads between two bounds or at a past revision. They need a query of their own, which nodes of 0.1.0 do not know. */
+/**
+ * Reads between two bounds or at a past revision. They need a query of their own, which nodes of
+ * 0.1.0 do not know.
+ */
 import { RaftError } from '../protocol/errors.ts'
 import { toBytes } from '../protocol/kv/transaction.ts'
 import {
@@ -11,7 +14,10 @@ import {
 import type { ListOptions } from './call-options.ts'
 import type { Page } from './listing.ts'
 
-/** Returns null when the options have neither `from`, `to` nor `atRevision`. Throws TypeError for an invalid one. */
+/**
+ * Returns null when the options have neither `from`, `to` nor `atRevision`. Throws TypeError for an
+ * invalid one.
+ */
 export function boundsOf({ from, to, atRevision }: ListOptions): ListBounds | null {
   if (from == null && to == null && atRevision == null) return null
   return {
@@ -26,7 +32,10 @@ export function checkedRevision(revision: number): number {
   throw new TypeError(`"atRevision" must be an integer of at least 1, but is ${revision}`)
 }
 
-/** Decodes the answer to a range query at `revision`, where 0 means the current one. Throws a RaftError for a compacted or future revision. */
+/**
+ * Decodes the answer to a range query at `revision`, where 0 means the current one. Throws a
+ * RaftError for a compacted or future revision.
+ */
 export function pageAt(revision: number, answer: Uint8Array): Page<KvItem> {
   const page = decodeRangePage(answer)
   const mistake = revisionMistake(page, revision)

@@ -1,9 +1,13 @@
 /**
- * Helpers that combine abort signals. They replace `AbortSignal.any`, which on Node 20 retains memory for as long as a source signal lives. That is a
- * leak, because an application's own signal may live as long as the process.
+ * Helpers that combine abort signals. They replace `AbortSignal.any`, which on Node 20 retains
+ * memory for as long as a source signal lives. That is a leak, because an application's own signal
+ * may live as long as the process.
  */
 
-/** A shared reason for aborts that only free a signal. Without a reason the runtime creates an error with a stack trace each time. */
+/**
+ * A shared reason for aborts that only free a signal. Without a reason the runtime creates an error
+ * with a stack trace each time.
+ */
 export const NOT_NEEDED = new Error(
   'the signal is not needed any more: the work that it belonged to has ended',
 )
@@ -11,7 +15,9 @@ export const NOT_NEEDED = new Error(
 /** One listener for each signal, however many callers share it: runtimes warn of more than ten. */
 const LISTENERS = new WeakMap<AbortSignal, Set<() => void>>()
 
-/** Calls `listener` once when the signal aborts, at once if it has. Returns a function that cancels. */
+/**
+ * Calls `listener` once when the signal aborts, at once if it has. Returns a function that cancels.
+ */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal?.aborted) listener()
   if (signal === undefined || signal.aborted) return () => {}
@@ -32,8 +38,8 @@ function listen(signal: AbortSignal): Set<() => void> {
 }
 
 /**
- * Returns a controller that aborts as soon as any source does, with that source's reason. Abort it when it is no longer needed, to remove its
- * listeners from the sources.
+ * Returns a controller that aborts as soon as any source does, with that source's reason. Abort it
+ * when it is no longer needed, to remove its listeners from the sources.
  */
 export function linkedSignal(...sources: readonly (AbortSignal | undefined)[]): AbortController {
   const linked = new AbortController()

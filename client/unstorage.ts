@@ -11,12 +11,18 @@ export interface UnstorageDriverOptions {
   readonly prefix?: string
   /** The default TTL in seconds, for items that are set without one. */
   readonly ttl?: number | undefined
-  /** Receives the error that ended a watch, such as an expired token. Without it the error is an unhandled rejection. */
+  /**
+   * Receives the error that ended a watch, such as an expired token. Without it the error is an
+   * unhandled rejection.
+   */
   readonly onWatchError?: (error: unknown) => void
 }
 
 interface SetOptions {
-  /** The TTL in seconds; with 0 the item does not expire. It is deleted no earlier, and normally less than a second later. */
+  /**
+   * The TTL in seconds; with 0 the item does not expire. It is deleted no earlier, and normally
+   * less than a second later.
+   */
   readonly ttl?: number | undefined
 }
 
@@ -51,7 +57,10 @@ export interface UnstorageDriver {
   getKeys(base?: string): Promise<string[]>
   /** Deletes all keys that begin with `base`. */
   clear(base?: string): Promise<void>
-  /** Starts a watch, and resolves once no later change can be missed. The returned function stops the watch, and leaves the client open. */
+  /**
+   * Starts a watch, and resolves once no later change can be missed. The returned function stops
+   * the watch, and leaves the client open.
+   */
   watch(changed: Changed): Promise<() => void>
 }
 

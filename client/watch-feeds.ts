@@ -1,7 +1,8 @@
 /**
- * Shares requests among a client's watches of the same keys. A feed is one request to a node, and hands each answer to all its subscribers. A
- * watch joins a feed that is at its own position, or opens one, only when it has consumed all earlier answers. So a watch that is not read
- * buffers the answers to one request at most, and delays no other watch.
+ * Shares requests among a client's watches of the same keys. A feed is one request to a node, and
+ * hands each answer to all its subscribers. A watch joins a feed that is at its own position, or
+ * opens one, only when it has consumed all earlier answers. So a watch that is not read buffers the
+ * answers to one request at most, and delays no other watch.
  */
 import { LeaderLostError, RaftError } from '../protocol/errors.ts'
 import {
@@ -21,13 +22,22 @@ import { NOT_NEEDED, onAbort } from './signals.ts'
 
 /** The pause before a retry. The dispatcher also retries within each call. */
 const PAUSE_MS = 250
-/** The timeout of a watch request. A node answers every few seconds, so only an outage takes this long. */
+/**
+ * The timeout of a watch request. A node answers every few seconds, so only an outage takes this
+ * long.
+ */
 export const ANSWER_MS_MAX = 30_000
-/** How many bytes a node may push for one request. A watch that is not read buffers at most this much, plus the last answer. */
+/**
+ * How many bytes a node may push for one request. A watch that is not read buffers at most this
+ * much, plus the last answer.
+ */
 const CREDIT_BYTES = 256 * 1024
 const NO_EVENTS: readonly KvEvent[] = []
 
-/** The open feeds of each client, by what they watch. Watches prefer the oldest matching feed, so that they converge on one. */
+/**
+ * The open feeds of each client, by what they watch. Watches prefer the oldest matching feed, so
+ * that they converge on one.
+ */
 const FEEDS = new WeakMap<Dispatcher, Map<string, Set<Feed>>>()
 
 /** The position of a watch after the last answer. */
@@ -52,8 +62,8 @@ export function advance(
 }
 
 /**
- * Pauses before a retry, or rethrows an error that a retry cannot fix. Outages of any length are retried, because the watch resumes from its
- * cursor.
+ * Pauses before a retry, or rethrows an error that a retry cannot fix. Outages of any length are
+ * retried, because the watch resumes from its cursor.
  */
 export async function pauseAfter(error: unknown): Promise<void> {
   if (!(error instanceof RaftError) || !error.retriable) throw error
@@ -70,7 +80,10 @@ export class Subscriber {
   readonly #consumer: Consumer
   readonly #feeds: Map<string, Set<Feed>>
   #position: Position
-  /** The events of the oldest answer that is not fully consumed. `#later` has those of later answers. */
+  /**
+   * The events of the oldest answer that is not fully consumed. `#later` has those of later
+   * answers.
+   */
   #events = NO_EVENTS
   #next = 0
   readonly #later: (readonly KvEvent[])[] = []
@@ -96,11 +109,12 @@ export class Subscriber {
   }
 
   /**
-   * Returns the next change, which other watches share, so the user must get a copy. Returns null when there is none yet, and wakes the consumer
-   * later.
+   * Returns the next change, which other watches share, so the user must get a copy. Returns null
+   * when there is none yet, and wakes the consumer later.
    */
   take(): KvEvent | null {
-    // An abort removes the subscriber from its feed. The `aborted` error is thrown only between answers, so that no revision is delivered in part.
+    // An abort removes the subscriber from its feed. The `aborted` error is thrown only between
+    // answers, so that no revision is delivered in part.
     if (this.#feed === null && this.#next === 0 && this.#signal?.aborted)
       throw aborted(this.#signal)
     const event = this.#events[this.#next]
@@ -128,14 +142,20 @@ export class Subscriber {
     this.#wake()
   }
 
-  /** Passes the feed's error to a waiting consumer. A consumer that is not waiting meets the error in its own next request. */
+  /**
+   * Passes the feed's error to a waiting consumer. A consumer that is not waiting meets the error
+   * in its own next request.
+   */
   fail(error: unknown): void {
     if (!this.#isWaiting) return
     this.#isWaiting = false
     pauseAfter(error).then(this.#consumer.wake, this.#consumer.fail)
   }
 
-  /** Leaves the current feed, whose request is cancelled if this was its last subscriber. Idempotent. */
+  /**
+   * Leaves the current feed, whose request is cancelled if this was its last subscriber.
+   * Idempotent.
+   */
   leave(): void {
     this.#unlisten()
     this.#feed?.remove(this)
@@ -161,7 +181,8 @@ export class Subscriber {
     const { from, skip, held } = this.#position
     for (const feed of this.#feeds.get(this.#name) ?? []) {
       const last = feed.position
-      // `held` must match too: a watch that resumed in the middle of a revision lacks that revision's first events.
+      // `held` must match too: a watch that resumed in the middle of a revision lacks that
+      // revision's first events.
       if (last.from === from && last.skip === skip && last.held.length === held.length) return feed
     }
     return null
@@ -185,7 +206,10 @@ class Feed implements StreamRequest {
   readonly #equal: Set<Feed>
   readonly #emptied: () => void
 
-  /** The feed stays in `equal`, the set of feeds for the same keys, while it is open. The last feed to leave the set calls `emptied`. */
+  /**
+   * The feed stays in `equal`, the set of feeds for the same keys, while it is open. The last feed
+   * to leave the set calls `emptied`.
+   */
   constructor(
     dispatcher: Dispatcher,
     watch: WatchCursor,
@@ -230,7 +254,8 @@ class Feed implements StreamRequest {
   }
 
   #hand(body: Uint8Array): void {
-    // Events are views of the body. A small body is copied, so that they do not retain a large frame of other answers.
+    // Events are views of the body. A small body is copied, so that they do not retain a large
+    // frame of other answers.
     const own = 2 * body.length < body.buffer.byteLength ? body.slice() : body
     const [events, position] = advance(this.position, decodeChanges(own))
     this.position = position

@@ -1,7 +1,8 @@
 /**
- * Watches as a caller uses them: a loop over the changes of some keys, in order, each exactly once and without a gap, over lost
- * connections, changes of leader and restarts. A new request is sent only when the loop has taken all changes of the last one, so a slow
- * loop holds up nothing, and its memory is bounded.
+ * Watches as a caller uses them: a loop over the changes of some keys, in order, each exactly once
+ * and without a gap, over lost connections, changes of leader and restarts. A new request is sent
+ * only when the loop has taken all changes of the last one, so a slow loop holds up nothing, and
+ * its memory is bounded.
  */
 import { compareBytes } from '../protocol/bytes.ts'
 import { type BytesLike, copyOf, toBytes } from '../protocol/kv/transaction.ts'
@@ -39,37 +40,51 @@ export type WatchTarget = BytesLike | { readonly key: BytesLike }
 
 export interface WatchOptions {
   /**
-   * Where to start: the `cursor` of the last event that you processed, or the first revision of interest. By default only future changes are
-   * delivered.
+   * Where to start: the `cursor` of the last event that you processed, or the first revision of
+   * interest. By default only future changes are delivered.
    */
   readonly from?: number | string | undefined
-  /** Delivers the current values first, as puts, in key order. It cannot be combined with `from`. */
+  /**
+   * Delivers the current values first, as puts, in key order. It cannot be combined with `from`.
+   */
   readonly initial?: boolean | undefined
   /** Adds the key's previous item to each event. */
   readonly previous?: boolean | undefined
-  /** Called once, when the watch has started, and before it reads the values for `initial`. No later change is missed. */
+  /**
+   * Called once, when the watch has started, and before it reads the values for `initial`. No later
+   * change is missed.
+   */
   readonly onStart?: (() => void) | undefined
   /** Ends the watch: it fails with `aborted`. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** One change of one key. For a deletion the value is empty, `revision` is that of the deletion, and the other numbers are 0. */
+/**
+ * One change of one key. For a deletion the value is empty, `revision` is that of the deletion, and
+ * the other numbers are 0.
+ */
 export interface WatchEvent extends KvItem {
   /** Every write of a value is a `put`. A key whose lease ends gets a `delete`. */
   readonly type: KvEvent['type']
-  /** The item before the change. It is null when the key was absent, or without the option `previous`. */
+  /**
+   * The item before the change. It is null when the key was absent, or without the option
+   * `previous`.
+   */
   readonly previous: KvItem | null
   /** True when the event is a current value from the option `initial`, and not a change. */
   readonly isInitial: boolean
   /**
-   * Pass it as `from`, with the same target, to resume after this event. It is null for all initial values but the last: a watch that ended among
-   * them must start again with `initial`.
+   * Pass it as `from`, with the same target, to resume after this event. It is null for all initial
+   * values but the last: a watch that ended among them must start again with `initial`.
    */
   readonly cursor: string | null
 }
 
 const PAGE = 1000
-/** The template that `eventOf` clones. It has every field of a WatchEvent, so that all events share one V8 hidden class. */
+/**
+ * The template that `eventOf` clones. It has every field of a WatchEvent, so that all events share
+ * one V8 hidden class.
+ */
 const BLANK_EVENT: Readonly<Record<keyof WatchEvent, null>> = {
   type: null,
   key: null,
@@ -85,9 +100,10 @@ const BLANK_EVENT: Readonly<Record<keyof WatchEvent, null>> = {
 }
 
 /**
- * Starts a watch. Without `from` it first reads the current revision, and the values for `initial`; these reads can fail at the client's timeout.
- * After that, only a permanent error ends it, such as `compacted`, `aborted` or `unauthorised`; or `no-leader`, when the only node that the
- * client reaches is cut off from a working majority.
+ * Starts a watch. Without `from` it first reads the current revision, and the values for `initial`;
+ * these reads can fail at the client's timeout. After that, only a permanent error ends it, such as
+ * `compacted`, `aborted` or `unauthorised`; or `no-leader`, when the only node that the client
+ * reaches is cut off from a working majority.
  */
 export function watchKeys(
   dispatcher: Dispatcher,
@@ -109,7 +125,10 @@ export function watchKeys(
   })
 }
 
-/** Makes the events of one watch: the present values, then copies of the changes that it shares with other watches of the same keys. */
+/**
+ * Makes the events of one watch: the present values, then copies of the changes that it shares with
+ * other watches of the same keys.
+ */
 class Events implements Producer<WatchEvent> {
   /** The initial items that are still to be delivered, in reverse order. */
   readonly #items: KvItem[]
@@ -159,8 +178,9 @@ function eventOf(
 ): WatchEvent {
   const { key, value, revision, createRevision, version, lease, mediaType } = item
   return {
-    // The spread makes this a clone, which V8 never pretenures. The caller's loop keeps each event until the next one, so V8 would allocate a
-    // plain literal in the old generation, where it would retain its key and value until a full collection.
+    // The spread makes this a clone, which V8 never pretenures. The caller's loop keeps each event
+    // until the next one, so V8 would allocate a plain literal in the old generation, where it
+    // would retain its key and value until a full collection.
     ...BLANK_EVENT,
     type,
     key,
@@ -176,7 +196,10 @@ function eventOf(
   }
 }
 
-/** Finds the first revision and the initial values of a watch. Watches do not share these reads, because each must be linearizable. */
+/**
+ * Finds the first revision and the initial values of a watch. Watches do not share these reads,
+ * because each must be linearizable.
+ */
 class Source {
   readonly #dispatcher: Dispatcher
   readonly #signal: AbortSignal | undefined
@@ -194,7 +217,10 @@ class Source {
     this.#position = positionAt(this.#cursor)
   }
 
-  /** The position of the first change that the watch will deliver. Events of a revision that has arrived only in part count as undelivered. */
+  /**
+   * The position of the first change that the watch will deliver. Events of a revision that has
+   * arrived only in part count as undelivered.
+   */
   get start(): WatchPosition {
     const { from, skip, held } = this.#position
     return { from, skip: skip - held.length }
@@ -209,8 +235,8 @@ class Source {
   }
 
   /**
-   * Returns all items as of the revision from which the watch continues. Writes go on while the pages are read, so it then applies the changes of
-   * that period from the history.
+   * Returns all items as of the revision from which the watch continues. Writes go on while the
+   * pages are read, so it then applies the changes of that period from the history.
    */
   async present(): Promise<KvItem[]> {
     const items = new Map<string, KvItem>()

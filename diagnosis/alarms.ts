@@ -12,7 +12,10 @@ const OF_CLUSTER: readonly string[] = [
   ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader', 'unreachable'],
   ...['limit-state', 'limit-leases', 'limit-sessions', 'limit-idempotency-keys', 'limit-members'],
 ]
-/** The alarm kinds that are left out when members' reports are available, because links.ts then makes better findings. */
+/**
+ * The alarm kinds that are left out when members' reports are available, because links.ts then
+ * makes better findings.
+ */
 const OF_LINKS: readonly string[] = ['voter-lost', 'voter-unreachable']
 export const OUTAGE_ALARMS: readonly string[] = ['no-quorum', 'no-leader']
 
@@ -38,7 +41,10 @@ export function alarmFindings(status: NodeStatus): Finding[] {
     .map((alarm) => findingOf(status, alarm))
 }
 
-/** Picks the alarm to show among those of one kind: the first whose text has a peer's URL, or else the first. */
+/**
+ * Picks the alarm to show among those of one kind: the first whose text has a peer's URL, or else
+ * the first.
+ */
 function clearest(all: readonly Raised[], kind: string): Raised | undefined {
   const alike = all.filter((alarm) => alarm.kind === kind)
   return alike.find(({ detail }) => detail.includes('://')) ?? alike[0]
@@ -141,7 +147,8 @@ const NAME_COPY = step(
 )
 
 function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
-  // The original and the copy both raise this alarm. The members refuse the copy, so if this node has no direct link, it may be the copy.
+  // The original and the copy both raise this alarm. The members refuse the copy, so if this node
+  // has no direct link, it may be the copy.
   if (!status.members.some(({ link }) => link === 'direct')) {
     return {
       severity: 'critical',
@@ -161,7 +168,10 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
   }
 }
 
-/** Returns the advice for the alarm `unreachable`, if this node raised it. Another member's alarm already has the remedy in its text. */
+/**
+ * Returns the advice for the alarm `unreachable`, if this node raised it. Another member's alarm
+ * already has the remedy in its text.
+ */
 function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
   const { name, network } = status
   const others = overdueOf(status)
@@ -172,7 +182,10 @@ function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
   }
 }
 
-/** Returns the advice for a node that is cut off from a leader which others still follow, and null otherwise. */
+/**
+ * Returns the advice for a node that is cut off from a leader which others still follow, and null
+ * otherwise.
+ */
 function cutOff(status: NodeStatus): Partial<Finding> | null {
   const leader = memberOf(status, leaderElsewhere(status))
   if (leader === undefined) return null
@@ -199,7 +212,8 @@ function quorumLost(status: NodeStatus): Partial<Finding> {
   const absence = lost === undefined ? `Missing: ${names}.` : absenceText(lost)
   const problem = `The quorum is lost: ${name} reaches too few voters to write. ${absence}`
   const ask = step(`If they run, ${name} is cut off. Ask on another machine`, 'raft-p2p status')
-  // These alarms suggest that the missing voters are running but refuse this node. `recover` is not advised, because it would split the cluster.
+  // These alarms suggest that the missing voters are running but refuse this node. `recover` is not
+  // advised, because it would split the cluster.
   if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
     return { severity: 'critical', problem, steps: [ask] }
   }

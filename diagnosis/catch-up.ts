@@ -1,4 +1,7 @@
-/** Findings about members that the leader reaches, and that lack entries which were committed seconds ago. */
+/**
+ * Findings about members that the leader reaches, and that lack entries which were committed
+ * seconds ago.
+ */
 import type { MemberBehind, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, idOf, sizeText, step } from './finding.ts'
 

@@ -27,9 +27,15 @@ export { admitCommand, durationText, shellWord, sizeText, step } from './finding
 export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 
 export interface Diagnosis {
-  /** `waiting` means waiting for founders, for admission or for an election. `down` means that writes fail on this node. */
+  /**
+   * `waiting` means waiting for founders, for admission or for an election. `down` means that
+   * writes fail on this node.
+   */
   readonly health: 'healthy' | 'degraded' | 'waiting' | 'down'
-  /** What the next failure of a voter does. Example: "2 of 3 votes alive: one more failure stops writes". */
+  /**
+   * What the next failure of a voter does. Example: "2 of 3 votes alive: one more failure stops
+   * writes".
+   */
   readonly nextFailure: string
   /** How many more voters may fail, whichever they are, while writes go on. */
   readonly toleratedFailures: number
@@ -67,13 +73,17 @@ function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['
   if (findings.some(({ kind }) => OUTAGE_ALARMS.includes(kind))) return 'down'
   if (hasAlarm(status, 'refused-copy')) return 'down'
   if (status.leaderId === null) return 'waiting'
-  // A known leader does not prove that writes work: it keeps its leadership while its followers answer, even if they store nothing.
+  // A known leader does not prove that writes work: it keeps its leadership while its followers
+  // answer, even if they store nothing.
   const hasStopped = status.reports?.some((report) => storesNothing(status, report))
   if (hasStopped && votesAlive(status) < status.quorum.needed) return 'down'
   return findings.every(({ severity }) => severity === 'notice') ? 'healthy' : 'degraded'
 }
 
-/** Returns the *able* voters: those that the leader reaches, and whose storage has not stopped (`storesNothing`). */
+/**
+ * Returns the *able* voters: those that the leader reaches, and whose storage has not stopped
+ * (`storesNothing`).
+ */
 function ableVoters(status: NodeStatus): MemberStatus[] {
   const { members, reports = [], leaderId } = status
   return members.filter((to) => {
@@ -88,7 +98,10 @@ function votesAlive(status: NodeStatus): number {
   return Math.min(status.quorum.alive, ableVoters(status).length)
 }
 
-/** Returns the able voters that a write would have to wait for, because they are behind or have the alarm `disk-full`. */
+/**
+ * Returns the able voters that a write would have to wait for, because they are behind or have the
+ * alarm `disk-full`.
+ */
 function doubtfulVoters(status: NodeStatus): MemberStatus[] {
   return ableVoters(status).filter((voter) => {
     const report = status.reports?.find(({ memberId }) => memberId === voter.memberId)
@@ -117,7 +130,10 @@ function nextFailure(status: NodeStatus): string {
   return `${alive}: writes go on if ${spare === 1 ? 'one fails' : `${spare} fail`}`
 }
 
-/** Returns the finding for a cluster that is not founded yet or has a single voter, or for a node that waits for admission. */
+/**
+ * Returns the finding for a cluster that is not founded yet or has a single voter, or for a node
+ * that waits for admission.
+ */
 function startFindings(status: NodeStatus): Finding[] {
   const { founding, members, name, nodeId } = status
   if (founding !== null) return [notFounded(status, founding)]

@@ -35,7 +35,10 @@ export function step(text: string, command: string | null = null): Step {
 export const JOIN = 'raft-p2p join <topic>'
 export const REJOIN = 'raft-p2p stop && raft-p2p rejoin'
 
-/** Returns the command that admits a node. It uses the whole key: a stranger can take any name, and make a key with the same prefix. */
+/**
+ * Returns the command that admits a node. It uses the whole key: a stranger can take any name, and
+ * make a key with the same prefix.
+ */
 export function admitCommand(nodeId: string): string {
   return `raft-p2p members add ${shellWord(nodeId, '<whole key>')}`
 }
@@ -44,7 +47,10 @@ export function memberOf(status: NodeStatus, memberId: number | null): MemberSta
   return status.members.find((member) => member.memberId === memberId)
 }
 
-/** Returns how a command should refer to the member: by name, or by memberId if the name is ambiguous or unsafe in a shell. */
+/**
+ * Returns how a command should refer to the member: by name, or by memberId if the name is
+ * ambiguous or unsafe in a shell.
+ */
 export function idOf({ members }: NodeStatus, { memberId, name }: MemberStatus): string {
   const isUnique = members.filter((member) => member.name === name).length === 1
   return isUnique && !/^[\da-f]+$/i.test(name) ? shellWord(name, `${memberId}`) : `${memberId}`
@@ -56,8 +62,9 @@ export function listed(names: readonly string[]): string {
 }
 
 /**
- * Makes a name or path safe in a command that an operator pastes into a shell, because it may come from another machine. A text with spaces is
- * quoted, and one with other special characters is replaced by `placeholder`.
+ * Makes a name or path safe in a command that an operator pastes into a shell, because it may come
+ * from another machine. A text with spaces is quoted, and one with other special characters is
+ * replaced by `placeholder`.
  */
 export function shellWord(text: string, placeholder: string): string {
   if (/^[\w/][\w./@:+-]*$/.test(text)) return text

@@ -1,4 +1,6 @@
-/** Findings about the disk, the clock and the progress of each member whose report is in the status. */
+/**
+ * Findings about the disk, the clock and the progress of each member whose report is in the status.
+ */
 import type { MemberReport, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { backlogOf, behindFinding } from './catch-up.ts'
 import {
@@ -13,13 +15,16 @@ import {
   step,
 } from './finding.ts'
 
-/** An fsync is slow when it takes as long as the default heartbeat interval. Spinning disks and network volumes stay well below that. */
+/**
+ * An fsync is slow when it takes as long as the default heartbeat interval. Spinning disks and
+ * network volumes stay well below that.
+ */
 export const FSYNC_MS_SLOW = 100
 /** The fewest fsyncs from which a disk is judged: one slow fsync in an idle cluster says little. */
 const FSYNCS_MIN = 3
 /**
- * The size of four log segments. A member's disk counts as nearly full if it has less free space than this plus the state's size (room for the next
- * snapshot).
+ * The size of four log segments. A member's disk counts as nearly full if it has less free space
+ * than this plus the state's size (room for the next snapshot).
  */
 export const FREE_BYTES_MIN = 64 * 1024 * 1024
 const CLOCK_OFFSET_MS_MAX = 2000
@@ -38,7 +43,10 @@ export function hostFindings(status: NodeStatus): Finding[] {
   return [...findings, ...clockFindings(status)].filter((one) => one !== null)
 }
 
-/** Returns whether the member answers but cannot help commit writes: its log is full, an fsync hangs (alarm `disk-slow`), or it is stuck. */
+/**
+ * Returns whether the member answers but cannot help commit writes: its log is full, an fsync hangs
+ * (alarm `disk-slow`), or it is stuck.
+ */
 export function storesNothing(status: NodeStatus, report: MemberReport): boolean {
   const isFull = hasAlarm(report, 'disk-full') && report.isLogFull !== false
   return isFull || hasAlarm(report, 'disk-slow') || isStuck(status, report)
@@ -49,8 +57,9 @@ export function hasAlarm({ alarms }: Pick<MemberReport, 'alarms'>, kind: string)
 }
 
 /**
- * Whether the member has applied nothing for STALLED_MS_MAX although the leader has committed more. It does not count as stuck while the leader's
- * link to it is busy, because raft-p2p 0.2.0 reports a stall while it receives a large entry.
+ * Whether the member has applied nothing for STALLED_MS_MAX although the leader has committed more.
+ * It does not count as stuck while the leader's link to it is busy, because raft-p2p 0.2.0 reports
+ * a stall while it receives a large entry.
  */
 function isStuck(status: NodeStatus, report: MemberReport): boolean {
   return report.stalledMs >= STALLED_MS_MAX && backlogOf(status, report)?.isLineBusy !== true
@@ -123,7 +132,10 @@ function stuckFinding(
   })
 }
 
-/** A clock is wrong when a majority agrees on another time. Without such a majority, one finding names all members that report a clock. */
+/**
+ * A clock is wrong when a majority agrees on another time. Without such a majority, one finding
+ * names all members that report a clock.
+ */
 function clockFindings(status: NodeStatus): Finding[] {
   const clocks = (status.reports ?? []).flatMap(({ memberId, clockOffsetMs: offsetMs }) => {
     const name = memberOf(status, memberId)?.name

@@ -18,8 +18,8 @@ import { reachSteps, unreachedOf } from './reach.ts'
 const SETTLED_MS = 4000
 
 /**
- * Returns whether this node deliberately makes no links: it runs on a copied data directory, or cannot record its start on disk. Its missing links
- * then say nothing about the other members.
+ * Returns whether this node deliberately makes no links: it runs on a copied data directory, or
+ * cannot record its start on disk. Its missing links then say nothing about the other members.
  */
 export function isUnlinked({ alarms }: NodeStatus): boolean {
   return alarms.some(({ kind }) => kind === 'refused-copy' || kind === 'start-pending')
@@ -38,7 +38,8 @@ export function linkFindings(status: NodeStatus): Finding[] {
     if (unreached?.isRunning) continue
     const applicant = waiting.get(member)
     if (applicant !== undefined) {
-      // A blank node with this member's key, address or name waits for admission. If there is no leader, `no-quorum` reports that instead.
+      // A blank node with this member's key, address or name waits for admission. If there is no
+      // leader, `no-quorum` reports that instead.
       if (status.leaderId !== null) findings.push(diskLostUnadmitted(member, applicant.nodeId))
       continue
     }
@@ -58,7 +59,10 @@ export function linkFindings(status: NodeStatus): Finding[] {
   return findings
 }
 
-/** Returns what `from` reports about its missing link to `to`: null if the link is up, and undefined if there is no report from `from`. */
+/**
+ * Returns what `from` reports about its missing link to `to`: null if the link is up, and undefined
+ * if there is no report from `from`.
+ */
 export function missingLink(
   { reports = [] }: NodeStatus,
   { from, to }: Readonly<Record<'from' | 'to', { readonly memberId: number | null }>>,
@@ -72,8 +76,9 @@ function isSettled(link: MissingLink | null | undefined): boolean {
 }
 
 /**
- * Returns whether neither this node nor any reporting member has a link to `to`. For SETTLED_MS after this node loses its link, the result is true
- * regardless of the other members' reports, which may be stale.
+ * Returns whether neither this node nor any reporting member has a link to `to`. For SETTLED_MS
+ * after this node loses its link, the result is true regardless of the other members' reports,
+ * which may be stale.
  */
 function isGone(status: NodeStatus, to: MemberStatus): boolean {
   if (to.link !== 'down') return false
@@ -82,8 +87,8 @@ function isGone(status: NodeStatus, to: MemberStatus): boolean {
 }
 
 /**
- * Returns whether both members report the link between them as down for at least SETTLED_MS. If this node reaches only one of them, that member's
- * report is enough.
+ * Returns whether both members report the link between them as down for at least SETTLED_MS. If
+ * this node reaches only one of them, that member's report is enough.
  */
 function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boolean {
   const heard = [
@@ -97,7 +102,8 @@ function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boo
 function heirOf({ members }: NodeStatus, old: MemberStatus): MemberStatus | undefined {
   return members.find(({ memberId, link, nodeId, name, url, role }) => {
     if (memberId <= old.memberId || link === 'down') return false
-    // If both are voters, they are more likely two machines that were configured with the same name than one node that lost its data.
+    // If both are voters, they are more likely two machines that were configured with the same name
+    // than one node that lost its data.
     if (role === 'voter' && old.role === 'voter') return false
     return nodeId === old.nodeId || name === old.name || (url !== null && url === old.url)
   })
@@ -169,7 +175,10 @@ function outOfReach(
   return finding('member-down', { members, problem, steps })
 }
 
-/** Builds the finding for members behind another NAT router. It ignores why the dial failed, because that says nothing about a machine behind NAT. */
+/**
+ * Builds the finding for members behind another NAT router. It ignores why the dial failed, because
+ * that says nothing about a machine behind NAT.
+ */
 function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
   const { name, network } = status
   const down = outOfReach(status, gone, null)
@@ -188,7 +197,10 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
   }
 }
 
-/** Returns the step that replaces the first lost member, or removes it if it is a learner. Without a leader there is no such step. */
+/**
+ * Returns the step that replaces the first lost member, or removes it if it is a learner. Without a
+ * leader there is no such step.
+ */
 function replacement(status: NodeStatus, [first]: readonly MemberStatus[]): Step[] {
   const { leaderId, members } = status
   if (leaderId === null || first === undefined) return []
@@ -212,7 +224,8 @@ function linkBroken(
         listed(ends.map(({ name, url }) => url ?? name)),
     ),
   ]
-  // This node has learned its outside address from a remote DHT node, so the members may be in different networks.
+  // This node has learned its outside address from a remote DHT node, so the members may be in
+  // different networks.
   if (status.network?.outsideAddress != null) {
     const text =
       "If NAT routers are between them, forward a node's TCP port on one of the two, or add one reachable node that relays"

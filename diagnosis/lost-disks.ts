@@ -1,10 +1,16 @@
-/** Texts and steps for members that have come back with empty disks. A node puts the same words into its alarms and errors. */
+/**
+ * Texts and steps for members that have come back with empty disks. A node puts the same words into
+ * its alarms and errors.
+ */
 import type { LostQuorum, MemberStatus } from '../protocol/status.ts'
 import { listed, type Step, step } from './finding.ts'
 
 type Node = Pick<MemberStatus, 'nodeId' | 'name' | 'url'>
 
-/** Pairs each member that is gone with the new node that has its key, its address or its name. Each new node is used once. */
+/**
+ * Pairs each member that is gone with the new node that has its key, its address or its name. Each
+ * new node is used once.
+ */
 export function successorsOf<Old extends Node, New extends Node>(
   gone: readonly Old[],
   newcomers: readonly New[],
@@ -22,7 +28,10 @@ export function successorsOf<Old extends Node, New extends Node>(
   return successors
 }
 
-/** Returns sentences that name the voters that have lost their data, those that are missing, and the nodes that wait for admission. */
+/**
+ * Returns sentences that name the voters that have lost their data, those that are missing, and the
+ * nodes that wait for admission.
+ */
 export function absenceText({ lostDisks, missing, waiting }: LostQuorum): string {
   const lost =
     lostDisks.length > 1

@@ -1,16 +1,25 @@
-/** What the object data survives, and the findings about its copies. A copy counts only on a member that the reporting node reaches. */
+/**
+ * What the object data survives, and the findings about its copies. A copy counts only on a member
+ * that the reporting node reaches.
+ */
 import type { NodeStatus, ObjectsStatus } from '../protocol/status.ts'
 import { type Finding, finding, idOf, JOIN, listed, type Step, step } from './finding.ts'
 
 export const CHECK_FILES = 'raft-p2p files check'
 export const RESUME_COLLECTION = 'raft-p2p files resume-collection'
 
-/** Returns null before the first bucket, and on a node that is no member, which cannot judge the copies. */
+/**
+ * Returns null before the first bucket, and on a node that is no member, which cannot judge the
+ * copies.
+ */
 export function objectsOf({ objects, memberId }: NodeStatus): ObjectsStatus | null {
   return objects === undefined || memberId === null ? null : objects
 }
 
-/** Says how many members' disks may be lost, whichever they are. Example: "the data survives the loss of 2 members". */
+/**
+ * Says how many members' disks may be lost, whichever they are. Example: "the data survives the
+ * loss of 2 members".
+ */
 export function survivalText({ unreadableChunks, fewestCopies }: ObjectsStatus): string {
   if (unreadableChunks > 0) return 'some data is unreadable'
   if (fewestCopies <= 1) return 'one more failure can lose data'
@@ -64,7 +73,8 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const last = fewestCopies === 1 ? ' Some chunks have only one.' : ''
   const problem = `${counted(count, 'copy of a chunk is', 'copies of chunks are')} missing.${last}`
   if (absent.length === 0) {
-    // An upload is acknowledged with two of three copies, so a healthy cluster often lacks a few for a moment.
+    // An upload is acknowledged with two of three copies, so a healthy cluster often lacks a few
+    // for a moment.
     const severity = fewestCopies < 2 ? 'warning' : 'notice'
     const wait = objects.disks.some(({ isFull }) => isFull)
       ? step('Repair makes them when enough members have room')

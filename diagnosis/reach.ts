@@ -1,4 +1,7 @@
-/** Texts about carriers and NAT, and about nodes that no carrier reaches. A node puts the same words into its alarms and errors. */
+/**
+ * Texts about carriers and NAT, and about nodes that no carrier reaches. A node puts the same words
+ * into its alarms and errors.
+ */
 import type {
   MemberStatus,
   NetworkStatus,
@@ -59,7 +62,10 @@ export function unreachedProblem(
     : `${start}. If ${they}, ${cause}, and no node relays between them.`
 }
 
-/** Returns two remedies: open a port, or add a reachable node. Either is enough, because a node that all can reach relays for the others. */
+/**
+ * Returns two remedies: open a port, or add a reachable node. Either is enough, because a node that
+ * all can reach relays for the others.
+ */
 export function reachSteps({ name, network }: Speaker): Step[] {
   const { nat, port, localAddress } = network
   const open =
@@ -87,7 +93,9 @@ export function unlinkedText(pairs: readonly (readonly string[])[]): string {
   )
 }
 
-/** Returns the nodes that have been unreachable for long enough to raise the alarm `unreachable`. */
+/**
+ * Returns the nodes that have been unreachable for long enough to raise the alarm `unreachable`.
+ */
 export function overdueOf({ network }: Pick<NodeStatus, 'network'>): readonly UnreachedStatus[] {
   return network?.unreached.filter(({ isOverdue }) => isOverdue) ?? []
 }

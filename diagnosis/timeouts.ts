@@ -3,8 +3,8 @@ import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, step } from './finding.ts'
 
 /**
- * An election timeout shorter than this many round trips is reported: an election takes 2.5 round trips, and a lost packet delays later heartbeats by
- * more than one round trip.
+ * An election timeout shorter than this many round trips is reported: an election takes 2.5 round
+ * trips, and a lost packet delays later heartbeats by more than one round trip.
  */
 const ROUND_TRIPS_MIN = 4
 /** With a timeout of fewer round trips than this, most elections cannot finish. */

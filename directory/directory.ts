@@ -1,8 +1,10 @@
 /**
- * Manages data directories: which one a node takes, which files it holds besides identity and log, and how commands find the nodes of this host. It
- * must never hand out a directory that a live process holds.
+ * Manages data directories: which one a node takes, which files it holds besides identity and log,
+ * and how commands find the nodes of this host. It must never hand out a directory that a live
+ * process holds.
  *
- * A slot is a numbered data directory under the user's data folder, which a node takes when `--data` is not given.
+ * A slot is a numbered data directory under the user's data folder, which a node takes when
+ * `--data` is not given.
  */
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -24,11 +26,17 @@ import { StorageError } from './storage-error.ts'
 
 /** A marker file in a data directory, which says that its node has left the cluster for good. */
 const LEFT_FILE = 'left'
-/** A marker file named `retired-<host name>` says that the node of that host has left and must stay out (`join --stay-left`). */
+/**
+ * A marker file named `retired-<host name>` says that the node of that host has left and must stay
+ * out (`join --stay-left`).
+ */
 export const RETIRED_PREFIX = 'retired-'
 const TOPIC_FILE = 'topic'
 const ENDPOINT_FILE = 'endpoint.json'
-/** Lists the *program's folders*, one per line: those that a program which embeds the node keeps in the data directory. */
+/**
+ * Lists the *program's folders*, one per line: those that a program which embeds the node keeps in
+ * the data directory.
+ */
 const FOLDERS_FILE = 'folders'
 const ARCHIVE_PREFIX = 'archive-'
 export const APPLICATION_FOLDER = 'raft-p2p'
@@ -45,7 +53,10 @@ export interface DataDirectory {
   readonly slot: number | null
   /** True when the slot held the data of a node that had left, and that data was archived. */
   readonly archived: boolean
-  /** True when the node of this `--data` directory has left its cluster. Unlike a slot's, its data is not archived: that is up to the caller. */
+  /**
+   * True when the node of this `--data` directory has left its cluster. Unlike a slot's, its data
+   * is not archived: that is up to the caller.
+   */
   readonly left: boolean
 }
 
@@ -80,7 +91,10 @@ export interface NodeDirectory {
   readonly endpoint: Endpoint | null
 }
 
-/** Returns the user's data folder, which `RAFT_P2P_DATA_ROOT` overrides. Slots are in `<root>/raft-p2p/<discovery>/<n>`. */
+/**
+ * Returns the user's data folder, which `RAFT_P2P_DATA_ROOT` overrides. Slots are in
+ * `<root>/raft-p2p/<discovery>/<n>`.
+ */
 export function dataRoot(
   env: Readonly<Record<string, string | undefined>> = process.env,
   platform: string = process.platform,
@@ -95,9 +109,10 @@ export function dataRoot(
 }
 
 /**
- * Creates and locks a data directory. That is `data` if given (StorageError `locked` when a live process holds it). Otherwise it is the topic's
- * lowest slot that is neither retired (RETIRED_PREFIX) nor locked, so that a restart finds its old slot. `discoveryKey`: hex, at least 16 digits.
- * `check` may refuse a directory by throwing, before anything in it is touched.
+ * Creates and locks a data directory. That is `data` if given (StorageError `locked` when a live
+ * process holds it). Otherwise it is the topic's lowest slot that is neither retired
+ * (RETIRED_PREFIX) nor locked, so that a restart finds its old slot. `discoveryKey`: hex, at least
+ * 16 digits. `check` may refuse a directory by throwing, before anything in it is touched.
  */
 export async function takeDirectory(
   disk: HostDisk,
@@ -120,7 +135,8 @@ export async function takeDirectory(
   for (let slot = 1; slot <= SLOTS_MAX; slot++) {
     const path = `${topicFolder}/${slot}`
     makeDataDirectory(disk, path)
-    // A retired slot is skipped. Example: n1 has left slot 1. After a reboot n2 and n3 must take slots 2 and 3, and not the blank slot 1.
+    // A retired slot is skipped. Example: n1 has left slot 1. After a reboot n2 and n3 must take
+    // slots 2 and 3, and not the blank slot 1.
     if (disk.list(path).some((name) => name.startsWith(RETIRED_PREFIX))) continue
     await check?.(path)
     const lock = await acquireUnlessLocked(disk, path)
@@ -154,8 +170,9 @@ function makeDataDirectory(disk: HostDisk, path: string): void {
 }
 
 /**
- * Takes the lock and removes a stale endpoint file. To commands before 0.3.0, a killed node's endpoint looks live under the new lock, and they
- * would send its token to whoever has that port now.
+ * Takes the lock and removes a stale endpoint file. To commands before 0.3.0, a killed node's
+ * endpoint looks live under the new lock, and they would send its token to whoever has that port
+ * now.
  */
 async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
   const lock = await acquireLock(disk, path)
@@ -220,18 +237,27 @@ export async function directoryAt(
   return { path, ...location, live, left: hasLeft(disk, path), endpoint }
 }
 
-/** Called when the node's own removal is committed: the next start may reuse its slot for a blank node. */
+/**
+ * Called when the node's own removal is committed: the next start may reuse its slot for a blank
+ * node.
+ */
 export function markLeft(disk: HostDisk, directory: string): void {
   disk.replace(`${directory}/${LEFT_FILE}`, new TextEncoder().encode('left\n'))
 }
 
-/** Whether the node has left its cluster, according to the marker file or, if the node was killed before writing that, its identity file. */
+/**
+ * Whether the node has left its cluster, according to the marker file or, if the node was killed
+ * before writing that, its identity file.
+ */
 export function hasLeft(disk: HostDisk, directory: string): boolean {
   if (disk.stat(`${directory}/${LEFT_FILE}`) !== null) return true
   return membershipIn(disk, directory) === 'left'
 }
 
-/** Whether the directory holds anything of a node: identity, the `left` marker, an unfinished `recover`, or log segments. */
+/**
+ * Whether the directory holds anything of a node: identity, the `left` marker, an unfinished
+ * `recover`, or log segments.
+ */
 export function holdsNode(disk: HostDisk, directory: string): boolean {
   const names = [IDENTITY_FILE, LEFT_FILE, RESEEDING_FOLDER, RESEEDED_FOLDER]
   return (
@@ -243,7 +269,10 @@ export function holdsNode(disk: HostDisk, directory: string): boolean {
 /** Names that may exist in the directory of a new node. */
 const HARMLESS = /^(lock|topic|endpoint\.json|archive-\d+|lost\+found)$/
 
-/** Returns the entries that a new node could misread or destroy: all but harmless names, temporary files and `own`, the caller's files. */
+/**
+ * Returns the entries that a new node could misread or destroy: all but harmless names, temporary
+ * files and `own`, the caller's files.
+ */
 export function foreignNames(disk: HostDisk, directory: string, own: readonly string[]): string[] {
   if (disk.stat(directory) === null) return []
   return disk
@@ -252,10 +281,12 @@ export function foreignNames(disk: HostDisk, directory: string, own: readonly st
 }
 
 /**
- * Moves log, snapshots and identity to `<directory>/archive-<n>` and returns that path; the caller holds the lock. The topic stays. After a crash
- * partway through, a second call moves the rest to a new archive folder. Until then no node starts here, because the identity is bound and its log is
- * gone. The `left` marker moves last. `alongside` names further entries to archive. By default these are the program's folders, and those of an
- * interrupted `recover`, whose new cluster would otherwise be installed later.
+ * Moves log, snapshots and identity to `<directory>/archive-<n>` and returns that path; the caller
+ * holds the lock. The topic stays. After a crash partway through, a second call moves the rest to a
+ * new archive folder. Until then no node starts here, because the identity is bound and its log is
+ * gone. The `left` marker moves last. `alongside` names further entries to archive. By default
+ * these are the program's folders, and those of an interrupted `recover`, whose new cluster would
+ * otherwise be installed later.
  */
 export function archive(
   disk: Disk,
@@ -289,7 +320,8 @@ function lastArchive(disk: Disk, directory: string): number {
 }
 
 /**
- * Whether a program may have a folder of this name in a data directory. The pattern allows no dot, so a name such as `identity.json` cannot clash.
+ * Whether a program may have a folder of this name in a data directory. The pattern allows no dot,
+ * so a name such as `identity.json` cannot clash.
  */
 export function isProgramFolder(name: unknown): name is string {
   const own = [LOG_FOLDER, SNAPSHOT_FOLDER, RESEEDING_FOLDER, RESEEDED_FOLDER, 'restoring']
@@ -305,8 +337,9 @@ function programFolders(disk: Disk, directory: string): string[] {
 }
 
 /**
- * Creates the program's folders and records their names for `archive`; the caller holds the lock. If the data directory is blank but such a folder
- * has files, they are left over from an earlier node, which `rejoin` archived without that folder. They are moved to that node's archive.
+ * Creates the program's folders and records their names for `archive`; the caller holds the lock.
+ * If the data directory is blank but such a folder has files, they are left over from an earlier
+ * node, which `rejoin` archived without that folder. They are moved to that node's archive.
  */
 export function openProgramFolders(
   disk: HostDisk,
@@ -331,7 +364,10 @@ export function openProgramFolders(
   disk.replace(`${directory}/${FOLDERS_FILE}`, new TextEncoder().encode(lines.join('')))
 }
 
-/** Stores the topic. It is a secret, so the file has mode 0600, and the topic appears in no path name. */
+/**
+ * Stores the topic. It is a secret, so the file has mode 0600, and the topic appears in no path
+ * name.
+ */
 export function writeTopic(disk: HostDisk, directory: string, topic: string): void {
   disk.replace(`${directory}/${TOPIC_FILE}`, new TextEncoder().encode(`${topic}\n`))
 }
@@ -342,13 +378,19 @@ export function readTopic(disk: HostDisk, directory: string): string | null {
   return bytes === null ? null : new TextDecoder().decode(bytes).replace(/\n$/, '')
 }
 
-/** The file is written once the node listens, and removed when it stops. Only the lock tells whether the node still runs. */
+/**
+ * The file is written once the node listens, and removed when it stops. Only the lock tells whether
+ * the node still runs.
+ */
 export function writeEndpoint(disk: HostDisk, directory: string, endpoint: Endpoint): void {
   const bytes = new TextEncoder().encode(`${JSON.stringify(endpoint)}\n`)
   disk.replace(`${directory}/${ENDPOINT_FILE}`, bytes)
 }
 
-/** Returns null when the file is missing or malformed. Commands then look for the node in other ways. */
+/**
+ * Returns null when the file is missing or malformed. Commands then look for the node in other
+ * ways.
+ */
 export function readEndpoint(disk: HostDisk, directory: string): Endpoint | null {
   const value = decodeJson(readSmall(disk, `${directory}/${ENDPOINT_FILE}`) ?? NOTHING)
   return isEndpoint(value) ? isEndpoint.pick(value) : null

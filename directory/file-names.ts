@@ -4,14 +4,15 @@ export const IDENTITY_FILE = 'identity.json'
 /** The folder of the log's segments, in the data directory. */
 export const LOG_FOLDER = 'wal'
 /**
- * The folders in which `recover` stages a new cluster (reseed-directory.ts). A directory with one of them and without an identity must not be
- * treated as blank, or its node would forget a cluster.
+ * The folders in which `recover` stages a new cluster (reseed-directory.ts). A directory with one
+ * of them and without an identity must not be treated as blank, or its node would forget a cluster.
  */
 export const RESEEDING_FOLDER = 'reseeding'
 export const RESEEDED_FOLDER = 'reseeded'
 export const SNAPSHOT_FOLDER = 'snapshots'
 /**
- * The folder of the objects' chunks. It is never archived, so a node that joins again offers the chunks to its cluster. The dot in its name prevents
- * a clash with the folders that an embedding program keeps in the data directory, whose names may not have one.
+ * The folder of the objects' chunks. It is never archived, so a node that joins again offers the
+ * chunks to its cluster. The dot in its name prevents a clash with the folders that an embedding
+ * program keeps in the data directory, whose names may not have one.
  */
 export const OBJECTS_FOLDER = 'objects.d'

@@ -12,10 +12,14 @@ export class FreeSpace {
     this.#path = path
   }
 
-  /** Returns the last known number of free bytes, or null. Starts a new statfs call in the background when one is due. */
+  /**
+   * Returns the last known number of free bytes, or null. Starts a new statfs call in the
+   * background when one is due.
+   */
   sample(nowMs: number): number | null {
     if (nowMs >= this.#dueMs) {
-      // Only one statfs call runs at a time, because each occupies a thread of the pool that the log also needs.
+      // Only one statfs call runs at a time, because each occupies a thread of the pool that the
+      // log also needs.
       this.#dueMs = Number.POSITIVE_INFINITY
       void freeBytesAt(this.#path).then((bytes) => {
         this.#bytes = bytes

@@ -1,6 +1,6 @@
 /**
- * What commands and the client library need of `identity.json`, without the server's types. Only node/storage/identity.ts validates the whole
- * file and writes it.
+ * What commands and the client library need of `identity.json`, without the server's types. Only
+ * node/storage/identity.ts validates the whole file and writes it.
  */
 import { createHash } from 'node:crypto'
 import { decodeJsonObject } from '../base/json.ts'
@@ -10,7 +10,10 @@ import { StorageError } from './storage-error.ts'
 
 export const IDENTITY_BYTES_MAX = 4 << 20
 
-/** Returns `left` when the node asked to leave and its removal is committed. Returns `none` also when the file is missing or damaged. */
+/**
+ * Returns `left` when the node asked to leave and its removal is committed. Returns `none` also
+ * when the file is missing or damaged.
+ */
 export function membershipIn(disk: Disk, directory: string): 'member' | 'left' | 'none' {
   const { checksum, ...content } = storedIn(disk, directory) ?? {}
   if (checksum !== checksumOf(content)) return 'none'
@@ -28,7 +31,10 @@ function storedIn(disk: Disk, directory: string): Record<string, unknown> | null
   }
 }
 
-/** The checksum covers all other fields as JSON. It is null when they are nested too deeply to be encoded, which no real identity is. */
+/**
+ * The checksum covers all other fields as JSON. It is null when they are nested too deeply to be
+ * encoded, which no real identity is.
+ */
 export function checksumOf(content: object): string | null {
   try {
     return createHash('sha256').update(JSON.stringify(content)).digest('hex').slice(0, 32)

@@ -1,7 +1,8 @@
 /**
- * Lists the data directories of all nodes that this user runs: slots, and those that `--data DIR` has named, which can be anywhere. A node records
- * such a directory in the user's data folder, so that every command finds it. A record holds no secret: address and token are in the data directory
- * itself.
+ * Lists the data directories of all nodes that this user runs: slots, and those that `--data DIR`
+ * has named, which can be anywhere. A node records such a directory in the user's data folder, so
+ * that every command finds it. A record holds no secret: address and token are in the data
+ * directory itself.
  */
 import { createHash } from 'node:crypto'
 import { join, resolve } from 'node:path'
@@ -26,7 +27,10 @@ const isRecord = objectOf({
 })
 export type DirectoryRecord = Checked<typeof isRecord>
 
-/** Records a `--data` directory, replacing any record of the same path, and removes the records of directories that no longer exist. */
+/**
+ * Records a `--data` directory, replacing any record of the same path, and removes the records of
+ * directories that no longer exist.
+ */
 export function recordDirectory(
   disk: HostDisk,
   root: string,
@@ -44,7 +48,10 @@ export function recordDirectory(
   disk.replace(`${folder}/${name}.json`, new TextEncoder().encode(`${JSON.stringify(record)}\n`))
 }
 
-/** Lists the directories of one topic, or of all: slots in order, then the `--data` directories. Changes nothing. */
+/**
+ * Lists the directories of one topic, or of all: slots in order, then the `--data` directories.
+ * Changes nothing.
+ */
 export async function listNodes(
   disk: HostDisk,
   root: string,
@@ -71,7 +78,8 @@ function recordsFolder(root: string): string {
 /** Whether `path` is a directory that this user may read. */
 function isDirectory(disk: HostDisk, path: string): boolean {
   try {
-    // The listing only tests the permission that every later step needs. It throws without that permission.
+    // The listing only tests the permission that every later step needs. It throws without that
+    // permission.
     return disk.stat(path)?.kind === 'directory' && disk.list(path).length >= 0
   } catch {
     return false

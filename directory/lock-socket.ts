@@ -1,4 +1,7 @@
-/** The listening unix socket that is a data directory's lock (lock.ts). It closes each connection at once, and does not keep the event loop alive. */
+/**
+ * The listening unix socket that is a data directory's lock (lock.ts). It closes each connection at
+ * once, and does not keep the event loop alive.
+ */
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { inheritOwner } from '../base/files/owner.ts'
@@ -22,7 +25,8 @@ export async function listenAt(path: string): Promise<LockSocket> {
   const { Deno } = globalThis as { Deno?: DenoGlobal }
   const socket = Deno === undefined ? await listenOnNode(path) : listenOnDeno(Deno, path)
   try {
-    // Chown the socket to the directory's owner, who otherwise could not probe a socket left by a killed root process and would take it for live.
+    // Chown the socket to the directory's owner, who otherwise could not probe a socket left by a
+    // killed root process and would take it for live.
     inheritOwner(path)
     return socket
   } catch (error) {
@@ -39,7 +43,8 @@ async function listenOnNode(path: string): Promise<LockSocket> {
   server.unref().on('error', () => {})
   const close = () => new Promise<void>((settle) => server.close(() => settle()))
   try {
-    // Without `exclusive`, the primary process of node:cluster would hold the socket for a worker, and share it.
+    // Without `exclusive`, the primary process of node:cluster would hold the socket for a worker,
+    // and share it.
     await once(server.listen({ path, exclusive: true }), 'listening')
     return { close }
   } catch (error) {
@@ -49,8 +54,9 @@ async function listenOnNode(path: string): Promise<LockSocket> {
 }
 
 /**
- * Listens with Deno's own API, because on Deno a child process inherits a unix socket of `node:net`. The child would hold the lock after a
- * crash of the node, and the next start would take another, empty data directory.
+ * Listens with Deno's own API, because on Deno a child process inherits a unix socket of
+ * `node:net`. The child would hold the lock after a crash of the node, and the next start would
+ * take another, empty data directory.
  */
 function listenOnDeno(deno: DenoGlobal, path: string): LockSocket {
   const listener = deno.listen({ transport: 'unix', path })

@@ -1,15 +1,19 @@
 /**
- * Ensures that only one live process uses a data directory. The lock is a listening unix socket, because a socket closes with its process however
- * that ends, and works on Node, Bun and Deno, and between containers that share a volume on one kernel (not over NFS). The lock must never be taken
+ * Ensures that only one live process uses a data directory. The lock is a listening unix socket,
+ * because a socket closes with its process however that ends, and works on Node, Bun and Deno, and
+ * between containers that share a volume on one kernel (not over NFS). The lock must never be taken
  * from a live process.
  *
- * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A *starter*, a process that wants the lock, listens in a directory
- * `lock.<id>`, and renames that directory onto `lock`: the kernel does that in one step, and only when `lock` is absent or empty, so one of many
- * starters wins. A dead socket in `lock` is removed first, by its unique name. With one fixed name, a starter that is suspended between its probe
- * and the removal could remove the next holder's socket.
+ * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A *starter*, a process that
+ * wants the lock, listens in a directory `lock.<id>`, and renames that directory onto `lock`: the
+ * kernel does that in one step, and only when `lock` is absent or empty, so one of many starters
+ * wins. A dead socket in `lock` is removed first, by its unique name. With one fixed name, a
+ * starter that is suspended between its probe and the removal could remove the next holder's
+ * socket.
  *
- * On macOS a refused connection does not prove that the holder is dead (lock-holder.ts), but 0.1.0 assumes so and removes the socket. There a
- * guard, `<pid>-<id>.held`, is created beside the socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
+ * On macOS a refused connection does not prove that the holder is dead (lock-holder.ts), but 0.1.0
+ * assumes so and removes the socket. There a guard, `<pid>-<id>.held`, is created beside the
+ * socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
  */
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
@@ -23,14 +27,23 @@ import { StorageError } from './storage-error.ts'
 const LOCK_FOLDER = 'lock'
 const SOCKET = '.sock'
 const GUARD = '.held'
-/** sun_path holds 108 bytes on Linux, 104 on macOS. Node truncates a longer path silently, Deno throws. */
+/**
+ * sun_path holds 108 bytes on Linux, 104 on macOS. Node truncates a longer path silently, Deno
+ * throws.
+ */
 const SOCKET_PATH_BYTES_MAX = 100
-/** An attempt is repeated only after a race with another process. Losing this many in a row means that something else is wrong. */
+/**
+ * An attempt is repeated only after a race with another process. Losing this many in a row means
+ * that something else is wrong.
+ */
 const ROUNDS_MAX = 1_000
 
 export interface DirectoryLock {
   readonly directory: string
-  /** The name of the lock's entries, without their extensions. It differs each time that the lock is taken. */
+  /**
+   * The name of the lock's entries, without their extensions. It differs each time that the lock is
+   * taken.
+   */
   readonly name: string
   /** Idempotent. The lock is also released when the process ends without calling this. */
   release(): Promise<void>
@@ -87,7 +100,10 @@ export async function isLocked(disk: HostDisk, directory: string): Promise<boole
   return (await liveLockEntry(disk, directory)) !== null
 }
 
-/** Returns the path of the live holder's socket or guard, or null when no process holds the directory. Changes nothing. */
+/**
+ * Returns the path of the live holder's socket or guard, or null when no process holds the
+ * directory. Changes nothing.
+ */
 export async function liveLockEntry(disk: HostDisk, directory: string): Promise<string | null> {
   const lock = `${resolve(directory)}/${LOCK_FOLDER}`
   for (const name of entries(disk, lock)) {
@@ -122,7 +138,10 @@ function holding(disk: HostDisk, dataPath: string, candidate: Candidate): Direct
   }
 }
 
-/** Returns true when a live process holds the lock. Otherwise it removes the entries of dead holders. */
+/**
+ * Returns true when a live process holds the lock. Otherwise it removes the entries of dead
+ * holders.
+ */
 async function clearDead(disk: HostDisk, lock: string): Promise<boolean> {
   for (const name of entries(disk, lock)) {
     const path = `${lock}/${name}`
@@ -144,11 +163,15 @@ function removeEntry(disk: HostDisk, path: string): void {
   else if (disk.stat(path) !== null) disk.remove(path)
 }
 
-/** Listens in a new `lock.<id>` directory. Returns null when another process removed the directory before the socket was in it. */
+/**
+ * Listens in a new `lock.<id>` directory. Returns null when another process removed the directory
+ * before the socket was in it.
+ */
 async function makeCandidate(disk: HostDisk, dataPath: string): Promise<Candidate | null> {
   const id = randomBytes(8).toString('hex')
   const folder = `${LOCK_FOLDER}.${id}`
-  // The socket's file name is truncated to 16 characters, because a longer path would more often need the symlink of `withShortPath`.
+  // The socket's file name is truncated to 16 characters, because a longer path would more often
+  // need the symlink of `withShortPath`.
   const name = `${process.pid}-${id}`.slice(0, id.length)
   try {
     disk.makeEphemeralDirectory(`${dataPath}/${folder}`)
@@ -184,8 +207,8 @@ function listenIn(disk: HostDisk, path: string): Promise<LockSocket> {
 }
 
 /**
- * Returns `dead` when the holder has ended, and `gone` when the socket does not exist. Every unclear case counts as live, such as a socket of
- * another user.
+ * Returns `dead` when the holder has ended, and `gone` when the socket does not exist. Every
+ * unclear case counts as live, such as a socket of another user.
  */
 async function probe(disk: HostDisk, path: string): Promise<'live' | 'dead' | 'gone'> {
   const answer = path.endsWith(SOCKET) ? await knock(disk, path) : 'refused'
@@ -213,9 +236,10 @@ function knock(disk: HostDisk, path: string): Promise<'live' | 'refused' | 'gone
 }
 
 /**
- * Calls `work` with a path to the same file that fits into a socket address: for a deep directory through a symlink in
- * the folder for temporary files, which is removed afterwards. The socket itself is in the data directory either way, so that every
- * process that shares the directory finds it.
+ * Calls `work` with a path to the same file that fits into a socket address: for a deep directory
+ * through a symlink in the folder for temporary files, which is removed afterwards. The socket
+ * itself is in the data directory either way, so that every process that shares the directory finds
+ * it.
  */
 async function withShortPath<T>(
   disk: HostDisk,
@@ -235,7 +259,10 @@ async function withShortPath<T>(
   }
 }
 
-/** Removes the `lock.<id>` folders of killed starters. A live starter that does not listen yet may lose its folder too, and then retries. */
+/**
+ * Removes the `lock.<id>` folders of killed starters. A live starter that does not listen yet may
+ * lose its folder too, and then retries.
+ */
 async function removeStrays(disk: HostDisk, dataPath: string): Promise<void> {
   for (const name of disk.list(dataPath)) {
     if (!name.startsWith(`${LOCK_FOLDER}.`)) continue

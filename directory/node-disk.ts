@@ -1,6 +1,6 @@
 /**
- * Implements Disk with node:fs. It must never report a write as durable that fdatasync has not confirmed, and never retry a failed sync (the kernel
- * may have dropped the dirty pages).
+ * Implements Disk with node:fs. It must never report a write as durable that fdatasync has not
+ * confirmed, and never retry a failed sync (the kernel may have dropped the dirty pages).
  */
 import fs from 'node:fs'
 import path from 'node:path'
@@ -9,7 +9,10 @@ import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/own
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
 import { StorageError } from './storage-error.ts'
 
-/** Zeros are written and synced in pieces of this size, so that the saves of the log can run between them. */
+/**
+ * Zeros are written and synced in pieces of this size, so that the saves of the log can run between
+ * them.
+ */
 const ZERO_CHUNK_BYTES = 1 << 20
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
@@ -18,13 +21,15 @@ const DESCRIPTOR_MS_MAX = 60_000
 const DESCRIPTOR_PAUSE_MS = 50
 const { O_CREAT, O_DSYNC, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants
 /**
- * On Linux, O_DSYNC makes each write as durable as an fdatasync would, and saves one wake-up of a pool thread and one of the main thread. On macOS
- * the flag leaves the bytes in the drive's cache, so it is not used there.
+ * On Linux, O_DSYNC makes each write as durable as an fdatasync would, and saves one wake-up of a
+ * pool thread and one of the main thread. On macOS the flag leaves the bytes in the drive's cache,
+ * so it is not used there.
  */
 const DURABLE_WRITES = process.platform === 'linux' ? O_DSYNC : 0
 
 type Cause = NodeJS.ErrnoException
-// On success, Node and Bun pass null as the error and Deno passes undefined, so the callbacks here test only whether it is truthy.
+// On success, Node and Bun pass null as the error and Deno passes undefined, so the callbacks here
+// test only whether it is truthy.
 
 export const nodeDisk: HostDisk = {
   stat(target): FileStat | null {
@@ -189,7 +194,10 @@ export const nodeDisk: HostDisk = {
   },
 }
 
-/** Returns how many bytes this user may still write to the disk of `target`, or null when the system does not tell. */
+/**
+ * Returns how many bytes this user may still write to the disk of `target`, or null when the system
+ * does not tell.
+ */
 export async function freeBytesAt(target: string): Promise<number | null> {
   try {
     const { bavail, bsize } = await fs.promises.statfs(target)
@@ -212,7 +220,10 @@ function openFile(fd: number, target: string): DiskFile {
   }
 }
 
-/** Closes the file after the last read: a descriptor that is closed during a read may be reused for another file. */
+/**
+ * Closes the file after the last read: a descriptor that is closed during a read may be reused for
+ * another file.
+ */
 function openReader(fd: number, target: string): DiskReader {
   let isOpen = true
   let reading = 0
@@ -293,7 +304,10 @@ function allocate(
   })
 }
 
-/** Opens a file asynchronously, and retries for up to DESCRIPTOR_MS_MAX while file descriptors are exhausted. A failed open is safe to retry. */
+/**
+ * Opens a file asynchronously, and retries for up to DESCRIPTOR_MS_MAX while file descriptors are
+ * exhausted. A failed open is safe to retry.
+ */
 function openLater(
   target: string,
   flags: number,
@@ -345,7 +359,10 @@ function writeDurably(
   })
 }
 
-/** Retries the remainder after a short write. A short write reports no error, so its cause, such as ENOSPC, shows only on the retry. */
+/**
+ * Retries the remainder after a short write. A short write reports no error, so its cause, such as
+ * ENOSPC, shows only on the retry.
+ */
 function writeAll(
   fd: number,
   buffers: readonly Uint8Array[],
@@ -415,7 +432,10 @@ function unlessMissing<T>(work: () => T, missing: T): T {
   }
 }
 
-/** A failed sync is always `io`, even on a full disk, because the contents of the file are unknown afterwards. */
+/**
+ * A failed sync is always `io`, even on a full disk, because the contents of the file are unknown
+ * afterwards.
+ */
 function storageError(call: string, target: string, cause: Cause): StorageError {
   const isFull = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
   const details = { path: target, cause }

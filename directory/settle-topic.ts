@@ -1,7 +1,9 @@
 /**
- * A topic with text around it, such as quotes, can be read in two ways (protocol/secure/written-topic.ts): the `meant` reading strips that text,
- * and the `former` reading of version 0.1.0 does not. This module chooses the former reading if this host has a data directory that was made under
- * it, because under the meant reading that node would start blank, in another cluster.
+ * A topic with text around it, such as quotes, can be read in two ways
+ * (protocol/secure/written-topic.ts): the `meant` reading strips that text, and the `former`
+ * reading of version 0.1.0 does not. This module chooses the former reading if this host has a data
+ * directory that was made under it, because under the meant reading that node would start blank, in
+ * another cluster.
  */
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -32,14 +34,20 @@ export interface SettledTopic {
   readonly reading: 'plain' | 'meant' | 'former'
 }
 
-/** Reads a topic that was given directly as a string, and detects the mistake of passing the name of a topic file instead. */
+/**
+ * Reads a topic that was given directly as a string, and detects the mistake of passing the name of
+ * a topic file instead.
+ */
 export function topicInText(text: string): WrittenTopic {
   const written = writtenTopic(text)
   const isMistake = written.meant === text && parseTopic(text).isPhrase && namesTopicFile(text)
   return isMistake ? { text, meant: fileNameError(), former: text } : written
 }
 
-/** Guesses whether `path` is a topic file. It must exist, and either have a dot, a slash or "topic" in its path, or hold a generated topic. */
+/**
+ * Guesses whether `path` is a topic file. It must exist, and either have a dot, a slash or "topic"
+ * in its path, or hold a generated topic.
+ */
 function namesTopicFile(path: string): boolean {
   try {
     if (!statSync(path).isFile()) return false
@@ -51,7 +59,10 @@ function namesTopicFile(path: string): boolean {
   }
 }
 
-/** Chooses the former reading if this host has a data directory made under that reading, and otherwise the meant one. Throws TopicError. */
+/**
+ * Chooses the former reading if this host has a data directory made under that reading, and
+ * otherwise the meant one. Throws TopicError.
+ */
 export async function settleTopic(
   written: WrittenTopic,
   location: DataLocation,
@@ -62,7 +73,10 @@ export async function settleTopic(
   return { topic: meantTopic(written), reading: former === null ? 'plain' : 'meant' }
 }
 
-/** Whether this host has data of the topic. If the `data` directory has a topic, only that directory counts. */
+/**
+ * Whether this host has data of the topic. If the `data` directory has a topic, only that directory
+ * counts.
+ */
 export async function hasDataOf(topic: string, { data, dataRoot }: DataLocation): Promise<boolean> {
   const { text } = parseTopic(topic)
   const own = data === null ? null : topicOfDirectory(resolve(data))
@@ -70,7 +84,10 @@ export async function hasDataOf(topic: string, { data, dataRoot }: DataLocation)
   return (await listNodes(nodeDisk, dataRoot)).some(({ path }) => topicOfDirectory(path) === text)
 }
 
-/** Also returns null for a directory that cannot be read. The code that opens it later reports the error. */
+/**
+ * Also returns null for a directory that cannot be read. The code that opens it later reports the
+ * error.
+ */
 function topicOfDirectory(path: string): string | null {
   try {
     return readTopic(nodeDisk, path)

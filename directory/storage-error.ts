@@ -7,7 +7,10 @@ export type StorageErrorCode =
   | 'io'
   /** A bad record before the last batch: file and offset are in the message. */
   | 'corrupt-log'
-  /** The identity file says that the node belongs to a cluster, but the log is missing, empty, or has another storageId. */
+  /**
+   * The identity file says that the node belongs to a cluster, but the log is missing, empty, or
+   * has another storageId.
+   */
   | 'storage-lost'
   /** The log belongs to a cluster that runs another state machine. */
   | 'wrong-machine'

@@ -1,7 +1,9 @@
 /**
- * Caches the keys that scrypt derives from topic phrases, so that a host spends the 0.4 s and 128 MiB of scrypt once. The file has mode 0600: it
- * holds phrases and keys in clear, like the topic file of a data directory. Its name is fixed, because a name made from a fast hash of the phrase
- * would let another user test guesses without scrypt. A lost or damaged file costs only time, so every failure is ignored.
+ * Caches the keys that scrypt derives from topic phrases, so that a host spends the 0.4 s and 128
+ * MiB of scrypt once. The file has mode 0600: it holds phrases and keys in clear, like the topic
+ * file of a data directory. Its name is fixed, because a name made from a fast hash of the phrase
+ * would let another user test guesses without scrypt. A lost or damaged file costs only time, so
+ * every failure is ignored.
  */
 import { join } from 'node:path'
 import type { StretchCache } from '../options/topic.ts'
@@ -11,7 +13,10 @@ const APPLICATION_FOLDER = 'raft-p2p'
 const FILE_NAME = 'stretched-topics.json'
 const PHRASES_MAX = 32
 
-/** Opens the cache in `<dataRoot>/raft-p2p/`, where `dataRoot` is the user's data folder. It keeps the 32 phrases that were stored last. */
+/**
+ * Opens the cache in `<dataRoot>/raft-p2p/`, where `dataRoot` is the user's data folder. It keeps
+ * the 32 phrases that were stored last.
+ */
 export function openStretchCache(disk: HostDisk, dataRoot: string): StretchCache {
   const directory = join(dataRoot, APPLICATION_FOLDER)
   const path = join(directory, FILE_NAME)

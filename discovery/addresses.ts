@@ -1,5 +1,6 @@
 /**
- * Lists the addresses of this machine and the URLs at which its listeners can be reached, and parses and classifies addresses.
+ * Lists the addresses of this machine and the URLs at which its listeners can be reached, and
+ * parses and classifies addresses.
  */
 import { createSocket } from 'node:dgram'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
@@ -29,12 +30,18 @@ export interface WorkingAddresses {
 
 export const LOOPBACK = '127.0.0.1'
 
-/** Matches the names of virtual interfaces. Many machines have the same address on them, which may mislead a peer, so they are announced last. */
+/**
+ * Matches the names of virtual interfaces. Many machines have the same address on them, which may
+ * mislead a peer, so they are announced last.
+ */
 const VIRTUAL =
   /^(docker|br-|veth|virbr|vmnet|vboxnet|cni|flannel|lx[cd]br|incusbr|mpqemubr|podman|kube-|cilium_|bridge1\d\d)/
 const POLL_MS = 5000
 
-/** The last result of `networkInterfaces()`. That call needs a file descriptor, and throws when the process has none left. */
+/**
+ * The last result of `networkInterfaces()`. That call needs a file descriptor, and throws when the
+ * process has none left.
+ */
 let interfaces: ReturnType<typeof networkInterfaces> = {}
 
 function knownInterfaces(): ReturnType<typeof networkInterfaces> {
@@ -46,7 +53,10 @@ function knownInterfaces(): ReturnType<typeof networkInterfaces> {
   return interfaces
 }
 
-/** Returns this machine's addresses except loopback and IPv6 link-local ones, real interfaces before virtual ones. Never throws. */
+/**
+ * Returns this machine's addresses except loopback and IPv6 link-local ones, real interfaces before
+ * virtual ones. Never throws.
+ */
 export function ownAddresses(): OwnAddress[] {
   const found: OwnAddress[] = []
   for (const [interfaceName, list] of Object.entries(knownInterfaces())) {
@@ -67,7 +77,10 @@ export function ownIPv4(): string[] {
     .map(({ address }) => address)
 }
 
-/** Returns a test of whether an IP address lies in one of these networks, such as `10.0.0.0/8`. IPv4 in IPv6 counts as IPv4. */
+/**
+ * Returns a test of whether an IP address lies in one of these networks, such as `10.0.0.0/8`. IPv4
+ * in IPv6 counts as IPv4.
+ */
 export function inNetworks(networks: readonly string[]): (address: string) => boolean {
   const list = new BlockList()
   const familyOf = (address: string) => (isIP(address) === 6 ? 'ipv6' : 'ipv4')
@@ -109,7 +122,10 @@ export function urlOf({ host, port }: Endpoint, scheme = 'ws'): string {
   return `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${port}`
 }
 
-/** The addresses at which a listener bound to `host` can be reached, best first. A wildcard yields loopback only if there is no other address. */
+/**
+ * The addresses at which a listener bound to `host` can be reached, best first. A wildcard yields
+ * loopback only if there is no other address.
+ */
 export function reachableHosts(host: string): string[] {
   if (!isWildcard(host)) return [host === 'localhost' ? LOOPBACK : host]
   const families = host === '0.0.0.0' ? [4] : [4, 6]
@@ -120,7 +136,9 @@ export function reachableHosts(host: string): string[] {
   return hosts.length > 0 ? hosts : [LOOPBACK]
 }
 
-/** The URLs of a listener, best first; the operator's `advertise` list replaces all guessed ones. */
+/**
+ * The URLs of a listener, best first; the operator's `advertise` list replaces all guessed ones.
+ */
 export function reachableUrls(listener: {
   readonly host: string
   readonly port: number
@@ -138,13 +156,19 @@ export function reachableUrls(listener: {
     .map((host) => urlOf({ host, port: listener.port }, scheme))
 }
 
-/** Whether `url` is a ws:// or wss:// URL of at most 256 characters, as a discovered address (a hint) must be. */
+/**
+ * Whether `url` is a ws:// or wss:// URL of at most 256 characters, as a discovered address (a
+ * hint) must be.
+ */
 export function isHintUrl(url: unknown): url is string {
   if (typeof url !== 'string' || url.length > 256 || !/^wss?:\/\//.test(url)) return false
   return URL.canParse(url)
 }
 
-/** The local address that the kernel would send from to reach `target`; null without a route. Sends nothing to the target. */
+/**
+ * The local address that the kernel would send from to reach `target`; null without a route. Sends
+ * nothing to the target.
+ */
 export function sourceAddressTowards(target: Endpoint): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4')
@@ -165,7 +189,10 @@ export function sourceAddressTowards(target: Endpoint): Promise<string | null> {
   })
 }
 
-/** Calls `changed` when the machine gains or loses an address. Returns a function that stops the polling. */
+/**
+ * Calls `changed` when the machine gains or loses an address. Returns a function that stops the
+ * polling.
+ */
 export function monitorAddresses(changed: () => void): () => void {
   const snapshot = (): string => JSON.stringify(ownAddresses())
   let before = snapshot()

@@ -1,6 +1,7 @@
 /**
- * Combines all discovery sources. A source that fails causes a warning and never stops the others. `swept` is called once, when every source
- * has finished its first search. DHT nodes that LAN and local discovery find are fed into the private DHT.
+ * Combines all discovery sources. A source that fails causes a warning and never stops the others.
+ * `swept` is called once, when every source has finished its first search. DHT nodes that LAN and
+ * local discovery find are fed into the private DHT.
  */
 import type { Endpoint } from './addresses.ts'
 import { DhtDiscovery, type PunchEvents } from './dht.ts'
@@ -19,7 +20,9 @@ export interface DiscoverOptions {
   /** The UDP port of the DHT node. Null picks a free one. */
   readonly dhtPort: number | null
   readonly lan: boolean
-  /** The folder that the nodes of this topic on this machine share. Null turns local discovery off. */
+  /**
+   * The folder that the nodes of this topic on this machine share. Null turns local discovery off.
+   */
   readonly local: string | null
   /** ws:// or wss:// URLs. */
   readonly seeds: readonly string[]
@@ -30,13 +33,22 @@ export type CombinedDiscovery = Omit<Discovery, 'name'>
 
 export interface NetworkDiscovery extends CombinedDiscovery {
   view(): NetworkView
-  /** Opens a hole-punched stream to the node with this key. Returns a function that aborts the attempt. */
+  /**
+   * Opens a hole-punched stream to the node with this key. Returns a function that aborts the
+   * attempt.
+   */
   punch(nodeKey: string, punched: Punched): () => void
-  /** Whether a hole punch through a NAT with random ports began so recently that it may still succeed. Such a punch may take half a minute. */
+  /**
+   * Whether a hole punch through a NAT with random ports began so recently that it may still
+   * succeed. Such a punch may take half a minute.
+   */
   isGuessingPorts(): boolean
 }
 
-/** Creates the discovery sources that the options ask for. Nothing starts before `announce`. Without `punch`, hole punching is off. */
+/**
+ * Creates the discovery sources that the options ask for. Nothing starts before `announce`. Without
+ * `punch`, hole punching is off.
+ */
 export function discover(options: DiscoverOptions, punch?: PunchEvents): NetworkDiscovery {
   let dht: DhtDiscovery | null = null
   let lan: LanDiscovery | null = null
@@ -60,7 +72,8 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
     local = new LocalDiscovery({ directory: options.local, onDhtNode, dhtAddress })
   }
   const seeds = options.seeds.length > 0 ? createSeedsDiscovery(options.seeds) : null
-  // The fast sources come first, so that their hints (candidate addresses) are dialled while the DHT still loads.
+  // The fast sources come first, so that their hints (candidate addresses) are dialled while the
+  // DHT still loads.
   const parts = [seeds, local, lan, dht].filter((part) => part !== null)
   return {
     ...createDiscovery(parts),
@@ -70,7 +83,10 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
   }
 }
 
-/** Combines sources and enforces the contract of `DiscoveryEvents`, so that no source has to suppress repeated or late events itself. */
+/**
+ * Combines sources and enforces the contract of `DiscoveryEvents`, so that no source has to
+ * suppress repeated or late events itself.
+ */
 export function createDiscovery(parts: readonly Discovery[]): CombinedDiscovery {
   let closing: Promise<void> | null = null
   return {

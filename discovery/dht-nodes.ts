@@ -1,7 +1,9 @@
 /**
- * Opens the HyperDHT nodes of one process. A private DHT is made of the members themselves: each process runs a persistent storage node, which
- * holds records, and an ephemeral client for queries, because a DHT node never queries itself. A private DHT must never learn of a public bootstrap
- * node, so every source of DHT nodes is filtered here. On Bun and Deno the native UDX transport must not be used: it kills the process.
+ * Opens the HyperDHT nodes of one process. A private DHT is made of the members themselves: each
+ * process runs a persistent storage node, which holds records, and an ephemeral client for queries,
+ * because a DHT node never queries itself. A private DHT must never learn of a public bootstrap
+ * node, so every source of DHT nodes is filtered here. On Bun and Deno the native UDX transport
+ * must not be used: it kills the process.
  */
 import { createSocket } from 'node:dgram'
 import { createRequire, Module } from 'node:module'
@@ -9,22 +11,32 @@ import { type Endpoint, isHostIPv4, parseEndpoint } from './addresses.ts'
 import type { HyperDhtClass, HyperDhtNode } from './hyperdht-types.ts'
 import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
 
-/** The limit of DHT nodes learned from LAN and local discovery. Each dead one costs every query a packet or two. */
+/**
+ * The limit of DHT nodes learned from LAN and local discovery. Each dead one costs every query a
+ * packet or two.
+ */
 const LEARNED_MAX = 32
 const BIND_ATTEMPTS = 4
 /**
- * Allows one hole punch per second through a router that randomises ports. Such a punch costs that router 256 NAT mappings, and the other router
- * 50 a second. With HyperDHT's default of one per 20 s, nodes in three homes would need a minute to link, and a second command would have to wait.
+ * Allows one hole punch per second through a router that randomises ports. Such a punch costs that
+ * router 256 NAT mappings, and the other router 50 a second. With HyperDHT's default of one per 20
+ * s, nodes in three homes would need a minute to link, and a second command would have to wait.
  */
 const RANDOM_PUNCHES = { randomPunchInterval: 1000 }
 
-/** Whether native UDX streams work, which is on Node only. Check it before anything that could load the native package. */
+/**
+ * Whether native UDX streams work, which is on Node only. Check it before anything that could load
+ * the native package.
+ */
 export const hasNativeUdx = !('Bun' in globalThis) && !('Deno' in globalThis)
 
 export interface DhtNodesOptions {
   readonly mode: 'private' | 'public'
   readonly bootstrap: readonly Endpoint[]
-  /** The local IPv4 address to bind in private mode. It must be a specific one, because a storage node's id is derived from its address and port. */
+  /**
+   * The local IPv4 address to bind in private mode. It must be a specific one, because a storage
+   * node's id is derived from its address and port.
+   */
   readonly host: string
   /** UDP port of the storage node; null picks a free one. */
   readonly port: number | null
@@ -34,7 +46,10 @@ export interface DhtNodesOptions {
 }
 
 export interface DhtNodes {
-  /** The storage node. It is null in public mode, where this process is only an ordinary client of the network. */
+  /**
+   * The storage node. It is null in public mode, where this process is only an ordinary client of
+   * the network.
+   */
   readonly store: HyperDhtNode | null
   readonly client: HyperDhtNode
   /** The node for Hyperswarm and for hole punching. It is often the same as `client`. */
@@ -48,8 +63,9 @@ export interface DhtNodes {
 }
 
 /**
- * Loads hyperdht, and sets its base class to the dht-rpc that package.json pins, because this file overrides private methods of that class. npm,
- * pnpm and Bun usually give hyperdht the pinned copy anyway. Yarn gives it the newest 6.x, and a package cannot override that.
+ * Loads hyperdht, and sets its base class to the dht-rpc that package.json pins, because this file
+ * overrides private methods of that class. npm, pnpm and Bun usually give hyperdht the pinned copy
+ * anyway. Yarn gives it the newest 6.x, and a package cannot override that.
  */
 export async function loadHyperDht(): Promise<HyperDhtClass> {
   if ('pnp' in process.versions) preloadUnderPlugAndPlay()
@@ -60,7 +76,10 @@ export async function loadHyperDht(): Promise<HyperDhtClass> {
   return HyperDHT as HyperDhtClass
 }
 
-/** hyperdht loads bogon 1.3.0, which requires b4a without declaring it. Yarn's loader refuses that, so it gets this package's copy. */
+/**
+ * hyperdht loads bogon 1.3.0, which requires b4a without declaring it. Yarn's loader refuses that,
+ * so it gets this package's copy.
+ */
 function preloadUnderPlugAndPlay(): void {
   const load = createRequire(import.meta.url)
   const b4a: unknown = load('b4a')
@@ -75,12 +94,18 @@ function preloadUnderPlugAndPlay(): void {
   }
 }
 
-/** Returns whether RAFT_P2P_DHT forbids any packet to the public DHT. Tests and closed networks set it. */
+/**
+ * Returns whether RAFT_P2P_DHT forbids any packet to the public DHT. Tests and closed networks set
+ * it.
+ */
 export function publicForbidden(): boolean {
   return process.env.RAFT_P2P_DHT === 'private' || process.env.RAFT_P2P_DHT === 'off'
 }
 
-/** Throws when no socket can be bound, and when the public network is asked for where it is forbidden. */
+/**
+ * Throws when no socket can be bound, and when the public network is asked for where it is
+ * forbidden.
+ */
 export async function openDhtNodes(options: DhtNodesOptions): Promise<DhtNodes> {
   if (options.mode === 'public' && publicForbidden()) {
     throw new Error(
@@ -91,7 +116,7 @@ export async function openDhtNodes(options: DhtNodesOptions): Promise<DhtNodes> 
   return options.mode === 'public' ? openPublic(HyperDHT, options) : openPrivate(HyperDHT, options)
 }
 
-// --- private ------------------------------------------------------------------------------------------------------
+// --- private -------------------------------------------------------------------------------------
 
 async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Promise<DhtNodes> {
   const isPublic = publicNetworkOf(HyperDHT)
@@ -103,7 +128,8 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
   })
   const store = await openStore(HyperDHT, options, others)
   const self = { host: options.host, port: store.port }
-  // `bootstrap` is never omitted: hyperdht would take the public list. Likewise, the port range [0, 0] keeps it from taking its default port.
+  // `bootstrap` is never omitted: hyperdht would take the public list. Likewise, the port range [0,
+  // 0] keeps it from taking its default port.
   const bootstrap = [self, ...others.filter((node) => !sameEndpoint(node, self))]
   const made: Made[] = [store]
   const destroy = async (): Promise<void> => {
@@ -122,8 +148,9 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
     return one.node
   }
   const client = await add({ firewalled: false, bootstrap })
-  // Hole punching gets a separate DHT node that bootstraps only from the configured nodes. Storage nodes on this machine or the LAN would report
-  // this machine's private address as its outside one.
+  // Hole punching gets a separate DHT node that bootstraps only from the configured nodes. Storage
+  // nodes on this machine or the LAN would report this machine's private address as its outside
+  // one.
   const isApart = options.punches === true && others.length > 0
   const streams = isApart ? await add({ bootstrap: others }) : client
   for (const { node } of made) {
@@ -162,7 +189,8 @@ async function openStore(
   const { host } = options
   let wanted = options.port
   for (let attempt = 1; ; attempt++) {
-    // The storage node needs its port beforehand, and hyperdht would silently take another: probe for a free one.
+    // The storage node needs its port beforehand, and hyperdht would silently take another: probe
+    // for a free one.
     const free = await freePort(host, wanted ?? 0)
     if (free === null) {
       if (wanted === null)
@@ -185,7 +213,7 @@ async function openStore(
   }
 }
 
-// --- public -------------------------------------------------------------------------------------------------------
+// --- public --------------------------------------------------------------------------------------
 
 async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Promise<DhtNodes> {
   const bootstrap = options.bootstrap.length > 0 ? [...options.bootstrap] : HyperDHT.BOOTSTRAP
@@ -211,7 +239,7 @@ async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Pr
   }
 }
 
-// --- both ---------------------------------------------------------------------------------------------------------
+// --- both ----------------------------------------------------------------------------------------
 
 interface Made {
   readonly node: HyperDhtNode
@@ -241,7 +269,8 @@ async function destroyNode(node: HyperDhtNode): Promise<void> {
   try {
     await node.destroy({ force: true })
   } catch {
-    // Destroying a node whose bind failed throws halfway. Stop its network interface watcher, which would keep the process alive.
+    // Destroying a node whose bind failed throws halfway. Stop its network interface watcher, which
+    // would keep the process alive.
     node.io.networkInterfaces.destroy()
   }
 }
@@ -254,7 +283,10 @@ function giveUpSoon(node: HyperDhtNode): void {
   node._backgroundQuery = (target) => Object.assign(backgroundQuery(target), { retries: 1 })
 }
 
-/** Returns a test of whether a host is the address or name of one of the public DHT's bootstrap nodes. */
+/**
+ * Returns a test of whether a host is the address or name of one of the public DHT's bootstrap
+ * nodes.
+ */
 function publicNetworkOf(HyperDHT: HyperDhtClass): (host: string) => boolean {
   const hosts = new Set<string>()
   for (const text of HyperDHT.BOOTSTRAP) {

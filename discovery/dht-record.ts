@@ -1,10 +1,12 @@
 /**
- * A node's record in the DHT, which has room for three IPv4 endpoints and nothing else. The last one may be a note: the host 0.0.0.0, which
- * 0.1.0 ignores, with flags as its port. Example: n1 listens on 192.168.1.2:7700 behind a router that keeps ports.
+ * A node's record in the DHT, which has room for three IPv4 endpoints and nothing else. The last
+ * one may be a note: the host 0.0.0.0, which 0.1.0 ignores, with flags as its port. Example: n1
+ * listens on 192.168.1.2:7700 behind a router that keeps ports.
  *
  *     192.168.1.2:7700   203.0.113.5:7700   0.0.0.0:11
  *
- * Bit 0: the node accepts hole-punched links. Bit 1: the endpoint before the note is its router's. Bits 2 and 3: the kind of NAT.
+ * Bit 0: the node accepts hole-punched links. Bit 1: the endpoint before the note is its router's.
+ * Bits 2 and 3: the kind of NAT.
  */
 import { type Endpoint, isHostIPv4, isLoopback, isPort, reachableHosts } from './addresses.ts'
 import type { Announcement } from './discovery.ts'
@@ -23,7 +25,10 @@ export interface DhtRecord {
   readonly punches: boolean
 }
 
-/** Up to three IPv4 endpoints of the listener, best first: those of its advertised URLs, then this machine's interface addresses. */
+/**
+ * Up to three IPv4 endpoints of the listener, best first: those of its advertised URLs, then this
+ * machine's interface addresses.
+ */
 export function announcedEndpoints(self: Announcement): Endpoint[] {
   const advertised = self.urls.flatMap((url) => {
     if (!URL.canParse(url)) return []
@@ -39,7 +44,10 @@ export function announcedEndpoints(self: Announcement): Endpoint[] {
   return [...unique.values()].slice(0, ENDPOINTS_MAX)
 }
 
-/** Behind NAT, the record also lists the router's address with the node's listening port. That endpoint works once the router forwards the port. */
+/**
+ * Behind NAT, the record also lists the router's address with the node's listening port. That
+ * endpoint works once the router forwards the port.
+ */
 export function encodeRecord(self: Announcement, nat: Nat, punches: boolean): Endpoint[] {
   const own = announcedEndpoints(self)
   const { kind, address } = nat

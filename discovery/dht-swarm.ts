@@ -1,8 +1,10 @@
 /**
- * Runs Hyperswarm, on Node only. It reaches peers behind NATs, where an address from the DHT alone is of no use. A stream has one of two uses,
- * and the dialling end's first bytes tell which. An HTTP GET for a WebSocket makes the stream the carrier of a link (punches.ts). A node without
- * hole-punched links, such as one of 0.1.0, sends an introduction instead: one line of JSON that says where its WebSocket listens. It gets such a
- * line back. Nothing else is accepted, and a peer is not trusted just because it knows the discovery key.
+ * Runs Hyperswarm, on Node only. It reaches peers behind NATs, where an address from the DHT alone
+ * is of no use. A stream has one of two uses, and the dialling end's first bytes tell which. An
+ * HTTP GET for a WebSocket makes the stream the carrier of a link (punches.ts). A node without
+ * hole-punched links, such as one of 0.1.0, sends an introduction instead: one line of JSON that
+ * says where its WebSocket listens. It gets such a line back. Nothing else is accepted, and a peer
+ * is not trusted just because it knows the discovery key.
  */
 import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
@@ -13,7 +15,10 @@ import { SwarmSocket } from './swarm-socket.ts'
 
 const LINE_BYTES_MAX = 4096
 const URLS_MAX = 8
-/** Hyperswarm's `maxPeers`, its limit of connections. A cluster needs a few; each idle one costs a keep-alive every 5 s. */
+/**
+ * Hyperswarm's `maxPeers`, its limit of connections. A cluster needs a few; each idle one costs a
+ * keep-alive every 5 s.
+ */
 const PEERS_MAX = 32
 /** The limit of streams that have not sent their first bytes yet, and how long they may take. */
 const SILENT_MAX = 64
@@ -27,9 +32,15 @@ export interface SwarmOptions {
   readonly topic: Uint8Array
   /** What this node says about itself, asked anew for each stream. */
   introduction(): Introduction
-  /** Called when a peer has proved `nodeKey` and introduced itself. `urls` has those that it named, plus one made from the stream's remote address. */
+  /**
+   * Called when a peer has proved `nodeKey` and introduced itself. `urls` has those that it named,
+   * plus one made from the stream's remote address.
+   */
   introduced(nodeKey: string, urls: readonly string[]): void
-  /** Takes the streams that ask for a link. With null, this node has no hole-punched links, and dials its peers for their introductions. */
+  /**
+   * Takes the streams that ask for a link. With null, this node has no hole-punched links, and
+   * dials its peers for their introductions.
+   */
   readonly accept: ((socket: Duplex) => void) | null
 }
 
@@ -42,8 +53,8 @@ export interface OpenSwarm {
   /** Announces and looks up again, unless such a query is already in flight. */
   refresh(): void
   /**
-   * Picks the DHT nodes that relay handshakes to this node again: after an address change (`moved`), or if there are fewer than both RELAYS and
-   * `nodes`, the number of known DHT nodes.
+   * Picks the DHT nodes that relay handshakes to this node again: after an address change
+   * (`moved`), or if there are fewer than both RELAYS and `nodes`, the number of known DHT nodes.
    */
   renew(dht: { readonly nodes: number } | 'moved'): void
   /** Destroys the swarm, and with it the DHT node `client`. */
@@ -126,7 +137,10 @@ export function encodeIntroduction({ port, urls }: Introduction): Uint8Array {
   return b4a.from(`${JSON.stringify({ port, urls: urls.slice(0, URLS_MAX) })}\n`)
 }
 
-/** Returns null unless the line is JSON `{port, urls}` within the size limit. Invalid and surplus URLs are dropped. */
+/**
+ * Returns null unless the line is JSON `{port, urls}` within the size limit. Invalid and surplus
+ * URLs are dropped.
+ */
 export function parseIntroduction(line: Uint8Array): Introduction | null {
   const { port, urls } = line.length > LINE_BYTES_MAX ? {} : (decodeJsonObject(line) ?? {})
   if (!isPort(port) || !Array.isArray(urls)) return null

@@ -1,7 +1,9 @@
 /**
- * Discovery through a DHT. A node announces itself under two DHT keys: the discovery key, with Hyperswarm (Node only), and on every runtime a
- * second key, whose records carry WebSocket endpoints. The DHT is private, where each member runs a storage node that holds records, or it is the
- * public network, if that was asked for and RAFT_P2P_DHT does not forbid it. A record is never trusted and may outlive its node by 20 minutes.
+ * Discovery through a DHT. A node announces itself under two DHT keys: the discovery key, with
+ * Hyperswarm (Node only), and on every runtime a second key, whose records carry WebSocket
+ * endpoints. The DHT is private, where each member runs a storage node that holds records, or it is
+ * the public network, if that was asked for and RAFT_P2P_DHT does not forbid it. A record is never
+ * trusted and may outlive its node by 20 minutes.
  */
 import { createHash } from 'node:crypto'
 import type { Duplex } from 'node:stream'
@@ -32,10 +34,15 @@ import { failSoon, type Punched, Punches } from './punches.ts'
 import { type SeenEvents, SeenNodes } from './seen-nodes.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
-/** Records live 20 minutes on the storage nodes: the longest wait between announcements stays well below that. */
+/**
+ * Records live 20 minutes on the storage nodes: the longest wait between announcements stays well
+ * below that.
+ */
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
 const ROUND_MS_MAX = 10_000
-/** The retry delay of a lone node, whose storage node accepts records only a moment after it starts. */
+/**
+ * The retry delay of a lone node, whose storage node accepts records only a moment after it starts.
+ */
 const ALONE_RETRY_MS = 200
 const HINTS_PER_ROUND_MAX = 512
 /** The time limit for withdrawing the records. `close` as a whole may take 2 s (discovery.ts). */
@@ -43,27 +50,42 @@ const WITHDRAW_MS_MAX = 1500
 
 /** The callbacks of the consumer of hole-punched streams. They are used on Node only. */
 export interface PunchEvents extends SeenEvents {
-  /** Called with each incoming stream from a node or client. The stream begins with an HTTP request for a WebSocket upgrade. */
+  /**
+   * Called with each incoming stream from a node or client. The stream begins with an HTTP request
+   * for a WebSocket upgrade.
+   */
   accept(socket: Duplex): void
 }
 
 export interface DhtOptions {
   readonly mode: 'private' | 'public'
-  /** `host:port` of DHT nodes. In private mode it may be empty, because LAN and local discovery supply DHT nodes too. */
+  /**
+   * `host:port` of DHT nodes. In private mode it may be empty, because LAN and local discovery
+   * supply DHT nodes too.
+   */
   readonly bootstrap: readonly string[]
   /** The UDP port of the storage node. Null picks a free one. */
   readonly dhtPort: number | null
   readonly punch?: PunchEvents | undefined
-  /** Called with the storage node's address once it is open (null in public mode), and with null when it closes to bind another address. */
+  /**
+   * Called with the storage node's address once it is open (null in public mode), and with null
+   * when it closes to bind another address.
+   */
   readonly onAddress?: (address: Endpoint | null) => void
 }
 
-/** Returns the second DHT key, whose records carry WebSocket endpoints. Those under the discovery key hold Hyperswarm's relay addresses. */
+/**
+ * Returns the second DHT key, whose records carry WebSocket endpoints. Those under the discovery
+ * key hold Hyperswarm's relay addresses.
+ */
 export function wsTopicOf(discoveryKey: Uint8Array): Uint8Array {
   return createHash('sha256').update(discoveryKey).update('ws').digest()
 }
 
-/** The open DHT nodes and their helpers. They are replaced together when the storage node must bind another address. */
+/**
+ * The open DHT nodes and their helpers. They are replaced together when the storage node must bind
+ * another address.
+ */
 interface Session {
   readonly nodes: DhtNodes
   readonly swarm: OpenSwarm | null
@@ -90,7 +112,10 @@ export class DhtDiscovery implements Discovery {
   #self: Announcement | null = null
   #events: DiscoveryEvents | null = null
   #session: Session | null = null
-  /** This node's last announced record, from `formatRecord`. Null before the first announcement, or when a DHT node returned a different record. */
+  /**
+   * This node's last announced record, from `formatRecord`. Null before the first announcement, or
+   * when a DHT node returned a different record.
+   */
   #stored: string | null = null
   #addressesChanged = false
   #stopMonitor: () => void = () => {}
@@ -134,7 +159,9 @@ export class DhtDiscovery implements Discovery {
     this.#pace.eager(wanted)
   }
 
-  /** Adds a DHT node that LAN or local discovery found to the private DHT. Ignored in public mode. */
+  /**
+   * Adds a DHT node that LAN or local discovery found to the private DHT. Ignored in public mode.
+   */
   addBootstrap(host: string, port: number): void {
     if (!isHostIPv4(host) || !isPort(port) || this.#pace.closed) return
     const key = `${host}:${port}`
@@ -144,7 +171,7 @@ export class DhtDiscovery implements Discovery {
     if (this.#session?.nodes.addBootstrap({ host, port }) === true) this.#pace.wake()
   }
 
-  // --- the loop ---------------------------------------------------------------------------------------------------
+  // --- the loop ----------------------------------------------------------------------------------
 
   async #run(self: Announcement): Promise<void> {
     while (!this.#pace.closed) {
@@ -152,7 +179,8 @@ export class DhtDiscovery implements Discovery {
         await this.#reopenIfMoved(self)
         const session = this.#session ?? (await this.#open(self))
         if (this.#pace.closed) {
-          // If `close` ran while these DHT nodes were opening, it did not see them, so close them here.
+          // If `close` ran while these DHT nodes were opening, it did not see them, so close them
+          // here.
           if (session !== this.#session) await closeSession(session, null)
           return
         }
@@ -164,7 +192,8 @@ export class DhtDiscovery implements Discovery {
         this.#events?.swept()
         await this.#pace.wait()
       } catch (error) {
-        // The first round of a node that is alone fails: its storage node takes records only a moment later.
+        // The first round of a node that is alone fails: its storage node takes records only a
+        // moment later.
         const alone = error instanceof Error && /Too few nodes/.test(error.message)
         if (!alone) this.#events?.warning('dht-failed', String(error))
         this.#events?.swept()
@@ -174,12 +203,16 @@ export class DhtDiscovery implements Discovery {
     }
   }
 
-  /** Announces and looks up in one query. Results are emitted as hints (candidate addresses) while the query still runs. */
+  /**
+   * Announces and looks up in one query. Results are emitted as hints (candidate addresses) while
+   * the query still runs.
+   */
   async #round({ nodes, swarm, nat, punches }: Session, self: Announcement): Promise<void> {
     swarm?.refresh()
     const topic = wsTopicOf(self.discoveryKey)
     const record = encodeRecord(self, nat.finding, punches !== null)
-    // A DHT node keeps a peer's first record and ignores later ones, so remove the old record when this one differs.
+    // A DHT node keeps a peer's first record and ignores later ones, so remove the old record when
+    // this one differs.
     const clear = this.#stored !== formatRecord(record)
     this.#stored = formatRecord(record)
     const query =
@@ -215,12 +248,13 @@ export class DhtDiscovery implements Discovery {
   }
 
   #hint(nodeKey: string, urls: readonly string[]): void {
-    // If the own storage node is bound to loopback, only programs on this machine can have written the records.
+    // If the own storage node is bound to loopback, only programs on this machine can have written
+    // the records.
     const isFromHere = isLoopback(this.address?.host ?? '')
     for (const url of urls) this.#events?.hint({ nodeKey, url, source: 'dht', isFromHere })
   }
 
-  // --- opening and closing ----------------------------------------------------------------------------------------
+  // --- opening and closing -----------------------------------------------------------------------
 
   async #open(self: Announcement): Promise<Session> {
     const warning = (code: string, detail: string): void => this.#events?.warning(code, detail)
@@ -269,7 +303,10 @@ export class DhtDiscovery implements Discovery {
     return { nodes, swarm, nat, punches }
   }
 
-  /** Handles a change of this machine's outside address, or a loss or return of its internet connection. */
+  /**
+   * Handles a change of this machine's outside address, or a loss or return of its internet
+   * connection.
+   */
   #moved(): void {
     this.#session?.punches?.forget()
     this.#session?.swarm?.renew('moved')
@@ -284,7 +321,10 @@ export class DhtDiscovery implements Discovery {
     })
   }
 
-  /** Chooses the address that the storage node binds. It must be the source address that other DHT nodes will see. */
+  /**
+   * Chooses the address that the storage node binds. It must be the source address that other DHT
+   * nodes will see.
+   */
   async #chooseHost(self: Announcement, bootstrap: readonly Endpoint[]): Promise<string> {
     const [listening] = reachableHosts(self.host)
     if (!isWildcard(self.host) && listening !== undefined) {
@@ -297,7 +337,10 @@ export class DhtDiscovery implements Discovery {
     return ownIPv4()[0] ?? LOOPBACK
   }
 
-  /** After the machine's addresses have changed, closes the DHT nodes if another address should be bound. The loop then opens new ones. */
+  /**
+   * After the machine's addresses have changed, closes the DHT nodes if another address should be
+   * bound. The loop then opens new ones.
+   */
   async #reopenIfMoved(self: Announcement): Promise<void> {
     if (!this.#addressesChanged) return
     this.#addressesChanged = false
@@ -316,13 +359,17 @@ export class DhtDiscovery implements Discovery {
     this.#pace.close()
     const session = this.#session
     this.#session = null
-    // Close the DHT nodes before awaiting the loop: that aborts the query that the loop may be waiting for.
+    // Close the DHT nodes before awaiting the loop: that aborts the query that the loop may be
+    // waiting for.
     if (session !== null) await closeSession(session, this.#self, linksClosed)
     await within(WITHDRAW_MS_MAX, this.#loop)
   }
 }
 
-/** Withdraws the records from the DHT nodes that answer in time, then frees everything. With a null `self`, the WebSocket record stays. */
+/**
+ * Withdraws the records from the DHT nodes that answer in time, then frees everything. With a null
+ * `self`, the WebSocket record stays.
+ */
 async function closeSession(
   { nodes, swarm, nat, punches }: Session,
   self: Announcement | null,
@@ -338,7 +385,8 @@ async function closeSession(
     await linksClosed
     await SwarmSocket.lingered()
   }
-  // Destroy the swarm only after `unannounce`, because Hyperswarm withdraws its own record and then destroys its DHT node, which may be `client`.
+  // Destroy the swarm only after `unannounce`, because Hyperswarm withdraws its own record and then
+  // destroys its DHT node, which may be `client`.
   if (swarm !== null) await within(WITHDRAW_MS_MAX / 2, settled(swarm.destroy({ force: false })))
   await nodes.destroy()
 }

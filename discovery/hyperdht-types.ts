@@ -34,10 +34,16 @@ export interface HyperDhtNode extends EventEmitter {
   readonly host: string | null
   bind(): Promise<void>
   address(): Endpoint | null
-  /** Returns the address that this DHT node advertises to peers as reachable without hole punching, or null. */
+  /**
+   * Returns the address that this DHT node advertises to peers as reachable without hole punching,
+   * or null.
+   */
   remoteAddress(): Endpoint | null
   ping(node: Endpoint): Promise<NatSample>
-  /** `holepunch` is called with both ends' NAT types just before they punch, and returns whether to go on. */
+  /**
+   * `holepunch` is called with both ends' NAT types just before they punch, and returns whether to
+   * go on.
+   */
   connect(
     key: Uint8Array,
     options: { keyPair: KeyPair; holepunch(theirs: number, own: number): boolean },
@@ -85,7 +91,10 @@ export interface SwarmSession {
 
 export interface Swarm extends EventEmitter {
   readonly connections: ReadonlySet<SwarmStream>
-  /** `relayAddresses`: the DHT nodes that relay incoming handshakes to this node. `refresh` looks for them anew. */
+  /**
+   * `relayAddresses`: the DHT nodes that relay incoming handshakes to this node. `refresh` looks
+   * for them anew.
+   */
   readonly server: { readonly relayAddresses: readonly Endpoint[]; refresh(): void }
   join(topic: Uint8Array, options: { server: boolean; client: boolean }): SwarmSession
   destroy(options?: { force?: boolean }): Promise<void>

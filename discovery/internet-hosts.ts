@@ -1,6 +1,7 @@
 /**
- * Which addresses of a listener machines on the internet might reach. It judges by the text of an address alone, never resolves a name and
- * never sends a packet, so it cannot know of a port that a router or a cloud forwards.
+ * Which addresses of a listener machines on the internet might reach. It judges by the text of an
+ * address alone, never resolves a name and never sends a packet, so it cannot know of a port that a
+ * router or a cloud forwards.
  */
 import { isIP } from 'node:net'
 import { inNetworks, isWildcard, type OwnAddress, ownAddresses } from './addresses.ts'
@@ -11,7 +12,10 @@ const isInternalAddress = inNetworks([
   ...['100.64.0.0/10', '192.0.2.0/24', '198.18.0.0/15', '198.51.100.0/24', '203.0.113.0/24'],
   ...['::1/128', 'fc00::/7', 'fe80::/10', '2001:db8::/32'],
 ])
-/** Names that only a local network resolves: a single label, as in a container network, or a suffix that is reserved for local use. */
+/**
+ * Names that only a local network resolves: a single label, as in a container network, or a suffix
+ * that is reserved for local use.
+ */
 const INTERNAL_NAME = /^[^.]+\.?$|\.(localhost|local|lan|internal|home\.arpa)\.?$/i
 
 export interface Listener {
@@ -20,7 +24,10 @@ export interface Listener {
   readonly advertise: readonly string[]
 }
 
-/** Returns the listener's hosts that may be public. One that binds a wildcard or a host name is assumed to use every interface. */
+/**
+ * Returns the listener's hosts that may be public. One that binds a wildcard or a host name is
+ * assumed to use every interface.
+ */
 export function internetHosts(
   { host, advertise }: Listener,
   own: readonly OwnAddress[] = ownAddresses(),

@@ -1,7 +1,8 @@
 /**
- * The messages on the LAN: DNS-SD records under a name made of the discovery key (never of the topic). A node asks for the PTR of the
- * service; members answer PTR, SRV (the WebSocket port) and TXT (key, DHT port). Every machine on the network can send packets: what is
- * not exactly of this form is dropped. No I/O here.
+ * The messages on the LAN: DNS-SD records under a name made of the discovery key (never of the
+ * topic). A node asks for the PTR of the service; members answer PTR, SRV (the WebSocket port) and
+ * TXT (key, DHT port). Every machine on the network can send packets: what is not exactly of this
+ * form is dropped. No I/O here.
  */
 import b4a from 'b4a'
 import { isPort } from './addresses.ts'
@@ -31,7 +32,10 @@ export function serviceNameOf(discoveryKey: Uint8Array): string {
   return `${hex.slice(0, 32)}._raft-p2p._tcp.local`
 }
 
-/** The name holds only half of the node key, because a DNS label is limited to 63 bytes. The whole key is in the TXT record. */
+/**
+ * The name holds only half of the node key, because a DNS label is limited to 63 bytes. The whole
+ * key is in the TXT record.
+ */
 function instanceNameOf(service: string, nodeKey: string): string {
   return `${nodeKey.slice(0, 32)}.${service}`
 }
@@ -65,7 +69,10 @@ export function answerOf(
   }
 }
 
-/** Returns each node of this service for which the packet has both an SRV record and a TXT record. Anything else is dropped. */
+/**
+ * Returns each node of this service for which the packet has both an SRV record and a TXT record.
+ * Anything else is dropped.
+ */
 export function answersIn(packet: LanPacket, service: string) {
   const records = [...(packet.answers ?? []), ...(packet.additionals ?? [])].slice(0, RECORDS_MAX)
   const ports = new Map<string, number>()

@@ -1,7 +1,8 @@
 /**
- * Discovery on the local network by multicast DNS, with no address known: one socket per own IPv4 interface. It finds WebSocket endpoints
- * and the DHT nodes of the others. A node whose listener is on loopback sends nothing: no other machine could reach it, and local.ts
- * finds the nodes of this machine.
+ * Discovery on the local network by multicast DNS, with no address known: one socket per own IPv4
+ * interface. It finds WebSocket endpoints and the DHT nodes of the others. A node whose listener is
+ * on loopback sends nothing: no other machine could reach it, and local.ts finds the nodes of this
+ * machine.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import b4a from 'b4a'
@@ -26,19 +27,30 @@ import {
 import { Pace } from './pace.ts'
 
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
-/** The pause after each of the first two questions. Members answer within milliseconds; the second question covers a lost packet. */
+/**
+ * The pause after each of the first two questions. Members answer within milliseconds; the second
+ * question covers a lost packet.
+ */
 const SWEEP_PAUSE_MS = 400
 /** The minimum time between answers. One multicast answer serves all nodes that have just asked. */
 const ANSWER_GAP_MS = 250
 /** The limit of packets handled per second and socket, against floods. */
 const PACKETS_PER_SECOND_MAX = 200
-/** A socket normally hears its own questions by multicast loopback. After this many unheard in a row it is reopened, to rejoin the multicast group. */
+/**
+ * A socket normally hears its own questions by multicast loopback. After this many unheard in a row
+ * it is reopened, to rejoin the multicast group.
+ */
 const UNANSWERED_MAX = 4
 
 export interface LanOptions {
-  /** Called with the endpoint of another member's node in the private DHT. The host is the address that its answer came from. */
+  /**
+   * Called with the endpoint of another member's node in the private DHT. The host is the address
+   * that its answer came from.
+   */
   readonly onDhtNode?: (host: string, port: number) => void
-  /** Returns the endpoint of this process's node in the private DHT, or null while there is none. */
+  /**
+   * Returns the endpoint of this process's node in the private DHT, or null while there is none.
+   */
   readonly dhtAddress?: () => Endpoint | null
 }
 
@@ -61,7 +73,9 @@ interface LanSocket {
   readonly address: string
   readonly mdns: Mdns
   failed: boolean
-  /** The number of questions sent since a question for this service was last heard on this socket. */
+  /**
+   * The number of questions sent since a question for this service was last heard on this socket.
+   */
   unansweredQuestions: number
   answeredMs: number
   answerTimer: ReturnType<typeof setTimeout> | null
@@ -103,7 +117,10 @@ export class LanDiscovery implements Discovery {
     this.#pace.eager(wanted)
   }
 
-  /** Announces this node again, and brings the next query forward. Call it when something about this node has changed. */
+  /**
+   * Announces this node again, and brings the next query forward. Call it when something about this
+   * node has changed.
+   */
   refresh(): void {
     for (const socket of this.#sockets.values()) this.#answerSoon(socket)
     this.#pace.wake()
@@ -129,7 +146,8 @@ export class LanDiscovery implements Discovery {
       this.#events?.warning('lan-no-network', 'no IPv4 interface but loopback yet')
     for (const [address, socket] of this.#sockets) {
       if (!socket.failed && socket.unansweredQuestions >= UNANSWERED_MAX) {
-        // When a network is connected again, the address is back, but the socket is no longer in the multicast group.
+        // When a network is connected again, the address is back, but the socket is no longer in
+        // the multicast group.
         this.#events?.warning('lan-deaf', `own multicast on ${address} is not heard; joining again`)
       }
       if (!wanted.has(address) || socket.failed || socket.unansweredQuestions >= UNANSWERED_MAX)
@@ -140,7 +158,8 @@ export class LanDiscovery implements Discovery {
       const socket = this.#sockets.get(address) ?? this.#open(open, address)
       socket.unansweredQuestions++
       socket.mdns.query(questionFor(this.#service), (error) => this.#sent(address, error))
-      // Announce this node unasked on a new socket, because members that have backed off ask only rarely.
+      // Announce this node unasked on a new socket, because members that have backed off ask only
+      // rarely.
       if (isNew) this.#answerSoon(socket)
     }
   }
@@ -162,7 +181,8 @@ export class LanDiscovery implements Discovery {
       socket.failed = true
       this.#events?.warning('lan-failed', `multicast DNS on ${address}: ${error.message}`)
     })
-    // Ignore warnings. They mean a stranger's malformed packet, or a failure to join the multicast group, which multicast-dns retries itself.
+    // Ignore warnings. They mean a stranger's malformed packet, or a failure to join the multicast
+    // group, which multicast-dns retries itself.
     mdns.on('warning', () => {})
     mdns.on('query', (packet) => {
       if (this.#flooded(socket) || !asksFor(packet, this.#service)) return
@@ -203,7 +223,8 @@ export class LanDiscovery implements Discovery {
       const self = this.#self
       if (self === null || socket.failed) return
       const tls = self.urls[0]?.startsWith('wss:') === true
-      // Others look for the DHT node at the sender's address, so name its port only where it is bound to this address.
+      // Others look for the DHT node at the sender's address, so name its port only where it is
+      // bound to this address.
       const dht = this.#options.dhtAddress?.() ?? null
       const dhtPort = dht?.host === socket.address ? dht.port : null
       const { port } = self
@@ -238,8 +259,9 @@ export class LanDiscovery implements Discovery {
 }
 
 /**
- * Creates a socket that binds exclusively, for which multicast-dns has no option. Otherwise the workers of node:cluster would share one
- * socket, and each packet would reach only one of them. Other processes can still bind the port.
+ * Creates a socket that binds exclusively, for which multicast-dns has no option. Otherwise the
+ * workers of node:cluster would share one socket, and each packet would reach only one of them.
+ * Other processes can still bind the port.
  */
 function exclusiveSocket(): Socket {
   const socket = createSocket({ type: 'udp4', reuseAddr: true })

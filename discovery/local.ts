@@ -1,6 +1,7 @@
 /**
- * Discovery on one machine, or between containers that share a volume: each node keeps one small file in
- * `<directory>/live`, and reads the others'. A file may be left over from a killed process, so its addresses are only candidates to dial.
+ * Discovery on one machine, or between containers that share a volume: each node keeps one small
+ * file in `<directory>/live`, and reads the others'. A file may be left over from a killed process,
+ * so its addresses are only candidates to dial.
  */
 import { constants } from 'node:fs'
 import { lstat, open, readdir, unlink, utimes } from 'node:fs/promises'
@@ -28,7 +29,10 @@ const FILES_MAX = 256
 const FILE_BYTES_MAX = 16 * 1024
 const URLS_MAX = 16
 const FORGET_MS = 24 * 60 * 60_000
-/** A running node touches its file at about this interval. The DHT endpoint in a file older than ALIVE_MS is not used. */
+/**
+ * A running node touches its file at about this interval. The DHT endpoint in a file older than
+ * ALIVE_MS is not used.
+ */
 const TOUCH_MS = 60_000
 const ALIVE_MS = 3 * TOUCH_MS
 
@@ -36,7 +40,9 @@ export interface LocalOptions {
   /** The folder that all nodes of the topic on this machine share. */
   readonly directory: string
   readonly onDhtNode?: (host: string, port: number) => void
-  /** Returns the endpoint of this process's node in the private DHT, or null while there is none. */
+  /**
+   * Returns the endpoint of this process's node in the private DHT, or null while there is none.
+   */
   readonly dhtAddress?: () => Endpoint | null
 }
 
@@ -71,7 +77,10 @@ export class LocalDiscovery implements Discovery {
     this.#pace.eager(wanted)
   }
 
-  /** Writes this node's file and reads the others at once. Call it when something about this node has changed. */
+  /**
+   * Writes this node's file and reads the others at once. Call it when something about this node
+   * has changed.
+   */
   refresh(): void {
     this.#pace.wake()
   }
@@ -80,7 +89,8 @@ export class LocalDiscovery implements Discovery {
     const warn = (error: unknown): void =>
       this.#events?.warning('local-failed', `${this.#folder}: ${String(error)}`)
     while (!this.#pace.closed) {
-      // A failed write only causes a warning, so that a node whose disk is full still finds the other nodes.
+      // A failed write only causes a warning, so that a node whose disk is full still finds the
+      // other nodes.
       if (self.port !== 0) await this.#write(self).catch(warn)
       await this.#read().catch(warn)
       this.#events?.swept()
@@ -151,7 +161,10 @@ export class LocalDiscovery implements Discovery {
   }
 }
 
-/** The real addresses, for containers that share the volume, and loopback, which works without any network. */
+/**
+ * The real addresses, for containers that share the volume, and loopback, which works without any
+ * network.
+ */
 function localUrls(self: Announcement): string[] {
   const loopback =
     isWildcard(self.host) || isLoopback(self.host)
@@ -183,7 +196,10 @@ export function encodeLiveRecord({ service, nodeKey, urls, dht }: LiveRecord): s
   return `${JSON.stringify({ service, nodeKey, urls, ...endpoint })}\n`
 }
 
-/** Returns null when `service`, `nodeKey` or `urls` is missing or malformed. Invalid and surplus URLs are dropped. */
+/**
+ * Returns null when `service`, `nodeKey` or `urls` is missing or malformed. Invalid and surplus
+ * URLs are dropped.
+ */
 export function parseLiveRecord(bytes: Uint8Array) {
   const { service, nodeKey, urls, dht } = decodeJsonObject(bytes) ?? {}
   if (typeof service !== 'string' || typeof nodeKey !== 'string' || !Array.isArray(urls))

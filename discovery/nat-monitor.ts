@@ -1,7 +1,8 @@
 /**
- * Notices when the router has a new outside address or new ports, and when its internet connection returns. No interface of this machine
- * changes then, and HyperDHT would leave the old address with the DHT for five minutes. So, behind NAT, one DHT node is asked every 5 s
- * from which address it sees the request come.
+ * Notices when the router has a new outside address or new ports, and when its internet connection
+ * returns. No interface of this machine changes then, and HyperDHT would leave the old address with
+ * the DHT for five minutes. So, behind NAT, one DHT node is asked every 5 s from which address it
+ * sees the request come.
  */
 import { ownIPv4 } from './addresses.ts'
 import type { HyperDhtNode } from './hyperdht-types.ts'
@@ -10,7 +11,10 @@ import { judgeNat, type NatFinding, type NatSample, NO_FINDING } from './nat.ts'
 const ASK_MS = 5000
 
 export class NatMonitor {
-  /** What the last successful DHT query showed of this machine's NAT. It is kept while the internet connection is down. */
+  /**
+   * What the last successful DHT query showed of this machine's NAT. It is kept while the internet
+   * connection is down.
+   */
   finding: NatFinding = NO_FINDING
   readonly #client: HyperDhtNode
   readonly #changed: () => void
@@ -22,7 +26,10 @@ export class NatMonitor {
     this.#changed = changed
   }
 
-  /** Classifies the NAT by the replies to a DHT query. Returns whether any came from another machine. */
+  /**
+   * Classifies the NAT by the replies to a DHT query. Returns whether any came from another
+   * machine.
+   */
   observe(samples: readonly NatSample[]): boolean {
     const found = judgeNat(samples, { hosts: ownIPv4(), port: this.#client.address()?.port ?? 0 })
     if (found.address === null) return false

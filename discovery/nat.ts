@@ -1,6 +1,7 @@
 /**
- * Detects this machine's NAT type from DHT replies. Each reply of a DHT node says from which address the request came: that is this machine as the
- * outside sees it. The result serves diagnosis, hole punching and the choice of addresses to dial, and is never trusted beyond that.
+ * Detects this machine's NAT type from DHT replies. Each reply of a DHT node says from which
+ * address the request came: that is this machine as the outside sees it. The result serves
+ * diagnosis, hole punching and the choice of addresses to dial, and is never trusted beyond that.
  */
 import { type Endpoint, isHostIPv4, isLoopback } from './addresses.ts'
 
@@ -8,7 +9,10 @@ import { type Endpoint, isHostIPv4, isLoopback } from './addresses.ts'
 export const NAT_KINDS = ['unknown', 'open', 'keeps-ports', 'random-ports'] as const
 
 export interface Nat {
-  /** `open`: no address translation; there may still be a firewall. `keeps-ports`: one outside port for all destinations. */
+  /**
+   * `open`: no address translation; there may still be a firewall. `keeps-ports`: one outside port
+   * for all destinations.
+   */
   readonly kind: (typeof NAT_KINDS)[number]
   /** The IPv4 address that the outside sees. */
   readonly address: string | null
@@ -23,7 +27,10 @@ export interface SeenNode {
   readonly nat: Nat
   /** Whether it accepts punched links. Nodes on Bun, Deno or version 0.1.0 do not. */
   readonly punches: boolean
-  /** How long ago it last answered a hole-punching attempt, successful or not. It is null if it never has. */
+  /**
+   * How long ago it last answered a hole-punching attempt, successful or not. It is null if it
+   * never has.
+   */
   readonly answeredMsAgo: number | null
 }
 
@@ -32,7 +39,10 @@ export interface NetworkView {
   readonly seen: readonly SeenNode[]
 }
 
-/** One DHT reply: `from` is the DHT node that sent it, and `to` is this machine's endpoint as that node saw it. */
+/**
+ * One DHT reply: `from` is the DHT node that sent it, and `to` is this machine's endpoint as that
+ * node saw it.
+ */
 export interface NatSample {
   readonly from: Endpoint
   readonly to: Endpoint
@@ -64,7 +74,8 @@ export function judgeNat(
 }
 
 function kindOf(witnesses: readonly NatSample[], ownPort: number): Nat['kind'] {
-  // One sample cannot tell a port that was changed once from one that changes with each destination.
+  // One sample cannot tell a port that was changed once from one that changes with each
+  // destination.
   if (witnesses.length === 1) return witnesses[0]?.to.port === ownPort ? 'keeps-ports' : 'unknown'
   const alike = largestGroup(witnesses, ({ to }) => to.port)
   return 2 * alike.length > witnesses.length ? 'keeps-ports' : 'random-ports'

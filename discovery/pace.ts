@@ -1,6 +1,6 @@
 /**
- * Paces the searches of a discovery source: a short interval while nodes are missing, and exponential back-off once all are linked. One loop
- * awaits it; it never calls back.
+ * Paces the searches of a discovery source: a short interval while nodes are missing, and
+ * exponential back-off once all are linked. One loop awaits it; it never calls back.
  */
 
 export interface PaceOptions {
@@ -43,7 +43,10 @@ export class Pace {
     else this.#finish()
   }
 
-  /** Waits until the next search is due. Only one caller may wait at a time. After `close` it returns at once. */
+  /**
+   * Waits until the next search is due. Only one caller may wait at a time. After `close` it
+   * returns at once.
+   */
   wait(): Promise<void> {
     if (this.#closed || this.#woken) {
       this.#woken = false

@@ -1,7 +1,9 @@
 /**
- * Opens streams to nodes by key, with HyperDHT's hole punching. Node only. Each link has a stream of its own, and whoever wants the link
- * dials. Hyperswarm's dialling is not used for links: it keeps one stream for each pair, replaces a fresh one when both ends dial, and
- * needs 15 s to notice a dead one. An open stream may never carry a byte, so only the link's handshake shows that it works.
+ * Opens streams to nodes by key, with HyperDHT's hole punching. Node only. Each link has a stream
+ * of its own, and whoever wants the link dials. Hyperswarm's dialling is not used for links: it
+ * keeps one stream for each pair, replaces a fresh one when both ends dial, and needs 15 s to
+ * notice a dead one. An open stream may never carry a byte, so only the link's handshake shows that
+ * it works.
  */
 import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
@@ -9,14 +11,25 @@ import type { HyperDhtNode, KeyPair, SwarmStream } from './hyperdht-types.ts'
 import type { NatFinding } from './nat.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
-/** The time limits for agreeing on a punch, and for the punch. Guessing a random port takes 5 s on average, and HyperDHT gives up after 35 s. */
+/**
+ * The time limits for agreeing on a punch, and for the punch. Guessing a random port takes 5 s on
+ * average, and HyperDHT gives up after 35 s.
+ */
 const AGREE_MS = 6000
 const PUNCH_MS = 40_000
-/** A punch goes on when its dial is aborted, because the other node goes on too. The stream is then kept this long for the next dial. */
+/**
+ * A punch goes on when its dial is aborted, because the other node goes on too. The stream is then
+ * kept this long for the next dial.
+ */
 const SPARE_MS = 8000
-/** The back-off after a failed punch. It doubles up to a cap, which is lower for a client because a user waits. A dial during it fails at once. */
+/**
+ * The back-off after a failed punch. It doubles up to a cap, which is lower for a client because a
+ * user waits. A dial during it fails at once.
+ */
 const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
-/** HyperDHT punches only after replies from this many DHT nodes have revealed the local NAT type. */
+/**
+ * HyperDHT punches only after replies from this many DHT nodes have revealed the local NAT type.
+ */
 const WITNESSES_MIN = 3
 /** The limit of concurrent punches: anybody who knows the discovery key can announce keys. */
 const PUNCHES_MAX = 16
@@ -32,7 +45,9 @@ export interface PunchesOptions {
   readonly keyPair: KeyPair
   readonly isClient: boolean
   nat(): NatFinding
-  /** Reports that the remote node has answered, so it is running, whether or not the punch succeeds. */
+  /**
+   * Reports that the remote node has answered, so it is running, whether or not the punch succeeds.
+   */
   answered(nodeKey: string): void
 }
 
@@ -52,10 +67,12 @@ export class Punches {
   constructor(options: PunchesOptions) {
     this.#options = options
     const { node, isClient, nat } = options
-    // A node must allow two port-guessing punches at once, because a client that has given up leaves one running for 35 s.
+    // A node must allow two port-guessing punches at once, because a client that has given up
+    // leaves one running for 35 s.
     if (!isClient) node._randomPunchLimit = 2
     const usual = node.remoteAddress.bind(node)
-    // With too few DHT nodes for a real punch, both ends pretend to be directly reachable. Both then send at once, which opens routers that keep ports.
+    // With too few DHT nodes for a real punch, both ends pretend to be directly reachable. Both
+    // then send at once, which opens routers that keep ports.
     node.remoteAddress = () => {
       const { kind, address, witnesses } = nat()
       const port = node.address()?.port

@@ -1,7 +1,8 @@
 /**
- * The addresses that the operator gave: `--peer ws://...`. The keys of the nodes there are not known. A name may stand for several nodes, as
- * that of a Compose service or of a headless Kubernetes service does, and a dial reaches only one of them. So each of its IP addresses
- * is reported too, as a hint: an address to dial.
+ * The addresses that the operator gave: `--peer ws://...`. The keys of the nodes there are not
+ * known. A name may stand for several nodes, as that of a Compose service or of a headless
+ * Kubernetes service does, and a dial reaches only one of them. So each of its IP addresses is
+ * reported too, as a hint: an address to dial.
  */
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
@@ -19,7 +20,10 @@ const FIRST_LOOK_MS_MAX = 2000
 const resolveBySystem: Resolve = async (name) =>
   (await lookup(name, { all: true })).map(({ address }) => address)
 
-/** Reports each URL once, because the dialer keeps retrying it. Host names are resolved every second while nodes are missing, and rarely otherwise. */
+/**
+ * Reports each URL once, because the dialer keeps retrying it. Host names are resolved every second
+ * while nodes are missing, and rarely otherwise.
+ */
 export function createSeedsDiscovery(
   urls: readonly string[],
   resolve: Resolve = resolveBySystem,
@@ -71,8 +75,9 @@ interface Following {
 }
 
 /**
- * Resolves the URL's host name repeatedly, and reports its IP addresses as hints. It reports none while the name has only ever had one address of
- * each IP version, because that may be a proxy that routes by name.
+ * Resolves the URL's host name repeatedly, and reports its IP addresses as hints. It reports none
+ * while the name has only ever had one address of each IP version, because that may be a proxy that
+ * routes by name.
  */
 async function followName(
   url: string,

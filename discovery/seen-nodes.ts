@@ -1,16 +1,22 @@
 /**
- * The nodes that have a record in the DHT, and which of them accept hole punching. The list is capped, because anybody who knows the discovery key
- * can add records.
+ * The nodes that have a record in the DHT, and which of them accept hole punching. The list is
+ * capped, because anybody who knows the discovery key can add records.
  */
 import type { DhtRecord } from './dht-record.ts'
 import type { SeenNode } from './nat.ts'
 
 const NODES_MAX = 128
-/** A lookup returns only some of many records, so a node must be missing for this long before it counts as gone. */
+/**
+ * A lookup returns only some of many records, so a node must be missing for this long before it
+ * counts as gone.
+ */
 const FORGET_MS = 30_000
 
 export interface SeenEvents {
-  /** Called when a node is first seen to accept hole-punched links, and again when its outside address changes. */
+  /**
+   * Called when a node is first seen to accept hole-punched links, and again when its outside
+   * address changes.
+   */
   offer(nodeKey: string): void
   withdraw(nodeKey: string): void
 }

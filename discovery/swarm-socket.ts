@@ -1,22 +1,30 @@
 /**
- * Wraps a HyperDHT stream as a socket for `ws` and node:http, which hang silently if given the raw stream. Node only.
+ * Wraps a HyperDHT stream as a socket for `ws` and node:http, which hang silently if given the raw
+ * stream. Node only.
  */
 import { Duplex } from 'node:stream'
 import type { SwarmStream } from './hyperdht-types.ts'
 
 /**
- * The socket is destroyed above this many unread bytes. UDX, HyperDHT's transport, has no receive window, so a peer can keep sending while this end
- * does not read. Links and clients stay far below the limit.
+ * The socket is destroyed above this many unread bytes. UDX, HyperDHT's transport, has no receive
+ * window, so a peer can keep sending while this end does not read. Links and clients stay far below
+ * the limit.
  */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024
-/** How long a destroyed socket waits for its last bytes, such as the reason of a refusal, to be acknowledged. For TCP the kernel would do that. */
+/**
+ * How long a destroyed socket waits for its last bytes, such as the reason of a refusal, to be
+ * acknowledged. For TCP the kernel would do that.
+ */
 const LINGER_MS = 1000
 
 export class SwarmSocket extends Duplex {
   static readonly #lingering = new Set<Promise<unknown>>()
   readonly #stream: SwarmStream
 
-  /** Resolves when the sockets that are destroyed by now have sent their last bytes or timed out. Await it before destroying their DHT node. */
+  /**
+   * Resolves when the sockets that are destroyed by now have sent their last bytes or timed out.
+   * Await it before destroying their DHT node.
+   */
   static async lingered(): Promise<void> {
     await Promise.all(SwarmSocket.#lingering)
   }

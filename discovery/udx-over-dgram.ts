@@ -1,13 +1,17 @@
 /**
- * A stand-in for dht-rpc's native UDP transport `udx`, on node:dgram: datagrams only, no streams. Bun and Deno need it, because the
- * native package crashes them. dht-rpc binds synchronously, node:dgram does not: the sockets are bound beforehand.
+ * A stand-in for dht-rpc's native UDP transport `udx`, on node:dgram: datagrams only, no streams.
+ * Bun and Deno need it, because the native package crashes them. dht-rpc binds synchronously,
+ * node:dgram does not: the sockets are bound beforehand.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
 import { EventEmitter, once } from 'node:events'
 import { isHostIPv4, ownAddresses } from './addresses.ts'
 
-/** Binds `port` (0: any) for the DHT's own socket and a second one, which dht-rpc asks for as its client socket. */
+/**
+ * Binds `port` (0: any) for the DHT's own socket and a second one, which dht-rpc asks for as its
+ * client socket.
+ */
 export async function udxOverDgram(host: string, port: number): Promise<UdxOverDgram> {
   const first = await bound(host, port)
   try {

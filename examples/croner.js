@@ -1,4 +1,5 @@
-// A job of the package croner, each second on one of all copies of this program. Start it several times.
+// A job of the package croner, each second on one of all copies of this program. Start it several
+// times.
 import { Cron } from 'croner'
 import { connect } from 'raft-p2p/client'
 

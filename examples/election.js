@@ -1,4 +1,5 @@
-// Several copies, one leader: start this in several terminals, and end the one that leads with Ctrl-C.
+// Several copies, one leader: start this in several terminals, and end the one that leads with
+// Ctrl-C.
 import { once } from 'node:events'
 import { connect } from 'raft-p2p/client'
 

@@ -1,4 +1,5 @@
-// A process that was frozen may go on without its lock. What the lock protects refuses it, because its token is old.
+// A process that was frozen may go on without its lock. What the lock protects refuses it, because
+// its token is old.
 import { connect } from 'raft-p2p/client'
 
 /** Stands for a table or a device. All it has to do is to remember the highest token. */

@@ -1,4 +1,5 @@
-// Without the library: any program that speaks HTTP can do this. The node's address is that of its WebSocket, with http.
+// Without the library: any program that speaks HTTP can do this. The node's address is that of its
+// WebSocket, with http.
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 

@@ -1,4 +1,5 @@
-// Which copies of an app run now: each has a key that goes away with it, also when it is killed. Start it several times.
+// Which copies of an app run now: each has a key that goes away with it, also when it is killed.
+// Start it several times.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'raft-p2p/client'
 

@@ -1,4 +1,5 @@
-// Jobs of the package node-cron, each second on one of all copies of this program. Start it several times.
+// Jobs of the package node-cron, each second on one of all copies of this program. Start it several
+// times.
 import cron from 'node-cron'
 import { connect } from 'raft-p2p/client'
 import { runCoordinator } from 'raft-p2p/cron'

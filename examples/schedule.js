@@ -1,4 +1,5 @@
-// A job each second, on one of all processes that run this. Start it several times, and end them in any order with Ctrl-C.
+// A job each second, on one of all processes that run this. Start it several times, and end them in
+// any order with Ctrl-C.
 import { connect } from 'raft-p2p/client'
 
 const db = await connect(process.env.RAFT_P2P_CONNECT ?? 'ws://127.0.0.1:7700')

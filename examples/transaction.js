@@ -1,4 +1,5 @@
-// Several keys change together or not at all: there are two tickets, and no two buyers get the same one. Start it three times.
+// Several keys change together or not at all: there are two tickets, and no two buyers get the same
+// one. Start it three times.
 import { connect } from 'raft-p2p/client'
 
 const db = await connect(process.env.RAFT_P2P_CONNECT ?? 'ws://127.0.0.1:7700')

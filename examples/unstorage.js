@@ -1,4 +1,5 @@
-// The package unstorage, as Nitro and Nuxt use it, with values that all copies of an app share, and with news of each change.
+// The package unstorage, as Nitro and Nuxt use it, with values that all copies of an app share, and
+// with news of each change.
 import { connect } from 'raft-p2p/client'
 import { unstorageDriver } from 'raft-p2p/unstorage'
 import { createStorage } from 'unstorage'

@@ -1,5 +1,5 @@
-// A replicated application of your own, in 15 lines. On each machine: raft-p2p join <topic> --machine votes.js
-// Then: raft-p2p call vote tea, and: raft-p2p ask counts
+// A replicated application of your own, in 15 lines. On each machine: raft-p2p join <topic>
+// --machine votes.js Then: raft-p2p call vote tea, and: raft-p2p ask counts
 export default {
   name: 'votes',
   initial: {},

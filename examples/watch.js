@@ -1,4 +1,5 @@
-// Settings that all copies of an app see at once. Start it in several terminals, and change one: raft-p2p put settings/colour blue
+// Settings that all copies of an app see at once. Start it in several terminals, and change one:
+// raft-p2p put settings/colour blue
 import { connect } from 'raft-p2p/client'
 
 const db = await connect(process.env.RAFT_P2P_CONNECT ?? 'ws://127.0.0.1:7700')

@@ -1,6 +1,7 @@
 /**
- * Determines the client address and scheme of a request to a function. Only the host (`raft-p2p serve`, which forwards requests to the function's
- * process) and trusted proxies may supply them; the caller's own headers are ignored.
+ * Determines the client address and scheme of a request to a function. Only the host
+ * (`raft-p2p serve`, which forwards requests to the function's process) and trusted proxies may
+ * supply them; the caller's own headers are ignored.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
@@ -16,11 +17,17 @@ export interface Trust {
   readonly isProxy: (address: string) => boolean
 }
 
-/** On a request that the host forwards: `peerKey`, a space, and the address at the other end of the host's connection. */
+/**
+ * On a request that the host forwards: `peerKey`, a space, and the address at the other end of the
+ * host's connection.
+ */
 export const PEER_HEADER = 'x-raft-p2p-peer'
 const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
 
-/** Converts an address or a network such as `10.0.0.0/8` to CIDR notation. Returns null when the text is neither. */
+/**
+ * Converts an address or a network such as `10.0.0.0/8` to CIDR notation. Returns null when the
+ * text is neither.
+ */
 export function networkOf(text: string): string | null {
   const [, address = '', prefix] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text.trim()) ?? []
   const bits = isIP(address) === 4 ? 32 : 128
@@ -28,8 +35,9 @@ export function networkOf(text: string): string | null {
 }
 
 /**
- * Finds the caller. Each proxy appends its peer to `X-Forwarded-For`, so the caller is the last entry that is not a trusted proxy. The entries
- * before it come from the caller and cannot be trusted.
+ * Finds the caller. Each proxy appends its peer to `X-Forwarded-For`, so the caller is the last
+ * entry that is not a trusted proxy. The entries before it come from the caller and cannot be
+ * trusted.
  */
 export function callerOf(
   peer: string,
@@ -48,7 +56,10 @@ export function callerOf(
   return { address, scheme: isSecure ? 'https' : 'http' }
 }
 
-/** Sets `cf-connecting-ip`, `x-real-ip` and `x-forwarded-proto` to the caller's address and scheme, replacing any values that the caller sent. */
+/**
+ * Sets `cf-connecting-ip`, `x-real-ip` and `x-forwarded-proto` to the caller's address and scheme,
+ * replacing any values that the caller sent.
+ */
 export function markCaller(incoming: IncomingMessage, { peerKey, isProxy }: Trust): void {
   const { headers } = incoming
   const said = headers[PEER_HEADER] as string | undefined
@@ -77,7 +88,10 @@ export function without(rawHeaders: readonly string[], names: readonly string[])
   return kept
 }
 
-/** Strips the port and the `::ffff:` prefix. Some proxies add the port, and a dual-stack socket shows IPv4 as IPv6. */
+/**
+ * Strips the port and the `::ffff:` prefix. Some proxies add the port, and a dual-stack socket
+ * shows IPv4 as IPv6.
+ */
 function bareAddress(text: string): string {
   if (!text.includes(':')) return text
   const match = /^\[(.+)\](?::\d+)?$|^([\d.]+):\d+$/.exec(text)

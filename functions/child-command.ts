@@ -1,23 +1,35 @@
-/** How a function's process is started on each runtime. Node and Deno let it read its own program only, write no file and start no process. */
+/**
+ * How a function's process is started on each runtime. Node and Deno let it read its own program
+ * only, write no file and start no process.
+ */
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HEAD_BYTES_MAX } from './http-server.ts'
 import { NOT_ON_BUN } from './store/record.ts'
 
 const HEAP_MB_MAX = 256
-/** The variables that name files of trusted certificate authorities. The runtime reads those files before it confines the process. */
+/**
+ * The variables that name files of trusted certificate authorities. The runtime reads those files
+ * before it confines the process.
+ */
 const TRUST_PATHS = ['NODE_EXTRA_CA_CERTS', 'DENO_CERT', 'SSL_CERT_FILE']
 const TRUST_SETTINGS = ['SSL_CERT_DIR', 'NODE_USE_SYSTEM_CA', 'DENO_TLS_CA_STORE']
 const TRUST_FLAGS = ['--use-openssl-ca', '--use-system-ca']
 
-/** Returns the command that starts the process. Throws on Bun, which has no permission model, unless `unconfined` accepts that. */
+/**
+ * Returns the command that starts the process. Throws on Bun, which has no permission model, unless
+ * `unconfined` accepts that.
+ */
 export function childCommand(unconfined: boolean): [file: string, args: string[]] {
   // child.mjs is a bundle that includes all its imports (scripts/bundle-function.ts).
   const child = fileURLToPath(new URL('./child.mjs', import.meta.url))
   return [process.execPath, [...runtimeFlags(child, unconfined), child]]
 }
 
-/** Builds the child's environment from an allowlist, so that no secret of this process reaches the function. */
+/**
+ * Builds the child's environment from an allowlist, so that no secret of this process reaches the
+ * function.
+ */
 export function childEnvironment(): NodeJS.ProcessEnv {
   const { env } = process
   const passed: NodeJS.ProcessEnv = { PATH: env.PATH, HOME: '/', NO_COLOR: '1' }

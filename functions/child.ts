@@ -1,4 +1,7 @@
-/** The program that runs one function, in a process of its own (function-process.ts). It emulates workerd, Cloudflare's Workers runtime. */
+/**
+ * The program that runs one function, in a process of its own (function-process.ts). It emulates
+ * workerd, Cloudflare's Workers runtime.
+ */
 
 import { allowBuiltIns } from './built-in/built-ins.ts'
 import { ExecutionContext, runEvent, workersModule } from './built-in/context.ts'
@@ -50,7 +53,9 @@ async function load(start: StartMessage): Promise<Handlers> {
   }
 }
 
-/** Closes the gaps in the permissions that child-command.ts sets. On Bun a function runs unconfined. */
+/**
+ * Closes the gaps in the permissions that child-command.ts sets. On Bun a function runs unconfined.
+ */
 function confine(): void {
   if ('Bun' in globalThis) return
   if ('Deno' in globalThis) return guardFilesOnDeno()

@@ -1,6 +1,6 @@
 /**
- * Connects a function's process to its parent, the host (`raft-p2p serve`): IPC, sockets, and the count of unfinished work. It knows nothing of the
- * Fetch API.
+ * Connects a function's process to its parent, the host (`raft-p2p serve`): IPC, sockets, and the
+ * count of unfinished work. It knows nothing of the Fetch API.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
@@ -13,8 +13,9 @@ import { HttpServer } from './http-server.ts'
 import type { FromFunction, FunctionEvent, StartMessage, ToFunction } from './messages.ts'
 
 /**
- * In a request, `cf-connecting-ip` is the caller's address and `x-forwarded-proto` is `http` or `https`; the caller cannot forge either. The process
- * counts as busy, and is not stopped as idle, until the response or the upgraded socket has closed.
+ * In a request, `cf-connecting-ip` is the caller's address and `x-forwarded-proto` is `http` or
+ * `https`; the caller cannot forge either. The process counts as busy, and is not stopped as idle,
+ * until the response or the upgraded socket has closed.
  */
 export interface Handlers {
   readonly exports: readonly string[]
@@ -26,8 +27,8 @@ export interface Handlers {
 
 const FINISH_POLL_MS = 50
 /**
- * As in workerd, `waitUntil` has 30 s after the response. The time is counted in the host's pings, one per second, so that a suspended
- * machine does not use it up.
+ * As in workerd, `waitUntil` has 30 s after the response. The time is counted in the host's pings,
+ * one per second, so that a suspended machine does not use it up.
  */
 const QUIET_PINGS_MAX = 30
 
@@ -42,7 +43,8 @@ let isRetired = false
 
 /** Resolves with the host's first message. From now on the process ends with its host. */
 export function linkToHost(): Promise<StartMessage> {
-  // A logout sends SIGHUP to the whole process group. Ignore it: this process ends when the host does.
+  // A logout sends SIGHUP to the whole process group. Ignore it: this process ends when the host
+  // does.
   process.on('SIGHUP', () => {})
   process.on('disconnect', () => process.exit(0))
   return new Promise((resolve) => {
@@ -56,7 +58,9 @@ export function linkToHost(): Promise<StartMessage> {
   })
 }
 
-/** Starts the HTTP server on loopback, then tells the host its port and that the module is loaded. */
+/**
+ * Starts the HTTP server on loopback, then tells the host its port and that the module is loaded.
+ */
 export function serve(given: Handlers): void {
   handlers = given
   http = new HttpServer({
@@ -82,7 +86,10 @@ export function failToStart(reason: string): void {
   tell({ type: 'failed', reason })
 }
 
-/** Keeps the process alive for `waitUntil` until `work` has settled, or QUIET_PINGS_MAX pings have passed without a request. */
+/**
+ * Keeps the process alive for `waitUntil` until `work` has settled, or QUIET_PINGS_MAX pings have
+ * passed without a request.
+ */
 export function stayFor(work: Promise<unknown>): void {
   awaited++
   quietPings = 0

@@ -1,6 +1,7 @@
 /**
- * The HTTP server of the host (`raft-p2p serve`) and of each function's process, so that both treat callers alike. Between two requests a connection
- * can move from one to the other: to close it instead would fail the request that the caller is sending at that moment. A connection that this
+ * The HTTP server of the host (`raft-p2p serve`) and of each function's process, so that both treat
+ * callers alike. Between two requests a connection can move from one to the other: to close it
+ * instead would fail the request that the caller is sending at that moment. A connection that this
  * server did not accept on its own port is called adopted, and only those can move.
  */
 import {
@@ -20,9 +21,15 @@ export interface HttpServerParts {
   readonly request: (incoming: IncomingMessage, outgoing: ServerResponse) => unknown
   /** Handles a WebSocket upgrade. Other upgrades do not reach it. */
   readonly upgrade: (incoming: IncomingMessage, socket: Duplex, head: Buffer) => unknown
-  /** Returns the function to hand this adopted connection to once it is idle, or null to keep it here. */
+  /**
+   * Returns the function to hand this adopted connection to once it is idle, or null to keep it
+   * here.
+   */
   readonly handOverFor: (socket: Socket) => ((socket: Socket) => void) | null
-  /** Disables the idle timeout for connections that are not adopted. They come from the host, which might send a request just as one times out. */
+  /**
+   * Disables the idle timeout for connections that are not adopted. They come from the host, which
+   * might send a request just as one times out.
+   */
   readonly keepsCallers?: boolean
 }
 
@@ -31,7 +38,10 @@ interface Connection {
   /** The number of requests that are not yet both fully read and answered. */
   open: number
   last: IncomingMessage | null
-  /** The socket's `bytesRead` when the last request ended. Any further byte belongs to the next request. */
+  /**
+   * The socket's `bytesRead` when the last request ended. Any further byte belongs to the next
+   * request.
+   */
   bytesRead: number
 }
 
@@ -99,7 +109,9 @@ export class HttpServer {
     this.#moveSoon(socket, connection)
   }
 
-  /** Hands over the idle adopted connections. Call it when the result of `handOverFor` has changed. */
+  /**
+   * Hands over the idle adopted connections. Call it when the result of `handOverFor` has changed.
+   */
   moveIdle(): void {
     for (const [socket, connection] of this.#connections) {
       this.#moveSoon(socket as Socket, connection)
@@ -118,7 +130,8 @@ export class HttpServer {
     }
     outgoing.on('close', () => (incoming.complete ? end() : incoming.once('end', end)))
     if (outgoing.socket !== null) return void this.#parts.request(incoming, outgoing)
-    // Defer a pipelined request until its response gets the socket. Before that, it would not notice that its caller has disconnected.
+    // Defer a pipelined request until its response gets the socket. Before that, it would not
+    // notice that its caller has disconnected.
     outgoing.once('socket', () => process.nextTick(this.#parts.request, incoming, outgoing))
   }
 
@@ -145,7 +158,10 @@ export class HttpServer {
     return connection
   }
 
-  /** Hands over an idle adopted connection in the next event-loop turn, because in this one Node still has calls queued that resume reading. */
+  /**
+   * Hands over an idle adopted connection in the next event-loop turn, because in this one Node
+   * still has calls queued that resume reading.
+   */
   #moveSoon(socket: Socket, connection: Connection): void {
     if (!connection.isAdopted || this.#parts.handOverFor(socket) === null) return
     setImmediate(() => {
@@ -159,7 +175,8 @@ export class HttpServer {
     // The request was already refused. The parser fails again with each further chunk of it.
     if (socket.writableEnded) return
     const { refusal, status } = refusalOfUnparsed(error, HEAD_BYTES_MAX)
-    // Send no error while a request is open: the caller would take it for the answer to that request.
+    // Send no error while a request is open: the caller would take it for the answer to that
+    // request.
     const isInUse = (this.#connections.get(socket)?.open ?? 0) > 0
     if (!socket.writable || isInUse || status === 408) socket.destroy()
     else refuseOn(socket, status, refusal.message)
@@ -173,13 +190,19 @@ export function refuseOn(socket: Duplex, status: number, text: string): void {
   linger(socket.resume())
 }
 
-/** Half-closes the socket and waits. Closing while the caller still sends would reset the connection and lose the answer (RFC 9112, 9.6). */
+/**
+ * Half-closes the socket and waits. Closing while the caller still sends would reset the connection
+ * and lose the answer (RFC 9112, 9.6).
+ */
 function linger(socket: Duplex): void {
   const late = setTimeout(() => socket.destroy(), LINGER_MS_MAX).unref()
   socket.once('close', () => clearTimeout(late)).end()
 }
 
-/** Normalizes the request to a path and a `Host` header. An absolute target would let the caller choose the scheme, and HTTP/1.0 may omit `Host`. */
+/**
+ * Normalizes the request to a path and a `Host` header. An absolute target would let the caller
+ * choose the scheme, and HTTP/1.0 may omit `Host`.
+ */
 function nameHost(incoming: IncomingMessage): void {
   const absolute = incoming.url?.startsWith('/') ? null : splitAuthority(incoming.url ?? '')
   if (absolute === null && incoming.headers.host !== undefined) return

@@ -1,4 +1,7 @@
-/** The IPC messages between the host, `raft-p2p serve` (function-process.ts), and its child, a function's process (host-link.ts). */
+/**
+ * The IPC messages between the host, `raft-p2p serve` (function-process.ts), and its child, a
+ * function's process (host-link.ts).
+ */
 import type { TlsTrust } from '../client/node.ts'
 import type { FunctionRecord } from './store/record.ts'
 import type { Source } from './store/source.ts'
@@ -13,9 +16,15 @@ export type StartMessage = Runnable & {
   readonly tls: TlsTrust
   /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */
   readonly trustedProxies: readonly string[]
-  /** A secret that the host adds to each request that it forwards, to vouch for the caller's address (caller.ts). */
+  /**
+   * A secret that the host adds to each request that it forwards, to vouch for the caller's address
+   * (caller.ts).
+   */
   readonly peerKey: string
-  /** Extra certificate authorities as PEM. On Node 20 they are sent here instead of in NODE_EXTRA_CA_CERTS (authorities.ts). */
+  /**
+   * Extra certificate authorities as PEM. On Node 20 they are sent here instead of in
+   * NODE_EXTRA_CA_CERTS (authorities.ts).
+   */
   readonly authorities: string | null
 }
 
@@ -39,18 +48,29 @@ export type ToFunction =
   | StartMessage
   | { readonly type: 'ping' }
   | ({ readonly type: 'event'; readonly id: number } & FunctionEvent)
-  /** Carries a socket: a caller's connection to the function's dedicated port, between two requests. */
+  /**
+   * Carries a socket: a caller's connection to the function's dedicated port, between two requests.
+   */
   | { readonly type: 'connection'; readonly id: number }
-  /** The process is being stopped, and gets no further connection. It gives each of its connections back to the host as soon as that is idle. */
+  /**
+   * The process is being stopped, and gets no further connection. It gives each of its connections
+   * back to the host as soon as that is idle.
+   */
   | { readonly type: 'retire' }
-  /** After `retire`: all requests and events that the host sent have ended, and no further ones come. */
+  /**
+   * After `retire`: all requests and events that the host sent have ended, and no further ones
+   * come.
+   */
   | { readonly type: 'finish' }
 
 export type FromFunction =
   | { readonly type: 'ready'; readonly port: number; readonly exports: readonly string[] }
   /** The module cannot be loaded. */
   | { readonly type: 'failed'; readonly reason: string }
-  /** `isUsed`: the process has had a request since the last ping, or is still busy with a request or `waitUntil`. */
+  /**
+   * `isUsed`: the process has had a request since the last ping, or is still busy with a request or
+   * `waitUntil`.
+   */
   | { readonly type: 'pong'; readonly memoryMb: number; readonly isUsed: boolean }
   | { readonly type: 'taken'; readonly id: number }
   /** Carries a socket that the process gives back after `retire`. */

@@ -1,6 +1,7 @@
 /**
- * Where `raft-p2p demo` keeps its data, in the temporary folder, and how commands in another terminal find its nodes. A demo writes nothing
- * into the user's data folder, so that nothing stays there after a kill -9.
+ * Where `raft-p2p demo` keeps its data, in the temporary folder, and how commands in another
+ * terminal find its nodes. A demo writes nothing into the user's data folder, so that nothing stays
+ * there after a kill -9.
  */
 import { createHash } from 'node:crypto'
 import { lstatSync, readdirSync } from 'node:fs'
@@ -13,7 +14,10 @@ import type { NodeDirectory } from '../directory/directory.ts'
 import { listNodes } from '../directory/local-nodes.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 
-/** Returns the path prefix of demo folders. It has a hash of `root`, the user's data folder, so only commands with the same `root` see the demo. */
+/**
+ * Returns the path prefix of demo folders. It has a hash of `root`, the user's data folder, so only
+ * commands with the same `root` see the demo.
+ */
 export function demoPathPrefix(root: string): string {
   const digits = createHash('sha256').update(root).digest('hex').slice(0, 8)
   return join(tmpdir(), `${DEMO_FOLDER_PREFIX}${digits}-`)
@@ -37,8 +41,8 @@ function demoFolders(root: string): string[] {
 }
 
 /**
- * Whether the path is a real directory that this user owns and no one else may access. Another user could create a folder or symlink of this name, to
- * direct commands to their own node.
+ * Whether the path is a real directory that this user owns and no one else may access. Another user
+ * could create a folder or symlink of this name, to direct commands to their own node.
  */
 function isPrivate(path: string): boolean {
   const stat = lstatSync(path, { throwIfNoEntry: false })

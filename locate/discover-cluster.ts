@@ -1,6 +1,7 @@
 /**
- * Finds nodes of a topic on the local network and in the DHT, for a client without a node on its own machine. The addresses are unverified
- * until the client connects to them. The search announces nothing, and never accepts a connection.
+ * Finds nodes of a topic on the local network and in the DHT, for a client without a node on its
+ * own machine. The addresses are unverified until the client connects to them. The search announces
+ * nothing, and never accepts a connection.
  */
 import type { OpenFinder } from '../client/connection/node-finder.ts'
 import { type GivenOptions, resolveOptions } from '../options/config.ts'
@@ -10,12 +11,16 @@ import type { Discovered } from './known-cluster.ts'
 import { NodeSearch } from './node-search.ts'
 
 const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'no-punch', 'peer']
-/** A search is closed if no client has used it within this time, so that a command that never connects can exit. */
+/**
+ * A search is closed if no client has used it within this time, so that a command that never
+ * connects can exit.
+ */
 const UNUSED_MS = 2000
 
 /**
- * Searches for all `topics` at once. Once any search has found nodes or timed out, it returns the first topic that has nodes by then, or null.
- * `given` holds the discovery options, as for `join`. `isPatient` is true if the user set no timeout, so that hole punching may take longer.
+ * Searches for all `topics` at once. Once any search has found nodes or timed out, it returns the
+ * first topic that has nodes by then, or null. `given` holds the discovery options, as for `join`.
+ * `isPatient` is true if the user set no timeout, so that hole punching may take longer.
  */
 export async function discoverCluster(
   topics: readonly DerivedTopic[],

@@ -1,4 +1,7 @@
-/** Finds a command's cluster: by the given addresses, among local nodes, or else by network discovery, whose code is loaded only then. */
+/**
+ * Finds a command's cluster: by the given addresses, among local nodes, or else by network
+ * discovery, whose code is loaded only then.
+ */
 import { loadNativeCode } from '../base/native-code.ts'
 import { findKnownCluster, type Target } from './known-cluster.ts'
 import type { Wanted } from './wanted.ts'
@@ -8,7 +11,8 @@ export * from './known-cluster.ts'
 /** Throws UsageError, TopicError, or CommandError `unreachable`. */
 export function findCluster(wanted: Wanted): Promise<Target> {
   return findKnownCluster(wanted, async (...search) => {
-    // The DHT and the encrypted link need the native addons. Load them first, or a failure would look like an empty search.
+    // The DHT and the encrypted link need the native addons. Load them first, or a failure would
+    // look like an empty search.
     await loadNativeCode()
     return (await import('./discover-cluster.ts')).discoverCluster(...search)
   })

@@ -1,6 +1,7 @@
 /**
- * Locates the cluster that a command talks to, and chooses the token. It tries `--data`, `--connect`, the topic's nodes on this machine, and then
- * discovery. It is read-only: it must never announce, take a lock or write into a data directory.
+ * Locates the cluster that a command talks to, and chooses the token. It tries `--data`,
+ * `--connect`, the topic's nodes on this machine, and then discovery. It is read-only: it must
+ * never announce, take a lock or write into a data directory.
  */
 
 import { resolve } from 'node:path'
@@ -44,19 +45,35 @@ import { textFlag, warn } from './wanted.ts'
 export interface Target {
   /** ws:// or wss:// addresses, at least one. */
   readonly urls: readonly string[]
-  /** Null for discovered addresses: a token is sent only to addresses that the user named or a local node recorded. */
+  /**
+   * Null for discovered addresses: a token is sent only to addresses that the user named or a local
+   * node recorded.
+   */
   readonly token: string | null
-  /** Set when the token is from a local node's data directory. It supplies the token only while that node runs. */
+  /**
+   * Set when the token is from a local node's data directory. It supplies the token only while that
+   * node runs.
+   */
   readonly local?: LocalAccess | undefined
-  /** Set if the addresses were discovered. The finder keeps them current, and can reach nodes behind NAT. */
+  /**
+   * Set if the addresses were discovered. The finder keeps them current, and can reach nodes behind
+   * NAT.
+   */
   readonly finder?: OpenFinder | undefined
-  /** Set with `finder`. Await it after closing the last client, or the process may exit before the client's close message is sent. */
+  /**
+   * Set with `finder`. Await it after closing the last client, or the process may exit before the
+   * client's close message is sent.
+   */
   readonly ended?: (() => Promise<void>) | undefined
-  /** The certificates to trust for wss://. By default these are the ones that the runtime's certificate authorities have signed. */
+  /**
+   * The certificates to trust for wss://. By default these are the ones that the runtime's
+   * certificate authorities have signed.
+   */
   readonly tls?: TlsTrust | undefined
   /**
-   * Resolves with the link capability, a key derived from the topic, or null if the command does not know the topic. Client and node prove to each
-   * other that they know the key without sending it, so it is safe to use with any address.
+   * Resolves with the link capability, a key derived from the topic, or null if the command does
+   * not know the topic. Client and node prove to each other that they know the key without sending
+   * it, so it is safe to use with any address.
    */
   readonly proof: () => Promise<Uint8Array | null>
 }
@@ -104,8 +121,9 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   }
   const named = await topicNamed(wanted)
   const candidates = data === null && named !== null ? await named.candidates() : []
-  // If the topic is malformed and no local data uses it, skip the local nodes and go on to discovery: version 0.1.0 accepted such a topic, and may
-  // have formed a cluster under it on other machines.
+  // If the topic is malformed and no local data uses it, skip the local nodes and go on to
+  // discovery: version 0.1.0 accepted such a topic, and may have formed a cluster under it on other
+  // machines.
   const nodes = candidates.length > 0 && named?.isRefused ? [] : await localNodes(wanted)
   const found = listening(nodes)
   if (found.length > 0) {
@@ -120,7 +138,8 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
     if (textFlag(wanted, 'token') !== null) {
       warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
     }
-    // Version 0.1.0 parses some topics differently. Each reading has its own discovery key, so the successful search tells which one the cluster uses.
+    // Version 0.1.0 parses some topics differently. Each reading has its own discovery key, so the
+    // successful search tells which one the cluster uses.
     const { index, ...found } = discovered
     const reading = named.settle(candidates[index] as string)
     return { ...found, token: null, proof: proofOf(reading, env) }
@@ -134,13 +153,18 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   )
 }
 
-/** Reads a credential from the environment. Returns null under a saved `--context`, because the variable may be meant for another cluster. */
+/**
+ * Reads a credential from the environment. Returns null under a saved `--context`, because the
+ * variable may be meant for another cluster.
+ */
 function credentialIn(wanted: Wanted, variable: string): string | null {
   const context = textFlag(wanted, 'context') ?? LOCAL
   return context === LOCAL ? wanted.io.env[variable] || null : null
 }
 
-/** Returns the source of the topic (a flag, a file or the environment), or null if none is given. */
+/**
+ * Returns the source of the topic (a flag, a file or the environment), or null if none is given.
+ */
 export function wantedTopic(wanted: Wanted): TopicSource | null {
   return namedCluster(wanted).topic
 }
@@ -153,14 +177,17 @@ export async function topicNamed(
   return source && (await import('./named-topic.ts')).namedTopic(wanted, source)
 }
 
-/** Returns the topic in the syntax of `parseTopic`. An ambiguous topic is resolved from local data only. Throws TopicError. */
+/**
+ * Returns the topic in the syntax of `parseTopic`. An ambiguous topic is resolved from local data
+ * only. Throws TopicError.
+ */
 export async function topicHere(wanted: Wanted): Promise<string | null> {
   return (await topicNamed(wanted))?.here() ?? null
 }
 
 /**
- * Returns the link capability for `urls`. A topic from the environment may be another cluster's, so with `--connect` alone it is used only if
- * those nodes accept it.
+ * Returns the link capability for `urls`. A topic from the environment may be another cluster's, so
+ * with `--connect` alone it is used only if those nodes accept it.
  */
 async function proofAt(urls: readonly string[], wanted: Wanted): Promise<Uint8Array | null> {
   const own = await topicNamed(wanted)
@@ -196,11 +223,12 @@ export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
   return (await import('./named-topic.ts')).derive(topic, env)
 }
 
-// --- nodes on this machine ------------------------------------------------------------------------------------
+// --- nodes on this machine -----------------------------------------------------------------------
 
 /**
- * The data directories on this machine that fit the command line: the one that `--data` names, else this user's directories of the topic, else all
- * of this user's. Commands share this function, so that they find the same nodes.
+ * The data directories on this machine that fit the command line: the one that `--data` names, else
+ * this user's directories of the topic, else all of this user's. Commands share this function, so
+ * that they find the same nodes.
  */
 export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
   const { data } = namedCluster(wanted)
@@ -214,14 +242,20 @@ export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
   return nodesOfUser(wanted.io.env, key)
 }
 
-/** Lists this user's nodes. Demo nodes are included only while no other node runs, so that they cannot disturb scripts for a real cluster. */
+/**
+ * Lists this user's nodes. Demo nodes are included only while no other node runs, so that they
+ * cannot disturb scripts for a real cluster.
+ */
 export async function nodesOfUser(env: Env, discoveryKey?: string): Promise<NodeDirectory[]> {
   const own = await listNodes(nodeDisk, dataRoot(env), discoveryKey)
   if (own.some(({ live }) => live)) return own
   return [...own, ...(await demoNodes(dataRoot(env), discoveryKey))]
 }
 
-/** Returns the flags that a command in another terminal needs to reach the node of this directory: none, or ` --data DIR`. */
+/**
+ * Returns the flags that a command in another terminal needs to reach the node of this directory:
+ * none, or ` --data DIR`.
+ */
 export async function flagsToReach(directory: string, { env }: Wanted['io']): Promise<string> {
   try {
     const plain = withContext({ flags: {}, io: { env } })
@@ -229,7 +263,8 @@ export async function flagsToReach(directory: string, { env }: Wanted['io']): Pr
     const own = nodes.find(({ path }) => path === directory)
     if (own !== undefined && nodes.every(({ discovery }) => discovery === own.discovery)) return ''
   } catch {
-    // The search without flags has failed. It would fail in the other terminal too, so `--data` is needed.
+    // The search without flags has failed. It would fail in the other terminal too, so `--data` is
+    // needed.
   }
   return ` ${dataFlag(directory)}`
 }
@@ -240,7 +275,8 @@ async function namedDirectory(data: string): Promise<NodeDirectory> {
     if (nodeDisk.stat(path)?.kind !== 'directory') {
       throw new CommandError('no-data', `there is no data directory ${path}`)
     }
-    // Listing fails if this user may not read the directory. Checking the lock alone would not reveal that.
+    // Listing fails if this user may not read the directory. Checking the lock alone would not
+    // reveal that.
     nodeDisk.list(path)
     return await directoryAt(nodeDisk, path, { discovery: '', slot: null })
   } catch (error) {
@@ -263,7 +299,10 @@ interface Listening extends NodeDirectory {
   readonly endpoint: Endpoint
 }
 
-/** Builds the target for running local nodes. Without `token` it uses the admin token in their data directory. Throws if their topics differ. */
+/**
+ * Builds the target for running local nodes. Without `token` it uses the admin token in their data
+ * directory. Throws if their topics differ.
+ */
 function targetOf(nodes: readonly Listening[], token: string | null, env: Env): Target {
   const topics = new Set(nodes.map(({ discovery }) => discovery)).size
   if (topics > 1) {
@@ -271,7 +310,8 @@ function targetOf(nodes: readonly Listening[], token: string | null, env: Env): 
       `nodes of ${topics} topics run on this machine: say which with --topic T or --data DIR\n  ${pathsOf(nodes)}`,
     )
   }
-  // Members are tried first, because a node that still waits for admission knows neither the members nor the leader.
+  // Members are tried first, because a node that still waits for admission knows neither the
+  // members nor the leader.
   const isMember = ({ path }: Listening): boolean => membershipIn(nodeDisk, path) === 'member'
   const [first, ...more] = [...nodes.filter(isMember), ...nodes.filter((node) => !isMember(node))]
   const urls = [first, ...more].flatMap((node) => node?.endpoint.url ?? [])
@@ -283,7 +323,9 @@ function targetOf(nodes: readonly Listening[], token: string | null, env: Env): 
   }
 }
 
-/** Uses `token` if the user gave one, and otherwise the admin token that the first node recorded. */
+/**
+ * Uses `token` if the user gave one, and otherwise the admin token that the first node recorded.
+ */
 function credentialsOf(
   nodes: readonly Listening[],
   token: string | null,
@@ -307,7 +349,10 @@ export function stillStarting(path: string): CommandError {
   )
 }
 
-/** Returns the error for the case that none of `nodes` listens, because they are stopped or still starting. */
+/**
+ * Returns the error for the case that none of `nodes` listens, because they are stopped or still
+ * starting.
+ */
 function noneRuns(nodes: readonly NodeDirectory[], data: string | null): CommandError {
   const starting = nodes.find((node) => node.live)
   if (starting !== undefined) return stillStarting(starting.path)
@@ -335,13 +380,17 @@ function proofOf(topic: string | null, env: Env): Target['proof'] {
 }
 
 function nodeAt(urls: readonly string[], own: readonly Listening[]): Listening | undefined {
-  // The token goes only to the node it belongs to: another address may be the machine of another user.
+  // The token goes only to the node it belongs to: another address may be the machine of another
+  // user.
   return own.find(({ endpoint }) => urls.every((wanted) => wanted === parseNodeUrl(endpoint.url)))
 }
 
-// --- certificates ---------------------------------------------------------------------------------------------
+// --- certificates --------------------------------------------------------------------------------
 
-/** Returns the certificate fingerprints of these local nodes. Commands pin them, so their host names and expiry dates are not checked. */
+/**
+ * Returns the certificate fingerprints of these local nodes. Commands pin them, so their host names
+ * and expiry dates are not checked.
+ */
 function fingerprintsOf(nodes: readonly Listening[]): string[] {
   return nodes.flatMap(({ endpoint }) => endpoint.fingerprint ?? [])
 }

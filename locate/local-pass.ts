@@ -1,4 +1,7 @@
-/** Local nodes record tokens in their data directories. This file decides which of them may be sent to an address. */
+/**
+ * Local nodes record tokens in their data directories. This file decides which of them may be sent
+ * to an address.
+ */
 import { clientUrl } from '../client/connection/addresses.ts'
 import type { LocalAccess, LocalPass } from '../client/connection/local-web-socket.ts'
 import { directoryAt, type Endpoint, type NodeDirectory } from '../directory/directory.ts'
@@ -6,8 +9,9 @@ import { nodeDisk } from '../directory/node-disk.ts'
 import { runsInOtherContainer } from '../directory/pid-namespace.ts'
 
 /**
- * Picks the token of the running node that recorded `url` as its address, or returns null. For the write role it falls back to the admin token if the
- * node recorded no write token. If containers that share a volume record the same address, this container's node wins.
+ * Picks the token of the running node that recorded `url` as its address, or returns null. For the
+ * write role it falls back to the admin token if the node recorded no write token. If containers
+ * that share a volume record the same address, this container's node wins.
  */
 export function passAmong(
   endpoints: readonly Endpoint[],
@@ -22,7 +26,10 @@ export function passAmong(
   return { url: clientUrl(endpoint.url), token, fingerprint: endpoint.fingerprint }
 }
 
-/** Supplies a node's admin token only while that node runs. A `watch` can outlive the node, and another program may then take its port. */
+/**
+ * Supplies a node's admin token only while that node runs. A `watch` can outlive the node, and
+ * another program may then take its port.
+ */
 export function adminAccess(nodes: readonly NodeDirectory[]): LocalAccess {
   return {
     onlyWithPass: endpointsOf(nodes).map(({ url }) => clientUrl(url)),

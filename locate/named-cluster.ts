@@ -1,4 +1,7 @@
-/** What the flags, the environment and the config file say about the cluster. `join` and every other command read them here. */
+/**
+ * What the flags, the environment and the config file say about the cluster. `join` and every other
+ * command read them here.
+ */
 import { existsSync } from 'node:fs'
 import { UsageError } from '../base/command-error.ts'
 import { type GivenOptions, gatherOptions } from '../options/config.ts'
@@ -18,12 +21,18 @@ export interface NamedCluster {
   readonly topic: TopicSource | null
 }
 
-/** Gathers the options of `join` from `flags`, the environment and the config file, in that order of precedence. Throws UsageError. */
+/**
+ * Gathers the options of `join` from `flags`, the environment and the config file, in that order of
+ * precedence. Throws UsageError.
+ */
 export function givenOptions({ io, config }: Wanted, flags: Wanted['flags'] = {}): GivenOptions {
   return withLocalPaths(gatherOptions({ flags, env: io.env, file: config ?? null }))
 }
 
-/** Returns the data directory, addresses and topic that the user named. If a flag names a cluster, the environment and config file are ignored. */
+/**
+ * Returns the data directory, addresses and topic that the user named. If a flag names a cluster,
+ * the environment and config file are ignored.
+ */
 export function namedCluster(wanted: Wanted): NamedCluster {
   const [data, connect] = [textFlag(wanted, 'data'), textFlag(wanted, 'connect')]
   const topic = topicOfFlags(wanted)
@@ -33,7 +42,10 @@ export function namedCluster(wanted: Wanted): NamedCluster {
   return { ...named, topic: existing(named.topic) }
 }
 
-/** Returns the cluster that the environment and the config file name. It applies when no flag names one. */
+/**
+ * Returns the cluster that the environment and the config file name. It applies when no flag names
+ * one.
+ */
 export function clusterOfSettings(wanted: Wanted, given = givenOptions(wanted)): NamedCluster {
   const { env } = wanted.io
   const connect = env.RAFT_P2P_CONNECT || null
@@ -59,7 +71,10 @@ export function existing(topic: TopicSource | null): TopicSource | null {
   return topic?.kind === 'default-file' && !existsSync(topic.value) ? null : topic
 }
 
-/** Defaults `--data` and `--name` from the environment and the config file, as `join` does. It is for commands that prepare a node's directory. */
+/**
+ * Defaults `--data` and `--name` from the environment and the config file, as `join` does. It is
+ * for commands that prepare a node's directory.
+ */
 export function withNodeSettings<Given extends Wanted>(wanted: Given): Given {
   const given = givenOptions(wanted)
   const [data, name] = ['data', 'name'].map((flag) => wanted.flags[flag] ?? given.get(flag)?.text)

@@ -1,6 +1,7 @@
 /**
- * Resolves the topic of a command. A topic with text around it, such as quotes, has two readings: the intended one (`meant`) strips that text, and
- * that of version 0.1.0 (`former`) does not; see protocol/secure/written-topic.ts. Local data decides between them, or else the remote nodes do.
+ * Resolves the topic of a command. A topic with text around it, such as quotes, has two readings:
+ * the intended one (`meant`) strips that text, and that of version 0.1.0 (`former`) does not; see
+ * protocol/secure/written-topic.ts. Local data decides between them, or else the remote nodes do.
  * This file is imported lazily, because a command that talks to a local node needs no topic.
  */
 
@@ -30,7 +31,10 @@ export function topicFrom({ kind, value }: TopicSource): WrittenTopic {
   return kind === 'text' ? topicInText(value) : topicInFile(value)
 }
 
-/** Caches the topic for each command line, so that a pipe is read once and a warning is printed once. */
+/**
+ * Caches the topic for each command line, so that a pipe is read once and a warning is printed
+ * once.
+ */
 const TOPICS = new WeakMap<Wanted['flags'], NamedTopic>()
 
 export function namedTopic(wanted: Wanted, source: TopicSource): NamedTopic {
@@ -49,12 +53,18 @@ export class NamedTopic {
     this.written = written
   }
 
-  /** Whether the topic is malformed and no local data was created under it. Valid only after `candidates` has run. */
+  /**
+   * Whether the topic is malformed and no local data was created under it. Valid only after
+   * `candidates` has run.
+   */
   get isRefused(): boolean {
     return this.#settled === null && typeof this.written.meant !== 'string'
   }
 
-  /** Returns the readings that the cluster may be using, that of 0.1.0 first. Throws TopicError if there is none. */
+  /**
+   * Returns the readings that the cluster may be using, that of 0.1.0 first. Throws TopicError if
+   * there is none.
+   */
   async candidates(): Promise<string[]> {
     const { meant, former } = this.written
     if (this.#settled !== null) return [this.#settled]
@@ -73,13 +83,19 @@ export class NamedTopic {
     return this.#settled ?? meantTopic(this.written)
   }
 
-  /** Returns the reading that the nodes at `urls` use. Throws TopicError, or RaftError if they cannot be reached. */
+  /**
+   * Returns the reading that the nodes at `urls` use. Throws TopicError, or RaftError if they
+   * cannot be reached.
+   */
   async at(urls: readonly string[]): Promise<string> {
     if (this.written.former === null) return meantTopic(this.written)
     return this.#settled ?? this.#ask(urls)
   }
 
-  /** Asks the nodes at `urls` which reading they use, and returns null if they have another topic. Throws RaftError if they cannot be reached. */
+  /**
+   * Asks the nodes at `urls` which reading they use, and returns null if they have another topic.
+   * Throws RaftError if they cannot be reached.
+   */
   async ifKnownAt(urls: readonly string[]): Promise<string | null> {
     try {
       return await this.#ask(urls)
@@ -111,7 +127,10 @@ export class NamedTopic {
   }
 }
 
-/** Whether the nodes at these addresses say that they have another topic. False when they cannot be asked. */
+/**
+ * Whether the nodes at these addresses say that they have another topic. False when they cannot be
+ * asked.
+ */
 export function refusesTopic(
   wanted: Wanted,
   urls: readonly string[],

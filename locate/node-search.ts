@@ -1,7 +1,7 @@
 /**
- * Discovery for clients: turns its results into addresses, best first, and keeps them current. A node reached by hole punching gets the
- * pseudo-address `ws://KEY.punched.invalid`, which is never looked up in DNS. Addresses are untrusted: each node must prove that it knows the
- * topic.
+ * Discovery for clients: turns its results into addresses, best first, and keeps them current. A
+ * node reached by hole punching gets the pseudo-address `ws://KEY.punched.invalid`, which is never
+ * looked up in DNS. Addresses are untrusted: each node must prove that it knows the topic.
  */
 import type { NodeFinder } from '../client/connection/node-finder.ts'
 import { type DiscoverOptions, discover, type NetworkDiscovery } from '../discovery/all.ts'
@@ -11,12 +11,15 @@ import { newKeyPair } from '../options/key-pair.ts'
 import { punchedWebSocket } from '../protocol/secure/punched-web-socket.ts'
 
 /**
- * `settled` resolves MORE_MS after the first address is found, because the other nodes answer soon after it, or after SEARCH_MS_MAX if none is found.
- * Discovery itself continues until the search is released.
+ * `settled` resolves MORE_MS after the first address is found, because the other nodes answer soon
+ * after it, or after SEARCH_MS_MAX if none is found. Discovery itself continues until the search is
+ * released.
  */
 const SEARCH_MS_MAX = 8000
 const MORE_MS = 500
-/** How long to wait for hole punching if the user set no timeout. HyperDHT guesses ports for 35 s. */
+/**
+ * How long to wait for hole punching if the user set no timeout. HyperDHT guesses ports for 35 s.
+ */
 const PATIENCE_MS = 45_000
 const DOCTOR = 'run `raft-p2p doctor` where a node runs'
 const HINTS_MAX = 256
@@ -29,7 +32,10 @@ export interface SearchOptions {
   readonly isPatient: boolean
 }
 
-/** A reference-counted search. It starts with one holder, and closes when the last one calls `release`. */
+/**
+ * A reference-counted search. It starts with one holder, and closes when the last one calls
+ * `release`.
+ */
 export class NodeSearch implements NodeFinder {
   /** Resolves shortly after the first address is found, or when the search times out. */
   readonly settled: Promise<void>
@@ -76,8 +82,8 @@ export class NodeSearch implements NodeFinder {
   }
 
   /**
-   * Returns the addresses, best first. For nodes behind another NAT, hole punching comes before their direct addresses, because a private address
-   * of theirs is not valid on this network.
+   * Returns the addresses, best first. For nodes behind another NAT, hole punching comes before
+   * their direct addresses, because a private address of theirs is not valid on this network.
    */
   urls(): string[] {
     const { seen } = this.#discovery.view()
@@ -91,8 +97,9 @@ export class NodeSearch implements NodeFinder {
   }
 
   /**
-   * Returns a hole-punching address for a node behind another NAT. Returns null for any other node, when either end cannot punch, and when a router
-   * randomises ports: guessing them is too costly just to talk to this node directly.
+   * Returns a hole-punching address for a node behind another NAT. Returns null for any other node,
+   * when either end cannot punch, and when a router randomises ports: guessing them is too costly
+   * just to talk to this node directly.
    */
   urlOfNode(nodeKey: string): string | null {
     const view = this.#discovery.view()
@@ -143,7 +150,8 @@ export class NodeSearch implements NodeFinder {
   release(): void {
     if (--this.#holders > 0) return
     clearTimeout(this.#timer)
-    // Discovery owns the punched streams, so it must stay open until the clients have sent their close messages.
+    // Discovery owns the punched streams, so it must stay open until the clients have sent their
+    // close messages.
     const gone = new Promise<void>((resolve) => {
       this.#disconnected = resolve
     })

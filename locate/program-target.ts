@@ -1,6 +1,7 @@
 /**
- * Chooses the addresses and credentials for `connect` of the client library, as a command would in the same environment. The library loads this
- * file only if the program's options leave something open. Discovery needs native code, and is loaded only when it is used.
+ * Chooses the addresses and credentials for `connect` of the client library, as a command would in
+ * the same environment. The library loads this file only if the program's options leave something
+ * open. Discovery needs native code, and is loaded only when it is used.
  */
 
 import { CommandError, failureOf } from '../base/command-error.ts'
@@ -29,7 +30,9 @@ import type { Wanted } from './wanted.ts'
 const ADVICE =
   'Give connect an address, or set RAFT_P2P_CONNECT; for a node of this machine, RAFT_P2P_DATA or RAFT_P2P_TOPIC; for a private DHT, `bootstrap` or RAFT_P2P_BOOTSTRAP'
 
-/** `urls` is null if the program gave no address. The program's options override the environment. */
+/**
+ * `urls` is null if the program gave no address. The program's options override the environment.
+ */
 export async function destinationOf(
   urls: readonly string[] | null,
   given: ConnectOptions,
@@ -52,9 +55,11 @@ export async function destinationOf(
     options: { ...given, tls: given.tls ?? target.tls },
   }
   if (topic !== undefined) return destination
-  // Withhold the admin token unless the program asks for that role. A local program gets the write role by its OS user or the write token.
+  // Withhold the admin token unless the program asks for that role. A local program gets the write
+  // role by its OS user or the write token.
   if (target.local !== undefined && role !== 'admin') return destination
-  // Also withhold the admin token from a custom WebSocket class, which would send it to any program that takes over the node's port later.
+  // Also withhold the admin token from a custom WebSocket class, which would send it to any program
+  // that takes over the node's port later.
   if (target.local !== undefined && given.WebSocket !== undefined) return destination
   const credentials =
     target.token === null ? { topic: await topicOf(target) } : { token: target.token }
@@ -65,13 +70,17 @@ export async function destinationOf(
   }
 }
 
-/** Returns the write token (or, lacking one, the admin token) of the node at `url`, if it is this user's and runs in this container. Never rejects. */
+/**
+ * Returns the write token (or, lacking one, the admin token) of the node at `url`, if it is this
+ * user's and runs in this container. Never rejects.
+ */
 export async function writePassAt(url: string): Promise<LocalPass | null> {
   try {
     const wanted = await wantedWith({})
     const named = namesDirectory(wanted) ? await localNodes(wanted) : []
     const running = endpointsOf([...named, ...(await nodesOfUser(process.env))]).filter(
-      // Check the pid too: a restarted 0.1.0 node keeps its killed predecessor's endpoint record until it listens.
+      // Check the pid too: a restarted 0.1.0 node keeps its killed predecessor's endpoint record
+      // until it listens.
       (endpoint) => !runsInOtherContainer(endpoint) && processExists(endpoint.pid),
     )
     return passAmong(running, url, 'write')
@@ -81,8 +90,9 @@ export async function writePassAt(url: string): Promise<LocalPass | null> {
 }
 
 /**
- * Returns the link capability, the key with which a client proves that it knows the topic. A bundled program may lack the native code to derive it.
- * That is tolerated for a local node, which may not need the proof.
+ * Returns the link capability, the key with which a client proves that it knows the topic. A
+ * bundled program may lack the native code to derive it. That is tolerated for a local node, which
+ * may not need the proof.
  */
 async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined> {
   try {
@@ -93,7 +103,10 @@ async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined>
   }
 }
 
-/** Returns the topic as text for discovery. Returns undefined for a link capability, which cannot find nodes, and for malformed or ambiguous bytes. */
+/**
+ * Returns the topic as text for discovery. Returns undefined for a link capability, which cannot
+ * find nodes, and for malformed or ambiguous bytes.
+ */
 async function topicText(topic: ConnectOptions['topic']): Promise<string | undefined> {
   if (!(topic instanceof Uint8Array)) return topic
   if (topic.length === CAPABILITY_BYTES) return undefined
@@ -115,7 +128,9 @@ async function wantedWith(flags: Wanted['flags']): Promise<Wanted> {
   return withContext({ flags, io: { env }, ...config })
 }
 
-/** Rethrows an error with advice for programs, because the original advice names command-line flags. */
+/**
+ * Rethrows an error with advice for programs, because the original advice names command-line flags.
+ */
 function explain(cause: unknown): never {
   if (!(cause instanceof CommandError)) throw cause
   if (cause.code !== 'unreachable' && !cause.message.includes('--data DIR')) throw cause

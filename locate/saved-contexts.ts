@@ -1,6 +1,6 @@
 /**
- * A context is a name for the flags that lead to one cluster. All contexts lie in one file that only
- * the user can read, because it holds topics and tokens.
+ * A context is a name for the flags that lead to one cluster. All contexts lie in one file that
+ * only the user can read, because it holds topics and tokens.
  */
 import { dirname, join } from 'node:path'
 import { CommandError, UsageError } from '../base/command-error.ts'
@@ -40,7 +40,10 @@ function pathIn(env: Env): string {
   return join(dataRoot(env), APPLICATION_FOLDER, 'contexts.json')
 }
 
-/** Reads the saved contexts. It throws for a damaged file, because ignoring the file could send a command to the wrong cluster. */
+/**
+ * Reads the saved contexts. It throws for a damaged file, because ignoring the file could send a
+ * command to the wrong cluster.
+ */
 export function loadContexts(env: Env): SavedContexts {
   const path = pathIn(env)
   const bytes = nodeDisk.read(path)
@@ -50,7 +53,10 @@ export function loadContexts(env: Env): SavedContexts {
   throw new CommandError('io', `${path} is damaged`, 'Remove it, then: raft-p2p context add <name>')
 }
 
-/** Runs `change` on the saved contexts under a lock, so that commands that run at once do not undo each other's changes. */
+/**
+ * Runs `change` on the saved contexts under a lock, so that commands that run at once do not undo
+ * each other's changes.
+ */
 export async function changeContexts<T>(
   env: Env,
   change: (saved: SavedContexts) => T | Promise<T>,
@@ -85,8 +91,8 @@ export function contextCalled(name: string, { contexts }: SavedContexts): Contex
 }
 
 /**
- * Adds the flags of the applicable context, and its name as `context`. A context is never combined with another source of addresses, so that its
- * token cannot be sent to another cluster.
+ * Adds the flags of the applicable context, and its name as `context`. A context is never combined
+ * with another source of addresses, so that its token cannot be sent to another cluster.
  */
 export function withContext<Given extends Wanted>(given: Given): Given {
   const name = nameFor(given)
@@ -96,7 +102,10 @@ export function withContext<Given extends Wanted>(given: Given): Given {
   return { ...given, flags: { ...saved, ...Object.fromEntries(own), context: name } }
 }
 
-/** Returns the applicable context's name, or null. Flags take precedence, then the environment and the config file, then the current context. */
+/**
+ * Returns the applicable context's name, or null. Flags take precedence, then the environment and
+ * the config file, then the current context.
+ */
 function nameFor(given: Wanted): string | null {
   const { env } = given.io
   const named = textFlag(given, 'context')

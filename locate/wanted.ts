@@ -9,7 +9,10 @@ const TIMEOUT_MS_DEFAULT = 10_000
 
 export type Env = Readonly<Record<string, string | undefined>>
 
-/** The part of a command line that the search for a cluster reads. The client library makes one from its options. */
+/**
+ * The part of a command line that the search for a cluster reads. The client library makes one from
+ * its options.
+ */
 export interface Wanted {
   readonly flags: Readonly<Record<string, unknown>>
   readonly config?: ConfigFile

@@ -1,6 +1,7 @@
 /**
- * The frames that travel between nodes, above links and below consensus. Each entry of PEER_FRAMES lists the fields of a frame in wire order. The
- * types are derived from that table, so that the pure replica can use frames without depending on links.
+ * The frames that travel between nodes, above links and below consensus. Each entry of PEER_FRAMES
+ * lists the fields of a frame in wire order. The types are derived from that table, so that the
+ * pure replica can use frames without depending on links.
  */
 import { type Field, type FrameOf, flag, hex, oneOf, rest, u32, u64 } from './raft/fields.ts'
 import type { RaftMessage } from './raft/messages.ts'
@@ -23,11 +24,17 @@ export interface ForwardReply {
   readonly position: number
   readonly outcome: (typeof OUTCOMES)[number]
   readonly index: number
-  /** The encoded result of a `command`, the ChangeAnswer of a `change`, or empty for `readIndex`. `command` and `readIndex` also set `index`. */
+  /**
+   * The encoded result of a `command`, the ChangeAnswer of a `change`, or empty for `readIndex`.
+   * `command` and `readIndex` also set `index`.
+   */
   readonly body: Uint8Array
 }
 
-/** Replies fill the rest of the frame. Each is u64 request, u32 position, u8 outcome, u64 index, u32 body length, and the body. */
+/**
+ * Replies fill the rest of the frame. Each is u64 request, u32 position, u8 outcome, u64 index, u32
+ * body length, and the body.
+ */
 const REPLY_HEADER_BYTES = 8 + 4 + 1 + 8 + 4
 const replyOutcome = oneOf(OUTCOMES)
 const replies: Field<readonly ForwardReply[]> = {
@@ -61,31 +68,47 @@ const replies: Field<readonly ForwardReply[]> = {
 const checksum = hex(32)
 
 /**
- * Everything one node says to another, besides the messages of consensus. Frames about requests are only accepted between nodes of one
- * clusterId; `founding` frames travel between any two nodes of a topic.
+ * Everything one node says to another, besides the messages of consensus. Frames about requests are
+ * only accepted between nodes of one clusterId; `founding` frames travel between any two nodes of a
+ * topic.
  */
 export const PEER_FRAMES = {
-  /** JSON text of a founding message (founding/record.ts): the nodes' durable pledges, and the sender's options and links. */
+  /**
+   * JSON text of a founding message (founding/record.ts): the nodes' durable pledges, and the
+   * sender's options and links.
+   */
   founding: { code: 16, fields: { body: rest } },
   /**
-   * Requests forwarded to the leader; never forwarded again. `command`: a batch of client writes (command-batch.ts). `readIndex`: empty body.
-   * `change`: an encoded ChangeRequest.
+   * Requests forwarded to the leader; never forwarded again. `command`: a batch of client writes
+   * (command-batch.ts). `readIndex`: empty body. `change`: an encoded ChangeRequest.
    */
   forward: {
     code: 17,
     fields: { requestId: u64, request: oneOf(['command', 'readIndex', 'change']), body: rest },
   },
-  /** The answers that became ready in one event-loop turn. They may belong to different `forward` frames. */
+  /**
+   * The answers that became ready in one event-loop turn. They may belong to different `forward`
+   * frames.
+   */
   forwardReply: { code: 18, fields: { replies } },
-  /** The leader's view of the members, sent with heartbeats at a low rate; JSON, shown by `status`. */
+  /**
+   * The leader's view of the members, sent with heartbeats at a low rate; JSON, shown by `status`.
+   */
   leaderView: { code: 19, fields: { term: u64, body: rest } },
-  /** The receiver was removed from the cluster by a configuration that is committed. It stops when enough voters say so. */
+  /**
+   * The receiver was removed from the cluster by a configuration that is committed. It stops when
+   * enough voters say so.
+   */
   removed: { code: 20, fields: {} },
-  /** A follower's answer to a `leaderView` that names voters the leader has lost: which of them it has links to; JSON (autopilot-driver.ts). */
+  /**
+   * A follower's answer to a `leaderView` that names voters the leader has lost: which of them it
+   * has links to; JSON (autopilot-driver.ts).
+   */
   reach: { code: 21, fields: { term: u64, body: rest } },
   /**
-   * Shows that the sender holds the members' secret (member-proof.ts): 32 bytes for each epoch that it knows. An empty list means that the sender
-   * does not know the receiver, and asks for its proofs.
+   * Shows that the sender holds the members' secret (member-proof.ts): 32 bytes for each epoch that
+   * it knows. An empty list means that the sender does not know the receiver, and asks for its
+   * proofs.
    */
   memberProof: { code: 22, fields: { proofs: rest } },
   /** The invitation key that a newcomer got from `raft-p2p invite`. */
@@ -103,14 +126,22 @@ export const PEER_FRAMES = {
       isOpener: flag,
       /** `open` has the name of the protocol as its body, `reset` the reason. */
       event: oneOf(['open', 'accept', 'more', 'data', 'end', 'reset']),
-      /** A byte offset: how far the other side may send (`open`, `accept`, `more`), where the body begins (`data`), or the total length (`end`). */
+      /**
+       * A byte offset: how far the other side may send (`open`, `accept`, `more`), where the body
+       * begins (`data`), or the total length (`end`).
+       */
       at: u64,
       body: rest,
     },
   },
-  /** A follower sends the leader its state hash at `index`. The leader sends the quorum's hash at that index to a member whose hash differs. */
+  /**
+   * A follower sends the leader its state hash at `index`. The leader sends the quorum's hash at
+   * that index to a member whose hash differs.
+   */
   stateHash: { code: 26, fields: { index: u64, hashVersion: u32, hash: hex(8) } },
-  /** The sender's health and load, which the receiver shows in its status; JSON (member-reports.ts). */
+  /**
+   * The sender's health and load, which the receiver shows in its status; JSON (member-reports.ts).
+   */
   report: { code: 28, fields: { body: rest } },
 }
 

@@ -1,6 +1,7 @@
 /**
- * The composition root: builds the parts of one node, starts and stops them in order. `join` and programs that embed a node (node.ts) start
- * it here. It must never hold logic of its own beyond the order of things.
+ * The composition root: builds the parts of one node, starts and stops them in order. `join` and
+ * programs that embed a node (node.ts) start it here. It must never hold logic of its own beyond
+ * the order of things.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -70,11 +71,17 @@ import { createTransport } from './transport/web-socket-transport.ts'
 
 /** The events that a node emits to the program that embeds it. */
 export interface NodeEvents {
-  /** The node knows its leader and has caught up, so it can serve requests. It is emitted again each time the node becomes ready again. */
+  /**
+   * The node knows its leader and has caught up, so it can serve requests. It is emitted again each
+   * time the node becomes ready again.
+   */
   ready: []
   /** The leader has changed, or there is none. */
   leader: [LeaderInfo]
-  /** The committed configuration has changed: a member has joined, left or changed its role, or a setting has changed. */
+  /**
+   * The committed configuration has changed: a member has joined, left or changed its role, or a
+   * setting has changed.
+   */
   members: [readonly MemberStatus[]]
 }
 
@@ -154,12 +161,20 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #port = 0
   #stopping: Promise<void> | null = null
   #failure: { code: number; reason: string } | null = null
-  /** A hook that is awaited when the node begins to stop, while the cluster can still be reached through it. */
+  /**
+   * A hook that is awaited when the node begins to stop, while the cluster can still be reached
+   * through it.
+   */
   beforeStop = async (): Promise<void> => {}
-  /** The readiness and the configuration at the last tick, kept to emit `ready` and `members` only on a change. */
+  /**
+   * The readiness and the configuration at the last tick, kept to emit `ready` and `members` only
+   * on a change.
+   */
   #wasReady = false
   #committed: ConfigurationRecord | null = null
-  /** Resolves when the node has stopped, by itself after a failure (code 1) or by `stop` (code 0). */
+  /**
+   * Resolves when the node has stopped, by itself after a failure (code 1) or by `stop` (code 0).
+   */
   readonly stopped: Promise<{ readonly code: number; readonly reason?: string }>
   #resolveStopped: (end: { code: number; reason?: string }) => void = () => {}
 
@@ -267,7 +282,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.#runtime.metrics()
   }
 
-  /** Resolves when this node knows its leader and has caught up, at once if that is so. Rejects if it stops before. */
+  /**
+   * Resolves when this node knows its leader and has caught up, at once if that is so. Rejects if
+   * it stops before.
+   */
   async ready(): Promise<void> {
     if (this.#runtime.readiness().ready) return
     const ready = new Promise<null>((resolve) => this.once('ready', () => resolve(null)))
@@ -275,7 +293,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     if (end !== null) throw new Error(end.reason ?? 'the node was stopped before it was ready')
   }
 
-  /** Returns an in-process client with full rights, which needs no socket and no token. It is closed when the node stops. */
+  /**
+   * Returns an in-process client with full rights, which needs no socket and no token. It is closed
+   * when the node stops.
+   */
   async client(options: CallOptions = {}): Promise<Client> {
     return await this.#clientOf(undefined, options)
   }
@@ -289,8 +310,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   /**
-   * Opens a byte stream to the program that embeds another member, which must have a handler for this protocol. Use it for data that is too large
-   * for the log. The stream fails when the link is lost; then connect again.
+   * Opens a byte stream to the program that embeds another member, which must have a handler for
+   * this protocol. Use it for data that is too large for the log. The stream fails when the link is
+   * lost; then connect again.
    */
   async connect(to: MemberStatus | number, protocol: string): Promise<Duplex> {
     const memberId = typeof to === 'object' ? to.memberId : to
@@ -300,7 +322,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.#streams.connect(member, protocol)
   }
 
-  /** Calls `handler` for each stream that a member opens with this protocol. A null handler refuses further streams. */
+  /**
+   * Calls `handler` for each stream that a member opens with this protocol. A null handler refuses
+   * further streams.
+   */
   handle(protocol: string, handler: StreamHandler | null): void {
     this.#streams.handle(protocol, handler)
   }
@@ -310,7 +335,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.stop()
   }
 
-  /** @internal Listens on the port, and starts the clock, the links and discovery. `startNode` calls it. */
+  /**
+   * @internal Listens on the port, and starts the clock, the links and discovery. `startNode` calls
+   * it.
+   */
   async start(): Promise<void> {
     this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
     await this.#objects?.listen(this.#certificate?.pair ?? null).catch(async (error) => {
@@ -333,7 +361,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  /** Hands leadership over, flushes and closes links. Idempotent. `stopped` resolves within 5 s, even if a step hangs. */
+  /**
+   * Hands leadership over, flushes and closes links. Idempotent. `stopped` resolves within 5 s,
+   * even if a step hangs.
+   */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop()
     return this.#stopping
@@ -356,8 +387,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
     this.#clock?.stop()
     for (const timer of this.#timers) clearInterval(timer)
-    // The endpoint file gives local commands this node's address and tokens. Remove it before the port is freed, or they could send a token to
-    // another program that takes the port.
+    // The endpoint file gives local commands this node's address and tokens. Remove it before the
+    // port is freed, or they could send a token to another program that takes the port.
     removeEndpoint(nodeDisk, this.#directory.path)
     await Promise.all([
       this.#gateway.close(),
@@ -398,14 +429,17 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     void this.stop()
   }
 
-  /** Stops the node once the removal that it asked for is committed. The next start may archive its data and begin as a blank node. */
+  /**
+   * Stops the node once the removal that it asked for is committed. The next start may archive its
+   * data and begin as a blank node.
+   */
   #leave(): void {
     this.#runtime.sideFiles.write('the mark of leaving', () => markLeft(nodeDisk, this.directory))
     this.#log('info', 'node.left', {})
     void this.stop()
   }
 
-  // --- building -----------------------------------------------------------------------------------------------------
+  // --- building ----------------------------------------------------------------------------------
 
   get #configured(): readonly Member[] {
     return this.#runtime.replica?.committed?.configuration.members ?? []
@@ -517,11 +551,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   #renewTokens(): void {
     this.#gateway.renewTokens(this.#tokens())
-    // The endpoint file holds the tokens for local commands. Before the node listens, there is no address to write into it.
+    // The endpoint file holds the tokens for local commands. Before the node listens, there is no
+    // address to write into it.
     if (this.#port !== 0) this.#writeEndpoint()
   }
 
-  // --- starting -----------------------------------------------------------------------------------------------------
+  // --- starting ----------------------------------------------------------------------------------
 
   #urls(working = this.#transport.workingAddresses): string[] {
     const { listen, advertise, tlsCert } = this.#options
@@ -543,7 +578,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   /**
-   * Warns of flags that the cluster's settings override. Returns false while those are unknown, which is until the first configuration is applied.
+   * Warns of flags that the cluster's settings override. Returns false while those are unknown,
+   * which is until the first configuration is applied.
    */
   #warnOfOverruled(): boolean {
     const settings = this.#runtime.settings
@@ -611,7 +647,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#timers.push(certificate.watch(this.#log, renewed))
   }
 
-  // --- events for the embedding program ---------------------------------------------------------------------------
+  // --- events for the embedding program ----------------------------------------------------------
 
   #tellNews(): void {
     const { ready } = this.#runtime.readiness()
@@ -623,7 +659,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#tell('members', this.members)
   }
 
-  /** Emits in a separate event-loop turn, so that a listener's exception cannot interrupt the node's own work or count as its bug. */
+  /**
+   * Emits in a separate event-loop turn, so that a listener's exception cannot interrupt the node's
+   * own work or count as its bug.
+   */
   #tell<Name extends keyof NodeEvents>(name: Name, ...news: NodeEvents[Name]): void {
     setImmediate(() => this.emit(name as string, ...(news as never)))
   }

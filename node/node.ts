@@ -1,6 +1,6 @@
 /**
- * The package `raft-p2p`: a node inside a program, with the key-value store or a state machine of the program's own. The options are checked
- * here; local-node.ts builds the node.
+ * The package `raft-p2p`: a node inside a program, with the key-value store or a state machine of
+ * the program's own. The options are checked here; local-node.ts builds the node.
  */
 
 import { UsageError } from '../base/command-error.ts'
@@ -33,23 +33,29 @@ export type { Restorer, StateMachine } from './state/machine.ts'
 export { UsageError }
 
 export interface NodeHooks {
-  /** Receives each event at `logLevel` or above. `false` turns logging off. By default, lines are written to stderr. */
+  /**
+   * Receives each event at `logLevel` or above. `false` turns logging off. By default, lines are
+   * written to stderr.
+   */
   readonly log?: LogFunction | false | undefined
   /**
-   * The state machine, by default the key-value store. Every member must run the same one. Clients reach a custom machine through `command` and
-   * `query` of the client library; there are no endpoints for keys then. `defineMachine` makes one from plain functions.
+   * The state machine, by default the key-value store. Every member must run the same one. Clients
+   * reach a custom machine through `command` and `query` of the client library; there are no
+   * endpoints for keys then. `defineMachine` makes one from plain functions.
    */
   readonly machine?: StateMachine | (() => StateMachine) | undefined
   /**
-   * Folders in `node.directory` for files of the program that belong to the node's cluster. The node creates them, `rejoin` and `leave`
-   * archive them with its data, and a blank node starts with empty ones. A name has lower-case letters, digits and hyphens.
+   * Folders in `node.directory` for files of the program that belong to the node's cluster. The
+   * node creates them, `rejoin` and `leave` archive them with its data, and a blank node starts
+   * with empty ones. A name has lower-case letters, digits and hyphens.
    */
   readonly folders?: readonly string[] | undefined
 }
 
 /**
- * Starts a node. Resolves when it listens; `node.ready()` waits for the cluster. An option that is not given has the value of the environment
- * (RAFT_P2P_...), or the default of `raft-p2p join`. Errors have a `code`: `usage` for a wrong option or topic, else one such as those of StartError.
+ * Starts a node. Resolves when it listens; `node.ready()` waits for the cluster. An option that is
+ * not given has the value of the environment (RAFT_P2P_...), or the default of `raft-p2p join`.
+ * Errors have a `code`: `usage` for a wrong option or topic, else one such as those of StartError.
  */
 export async function createNode(
   { topic, ...options }: ProgramOptions & { readonly topic: string },
@@ -86,7 +92,8 @@ export async function createNode(
   }
   const nodeLog = logOf(log, resolved)
   logReading(nodeLog, settled)
-  // local-node.ts needs native addons. Load them before importing it, because a static import would fail without saying why if one cannot load.
+  // local-node.ts needs native addons. Load them before importing it, because a static import would
+  // fail without saying why if one cannot load.
   await loadNativeCode()
   const { startNode } = await import('./local-node.ts')
   return startNode(resolved, { log: nodeLog, machine: own, folders })

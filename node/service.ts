@@ -1,4 +1,7 @@
-/** What the gateway (and an embedding program) asks of a running node. Types only: the runtime implements it, and the gateway's tests fake it. */
+/**
+ * What the gateway (and an embedding program) asks of a running node. Types only: the runtime
+ * implements it, and the gateway's tests fake it.
+ */
 import type {
   ClaimRequest,
   ClaimStatus,
@@ -31,7 +34,10 @@ export type { LongAnswer, LongRead } from './state/machine.ts'
 
 /** Encoded Commands (protocol/protocol.ts) that came from one client in one turn. */
 export interface CommandBatch {
-  /** The bytes never change, so the service may keep them. That wastes little memory: they fill at least half of their underlying buffer. */
+  /**
+   * The bytes never change, so the service may keep them. That wastes little memory: they fill at
+   * least half of their underlying buffer.
+   */
   readonly commands: readonly Uint8Array[]
   /** The same commands, if the caller has decoded them. */
   readonly decoded?: readonly Command[] | undefined
@@ -40,43 +46,57 @@ export interface CommandBatch {
 
 export interface Service {
   /**
-   * Answers exactly once, later in another turn, unless cancelled. Follows the leader and survives its change; after `timeoutMs` the answer is
-   * `timeout` (maybeApplied) or `no-leader`. Returns a function that cancels the request, after which no answer comes.
+   * Answers exactly once, later in another turn, unless cancelled. Follows the leader and survives
+   * its change; after `timeoutMs` the answer is `timeout` (maybeApplied) or `no-leader`. Returns a
+   * function that cancels the request, after which no answer comes.
    */
   request(request: ServiceRequest, answer: (answer: ServiceAnswer) => void): () => void
   /**
-   * Works like `request` for many commands, which are written in their order. Answers exactly once for each position, in any order. The returned
-   * function cancels those that have no answer.
+   * Works like `request` for many commands, which are written in their order. Answers exactly once
+   * for each position, in any order. The returned function cancels those that have no answer.
    */
   requestAll(
     batch: CommandBatch,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void
   /**
-   * Returns false while a large write is partly applied: neither a deferred query (`isDeferred`) nor `readChanges` may run then. After a false
-   * result, `resume` is called once, as soon as they may.
+   * Returns false while a large write is partly applied: neither a deferred query (`isDeferred`)
+   * nor `readChanges` may run then. After a false result, `resume` is called once, as soon as they
+   * may.
    */
   isReadable?(resume: () => void): boolean
-  /** Begins a long read on the current state, for a query that answered `long` (too large for one turn). Returns null if the state cannot be read. */
+  /**
+   * Begins a long read on the current state, for a query that answered `long` (too large for one
+   * turn). Returns null if the state cannot be read.
+   */
   beginLongRead?(query: Uint8Array): LongRead | null
-  /** Returns the changes of the cursor's keys from its revision on, as many as fit into one answer. */
+  /**
+   * Returns the changes of the cursor's keys from its revision on, as many as fit into one answer.
+   */
   readChanges(cursor: WatchCursor, scope?: WatchScope): WatchRead | ErrorBody
   /**
-   * Call it after `readChanges` found nothing. It calls `wake` once, when it is time to read again, with the revision at which that read may start.
-   * Returns a function that cancels, or null when there are too many watches.
+   * Call it after `readChanges` found nothing. It calls `wake` once, when it is time to read again,
+   * with the revision at which that read may start. Returns a function that cancels, or null when
+   * there are too many watches.
    */
   awaitChange(
     cursor: WatchCursor,
     wake: (from: number) => void,
     isPatient?: boolean,
   ): (() => void) | null
-  /** Returns the change history for etcd's watches, or null while this node has none, is stopping or is in quarantine. */
+  /**
+   * Returns the change history for etcd's watches, or null while this node has none, is stopping or
+   * is in quarantine.
+   */
   watched?(): Watched | null
   /** Whether a claim is held, gone or still waiting, as far as this node has applied. */
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody
   /** Works like `awaitChange`, after `readClaim` has returned `waiting`. */
   awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null
-  /** Returns the named users as far as this node has applied them, or null if its state machine or feature level has none. */
+  /**
+   * Returns the named users as far as this node has applied them, or null if its state machine or
+   * feature level has none.
+   */
   users?(): UserDirectory | null
   /** Sets the one listener for changes of users and roles. */
   onUsersChange?(changed: () => void): void
@@ -87,15 +107,21 @@ export interface Service {
   leader(): LeaderInfo
   /** Calls `changed` at every change of leader or term; returns the unsubscribe function. */
   onLeaderChange(changed: (leader: LeaderInfo) => void): () => void
-  /** Returns how stale a local read may be, in ms: this node has applied all that the leader had committed that long ago. Null means unknown. */
+  /**
+   * Returns how stale a local read may be, in ms: this node has applied all that the leader had
+   * committed that long ago. Null means unknown.
+   */
   lagMs(): number | null
   /** Returns the revision of the last change of keys that this node has applied. */
   revision(): number
-  /** Returns the number of moves of log time (AppliedState.moves). A command with an idempotency key carries it, so that a late one is refused. */
+  /**
+   * Returns the number of moves of log time (AppliedState.moves). A command with an idempotency key
+   * carries it, so that a late one is refused.
+   */
   timeMoves(): number
   /**
-   * Makes a backup of the whole state at one index, no older than the call. Answers once, usually within seconds; returns a function that cancels.
-   * The caller closes the backup.
+   * Makes a backup of the whole state at one index, no older than the call. Answers once, usually
+   * within seconds; returns a function that cancels. The caller closes the backup.
    */
   backup(answer: (backup: Backup | ErrorBody) => void): () => void
   /** Runs an admin operation by name, such as `stop`. Rejects with ErrorBody-shaped errors. */
@@ -104,7 +130,10 @@ export interface Service {
 
 export interface Watched {
   readonly history: Pick<ChangeHistory, 'firstRevision' | 'oldestRevision' | 'etcdLeaseId'>
-  /** Watches have been woken for all changes up to this revision. So a watch that still waits has no events up to it. */
+  /**
+   * Watches have been woken for all changes up to this revision. So a watch that still waits has no
+   * events up to it.
+   */
   readonly revision: number
 }
 
@@ -130,7 +159,10 @@ export interface Backup {
     /** SHA-256 of the file, 64 lower-case hex digits. */
     readonly checksum: string
   }
-  /** Reads at most 1 MiB, and nothing beyond the end of the file. `done` gets null when the file cannot be read. */
+  /**
+   * Reads at most 1 MiB, and nothing beyond the end of the file. `done` gets null when the file
+   * cannot be read.
+   */
   read(offset: number, length: number, done: (bytes: Uint8Array | null) => void): void
   /** Idempotent. */
   close(): void

@@ -1,4 +1,7 @@
-/** Sums up the objects and their copies for `status`. It reads counters only, so its cost does not grow with the data. */
+/**
+ * Sums up the objects and their copies for `status`. It reads counters only, so its cost does not
+ * grow with the data.
+ */
 import type { ObjectsStatus } from '../protocol/status.ts'
 import type { Catalog, HolderSet } from './catalog/catalog.ts'
 import { KEYS } from './catalog/records.ts'

@@ -1,4 +1,7 @@
-/** All that the object store needs of its surroundings. A node supplies them (node/objects/node-host.ts), and so does the simulator. */
+/**
+ * All that the object store needs of its surroundings. A node supplies them
+ * (node/objects/node-host.ts), and so does the simulator.
+ */
 import type { ObjectRights } from '../protocol/objects.ts'
 import type { Catalog } from './catalog/catalog.ts'
 import { type Change, decodeOutcomes, encodeChange, type Outcome } from './catalog/changes.ts'
@@ -42,11 +45,16 @@ export interface Host {
   readonly disk: ChunkDisk
   view(): ClusterView
   settings(): HostSettings
-  /** Resolves when this node has applied every change that was acknowledged before the call. Rejects with ObjectError. */
+  /**
+   * Resolves when this node has applied every change that was acknowledged before the call. Rejects
+   * with ObjectError.
+   */
   catchUp(): Promise<void>
   /** Runs `look` on this node's catalog, between two changes. */
   read<T>(look: (catalog: Catalog) => T): Promise<T>
-  /** Runs an operation at most once. After a rejection it may still be applied, at any later time. */
+  /**
+   * Runs an operation at most once. After a rejection it may still be applied, at any later time.
+   */
   write(operation: Uint8Array): Promise<Uint8Array>
   /** Sends the concatenated pieces to `Copies.answer` of another member. */
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array>
@@ -64,7 +72,10 @@ export interface Host {
 export interface Caller {
   /** Returns the caller's rights in this node's applied state. */
   rights(): ObjectRights
-  /** Puts an operation into a named user's envelope. Any other caller's rights are checked before the write. */
+  /**
+   * Puts an operation into a named user's envelope. Any other caller's rights are checked before
+   * the write.
+   */
   readonly enclose?: (operation: Uint8Array) => Uint8Array
 }
 

@@ -1,4 +1,7 @@
-/** The object store as its front ends see it. Every read and write is linearizable and checked against the caller's grants. It knows no HTTP. */
+/**
+ * The object store as its front ends see it. Every read and write is linearizable and checked
+ * against the caller's grants. It knows no HTTP.
+ */
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
@@ -72,7 +75,10 @@ export class ObjectStore {
     return Math.floor(this.host.wallClockMs() / 1000) * 1000
   }
 
-  /** Runs `look` on the current catalog, if the bucket exists and the caller has this access to all keys that begin with `key`. */
+  /**
+   * Runs `look` on the current catalog, if the bucket exists and the caller has this access to all
+   * keys that begin with `key`.
+   */
   async read<T>(
     caller: Caller,
     access: 'read' | 'write',
@@ -111,7 +117,8 @@ export class ObjectStore {
   async createBucket(caller: Caller, bucket: string, settings: BucketSettings): Promise<void> {
     if (!isBucketName(bucket))
       throw invalid('the name of a bucket', BUCKET_NAME_RULE, bucket, 'InvalidBucketName')
-    // Tools such as rclone create the bucket before they upload, and go on only if it exists. So a user with a grant on a prefix is told that.
+    // Tools such as rclone create the bucket before they upload, and go on only if it exists. So a
+    // user with a grant on a prefix is told that.
     if ((await this.buckets(caller)).some(({ name }) => name === bucket))
       throw errorOfOutcome('BucketAlreadyOwnedByYou')
     await this.change(caller, {
@@ -128,7 +135,8 @@ export class ObjectStore {
     const isAllowed = (catalog: Catalog): boolean =>
       covers(caller.rights().read, bucket, prefix) || catalog.bucket(bucket)?.isListable === true
     await this.host.catchUp()
-    // A long page takes milliseconds to read, and as many to print. Each step gets its own event-loop turn, so that heartbeats are not delayed.
+    // A long page takes milliseconds to read, and as many to print. Each step gets its own
+    // event-loop turn, so that heartbeats are not delayed.
     return this.#listings.run(async () => {
       await this.host.sleep(0)
       const page = await this.#readApplied(bucket, isAllowed, (catalog) =>
@@ -158,7 +166,10 @@ export class ObjectStore {
     })
   }
 
-  /** Stores an object. A small one goes into the log, unless such objects have filled their share of the state. */
+  /**
+   * Stores an object. A small one goes into the log, unless such objects have filled their share of
+   * the state.
+   */
   async put(caller: Caller, request: PutRequest, payload: Payload): Promise<Content> {
     const contentOf = (): Content => ({ ...payload.digest(), modifiedMs: this.timestamp() })
     let { bytes } = payload
@@ -180,7 +191,9 @@ export class ObjectStore {
     })
   }
 
-  /** Copies an object without moving its chunks. `request.source` must name the version of `object`. */
+  /**
+   * Copies an object without moving its chunks. `request.source` must name the version of `object`.
+   */
   async copy(
     caller: Caller,
     request: Required<PutRequest>,

@@ -1,11 +1,13 @@
-/** Parses the addresses of listeners and nodes, as operators write them and as peers announce them. */
+/**
+ * Parses the addresses of listeners and nodes, as operators write them and as peers announce them.
+ */
 
 import { URL_CHARS_MAX } from '../base/pure/shapes.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
 
 /**
- * Parses `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`, or returns null if malformed. `anyHost` is the default host; if it is null, a host is
- * required.
+ * Parses `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`, or returns null if malformed. `anyHost` is
+ * the default host; if it is null, a host is required.
  */
 export function parseHostPort(text: string, anyHost: string | null): Endpoint | null {
   const match = /^(?:(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s/]*)):)?(\d{1,5})$/.exec(text.trim())
@@ -16,8 +18,9 @@ export function parseHostPort(text: string, anyHost: string | null): Endpoint | 
 }
 
 /**
- * Returns the normalised ws:// or wss:// URL, without a trailing slash. It also accepts http(s) and a missing scheme. Returns null if the URL is
- * malformed, has credentials, a query, a fragment or port 0, or is longer than peers accept.
+ * Returns the normalised ws:// or wss:// URL, without a trailing slash. It also accepts http(s) and
+ * a missing scheme. Returns null if the URL is malformed, has credentials, a query, a fragment or
+ * port 0, or is longer than peers accept.
  */
 export function parseNodeUrl(text: string): string | null {
   const trimmed = text.trim()
@@ -32,7 +35,10 @@ export function parseNodeUrl(text: string): string | null {
   return normal.length > URL_CHARS_MAX ? null : normal
 }
 
-/** Like `parseNodeUrl`, for untrusted addresses from peers and discovery. The scheme must be an explicit ws:// or wss://. */
+/**
+ * Like `parseNodeUrl`, for untrusted addresses from peers and discovery. The scheme must be an
+ * explicit ws:// or wss://.
+ */
 export function parsePeerUrl(text: string): string | null {
   return /^wss?:\/\//i.test(text) ? parseNodeUrl(text) : null
 }

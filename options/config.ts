@@ -1,7 +1,8 @@
 /**
- * The options of `join` and their defaults; limits.ts has the values that no flag sets. Flags override the environment, which overrides `--config
- * FILE`. Options come out complete and in range, in milliseconds and bytes. This file reads no file, clock or environment itself, and must never
- * print an unmasked topic.
+ * The options of `join` and their defaults; limits.ts has the values that no flag sets. Flags
+ * override the environment, which overrides `--config FILE`. Options come out complete and in
+ * range, in milliseconds and bytes. This file reads no file, clock or environment itself, and must
+ * never print an unmasked topic.
  */
 
 import { UsageError } from '../base/command-error.ts'
@@ -32,7 +33,10 @@ export type LogFormat = 'pretty' | 'json'
 export interface FlagSpec {
   /** The flag's name, without the leading dashes. */
   readonly flag: string
-  /** The placeholder for the value, or null for a switch. D is a duration, BYTES a size, N a whole number. */
+  /**
+   * The placeholder for the value, or null for a switch. D is a duration, BYTES a size, N a whole
+   * number.
+   */
   readonly takes: string | null
   readonly help: string
   /** The default as it would be typed, or a description if it depends on other options. */
@@ -51,7 +55,7 @@ export const S3_PORT = 7780
 const GIB = 1024 ** 3
 const HOUR_MS = 3_600_000
 
-// --- the options ----------------------------------------------------------------------------------------------
+// --- the options ---------------------------------------------------------------------------------
 
 /** The kind of a flag that turns a service on, and may give its address. */
 const SERVICE_ADDRESS = {
@@ -61,16 +65,25 @@ const SERVICE_ADDRESS = {
   absent: null,
 } as const
 
-/** All options of a node but its topic, in the order of `--help`. Each is a flag, an environment variable and a key of the `--config` file. */
+/**
+ * All options of a node but its topic, in the order of `--help`. Each is a flag, an environment
+ * variable and a key of the `--config` file.
+ */
 const OPTIONS = {
-  /** The number of nodes needed to found the cluster. 3 is the smallest number that survives the loss of one. */
+  /**
+   * The number of nodes needed to found the cluster. 3 is the smallest number that survives the
+   * loss of one.
+   */
   expect: {
     flag: 'expect',
     ...wholeNumber(1, 31),
     help: 'nodes that found the cluster together',
     default: '3',
   },
-  /** The keys (64 hex digits, sorted) of the only nodes that may found the cluster. If empty, any nodes may. */
+  /**
+   * The keys (64 hex digits, sorted) of the only nodes that may found the cluster. If empty, any
+   * nodes may.
+   */
   founders: {
     flag: 'founders',
     ...list('KEY', 'node keys of 64 hex digits', (key) =>
@@ -85,14 +98,20 @@ const OPTIONS = {
     help: 'most voters; further nodes become stand-bys',
     default: '5',
   },
-  /** 10 minutes outlast a reboot or an upgrade, but do not leave the cluster a voter short overnight. */
+  /**
+   * 10 minutes outlast a reboot or an upgrade, but do not leave the cluster a voter short
+   * overnight.
+   */
   replaceAfterMs: {
     flag: 'replace-after',
     ...duration(1000, 30 * 24 * HOUR_MS),
     help: 'a stand-by replaces a voter that is out of reach for this long',
     default: '10m',
   },
-  /** `auto`: any node that proves it knows the topic is added as a learner. `approve`: an operator adds each member. */
+  /**
+   * `auto`: any node that proves it knows the topic is added as a learner. `approve`: an operator
+   * adds each member.
+   */
   admit: {
     flag: 'admit',
     ...choice('auto', 'approve'),
@@ -107,13 +126,18 @@ const OPTIONS = {
     read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
     help: 'name of this node; by default derived from the host name',
   },
-  /** If null, the node takes the first of the topic's default directories that no other node uses. */
+  /**
+   * If null, the node takes the first of the topic's default directories that no other node uses.
+   */
   data: {
     flag: 'data',
     ...text('DIR'),
     help: "data directory; without it the topic's first free one on this machine",
   },
-  /** If the default port is in use, the node falls back to a free one. There is no fallback if the option was given (`explicit.has('listen')`). */
+  /**
+   * If the default port is in use, the node falls back to a free one. There is no fallback if the
+   * option was given (`explicit.has('listen')`).
+   */
   listen: {
     flag: 'listen',
     takes: 'HOST:PORT',
@@ -142,7 +166,10 @@ const OPTIONS = {
     ...SWITCH,
     help: "programs of the node's own user need a token too",
   },
-  /** It is for clients that cannot send a password without TLS. The first network that has the caller's address counts. */
+  /**
+   * It is for clients that cannot send a password without TLS. The first network that has the
+   * caller's address counts.
+   */
   networkUsers: {
     flag: 'network-user',
     ...list(
@@ -157,7 +184,10 @@ const OPTIONS = {
     ...SWITCH,
     help: 'after leave, idle and do not exit; later starts under this host name idle too',
   },
-  /** A phrase (a topic that a person made up) defaults to a private DHT, because anyone who reads the public DHT could test guesses of it. */
+  /**
+   * A phrase (a topic that a person made up) defaults to a private DHT, because anyone who reads
+   * the public DHT could test guesses of it.
+   */
   dht: {
     flag: 'dht',
     ...choice('private', 'public', 'off'),
@@ -204,14 +234,20 @@ const OPTIONS = {
     help: 'bytes a second that this node relays at most',
     default: '64MiB',
   },
-  /** 100 ms: a tenth of the election timeout, so that nine lost heartbeats in a row are needed for a spurious election. */
+  /**
+   * 100 ms: a tenth of the election timeout, so that nine lost heartbeats in a row are needed for a
+   * spurious election.
+   */
   heartbeatMs: {
     flag: 'heartbeat',
     ...duration(LIMITS.tickMsMin, 60_000),
     help: 'time between two heartbeats of the leader',
     default: '100ms',
   },
-  /** 1 s is longer than the pauses of a busy laptop. Followers detect a crashed leader process sooner anyway, because their links to it close. */
+  /**
+   * 1 s is longer than the pauses of a busy laptop. Followers detect a crashed leader process
+   * sooner anyway, because their links to it close.
+   */
   electionMs: {
     flag: 'election',
     ...duration(5 * LIMITS.tickMsMin, 600_000),
@@ -224,7 +260,10 @@ const OPTIONS = {
     help: 'log entries between two snapshots',
     default: `${LIMITS.snapshotEntries}`,
   },
-  /** The default is only 1 GiB because a node may hold several copies of the state in memory while it takes a snapshot. */
+  /**
+   * The default is only 1 GiB because a node may hold several copies of the state in memory while
+   * it takes a snapshot.
+   */
   maxStateBytes: {
     flag: 'max-state',
     ...size(64 * KIB, 1024 * GIB),
@@ -333,13 +372,19 @@ const OPTIONS = {
     help: 'run functions on Bun, where they can read and write files and start processes',
   },
   topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },
-  /** Lets nodes that share a disk agree on a topic: the first one writes a random topic to the file, and the others read it. */
+  /**
+   * Lets nodes that share a disk agree on a topic: the first one writes a random topic to the file,
+   * and the others read it.
+   */
   defaultTopicFile: {
     flag: 'default-topic-file',
     ...text('FILE'),
     help: 'used when no topic is given; if FILE is missing, it is made with a random topic',
   },
-  /** Off by default: a phrase can be guessed, so a node whose topic is a phrase refuses to start at an address that the internet may reach. */
+  /**
+   * Off by default: a phrase can be guessed, so a node whose topic is a phrase refuses to start at
+   * an address that the internet may reach.
+   */
   allowPhrase: {
     flag: 'allow-phrase',
     ...SWITCH,
@@ -371,9 +416,14 @@ type OptionValues = {
 
 /** All options of a node. Durations are in milliseconds, sizes in bytes. */
 export interface NodeOptions extends OptionValues {
-  /** The topic or invite (a topic plus a cluster id) as given; parseTopic and deriveTopic take it apart. A secret: never logged. */
+  /**
+   * The topic or invite (a topic plus a cluster id) as given; parseTopic and deriveTopic take it
+   * apart. A secret: never logged.
+   */
   readonly topic: string
-  /** Flag names without dashes (`listen`, `no-lan`) that were given by flag, environment or file. */
+  /**
+   * Flag names without dashes (`listen`, `no-lan`) that were given by flag, environment or file.
+   */
   readonly explicit: ReadonlySet<string>
 }
 
@@ -384,8 +434,8 @@ export const JOIN_FLAGS: readonly FlagSpec[] = Object.values(OPTIONS)
 const FLAG_NAMES = JOIN_FLAGS.map(({ flag }) => [flag])
 
 /**
- * The length is checked twice, because the pattern counts code points and other files count UTF-16 units. Combining marks and joiners are
- * allowed, since many scripts need them within a word.
+ * The length is checked twice, because the pattern counts code points and other files count UTF-16
+ * units. Combining marks and joiners are allowed, since many scripts need them within a word.
  */
 function isNodeName(name: string): boolean {
   const isPrintable =
@@ -393,9 +443,12 @@ function isNodeName(name: string): boolean {
   return name.length <= 64 && isPrintable.test(name)
 }
 
-// --- gathering: flag over environment over file ---------------------------------------------------------------
+// --- gathering: flag over environment over file --------------------------------------------------
 
-/** One option as it was written. `origin` names it in errors: `--expect`, `RAFT_P2P_EXPECT`, `"expect" in FILE`. */
+/**
+ * One option as it was written. `origin` names it in errors: `--expect`, `RAFT_P2P_EXPECT`,
+ * `"expect" in FILE`.
+ */
 interface Given {
   readonly text: string
   readonly origin: string
@@ -411,7 +464,10 @@ export interface ConfigFile {
 }
 
 interface OptionSources {
-  /** Values by flag name, without dashes. A switch is `true`, and a list may be an array. Undefined and null mean "not given". */
+  /**
+   * Values by flag name, without dashes. A switch is `true`, and a list may be an array. Undefined
+   * and null mean "not given".
+   */
   readonly flags: Readonly<Record<string, unknown>>
   readonly env: Readonly<Record<string, string | undefined>>
   readonly file?: ConfigFile | null
@@ -421,7 +477,10 @@ export function envNameOf(flag: string): string {
   return `RAFT_P2P_${flag.toUpperCase().replaceAll('-', '_')}`
 }
 
-/** Merges flags, environment and config file. An empty variable counts as not set: that is how Compose files leave one out. Throws UsageError. */
+/**
+ * Merges flags, environment and config file. An empty variable counts as not set: that is how
+ * Compose files leave one out. Throws UsageError.
+ */
 export function gatherOptions(sources: OptionSources): GivenOptions {
   const given = new Map<string, Given>()
   for (const [flag, value] of Object.entries(fileEntries(sources.file ?? null))) {
@@ -458,7 +517,10 @@ export const PROGRAM_SPECS: ReadonlyMap<string, FlagSpec & Kind<unknown>> = new 
   SPECS.filter(([name]) => !COMMAND_LINE_ONLY.some((one) => one === name)),
 )
 
-/** The options of a program that embeds a node, keyed by option name (`maxVoters`). Each is a parsed value or the text that its flag takes. */
+/**
+ * The options of a program that embeds a node, keyed by option name (`maxVoters`). Each is a parsed
+ * value or the text that its flag takes.
+ */
 export type ProgramOptions = {
   readonly [Name in Exclude<keyof OptionValues, (typeof COMMAND_LINE_ONLY)[number]>]?:
     | OptionValues[Name]
@@ -466,7 +528,10 @@ export type ProgramOptions = {
     | undefined
 }
 
-/** Like `gatherOptions`, for a program that embeds a node. `options` overrides the environment. Throws UsageError. */
+/**
+ * Like `gatherOptions`, for a program that embeds a node. `options` overrides the environment.
+ * Throws UsageError.
+ */
 export function gatherProgramOptions(
   options: ProgramOptions,
   env: OptionSources['env'],
@@ -512,14 +577,17 @@ function fileEntries(file: ConfigFile | null): Record<string, unknown> {
   return parsed as Record<string, unknown>
 }
 
-/** Returns a "did you mean" suffix, or ''. Each item of `known` is the name to suggest, followed by its other spellings. */
+/**
+ * Returns a "did you mean" suffix, or ''. Each item of `known` is the name to suggest, followed by
+ * its other spellings.
+ */
 function suggestion(word: string, known: readonly (readonly string[])[]): string {
   const plain = (name: string): string => name.replaceAll(/[-_]/g, '').toLowerCase()
   const near = known.find((names) => names.some((name) => plain(name) === plain(word)))
   return near === undefined ? '' : `; did you mean "${near[0]}"?`
 }
 
-// --- the result -----------------------------------------------------------------------------------------------
+// --- the result ----------------------------------------------------------------------------------
 
 /** What the defaults depend on. */
 interface Surroundings {
@@ -530,7 +598,10 @@ interface Surroundings {
   readonly isTty: boolean
 }
 
-/** Parses the given options and fills in the defaults. Throws a UsageError that names the offending flag, variable or config key. */
+/**
+ * Parses the given options and fills in the defaults. Throws a UsageError that names the offending
+ * flag, variable or config key.
+ */
 export function resolveOptions(given: GivenOptions, around: Surroundings): NodeOptions {
   const read = Object.fromEntries(
     SPECS.map(([name, spec]) => [name, readOption(spec, given.get(spec.flag))]),
@@ -596,7 +667,10 @@ export function tickMsFor(heartbeatMs: number): number {
   return Math.min(LIMITS.tickMsMax, Math.max(LIMITS.tickMsMin, heartbeatMs))
 }
 
-/** The options that are replicated as cluster-wide settings. Their flags only give the initial values, at founding. */
+/**
+ * The options that are replicated as cluster-wide settings. Their flags only give the initial
+ * values, at founding.
+ */
 export const REPLICATED_SETTINGS = [
   'expect',
   'maxVoters',
@@ -613,7 +687,10 @@ export function flagOf(name: SettingName): string {
   return OPTIONS[name].flag
 }
 
-/** The settings that a founder writes into the founding entry. From then on every leader uses them instead of its own flags. */
+/**
+ * The settings that a founder writes into the founding entry. From then on every leader uses them
+ * instead of its own flags.
+ */
 export function seedSettings(options: NodeOptions): Pick<NodeOptions, SettingName> {
   const settings = REPLICATED_SETTINGS.map((name) => [name, options[name]])
   return Object.fromEntries(settings) as Pick<NodeOptions, SettingName>

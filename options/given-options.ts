@@ -29,8 +29,8 @@ export function withLocalPaths(given: GivenOptions): GivenOptions {
 }
 
 /**
- * Returns the garbled spelling of `path` if only that exists. Version 0.1.0 read non-ASCII letters of a Windows-1252 config file as U+FFFD, and
- * created its data directory under that name.
+ * Returns the garbled spelling of `path` if only that exists. Version 0.1.0 read non-ASCII letters
+ * of a Windows-1252 config file as U+FFFD, and created its data directory under that name.
  */
 function existingSpelling(path: string): string {
   const garbled = path.replaceAll(/\P{ASCII}/gu, '\ufffd')

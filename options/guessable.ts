@@ -1,12 +1,16 @@
 /**
- * Refuses to run a node whose topic is a phrase (text that a person made up) where the internet may reach it, unless `--allow-phrase` is given: an
- * attacker that guesses the phrase becomes a member. It checks the node's own addresses. It does not know what a router forwards to them.
+ * Refuses to run a node whose topic is a phrase (text that a person made up) where the internet may
+ * reach it, unless `--allow-phrase` is given: an attacker that guesses the phrase becomes a member.
+ * It checks the node's own addresses. It does not know what a router forwards to them.
  */
 import { LOOPBACK, urlOf } from '../discovery/addresses.ts'
 import { internetHosts } from '../discovery/internet-hosts.ts'
 import { type NodeOptions, UsageError } from './config.ts'
 
-/** Throws UsageError if the internet may reach the node and `allowPhrase` is off. Call it only if the topic is a phrase. */
+/**
+ * Throws UsageError if the internet may reach the node and `allowPhrase` is off. Call it only if
+ * the topic is a phrase.
+ */
 export function refuseGuessable(
   options: Pick<NodeOptions, 'listen' | 'advertise' | 'allowPhrase'>,
 ): void {
@@ -20,8 +24,8 @@ export function refuseGuessable(
 }
 
 /**
- * Returns why a node whose topic is a phrase must not use hole punching, or null if it may. Hole punching lets in anyone who can reach the DHT,
- * whatever the node's own addresses are.
+ * Returns why a node whose topic is a phrase must not use hole punching, or null if it may. Hole
+ * punching lets in anyone who can reach the DHT, whatever the node's own addresses are.
  */
 export function whyPhraseMayNotPunch(
   options: Pick<NodeOptions, 'dht' | 'bootstrap' | 'allowPhrase'>,

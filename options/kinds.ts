@@ -1,4 +1,6 @@
-/** The kinds of options: how the text of each is parsed, and how errors describe its valid values. */
+/**
+ * The kinds of options: how the text of each is parsed, and how errors describe its valid values.
+ */
 
 import { parseDurationMs } from '../base/duration.ts'
 import { parseBytes, parseWholeNumber } from '../base/text/numbers.ts'
@@ -68,7 +70,9 @@ export const SWITCH: Kind<boolean> = {
   read: readSwitch,
   absent: false,
 }
-/** A switch whose flag turns off an option that is on by default: `--no-lan` sets `lan` to false. */
+/**
+ * A switch whose flag turns off an option that is on by default: `--no-lan` sets `lan` to false.
+ */
 export const SWITCH_OFF: Kind<boolean> = {
   ...SWITCH,
   read: (given) => {

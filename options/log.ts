@@ -1,6 +1,8 @@
 /**
- * The logger of a node (not the Raft log): events with fields, as JSON lines or as coloured text. The names of events and fields are stable. Callers
- * must never pass a topic, a token or a secret key. A log call never throws to its caller (see `logInto`), and never writes two lines for one event.
+ * The logger of a node (not the Raft log): events with fields, as JSON lines or as coloured text.
+ * The names of events and fields are stable. Callers must never pass a topic, a token or a secret
+ * key. A log call never throws to its caller (see `logInto`), and never writes two lines for one
+ * event.
  */
 import pc from 'picocolors'
 import type { LogFormat, LogLevel } from './config.ts'
@@ -21,7 +23,9 @@ export interface Log {
   (level: LogLevel, event: string, fields?: LogFields): void
   /** Sets the function that is called for each later line to supply its `LogContext`. */
   identify(context: () => LogContext): void
-  /** True when a line of this level would be written: guards fields that cost something to compute. */
+  /**
+   * True when a line of this level would be written: guards fields that cost something to compute.
+   */
   enabled(level: LogLevel): boolean
 }
 
@@ -52,7 +56,10 @@ export function createLog(options: LogOptions): Log {
   }, options.level)
 }
 
-/** Called for each logged event. `fields` holds only the event's own fields; the common ones are in `context`. */
+/**
+ * Called for each logged event. `fields` holds only the event's own fields; the common ones are in
+ * `context`.
+ */
 export type LogFunction = (
   level: LogLevel,
   event: string,
@@ -70,7 +77,8 @@ export function logInto(tell: LogFunction, level: LogLevel): Log {
     try {
       tell(asked, event, fields, context())
     } catch (error) {
-      // Rethrow an error from `tell` later, as an uncaught exception, so that it cannot interrupt the node in the middle of its work.
+      // Rethrow an error from `tell` later, as an uncaught exception, so that it cannot interrupt
+      // the node in the middle of its work.
       setImmediate(() => {
         throw error
       })
@@ -108,7 +116,8 @@ function jsonLine({ time, level, event, context, fields }: Line): string {
 
 function prettyLine(line: Line, colors: Colors): string {
   const paint = paintOf(line, colors)
-  // The event's own `term` is dropped, because the context's term is printed first, as in the JSON format.
+  // The event's own `term` is dropped, because the context's term is printed first, as in the JSON
+  // format.
   const fields = Object.entries(line.fields)
     .filter(([name, value]) => value !== undefined && name !== 'term')
     .map(([name, value]) => `${colors.dim(`${name}=`)}${shown(plain(value))}`)
@@ -122,8 +131,8 @@ function prettyLine(line: Line, colors: Colors): string {
 }
 
 /**
- * Chooses an event's colour: red for errors and raised alarms, yellow for warnings and lost links, and otherwise by prefix, so that
- * `leader.changed` stands out.
+ * Chooses an event's colour: red for errors and raised alarms, yellow for warnings and lost links,
+ * and otherwise by prefix, so that `leader.changed` stands out.
  */
 function paintOf({ level, event }: Line, colors: Colors): (text: string) => string {
   if (level === 'error' || event === 'alarm.raised') return colors.red
@@ -153,7 +162,10 @@ function plain(value: unknown): unknown {
   return value
 }
 
-/** Quotes any value that is not a plain word, so that untrusted text such as a peer's name cannot forge a line or inject colours. */
+/**
+ * Quotes any value that is not a plain word, so that untrusted text such as a peer's name cannot
+ * forge a line or inject colours.
+ */
 function shown(value: unknown): string {
   if (typeof value === 'string' && /^[\w.:/@[\]+-]+$/.test(value)) return value
   return safeJson(value)

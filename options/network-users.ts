@@ -1,4 +1,7 @@
-/** The value of `--network-user`: networks whose callers count as a named user without any credentials. */
+/**
+ * The value of `--network-user`: networks whose callers count as a named user without any
+ * credentials.
+ */
 import { isName } from '../protocol/users.ts'
 
 export interface NetworkUser {
@@ -10,7 +13,10 @@ export interface NetworkUser {
 
 const IPV4 = /^(\.(25[0-5]|(2[0-4]|1\d|[1-9])?\d)){4}$/
 
-/** Parses `ADDRESS/BITS=NAME` or `ADDRESS=NAME`. Returns null for any other text. The simulator's page imports this, so it cannot use node:net. */
+/**
+ * Parses `ADDRESS/BITS=NAME` or `ADDRESS=NAME`. Returns null for any other text. The simulator's
+ * page imports this, so it cannot use node:net.
+ */
 export function parseNetworkUser(text: string): NetworkUser | null {
   const [, network = '', given, name] =
     /^([\d.]+|[\da-f:]+)(?:\/(\d{1,3}))?=(.+)$/i.exec(text) ?? []

@@ -1,5 +1,6 @@
 /**
- * Reads the replicated settings that an operator changes while the cluster runs, by the same rules as the flags of `join` (config.ts).
+ * Reads the replicated settings that an operator changes while the cluster runs, by the same rules
+ * as the flags of `join` (config.ts).
  */
 import {
   flagOf,
@@ -16,8 +17,9 @@ export type Settings = Readonly<Record<string, number | string | boolean>>
 export const SETTING_FLAGS: readonly string[] = REPLICATED_SETTINGS.map(flagOf)
 
 /**
- * Parses the settings in `given`, keyed by name (`maxVoters`) or flag (`max-voters`), as numbers or as text such as `10m`. Validates them together
- * with `present`, the cluster's current settings. Returns only the given ones, in milliseconds and bytes. Throws UsageError.
+ * Parses the settings in `given`, keyed by name (`maxVoters`) or flag (`max-voters`), as numbers or
+ * as text such as `10m`. Validates them together with `present`, the cluster's current settings.
+ * Returns only the given ones, in milliseconds and bytes. Throws UsageError.
  */
 export function readSettings(given: unknown, present: Settings): Record<string, number | string> {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
@@ -35,7 +37,8 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
   if (wanted.size === 0) throw new UsageError(`name a setting: ${SETTING_FLAGS.join(', ')}`)
   const flags: Record<string, unknown> = {}
   for (const name of REPLICATED_SETTINGS) flags[flagOf(name)] = wanted.get(name) ?? present[name]
-  // `resolveOptions` refuses `maxVoters` < `expect`, but a running cluster may have that. Passing 1 for `expect` disables the check.
+  // `resolveOptions` refuses `maxVoters` < `expect`, but a running cluster may have that. Passing 1
+  // for `expect` disables the check.
   if (!wanted.has('expect')) flags.expect = 1
   const options = resolveOptions(gatherOptions({ flags, env: {} }), {
     topic: '',
@@ -45,7 +48,9 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
   return Object.fromEntries([...wanted.keys()].map((name) => [name, options[name]]))
 }
 
-/** Looks up a setting by its own name (`maxVoters`) or its flag (`max-voters`). Throws UsageError. */
+/**
+ * Looks up a setting by its own name (`maxVoters`) or its flag (`max-voters`). Throws UsageError.
+ */
 export function settingOf(word: string): { readonly name: SettingName; readonly flag: string } {
   const name = REPLICATED_SETTINGS.find((one) => one === word || flagOf(one) === word)
   if (name !== undefined) return { name, flag: flagOf(name) }

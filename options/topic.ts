@@ -1,7 +1,8 @@
 /**
- * The keys, tokens and invites that are derived from a topic (docs/internals/topic.md). The topic is a capability: a machine that knows it can become
- * a member. This file must never log or store the topic, and touches neither disk nor network. A phrase (a topic that a person made up) is stretched
- * with scrypt, and the caller hands in the cache for that.
+ * The keys, tokens and invites that are derived from a topic (docs/internals/topic.md). The topic
+ * is a capability: a machine that knows it can become a member. This file must never log or store
+ * the topic, and touches neither disk nor network. A phrase (a topic that a person made up) is
+ * stretched with scrypt, and the caller hands in the cache for that.
  */
 
 import { createHmac } from 'node:crypto'
@@ -30,22 +31,29 @@ export const TOKEN_EPOCH_FIRST = 0
 export interface DerivedTopic {
   /** 32 bytes. A DHT or another machine on the LAN sees at most this key, never the topic. */
   readonly discoveryKey: Uint8Array
-  /** 32 bytes: the key that both ends of a link prove to know. The proof is bound to the link's handshake. */
+  /**
+   * 32 bytes: the key that both ends of a link prove to know. The proof is bound to the link's
+   * handshake.
+   */
   readonly linkCapability: Uint8Array
   /** 32 bytes: the key from which the S3 secrets of users are derived. */
   readonly s3Key: Uint8Array
   readonly isPhrase: boolean
   /**
-   * The masked topic for logs and `status`, enough to recognise a known topic. Guesses of a phrase can be tested against it, at one scrypt run each.
+   * The masked topic for logs and `status`, enough to recognise a known topic. Guesses of a phrase
+   * can be tested against it, at one scrypt run each.
    */
   readonly masked: string
-  /** The client token of a role, base64url. From epoch 1 on, the caller must pass the cluster's `secret`. */
+  /**
+   * The client token of a role, base64url. From epoch 1 on, the caller must pass the cluster's
+   * `secret`.
+   */
   tokens(role: ClientRole, epoch: number, secret?: string | null): string
 }
 
 /**
- * Returns an invite: the topic, the cluster id and, if given, the key of an expiring invitation. A node that joins with it never founds another
- * cluster.
+ * Returns an invite: the topic, the cluster id and, if given, the key of an expiring invitation. A
+ * node that joins with it never founds another cluster.
  */
 export function inviteOf(
   topic: string,

@@ -1,6 +1,6 @@
 /**
- * Big-endian reading and writing of the client protocol. Pure: no TextEncoder, keys and values stay bytes.
- * A reader checks every length against what is there before it allocates or slices.
+ * Big-endian reading and writing of the client protocol. Pure: no TextEncoder, keys and values stay
+ * bytes. A reader checks every length against what is there before it allocates or slices.
  */
 
 /** Malformed input. A node answers a request that causes it with `bad-request`. */
@@ -8,14 +8,20 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
-/** Returns the error for a code that a decoder does not know. `what` names the field, such as `type of query`. */
+/**
+ * Returns the error for a code that a decoder does not know. `what` names the field, such as
+ * `type of query`.
+ */
 export function unknownCode(what: string, code?: number): MalformedError {
   return new MalformedError(
     `unknown ${what}${code === undefined ? '' : ` (${code})`}, possibly from a newer version`,
   )
 }
 
-/** Returns the message for a binary request that a decoder has refused. The decoder's own text names only the faulty field. */
+/**
+ * Returns the message for a binary request that a decoder has refused. The decoder's own text names
+ * only the faulty field.
+ */
 export function invalidRequestText({ message }: MalformedError): string {
   return `the client's request is invalid: ${message}. Correct the request, or use a client that matches the cluster's version and state machine`
 }
@@ -34,30 +40,47 @@ const TWO_32 = 0x1_0000_0000
 const NOTHING = new Uint8Array(0)
 const SPARE_BYTES_MIN = 256
 const SPARE_BYTES_MAX = 64 * 1024
-/** The most buffers in the pool. Many are needed, because the gateway has a writer open for each client that it answers in one event-loop turn. */
+/**
+ * The most buffers in the pool. Many are needed, because the gateway has a writer open for each
+ * client that it answers in one event-loop turn.
+ */
 const SPARES_MAX = 128
-/** Smaller buffers bypass the pool: V8 stores them inline on the heap, which is cheaper than copying out of a pooled buffer. */
+/**
+ * Smaller buffers bypass the pool: V8 stores them inline on the heap, which is cheaper than copying
+ * out of a pooled buffer.
+ */
 const OWN_BUFFER_BYTES_MIN = 64
 /** Up to this length a loop copies faster than a call of `set`. */
 const LOOPED_BYTES_MAX = 16
 
-/** A pool of the buffers of finished writers, because allocating a buffer costs more than filling it. */
+/**
+ * A pool of the buffers of finished writers, because allocating a buffer costs more than filling
+ * it.
+ */
 const spares: Uint8Array[] = []
 
-/** Appends big-endian values to a growing buffer. Throws RangeError for an integer that does not fit its field. */
+/**
+ * Appends big-endian values to a growing buffer. Throws RangeError for an integer that does not fit
+ * its field.
+ */
 export class ByteWriter {
-  // It uses no DataView, because creating one costs more than writing a typical small message, and every command is encoded here.
+  // It uses no DataView, because creating one costs more than writing a typical small message, and
+  // every command is encoded here.
   #bytes: Uint8Array
   #length = 0
 
-  /** Takes the initial capacity, or a buffer, which the writer then owns. With the exact capacity, `finish` can avoid a copy. */
+  /**
+   * Takes the initial capacity, or a buffer, which the writer then owns. With the exact capacity,
+   * `finish` can avoid a copy.
+   */
   constructor(capacityBytes: number | Uint8Array = 64) {
     if (typeof capacityBytes !== 'number') {
       this.#bytes = capacityBytes
       return
     }
     const fitsSpare = capacityBytes >= OWN_BUFFER_BYTES_MIN && capacityBytes <= SPARE_BYTES_MAX
-    // A spare that is too small stays in the pool, or the next small writer would have to allocate and grow its own buffer.
+    // A spare that is too small stays in the pool, or the next small writer would have to allocate
+    // and grow its own buffer.
     const hasSpare = fitsSpare && (spares.at(-1)?.length ?? 0) >= capacityBytes
     this.#bytes = hasSpare ? (spares.pop() as Uint8Array) : new Uint8Array(capacityBytes)
   }
@@ -109,7 +132,10 @@ export class ByteWriter {
     return this.u32(bytes.length).raw(bytes)
   }
 
-  /** Makes room for this many more bytes. Without it, a small field after a large one would double the buffer. */
+  /**
+   * Makes room for this many more bytes. Without it, a small field after a large one would double
+   * the buffer.
+   */
   expect(bytes: number): this {
     if (this.#length + bytes > this.#bytes.length) this.#grow(this.#length + bytes)
     return this
@@ -127,8 +153,8 @@ export class ByteWriter {
   }
 
   /**
-   * Returns a view of what was written from `start` on. Appending does not change it, but `patchU32` may, and so may the reuse of the buffer after
-   * `finish`.
+   * Returns a view of what was written from `start` on. Appending does not change it, but
+   * `patchU32` may, and so may the reuse of the buffer after `finish`.
    */
   since(start: number): Uint8Array {
     return this.#bytes.subarray(start, this.#length)
@@ -146,8 +172,9 @@ export class ByteWriter {
   }
 
   /**
-   * Returns the written bytes for brief use, as for a frame, and empties the writer. A small result is copied into the shared block of
-   * `encodeBriefly`, and a large one is a view of this writer's buffer. Do not keep it: either retains more memory than its size.
+   * Returns the written bytes for brief use, as for a frame, and empties the writer. A small result
+   * is copied into the shared block of `encodeBriefly`, and a large one is a view of this writer's
+   * buffer. Do not keep it: either retains more memory than its size.
    */
   finishBriefly(): Uint8Array {
     const bytes = this.#bytes
@@ -200,14 +227,15 @@ const ROOM_BYTES_MIN = 1024
 export const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
 let block = new ByteWriter(BLOCK_BYTES)
 /**
- * `encodeBriefly` starts a new shared block when less than this is free, because growing a block would copy it. The value estimates the size of the
- * next encoding from that of the last one.
+ * `encodeBriefly` starts a new shared block when less than this is free, because growing a block
+ * would copy it. The value estimates the size of the next encoding from that of the last one.
  */
 let roomBytes = ROOM_BYTES_MIN
 
 /**
- * Encodes a small, short-lived value such as a request into a shared block, because a separate array costs ten times as much as writing its
- * bytes. Do not keep the result: it retains its whole block.
+ * Encodes a small, short-lived value such as a request into a shared block, because a separate
+ * array costs ten times as much as writing its bytes. Do not keep the result: it retains its whole
+ * block.
  */
 export function encodeBriefly<T>(
   write: (writer: ByteWriter, value: T) => void,
@@ -226,7 +254,10 @@ function outOfRange(value: number, bits: number): RangeError {
   )
 }
 
-/** Returns views of its input: copy (`slice`) what outlives the buffer. Throws MalformedError past the end. */
+/**
+ * Returns views of its input: copy (`slice`) what outlives the buffer. Throws MalformedError past
+ * the end.
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array
   readonly #end: number
@@ -256,7 +287,10 @@ export class ByteReader {
     return this.#at < this.#end ? (this.#bytes[this.#at] as number) : 0
   }
 
-  /** Reads a byte that must be 0 or 1. Anything else is malformed, so that each value has only one encoding. */
+  /**
+   * Reads a byte that must be 0 or 1. Anything else is malformed, so that each value has only one
+   * encoding.
+   */
   flag(): boolean {
     const byte = this.u8()
     if (byte > 1)
@@ -281,7 +315,8 @@ export class ByteReader {
         `the input is malformed: the 64-bit field at byte ${at} is larger than 2^53 - 1`,
       )
     const low = this.#u32At(at + 4)
-    // The branch keeps small values as V8 small integers (Smi). `0 * TWO_32 + low` would be a double.
+    // The branch keeps small values as V8 small integers (Smi). `0 * TWO_32 + low` would be a
+    // double.
     return high === 0 ? low : high * TWO_32 + low
   }
 
@@ -294,7 +329,10 @@ export class ByteReader {
     return this.raw(this.u32())
   }
 
-  /** Returns a reader over the next length-prefixed field. It is cheaper than the view that `bytes` returns. */
+  /**
+   * Returns a reader over the next length-prefixed field. It is cheaper than the view that `bytes`
+   * returns.
+   */
   part(): ByteReader {
     const from = this.#take(this.u32())
     return new ByteReader(this.#bytes, from, this.#at)
@@ -308,7 +346,10 @@ export class ByteReader {
     this.#take(count)
   }
 
-  /** Throws MalformedError if there are trailing bytes. They are never taken for fields of a newer version. */
+  /**
+   * Throws MalformedError if there are trailing bytes. They are never taken for fields of a newer
+   * version.
+   */
   end(): void {
     if (this.remaining !== 0)
       throw new MalformedError(
@@ -340,7 +381,10 @@ function tooShort(count: number, { remaining }: ByteReader): MalformedError {
   )
 }
 
-/** Compares lexicographically by bytes, so `ab` sorts before `abc`. Keys are in this order everywhere. */
+/**
+ * Compares lexicographically by bytes, so `ab` sorts before `abc`. Keys are in this order
+ * everywhere.
+ */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length)
   for (let i = 0; i < length; i++) {

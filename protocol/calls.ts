@@ -1,7 +1,8 @@
 /**
- * Calls of the functions of a state machine that was made with `defineMachine` (node/state/defined/defined-machine.ts). A call is `["name",
- * ...arguments]`, the result `{"value": ...}` or `{"error": "message"}`, as JSON with non-ASCII characters escaped, because the pure state machine
- * has no UTF-8 decoder.
+ * Calls of the functions of a state machine that was made with `defineMachine`
+ * (node/state/defined/defined-machine.ts). A call is `["name", ...arguments]`, the result
+ * `{"value": ...}` or `{"error": "message"}`, as JSON with non-ASCII characters escaped, because
+ * the pure state machine has no UTF-8 decoder.
  */
 
 import { decodeJsonObject } from '../base/json.ts'
@@ -28,7 +29,10 @@ export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
   throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: false })
 }
 
-/** Throws a RaftError with `command-failed` when the function threw, and with `internal` when the bytes are no such result. */
+/**
+ * Throws a RaftError with `command-failed` when the function threw, and with `internal` when the
+ * bytes are no such result.
+ */
 export function readResult(bytes: Uint8Array): unknown {
   const result = decodeJsonObject(bytes)
   if (result !== null && 'value' in result) return result.value

@@ -1,4 +1,7 @@
-/** The errors that client calls throw. Their codes are stable, so programs should branch on the code, never on the message. */
+/**
+ * The errors that client calls throw. Their codes are stable, so programs should branch on the
+ * code, never on the message.
+ */
 import { decodeJsonObject } from '../base/json.ts'
 import { shareClass } from '../base/shared-class.ts'
 import {
@@ -13,7 +16,10 @@ import {
 
 /** An unknown error code is cut to this length in a message. */
 const CODE_SHOWN_CHARS = 64
-/** Maps the `bad-request` message with which a 0.1.0 node refuses a newer feature to that feature's name. 0.1.0 has no code `unsupported`. */
+/**
+ * Maps the `bad-request` message with which a 0.1.0 node refuses a newer feature to that feature's
+ * name. 0.1.0 has no code `unsupported`.
+ */
 const NEW_FEATURES = new Map<unknown, string>([
   ['unknown attributes', 'a key that expires'],
   [`unknown query ${QUERIES.ttl.code}`, 'a key that expires'],
@@ -23,10 +29,11 @@ const NEW_FEATURES = new Map<unknown, string>([
 ])
 
 /**
- * The error codes of nodes, and those that only the client raises. `aborted`: the caller gave up (its signal, or `close`). `unreachable`: no node
- * could be reached. `untrusted`: the certificate of every node that was reached was refused. `lock-lost`: another caller may have had the lock
- * before the work ended. `unfinished`: the function of `once` was started, and did not end. `command-failed`: a function of the cluster's own
- * state machine threw, and changed nothing.
+ * The error codes of nodes, and those that only the client raises. `aborted`: the caller gave up
+ * (its signal, or `close`). `unreachable`: no node could be reached. `untrusted`: the certificate
+ * of every node that was reached was refused. `lock-lost`: another caller may have had the lock
+ * before the work ended. `unfinished`: the function of `once` was started, and did not end.
+ * `command-failed`: a function of the cluster's own state machine threw, and changed nothing.
  */
 export type RaftErrorCode = ErrorCode | 'aborted' | 'unreachable' | 'untrusted' | 'command-failed'
 
@@ -37,7 +44,10 @@ export class RaftError extends Error {
   readonly code: RaftErrorCode
   /** Whether the same call may succeed later. */
   readonly retriable: boolean
-  /** Whether the call may have taken effect, or may still take effect, in spite of the error. It is never true for a read. */
+  /**
+   * Whether the call may have taken effect, or may still take effect, in spite of the error. It is
+   * never true for a read.
+   */
   readonly maybeApplied: boolean
 
   constructor(
@@ -55,8 +65,9 @@ export class RaftError extends Error {
 }
 
 /**
- * A watch cannot go on: its node is cut off from the leader of a cluster that has a majority, and the client reaches no other node. To callers it
- * is a `no-leader` like any other. Unlike other retriable errors, the library's watches and locks pass it on instead of retrying, because changes
+ * A watch cannot go on: its node is cut off from the leader of a cluster that has a majority, and
+ * the client reaches no other node. To callers it is a `no-leader` like any other. Unlike other
+ * retriable errors, the library's watches and locks pass it on instead of retrying, because changes
  * would go unnoticed meanwhile.
  */
 export class LeaderLostError extends RaftError {
@@ -65,9 +76,14 @@ export class LeaderLostError extends RaftError {
   }
 }
 
-/** At least one write of a `putMany` failed. The code is that of the first failure, and the message quotes it. */
+/**
+ * At least one write of a `putMany` failed. The code is that of the first failure, and the message
+ * quotes it.
+ */
 export class PutManyError extends RaftError {
-  /** The result or the error of each write, in the order of the items. Retry only the failed ones. */
+  /**
+   * The result or the error of each write, in the order of the items. Retry only the failed ones.
+   */
   readonly results: readonly ({ readonly revision: number } | RaftError)[]
 
   constructor(results: PutManyError['results']) {
@@ -88,7 +104,10 @@ export class PutManyError extends RaftError {
 shareClass(RaftError, 'RaftError')
 shareClass(PutManyError, 'PutManyError')
 
-/** Reads the JSON of an error answer. What a node sends is not trusted: an answer without a known code becomes `internal`. */
+/**
+ * Reads the JSON of an error answer. What a node sends is not trusted: an answer without a known
+ * code becomes `internal`.
+ */
 export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {
   const body = decodeJsonObject(json)
   const feature = body?.code === 'bad-request' ? NEW_FEATURES.get(body.message) : undefined

@@ -1,8 +1,14 @@
-/** What a node and the function host beside it (`raft-p2p serve`) agree on, for functions that run on workerd. */
+/**
+ * What a node and the function host beside it (`raft-p2p serve`) agree on, for functions that run
+ * on workerd.
+ */
 
 /** The admin operation that opens the ports, and answers with HostPorts. */
 export const HOST_PORTS_OPERATION = 'functions.ports'
-/** A connection to the tunnel port begins with `SECRET MEMBER HOST:PORT`, padded with spaces to this size. */
+/**
+ * A connection to the tunnel port begins with `SECRET MEMBER HOST:PORT`, padded with spaces to this
+ * size.
+ */
 export const TUNNEL_HEAD_BYTES = 128
 
 /** All ports are on 127.0.0.1. */

@@ -1,16 +1,27 @@
-/** What clients and nodes agree on about buckets and objects, apart from the S3 API itself. Pure. */
+/**
+ * What clients and nodes agree on about buckets and objects, apart from the S3 API itself. Pure.
+ */
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { ByteReader, ByteWriter, orNull } from './bytes.ts'
 
 export const OBJECTS_LEVEL = 3
-/** The operation code of a change of the object catalog. Only a node makes such operations, and it refuses them from clients. */
+/**
+ * The operation code of a change of the object catalog. Only a node makes such operations, and it
+ * refuses them from clients.
+ */
 export const OBJECTS_CODE = 25
-/** The name of the admin operation that carries the requests of `raft-p2p files` and `raft-p2p bucket`, each as a message. */
+/**
+ * The name of the admin operation that carries the requests of `raft-p2p files` and
+ * `raft-p2p bucket`, each as a message.
+ */
 export const FILES_OPERATION = 'files'
 /** The most bytes of a file in one such request or answer. */
 export const FILE_PIECE_BYTES = 256 * 1024
 
-/** A JSON value followed by raw bytes. It is encoded as u32 length of the JSON, the JSON in ASCII, the bytes. */
+/**
+ * A JSON value followed by raw bytes. It is encoded as u32 length of the JSON, the JSON in ASCII,
+ * the bytes.
+ */
 export interface Message<Head = unknown> {
   readonly head: Head
   readonly body: Uint8Array
@@ -73,8 +84,10 @@ export interface DamagedFile extends Path {
 }
 
 /**
- * The requests of FILES_OPERATION by their `type`, each with its arguments and its answer. A connection's requests run in their order, and it has
- * one transfer at a time: `create`, `write` and `commit`, or `open` and `read`. The next transfer, or the end of the connection, ends the last.
+ * The requests of FILES_OPERATION by their `type`, each with its arguments and its answer. A
+ * connection's requests run in their order, and it has one transfer at a time: `create`, `write`
+ * and `commit`, or `open` and `read`. The next transfer, or the end of the connection, ends the
+ * last.
  */
 export interface FileRequests {
   buckets: [object, readonly BucketInfo[]]
@@ -97,7 +110,10 @@ export interface FileRequests {
   ]
   /** It takes at most 1,000 keys, and an absent one is no error. */
   remove: [{ readonly bucket: string; readonly keys: readonly string[] }, null]
-  /** `copies` counts the chunks by the members that hold them. An inline object has no chunks: it is in the state of every member. */
+  /**
+   * `copies` counts the chunks by the members that hold them. An inline object has no chunks: it is
+   * in the state of every member.
+   */
   where: [
     Path,
     FileInfo & {
@@ -114,7 +130,10 @@ export interface FileRequests {
   open: [Path & { readonly start?: number }, FileInfo]
   /** The body of the answer is the next piece, and is empty at the end. */
   read: [object, null]
-  /** This and the following need the admin role. `endpoints` are the S3 addresses of the reachable members. */
+  /**
+   * This and the following need the admin role. `endpoints` are the S3 addresses of the reachable
+   * members.
+   */
   credentials: [
     { readonly user: string },
     {

@@ -1,10 +1,11 @@
 /**
- * The wire format between a client and any node, and the format of the commands that lie in the log. What a command asks of the
- * key-value machine is in kv/. Pure.
+ * The wire format between a client and any node, and the format of the commands that lie in the
+ * log. What a command asks of the key-value machine is in kv/. Pure.
  *
- * A frame, here one binary WebSocket message, is a sequence of requests or answers, each `u32 length, body`. Those of one event-loop turn share a
- * frame, up to its limits. A request's body is `u8 type, u32 requestId, ...`, an answer's likewise; answers come in any order. Integers are
- * big-endian, `bytes` is `u32 length` and the bytes.
+ * A frame, here one binary WebSocket message, is a sequence of requests or answers, each
+ * `u32 length, body`. Those of one event-loop turn share a frame, up to its limits. A request's
+ * body is `u8 type, u32 requestId, ...`, an answer's likewise; answers come in any order. Integers
+ * are big-endian, `bytes` is `u32 length` and the bytes.
  *
  *   1 command   u32 timeoutMs, rest = an encoded Command              -> result | error
  *   2 query     u32 timeoutMs, u8 consistency, rest = an encoded query -> result | error
@@ -22,17 +23,21 @@
  *               `streams`: true if the node supports request 8. Every connection begins with this message
  *   69 changes  rest = Changes, pushed for a stream that stays open
  *
- * The client encodes a Command once, and the same bytes are sent, stored in the log and applied. The one exception is the opening of a session,
- * where the gateway fills in numbers that identify the caller's address and connection. Every Command has this format:
+ * The client encodes a Command once, and the same bytes are sent, stored in the log and applied.
+ * The one exception is the opening of a session, where the gateway fills in numbers that identify
+ * the caller's address and connection. Every Command has this format:
  *
  *   u8 version (1), u8 kind, u64 session, 16 bytes session key, u64 sequence, u64 firstOutstanding, rest = operation
  *
- * kind 1 opens a session (session = sequence = 0): the body of the outcome is the session's id, u64. The client draws the session key at random.
- * Each later command of the session carries the same key, because the id alone can be guessed. kind 2 is an operation of that session.
- * `firstOutstanding` is the lowest sequence the client has no answer for yet: replies below it may be forgotten (thesis 6.3). kind 3 closes the
- * session. kind 4 is an operation without a session (id and key are zeros) that has an idempotency key: 32 bytes SHA-256 of that key, 32 bytes
- * SHA-256 of the request, then the operation. Its `sequence` is the number of moves (`time` entries that sessions react to) that the
- * accepting node had seen. If the command is applied two or more moves later, it is not run, because its key may have been forgotten by then.
+ * kind 1 opens a session (session = sequence = 0): the body of the outcome is the session's id,
+ * u64. The client draws the session key at random. Each later command of the session carries the
+ * same key, because the id alone can be guessed. kind 2 is an operation of that session.
+ * `firstOutstanding` is the lowest sequence the client has no answer for yet: replies below it may
+ * be forgotten (thesis 6.3). kind 3 closes the session. kind 4 is an operation without a session
+ * (id and key are zeros) that has an idempotency key: 32 bytes SHA-256 of that key, 32 bytes
+ * SHA-256 of the request, then the operation. Its `sequence` is the number of moves (`time` entries
+ * that sessions react to) that the accepting node had seen. If the command is applied two or more
+ * moves later, it is not run, because its key may have been forgotten by then.
  */
 import { ByteReader, ByteWriter, MalformedError, namesByCode, unknownCode } from './bytes.ts'
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
@@ -60,25 +65,34 @@ export * from './watch-protocol.ts'
 
 export const PROTOCOL_VERSION = 1
 
-/** The default size limits of a key and a value. A node can be configured with other limits, and answers `too-large` when they are exceeded. */
+/**
+ * The default size limits of a key and a value. A node can be configured with other limits, and
+ * answers `too-large` when they are exceeded.
+ */
 export const KEY_BYTES_MAX = 4096
 export const VALUE_BYTES_MAX = 1536 * 1024
 
-/** The WebSocket subprotocol; a browser that has a token offers a second one, `token.<base64url token>`. */
+/**
+ * The WebSocket subprotocol; a browser that has a token offers a second one,
+ * `token.<base64url token>`.
+ */
 export const SUBPROTOCOL = 'raft-p2p.v1'
 export const TOKEN_SUBPROTOCOL_PREFIX = 'token.'
 /**
- * An admin tool offers this subprotocol too, to get a reserved slot at a node that is at its connection limit. It is only a marker: the handshake
- * never selects it.
+ * An admin tool offers this subprotocol too, to get a reserved slot at a node that is at its
+ * connection limit. It is only a marker: the handshake never selects it.
  */
 export const OPERATOR_SUBPROTOCOL = 'raft-p2p.operator'
 export const CLIENT_PATH = '/v1/client'
 /**
- * The admin operation by which a client tells a node on its machine which leases to end as soon as the client's process is gone. It needs only the
- * role `write`, not `admin`.
+ * The admin operation by which a client tells a node on its machine which leases to end as soon as
+ * the client's process is gone. It needs only the role `write`, not `admin`.
  */
 export const HOLD_LEASES = 'leases.hold'
-/** A node answers HOLD_LEASES with this, instead of true, if the client's later HOLD_LEASES requests may list only the added and ended leases. */
+/**
+ * A node answers HOLD_LEASES with this, instead of true, if the client's later HOLD_LEASES requests
+ * may list only the added and ended leases.
+ */
 export const HOLDS_CHANGES = 'changes'
 /** The endpoint of encrypted links, both for nodes and for clients that know the topic. */
 export const PEER_PATH = '/v1/peer'
@@ -108,14 +122,20 @@ export const ERROR_CODES = [
 ] as const
 export type ErrorCode = (typeof ERROR_CODES)[number]
 
-/** `retriable`: the same call may succeed later. `maybeApplied`: it may have taken effect in spite of the error. */
+/**
+ * `retriable`: the same call may succeed later. `maybeApplied`: it may have taken effect in spite
+ * of the error.
+ */
 export interface ErrorBody {
   readonly code: ErrorCode
   readonly message: string
   readonly retriable: boolean
   readonly maybeApplied: boolean
   readonly leaderUrl?: string | null
-  /** The answering node reaches too few voters or, for a watch, has lost the leader. A prompt retry can succeed only at another node. */
+  /**
+   * The answering node reaches too few voters or, for a watch, has lost the leader. A prompt retry
+   * can succeed only at another node.
+   */
   readonly quorumLost?: boolean
 }
 
@@ -130,7 +150,10 @@ const RETRIABLE: ReadonlySet<ErrorCode> = new Set([
   'unsafe',
 ])
 
-/** Ends the message of an error after which nothing was applied. Clients search messages for this text, so it must not change. */
+/**
+ * Ends the message of an error after which nothing was applied. Clients search messages for this
+ * text, so it must not change.
+ */
 export const UNCHANGED = 'nothing was changed'
 
 export function errorBody(code: ErrorCode, message: string, maybeApplied = false): ErrorBody {
@@ -188,7 +211,7 @@ export function compacted(from: number, firstRevision: number): ErrorBody {
   )
 }
 
-// --- requests and answers -------------------------------------------------------------------------------------
+// --- requests and answers ------------------------------------------------------------------------
 
 export type Consistency = 'linearizable' | 'stale'
 
@@ -199,7 +222,10 @@ export const REQUESTS = {
   admin: { code: 4 },
   watch: { code: 5 },
   unwatch: { code: 6 },
-  /** Long-polls a claim's status. A 0.1.0 node would disconnect, so it is sent only after a `claim` was applied, which needs feature level 2. */
+  /**
+   * Long-polls a claim's status. A 0.1.0 node would disconnect, so it is sent only after a `claim`
+   * was applied, which needs feature level 2.
+   */
   turn: { code: 7 },
   /** A client sends this only to a node whose `leader` message has `streams: true`. */
   stream: { code: 8 },
@@ -222,7 +248,10 @@ export function writeRequest(writer: ByteWriter, request: Request): void {
   writer.patchU32(start, writer.length - start - 4)
 }
 
-/** Writes the same bytes as `writeRequest` with an encoded command, without allocating an array for the command. */
+/**
+ * Writes the same bytes as `writeRequest` with an encoded command, without allocating an array for
+ * the command.
+ */
 export function writeCommandRequest(
   writer: ByteWriter,
   request: { readonly requestId: number; readonly timeoutMs: number; readonly command: Command },
@@ -351,11 +380,11 @@ function readAnswer(reader: ByteReader) {
 export type Request = Readonly<ReturnType<typeof readRequest>>
 export type Answer = Readonly<ReturnType<typeof readAnswer>>
 
-// --- commands -------------------------------------------------------------------------------------------------
+// --- commands ------------------------------------------------------------------------------------
 
 /**
- * `code`: the second byte of a command, never given to another kind. `level`: the feature level (docs/operating/upgrades.md) from which
- * every member can apply it.
+ * `code`: the second byte of a command, never given to another kind. `level`: the feature level
+ * (docs/operating/upgrades.md) from which every member can apply it.
  */
 const COMMANDS = {
   openSession: { code: 1, level: 1 },
@@ -367,24 +396,38 @@ const COMMAND_KINDS = namesByCode(COMMANDS)
 
 export interface Command {
   readonly kind: keyof typeof COMMANDS
-  /** The id of the session. In `openSession` the gateway sets it to a number for the caller's address, and `sequence` to one for its connection. */
+  /**
+   * The id of the session. In `openSession` the gateway sets it to a number for the caller's
+   * address, and `sequence` to one for its connection.
+   */
   readonly session: number
   /** SESSION_KEY_BYTES random bytes. Only the client that opened the session knows them. */
   readonly sessionKey: Uint8Array
   readonly sequence: number
   readonly firstOutstanding: number
-  /** The operation that the state machine applies. In a `keyed` command this field begins with two hashes. It is empty in the other kinds. */
+  /**
+   * The operation that the state machine applies. In a `keyed` command this field begins with two
+   * hashes. It is empty in the other kinds.
+   */
   readonly operation: Uint8Array
 }
 
-/** The size of the two hashes in front of a `keyed` operation: that of the idempotency key, and that of the request. */
+/**
+ * The size of the two hashes in front of a `keyed` operation: that of the idempotency key, and that
+ * of the request.
+ */
 export const KEYED_HEADER_BYTES = 32 + 32
-/** The highest sequence. The state stores sequence + 1 when it drops a reply, and that must be a safe integer too. */
+/**
+ * The highest sequence. The state stores sequence + 1 when it drops a reply, and that must be a
+ * safe integer too.
+ */
 export const SEQUENCE_MAX = Number.MAX_SAFE_INTEGER - 1
 export const SESSION_KEY_BYTES = 16
 /** The session key of commands that belong to no session. */
 export const NO_SESSION_KEY = new Uint8Array(SESSION_KEY_BYTES)
-/** The size of a command's header: version, kind, session, session key, sequence, firstOutstanding. */
+/**
+ * The size of a command's header: version, kind, session, session key, sequence, firstOutstanding.
+ */
 export const COMMAND_HEADER_BYTES = 1 + 1 + 8 + SESSION_KEY_BYTES + 8 + 8
 
 export function encodeCommand(command: Command): Uint8Array {
@@ -440,7 +483,10 @@ export function commandFrom(reader: ByteReader): Command {
 
 const SEQUENCE_TOO_HIGH = `the sequence number of a write must be at most ${SEQUENCE_MAX}, but is larger`
 
-/** The gateway and the state machine refuse the same sequence numbers, because both decode commands here. */
+/**
+ * The gateway and the state machine refuse the same sequence numbers, because both decode commands
+ * here.
+ */
 function checkSequence(sequence: number): void {
   if (sequence > SEQUENCE_MAX) throw new MalformedError(SEQUENCE_TOO_HIGH)
 }
@@ -457,7 +503,10 @@ function isWhole(kind: Command['kind'], operationBytes: number): boolean {
   }
 }
 
-/** What the state machine applies, without the hashes of a `keyed` command; null when the command carries no operation. */
+/**
+ * What the state machine applies, without the hashes of a `keyed` command; null when the command
+ * carries no operation.
+ */
 export function operationOf({ kind, operation }: Command): Uint8Array | null {
   switch (kind) {
     case 'operation':
@@ -470,17 +519,22 @@ export function operationOf({ kind, operation }: Command): Uint8Array | null {
   }
 }
 
-/** The feature level from which every member knows this kind of command. Its operation may need a higher one. */
+/**
+ * The feature level from which every member knows this kind of command. Its operation may need a
+ * higher one.
+ */
 export function levelOfCommand({ kind }: Command): number {
   return COMMANDS[kind].level
 }
 
 /**
- * The session layer's answer to a command. `done`: `body` is the state machine's result (the id of a session that was opened,
- * nothing for close). `expired`: there is no session with this id and key, the command was not run now and may have run before. `forgotten`: a repeat
- * whose reply the cluster no longer keeps, because the client had received it or because replies took too much room. A keyed command is
- * refused with `conflict` if its idempotency key came with another request before, with `full` if no more keys can be remembered, and with
- * `expired` if it arrives so late that it may have run and been forgotten.
+ * The session layer's answer to a command. `done`: `body` is the state machine's result (the id of
+ * a session that was opened, nothing for close). `expired`: there is no session with this id and
+ * key, the command was not run now and may have run before. `forgotten`: a repeat whose reply the
+ * cluster no longer keeps, because the client had received it or because replies took too much
+ * room. A keyed command is refused with `conflict` if its idempotency key came with another request
+ * before, with `full` if no more keys can be remembered, and with `expired` if it arrives so late
+ * that it may have run and been forgotten.
  */
 export interface Outcome {
   readonly status: 'done' | 'expired' | 'forgotten' | 'conflict' | 'full'

@@ -4,7 +4,10 @@ import type { Carrier } from './carriers.ts'
 export interface NodeStatus {
   /** The version of raft-p2p on this node. */
   readonly version: string
-  /** The id of the cluster. It is null before the cluster forms, as are memberId, leaderId, leaderUrl, state and stateHash. */
+  /**
+   * The id of the cluster. It is null before the cluster forms, as are memberId, leaderId,
+   * leaderUrl, state and stateHash.
+   */
   readonly clusterId: string | null
   /** The topic, masked so that it is safe to show. */
   readonly topic: string
@@ -18,7 +21,10 @@ export interface NodeStatus {
   readonly runtime: string
   /** The name of the custom state machine, or null for the key-value store. */
   readonly machine: string | null
-  /** This node's Raft role. A `learner` has no vote, or waits for admission. A `blank` node belongs to no cluster yet. */
+  /**
+   * This node's Raft role. A `learner` has no vote, or waits for admission. A `blank` node belongs
+   * to no cluster yet.
+   */
   readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader' | 'learner' | 'blank'
   /** This node's Raft term. */
   readonly term: number
@@ -36,25 +42,39 @@ export interface NodeStatus {
   readonly lastIndex: number
   /** The last entry that this node's snapshot covers; 0 without a snapshot. */
   readonly snapshotIndex: number
-  /** The feature level that the whole cluster uses. It rises when every member has been upgraded. */
+  /**
+   * The feature level that the whole cluster uses. It rises when every member has been upgraded.
+   */
   readonly featureLevel: number
   /** What this node is doing with a snapshot; null while the node is blank. */
   readonly snapshot: SnapshotStatus | null
-  /** The size of keys, values and sessions in bytes, and the limit that `max-state` sets for them. */
+  /**
+   * The size of keys, values and sessions in bytes, and the limit that `max-state` sets for them.
+   */
   readonly state: { readonly bytes: number; readonly bytesMax: number } | null
-  /** The number of keys in the store. Absent on a blank node, with a custom state machine, and on older nodes. */
+  /**
+   * The number of keys in the store. Absent on a blank node, with a custom state machine, and on
+   * older nodes.
+   */
   readonly keys?: number | undefined
-  /** Log time as this node estimates it: the clock by which leases and keys expire. Absent on blank and older nodes. */
+  /**
+   * Log time as this node estimates it: the clock by which leases and keys expire. Absent on blank
+   * and older nodes.
+   */
   readonly logTimeMs?: number
   /** The hash of the state that this node has applied. */
   readonly stateHash: StateHash | null
   /** Recent hashes, taken at the same log indexes on every member, so that they can be compared. */
   readonly stateHashes: readonly StateHash[]
-  /** How many voters a write needs, and how many are alive as the leader sees it. Without a leader, `alive` counts those that this node reaches. */
+  /**
+   * How many voters a write needs, and how many are alive as the leader sees it. Without a leader,
+   * `alive` counts those that this node reaches.
+   */
   readonly quorum: { readonly needed: number; readonly alive: number }
   /**
-   * The progress of forming the cluster: how many nodes are present and needed, which are missing, and up to three pairs of present nodes whose
-   * missing links prevent the forming. It is null afterwards.
+   * The progress of forming the cluster: how many nodes are present and needed, which are missing,
+   * and up to three pairs of present nodes whose missing links prevent the forming. It is null
+   * afterwards.
    */
   readonly founding: {
     readonly have: number
@@ -69,13 +89,21 @@ export interface NodeStatus {
     MemberStatus,
     'nodeId' | 'name' | 'url' | 'carrier' | 'relay'
   >[]
-  /** Set while this node reaches no majority, or waits for admission at a member that reaches none. Absent on older nodes. */
+  /**
+   * Set while this node reaches no majority, or waits for admission at a member that reaches none.
+   * Absent on older nodes.
+   */
   readonly lostQuorum?: LostQuorum
   /** The active alarms of this node. */
   readonly alarms: readonly Alarm[]
-  /** The reports of this node and of each member that it has a link to. Absent on a simulated node. */
+  /**
+   * The reports of this node and of each member that it has a link to. Absent on a simulated node.
+   */
   readonly reports?: readonly MemberReport[]
-  /** The NAT in front of this node, and the nodes that it cannot reach. Absent on simulated and older nodes. */
+  /**
+   * The NAT in front of this node, and the nodes that it cannot reach. Absent on simulated and
+   * older nodes.
+   */
   readonly network?: NetworkStatus
   /** The election timeout that this node uses. Absent on blank and older nodes. */
   readonly electionMs?: number | undefined
@@ -89,7 +117,10 @@ export interface NodeStatus {
   readonly uptimeMs: number
 }
 
-/** The object store as one node sees it. A copy counts only if it is on a member that this node reaches. */
+/**
+ * The object store as one node sees it. A copy counts only if it is on a member that this node
+ * reaches.
+ */
 export interface ObjectsStatus {
   /** The number of buckets. */
   readonly buckets: number
@@ -99,11 +130,16 @@ export interface ObjectsStatus {
   readonly bytes: number
   /** The size of the small objects that are stored in the replicated state, and need no chunks. */
   readonly inlineBytes: number
-  /** The number of chunks, including those of unfinished uploads, and of deleted objects until they are collected. */
+  /**
+   * The number of chunks, including those of unfinished uploads, and of deleted objects until they
+   * are collected.
+   */
   readonly chunks: number
   /** How many copies each chunk should have: three, or one on each member of a smaller cluster. */
   readonly copiesWanted: number
-  /** The fewest copies that any chunk has. The data survives the loss of one member less than this. */
+  /**
+   * The fewest copies that any chunk has. The data survives the loss of one member less than this.
+   */
   readonly fewestCopies: number
   /** How many copies are missing, over all chunks. */
   readonly missingCopies: number
@@ -127,17 +163,23 @@ export interface LostQuorum {
   readonly missing: readonly string[]
   /** Further nodes that wait for admission. */
   readonly waiting: readonly string[]
-  /** True when the voters that still have their disks are too few for a majority, so that waiting cannot help. */
+  /**
+   * True when the voters that still have their disks are too few for a majority, so that waiting
+   * cannot help.
+   */
   readonly isFinal: boolean
-  /** The member with the most up-to-date log, among this node and those linked to it; null when that is unknown. */
+  /**
+   * The member with the most up-to-date log, among this node and those linked to it; null when that
+   * is unknown.
+   */
   readonly survivor: string | null
 }
 
 /** This node's network, as observed through the DHT. */
 export interface NetworkStatus {
   /**
-   * The kind of NAT. `open`: none. `keeps-ports`: one outside port for all destinations. `random-ports`: a different port for each. `unknown`:
-   * there is no DHT on other machines to ask.
+   * The kind of NAT. `open`: none. `keeps-ports`: one outside port for all destinations.
+   * `random-ports`: a different port for each. `unknown`: there is no DHT on other machines to ask.
    */
   readonly nat: 'open' | 'keeps-ports' | 'random-ports' | 'unknown'
   /** The IPv4 address at which other networks see this node. */
@@ -147,8 +189,9 @@ export interface NetworkStatus {
   /** The TCP port of this node: the one to forward. */
   readonly port: number
   /**
-   * The discovered nodes that have no link to this one, although they are known to run (`isRunning`). A member, or any node while the cluster forms,
-   * is also listed without `isRunning` if it is behind another router or has just answered through the DHT.
+   * The discovered nodes that have no link to this one, although they are known to run
+   * (`isRunning`). A member, or any node while the cluster forms, is also listed without
+   * `isRunning` if it is behind another router or has just answered through the DHT.
    */
   readonly unreached: readonly UnreachedStatus[]
 }
@@ -164,7 +207,10 @@ export interface UnreachedStatus {
   readonly outsideAddress: string | null
   /** How long the link has been missing. */
   readonly forMs: number
-  /** True when it has answered through the DHT for some seconds. Otherwise it may have stopped, or be unable to answer, as on Bun and Deno. */
+  /**
+   * True when it has answered through the DHT for some seconds. Otherwise it may have stopped, or
+   * be unable to answer, as on Bun and Deno.
+   */
   readonly isRunning: boolean
   /** Whether the alarm `unreachable` names it. */
   readonly isOverdue: boolean
@@ -174,7 +220,9 @@ export interface UnreachedStatus {
 export interface MemberReport extends Load {
   /** The member that reports. */
   readonly memberId: number
-  /** Its wall clock minus that of the node that shows the status. It is null in the first seconds. */
+  /**
+   * Its wall clock minus that of the node that shows the status. It is null in the first seconds.
+   */
   readonly clockOffsetMs: number | null
   /** The leader that it follows. */
   readonly leaderId: number | null
@@ -184,9 +232,15 @@ export interface MemberReport extends Load {
   readonly stalledMs: number
   /** The term and index of the last entry of its log. Absent on older nodes. */
   readonly lastEntry?: { readonly term: number; readonly index: number } | undefined
-  /** Whether a write to its log has failed on a full disk. Absent on older nodes, where the alarm `disk-full` says so. */
+  /**
+   * Whether a write to its log has failed on a full disk. Absent on older nodes, where the alarm
+   * `disk-full` says so.
+   */
   readonly isLogFull?: boolean | undefined
-  /** The linked members that lack an entry which was committed two seconds ago. Only a leader reports them. Absent on older nodes. */
+  /**
+   * The linked members that lack an entry which was committed two seconds ago. Only a leader
+   * reports them. Absent on older nodes.
+   */
   readonly behind?: readonly MemberBehind[] | undefined
   /** The members that it has no link to. */
   readonly missingLinks: readonly MissingLink[]
@@ -207,7 +261,10 @@ export interface MemberBehind {
   readonly bytes: number
   /** The rate at which it received entries or snapshot data in the last twenty seconds. */
   readonly bytesPerSecond: number
-  /** True when frames for it are queued at the leader, so that the network is the bottleneck and not the member. */
+  /**
+   * True when frames for it are queued at the leader, so that the network is the bottleneck and not
+   * the member.
+   */
   readonly isLineBusy: boolean
 }
 
@@ -249,7 +306,10 @@ export type DialFailure = 'refused' | 'silent' | 'unreachable'
 
 /** What the node does with a snapshot. */
 export interface SnapshotStatus {
-  /** `writing` its own, `receiving` one from a member, `loading` one into memory, or `sending` one to a member. */
+  /**
+   * `writing` its own, `receiving` one from a member, `loading` one into memory, or `sending` one
+   * to a member.
+   */
   readonly state: 'idle' | 'writing' | 'receiving' | 'loading' | 'sending'
   /** The last log entry that the snapshot covers; null while idle. */
   readonly index: number | null
@@ -283,7 +343,10 @@ export interface MemberStatus {
   readonly matchIndex: number | null
   /** How many entries it is behind the leader's log; null without a leader's report. */
   readonly lag: number | null
-  /** The state of the link from this node to the member. `direct` means that there is a link, over any carrier. */
+  /**
+   * The state of the link from this node to the member. `direct` means that there is a link, over
+   * any carrier.
+   */
   readonly link: 'direct' | 'down' | 'self'
   /** What that link runs over; null without a link. Absent on older nodes. */
   readonly carrier?: Carrier | null

@@ -1,6 +1,7 @@
 /**
- * Named users and roles: their grants, the changes that administrators make to them, and the envelope in which a user's request reaches the state
- * machine. Only a node's own gateway makes these encodings, and it refuses them from clients. Pure.
+ * Named users and roles: their grants, the changes that administrators make to them, and the
+ * envelope in which a user's request reaches the state machine. Only a node's own gateway makes
+ * these encodings, and it refuses them from clients. Pure.
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { type Checked, hex, type Shape, text } from '../base/pure/shapes.ts'
@@ -9,7 +10,10 @@ import { writeAscii } from './kv/items.ts'
 import { ALL_LEVELS, choice, fits, levelOf, list, optional, record } from './schema.ts'
 
 export const USERS_LEVEL = 3
-/** The operation codes (first bytes) of a user change, whose body is ASCII JSON, and of an envelope. The operation table must not use these codes. */
+/**
+ * The operation codes (first bytes) of a user change, whose body is ASCII JSON, and of an envelope.
+ * The operation table must not use these codes.
+ */
 export const USER_CHANGE_CODE = 23
 export const ENVELOPE_CODE = 24
 /** The one-byte result of an operation that its user may not run. */
@@ -41,12 +45,15 @@ export const isGrant = record({
   /** `write` means write-only. Only etcd's API creates such grants. */
   access: [3, choice({ read: 3, write: 3, readwrite: 3 })],
   /**
-   * A `prefix` covers the keys, locks, elections, `once` runs and schedules that begin with `key`. A `range` covers only keys. A `bucket` covers the
-   * objects whose `BUCKET/KEY` begins with `key`.
+   * A `prefix` covers the keys, locks, elections, `once` runs and schedules that begin with `key`.
+   * A `range` covers only keys. A `bucket` covers the objects whose `BUCKET/KEY` begins with `key`.
    */
   kind: [3, choice({ prefix: 3, range: 3, bucket: 3 })],
   key: [3, isKey],
-  /** A range ends as in etcd: '' means only `key`, a zero byte means no end, and anything else is exclusive. The other kinds have ''. */
+  /**
+   * A range ends as in etcd: '' means only `key`, a zero byte means no end, and anything else is
+   * exclusive. The other kinds have ''.
+   */
   end: [3, isKey],
 })
 export type Grant = Checked<typeof isGrant>
@@ -54,8 +61,9 @@ export type Grant = Checked<typeof isGrant>
 /** Each field and each choice has its feature level (schema.ts). */
 export const USER_CHANGE = record({
   /**
-   * `credentials` replaces the token or password that it names, and readmits a revoked user. `revoke` locks a user out, and keeps its grants.
-   * `grant` adds grants and roles, and `ungrant` removes them. Grants match by `kind`, `key` and `end`, so granting again replaces the access.
+   * `credentials` replaces the token or password that it names, and readmits a revoked user.
+   * `revoke` locks a user out, and keeps its grants. `grant` adds grants and roles, and `ungrant`
+   * removes them. Grants match by `kind`, `key` and `end`, so granting again replaces the access.
    */
   action: [3, choice({ add: 3, remove: 3, grant: 3, ungrant: 3, credentials: 3, revoke: 3 })],
   /** A role has only a name and grants. */
@@ -103,8 +111,9 @@ export function levelOfUserChange(operation: Uint8Array): number {
 }
 
 /**
- * What a grant covers in the admin API: a prefix; the range from `from` up to but without `to`, where null means no end; or the objects of `NAME`,
- * of `NAME/PREFIX`, or of all buckets whose names begin with `START*`. All are UTF-8 text.
+ * What a grant covers in the admin API: a prefix; the range from `from` up to but without `to`,
+ * where null means no end; or the objects of `NAME`, of `NAME/PREFIX`, or of all buckets whose
+ * names begin with `START*`. All are UTF-8 text.
  */
 export type GrantedKeys =
   | string
@@ -119,7 +128,10 @@ export interface UserInfo {
   readonly hasPassword: boolean
   /** The roles that it was given through etcd's API. */
   readonly roles: readonly string[]
-  /** The user's own grants, followed by those of its roles. `role` names the role that a grant comes from. */
+  /**
+   * The user's own grants, followed by those of its roles. `role` names the role that a grant comes
+   * from.
+   */
   readonly grants: readonly {
     readonly access: Grant['access']
     readonly keys: GrantedKeys
@@ -127,27 +139,45 @@ export interface UserInfo {
   }[]
 }
 
-/** A caller's identity, as authenticated by a gateway. The state machine looks up that user's rights when the request runs. */
+/**
+ * A caller's identity, as authenticated by a gateway. The state machine looks up that user's rights
+ * when the request runs.
+ */
 export interface Principal {
   /** The user's name, percent-encoded. */
   readonly key: string
-  /** The user's `generation` (the version of its credentials) when its token or password was checked, or BY_NAME or BY_NAME_OR_WRITER. */
+  /**
+   * The user's `generation` (the version of its credentials) when its token or password was
+   * checked, or BY_NAME or BY_NAME_OR_WRITER.
+   */
   readonly generation: number
 }
 
-/** The generation of a caller that is known by its certificate or network, and so stays valid when its user gets a new token. */
+/**
+ * The generation of a caller that is known by its certificate or network, and so stays valid when
+ * its user gets a new token.
+ */
 export const BY_NAME = 0
-/** Like BY_NAME, but the caller has the write role on all keys if there has never been a user of this name. */
+/**
+ * Like BY_NAME, but the caller has the write role on all keys if there has never been a user of
+ * this name.
+ */
 export const BY_NAME_OR_WRITER = 1
 
-/** Returns the head of an envelope, which the operation or query follows: u8 code, u16 length of the name, u32 generation, name. */
+/**
+ * Returns the head of an envelope, which the operation or query follows: u8 code, u16 length of the
+ * name, u32 generation, name.
+ */
 export function envelopeOf({ key, generation }: Principal): Uint8Array {
   const writer = new ByteWriter().u8(ENVELOPE_CODE).u16(key.length).u32(generation)
   writeAscii(writer, key)
   return writer.finish()
 }
 
-/** Returns the operation or query inside an envelope. Bytes without an envelope are returned as they are. */
+/**
+ * Returns the operation or query inside an envelope. Bytes without an envelope are returned as they
+ * are.
+ */
 export function contentOf(bytes: Uint8Array): Uint8Array {
   return bytes[0] === ENVELOPE_CODE ? bytes.subarray(headBytesOf(bytes)) : bytes
 }

@@ -1,15 +1,19 @@
 /**
- * Watches use long polling. The client sends a cursor, and the node answers as soon as there are changes after it, or after a few
- * seconds with an advanced cursor. The cursor is the whole state of a watch, so any node can resume where another one stopped, and
- * a client that does not poll costs nothing. Pure.
+ * Watches use long polling. The client sends a cursor, and the node answers as soon as there are
+ * changes after it, or after a few seconds with an advanced cursor. The cursor is the whole state
+ * of a watch, so any node can resume where another one stopped, and a client that does not poll
+ * costs nothing. Pure.
  *
- * A `stream` is such a request with credit: a number of bytes that the node may push. The node pushes each answer as `changes`, moves the cursor
- * past it and keeps waiting. An answer is instead sent as the final `result`, which ends the stream, if it
+ * A `stream` is such a request with credit: a number of bytes that the node may push. The node
+ * pushes each answer as `changes`, moves the cursor past it and keeps waiting. An answer is instead
+ * sent as the final `result`, which ends the stream, if it
  *
  *   - uses up the credit (`costOfPush`), or comes more than STREAM_MS after the request; or
- *   - has no events, or does not reach the node's newest revision: the client pulls a backlog at its own pace.
+ *   - has no events, or does not reach the node's newest revision: the client pulls a backlog at
+ *     its own pace.
  *
- * The client grants new credit by its next request, once a consumer has taken everything. A `watch` is a stream without credit.
+ * The client grants new credit by its next request, once a consumer has taken everything. A `watch`
+ * is a stream without credit.
  */
 import { ByteReader, ByteWriter, unknownCode } from './bytes.ts'
 import { decodeKvEvent, type KvEvent } from './kv/events.ts'
@@ -17,9 +21,15 @@ import { type KeyRange, keyAfter, rangeOf } from './kv/keys.ts'
 
 /** How far a watch has come. */
 export interface WatchPosition {
-  /** The first revision that the client wants. 0 means the current revision + 1, found by a linearizable read. */
+  /**
+   * The first revision that the client wants. 0 means the current revision + 1, found by a
+   * linearizable read.
+   */
   readonly from: number
-  /** How many events of revision `from` the client already has. A large revision takes several answers. */
+  /**
+   * How many events of revision `from` the client already has. A large revision takes several
+   * answers.
+   */
   readonly skip: number
 }
 
@@ -33,7 +43,10 @@ export interface WatchCursor extends WatchPosition {
   readonly isBrief: boolean
 }
 
-/** The answer to a watch: the position for the next request, and the events before it. Every revision below `from` is complete. */
+/**
+ * The answer to a watch: the position for the next request, and the events before it. Every
+ * revision below `from` is complete.
+ */
 export interface Changes extends WatchPosition {
   readonly events: readonly KvEvent[]
 }
@@ -44,7 +57,10 @@ export interface WatchRefusal {
   readonly leaderLost?: boolean
 }
 
-/** Credit expires after this time, so that a node soon stops pushing to a client that has stopped reading. */
+/**
+ * Credit expires after this time, so that a node soon stops pushing to a client that has stopped
+ * reading.
+ */
 export const STREAM_MS = 5000
 /** The memory that a client needs to buffer an answer, besides its bytes. */
 const PUSH_OVERHEAD_BYTES = 512
@@ -58,7 +74,10 @@ export function costOfPush(body: Uint8Array): number {
   return PUSH_OVERHEAD_BYTES + body.length
 }
 
-/** Returns the same watch at another position. It copies field by field for speed (docs/internals/decisions.md). */
+/**
+ * Returns the same watch at another position. It copies field by field for speed
+ * (docs/internals/decisions.md).
+ */
 export function cursorAt(
   { target, isKey, hasPrevious, isBrief }: WatchCursor,
   { from, skip }: WatchPosition,
@@ -70,7 +89,10 @@ export function rangeOfCursor({ target, isKey }: WatchCursor): KeyRange {
   return isKey ? { from: target, to: keyAfter(target) } : rangeOf(target)
 }
 
-/** Advances a position past one event of `revision`. `isLast` means that the revision has no further event for this watch. */
+/**
+ * Advances a position past one event of `revision`. `isLast` means that the revision has no further
+ * event for this watch.
+ */
 export function positionAfter(
   position: WatchPosition,
   revision: number,
@@ -100,7 +122,10 @@ export function writeWatchCursor(writer: ByteWriter, cursor: WatchCursor): ByteW
   return writer.u64(cursor.from).u32(cursor.skip).u8(flags).raw(cursor.target)
 }
 
-/** The target is a copy, because a watch outlives the message that it came in. Throws MalformedError. */
+/**
+ * The target is a copy, because a watch outlives the message that it came in. Throws
+ * MalformedError.
+ */
 export function readWatchCursor(reader: ByteReader): WatchCursor {
   const from = reader.u64()
   const skip = reader.u32()

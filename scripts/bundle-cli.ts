@@ -1,8 +1,8 @@
 /**
  * The last step of the build: makes the executable, dist/node/raft-p2p.cjs. It loads one of two
  * bundles: cli.cjs has all commands, and cli-short.cjs only those that scripts call in loops.
- * Commands start faster that way (docs/internals/decisions.md). Packages stay outside the bundles, and the
- * library stays as the compiler wrote it.
+ * Commands start faster that way (docs/internals/decisions.md). Packages stay outside the bundles,
+ * and the library stays as the compiler wrote it.
  */
 import { chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
@@ -54,8 +54,9 @@ const requirePackages: Plugin = {
 }
 
 /**
- * The package esbuild has an install script, for which pnpm fails the whole install. So its JavaScript API is shipped in dist/, where it must
- * be a file lib/main.js, and only its binaries are dependencies.
+ * The package esbuild has an install script, for which pnpm fails the whole install. So its
+ * JavaScript API is shipped in dist/, where it must be a file lib/main.js, and only its binaries
+ * are dependencies.
  */
 const ESBUILD_COPY = '../cjs/esbuild'
 const shippedEsbuild: Plugin = {

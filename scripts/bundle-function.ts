@@ -1,7 +1,8 @@
 /**
- * A step of the build: makes dist/functions/child.mjs, the program that runs a deployed function. It holds the packages that it
- * imports, because its process may read no other file. Where packages lie depends on the package manager: pnpm reaches them through
- * symbolic links, and Yarn keeps them in archives that only its own loader opens. It also bundles the modules that run inside workerd.
+ * A step of the build: makes dist/functions/child.mjs, the program that runs a deployed function.
+ * It holds the packages that it imports, because its process may read no other file. Where packages
+ * lie depends on the package manager: pnpm reaches them through symbolic links, and Yarn keeps them
+ * in archives that only its own loader opens. It also bundles the modules that run inside workerd.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

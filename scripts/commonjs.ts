@@ -1,8 +1,10 @@
 /**
- * A step of the build: makes dist/cjs, the library as CommonJS. It is for loaders that cannot `require` an ES module, such as Jest's.
- * Node and bundlers can, and `exports` in package.json gives them the ES modules both ways, so a program has one copy of each class.
+ * A step of the build: makes dist/cjs, the library as CommonJS. It is for loaders that cannot
+ * `require` an ES module, such as Jest's. Node and bundlers can, and `exports` in package.json
+ * gives them the ES modules both ways, so a program has one copy of each class.
  *
- * The compiler writes the type declarations there too, and only there: an ES module may import CommonJS types, but not the reverse.
+ * The compiler writes the type declarations there too, and only there: an ES module may import
+ * CommonJS types, but not the reverse.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'

@@ -1,9 +1,9 @@
 /**
- * Builds each page into one file that loads nothing else: web/NAME/index.html, web/NAME/main.tsx and all that it imports become dist/web/NAME.html.
- * `tsx web/build.ts NAME` builds one page.
+ * Builds each page into one file that loads nothing else: web/NAME/index.html, web/NAME/main.tsx
+ * and all that it imports become dist/web/NAME.html. `tsx web/build.ts NAME` builds one page.
  *
- * index.html has the placeholders `<!-- style -->` and `<!-- script -->`. `%script-hash%` becomes the hash by which a Content-Security-Policy
- * allows the script.
+ * index.html has the placeholders `<!-- style -->` and `<!-- script -->`. `%script-hash%` becomes
+ * the hash by which a Content-Security-Policy allows the script.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,7 @@
 /**
- * Browser replacements for the Node.js built-ins that the production node uses. build.ts aliases node:crypto and node:zlib to this file, so the
- * build fails when the node imports a name that is not here.
+ * Browser replacements for the Node.js built-ins that the production node uses. build.ts aliases
+ * node:crypto and node:zlib to this file, so the build fails when the node imports a name that is
+ * not here.
  */
 import { hmac } from '@noble/hashes/hmac.js'
 import { sha256 } from '@noble/hashes/sha2.js'

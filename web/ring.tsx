@@ -1,6 +1,7 @@
 /**
- * A cluster as a ring: nodes with role, term and votes, the links between them, and messages on their way. It only draws its props, and depends on
- * no data source. A screen reader gets the facts as a list.
+ * A cluster as a ring: nodes with role, term and votes, the links between them, and messages on
+ * their way. It only draws its props, and depends on no data source. A screen reader gets the facts
+ * as a list.
  */
 import type { NodeStatus } from '../protocol/status.ts'
 import './ring.css'

@@ -1,7 +1,8 @@
 /**
- * Writes a file whole or not at all: a temporary file with a unique name, fsync, rename, and an fsync of the directory. Of concurrent
- * writers the last one wins. It must never rename over anything but a regular file. The log and the snapshots of a node have crash
- * protocols of their own (docs/internals/wal.md).
+ * Writes a file whole or not at all: a temporary file with a unique name, fsync, rename, and an
+ * fsync of the directory. Of concurrent writers the last one wins. It must never rename over
+ * anything but a regular file. The log and the snapshots of a node have crash protocols of their
+ * own (docs/internals/wal.md).
  */
 import { createHash, randomBytes } from 'node:crypto'
 import fs from 'node:fs'
@@ -12,8 +13,9 @@ import { writeAll } from './write-all.ts'
 
 export interface AtomicFileOptions {
   /**
-   * True if the user named this file as an output: an existing file keeps its mode and owner, and a new one gets mode 0600 and this process's user.
-   * If false, the file always gets mode 0600. Its owner is the one that `heirOf` returns, or else that of the replaced file, where permitted.
+   * True if the user named this file as an output: an existing file keeps its mode and owner, and a
+   * new one gets mode 0600 and this process's user. If false, the file always gets mode 0600. Its
+   * owner is the one that `heirOf` returns, or else that of the replaced file, where permitted.
    */
   readonly isOutput?: boolean
   /** Never replaces an existing file: `commit` throws EEXIST instead. */
@@ -24,13 +26,16 @@ const PRIVATE = 0o600
 const GROUP_BITS = 0o070
 const LINKS_MAX = 40
 /**
- * The errors of a directory fsync that an output file tolerates: a write-only directory cannot be opened, and some network file systems cannot
- * sync one.
+ * The errors of a directory fsync that an output file tolerates: a write-only directory cannot be
+ * opened, and some network file systems cannot sync one.
  */
 const CANNOT_SYNC = ['EACCES', 'EINVAL', 'ENOTSUP', 'EPERM']
 /** The name of a temporary file (a draft): host tag, process id and a random suffix. */
 const DRAFT_NAME = /^\.raft-p2p-([0-9a-f]{8})-(\d{1,9})-[0-9a-f]{12}\.tmp$/
-/** A draft counts as abandoned after this time without a write. That covers writers on another host or container, whose pid cannot be checked. */
+/**
+ * A draft counts as abandoned after this time without a write. That covers writers on another host
+ * or container, whose pid cannot be checked.
+ */
 const IDLE_MS_MAX = 60 * 60_000
 
 /** Failures are thrown as errors with a `code`, such as ENOSPC. `discard` never throws. */
@@ -63,11 +68,15 @@ export class AtomicFile {
     writeAll(this.#open(), bytes)
   }
 
-  /** Gives the temporary file its final name. It is durable on return, unless it is an output file whose directory cannot be synced. */
+  /**
+   * Gives the temporary file its final name. It is durable on return, unless it is an output file
+   * whose directory cannot be synced.
+   */
   commit(): void {
     fs.fsyncSync(this.#open())
     this.#close()
-    // Check again that the target is a regular file or absent: something else may have taken the name during a long write.
+    // Check again that the target is a regular file or absent: something else may have taken the
+    // name during a long write.
     regularFileAt(this.#target)
     if (this.#options.isExclusive) fs.linkSync(this.#path, this.#target)
     else fs.renameSync(this.#path, this.#target)
@@ -79,7 +88,10 @@ export class AtomicFile {
     }
   }
 
-  /** Removes the temporary file. It is idempotent, safe after `commit`, and never throws: a later AtomicFile removes any leftover. */
+  /**
+   * Removes the temporary file. It is idempotent, safe after `commit`, and never throws: a later
+   * AtomicFile removes any leftover.
+   */
   discard(): void {
     attempt(() => this.#close())
     if (fs.existsSync(this.#path)) attempt(() => fs.unlinkSync(this.#path))
@@ -115,7 +127,10 @@ export function isTemporaryName(name: string): boolean {
   return DRAFT_NAME.test(name)
 }
 
-/** Resolves symbolic links, even dangling ones, to the `target` path. `old` is the existing file whose owner and mode may be kept, or null. */
+/**
+ * Resolves symbolic links, even dangling ones, to the `target` path. `old` is the existing file
+ * whose owner and mode may be kept, or null.
+ */
 function destinationOf(path: string): { target: string; old: fs.Stats | null } {
   const self = process.geteuid?.()
   const linkOwners: number[] = []
@@ -137,7 +152,8 @@ function destinationOf(path: string): { target: string; old: fs.Stats | null } {
       throw failure('ELINK', `${path} is another user's symbolic link`)
     }
     const old = regularFileAt(target)
-    // A file that another user has left in a shared directory such as /tmp must not pass its owner and mode on to the new content.
+    // A file that another user has left in a shared directory such as /tmp must not pass its owner
+    // and mode on to the new content.
     return { target, old: old?.uid !== self && isShared(directory) ? null : old }
   }
   throw failure('ELOOP', `${path} is a loop of symbolic links`)
@@ -151,8 +167,8 @@ function regularFileAt(path: string): fs.Stats | null {
 }
 
 /**
- * Copies the owner, group and mode of the old file. Only root can keep another user as owner. If the group cannot be kept either, its permission
- * bits are cleared.
+ * Copies the owner, group and mode of the old file. Only root can keep another user as owner. If
+ * the group cannot be kept either, its permission bits are cleared.
  */
 function keepAccess(fd: number, old: fs.Stats): void {
   const made = fs.fstatSync(fd)
@@ -162,8 +178,8 @@ function keepAccess(fd: number, old: fs.Stats): void {
 }
 
 /**
- * Removes the abandoned drafts in `directory`, whatever their targets. If a draft's writer is still alive, its `commit` fails, so no data is lost
- * silently.
+ * Removes the abandoned drafts in `directory`, whatever their targets. If a draft's writer is still
+ * alive, its `commit` fails, so no data is lost silently.
  */
 function removeAbandoned(directory: string): void {
   for (const name of attempt(() => fs.readdirSync(directory)) ?? []) {

@@ -1,19 +1,26 @@
 /**
- * Checks the options that a program passes to the library. An unknown name gets one warning, so that working programs keep working. So does a
- * value of the wrong type that the library can still interpret. Any other wrong value is a TypeError.
+ * Checks the options that a program passes to the library. An unknown name gets one warning, so
+ * that working programs keep working. So does a value of the wrong type that the library can still
+ * interpret. Any other wrong value is a TypeError.
  */
 import { nearestName } from './nearest.ts'
 import { warn } from './warn.ts'
 
 export interface Kind {
-  /** Describes the expected value for a message, as in `"ttlMs" of put takes a number of milliseconds`. */
+  /**
+   * Describes the expected value for a message, as in
+   * `"ttlMs" of put takes a number of milliseconds`.
+   */
   readonly wanted: string
   fits(value: unknown): boolean
   /** Whether a value that does not fit gets only a warning instead of a TypeError. */
   tolerates?(value: unknown): boolean
 }
 
-/** Maps each option to its Kind, the check of its value. Optional options need an entry too, so that the type checker reports a forgotten one. */
+/**
+ * Maps each option to its Kind, the check of its value. Optional options need an entry too, so that
+ * the type checker reports a forgotten one.
+ */
 export type Rules<Options> = { readonly [Name in keyof Options]-?: Kind }
 
 type AnyRules = Readonly<Record<string, Kind>>
@@ -42,8 +49,8 @@ export const SIGNAL: Kind = {
 }
 
 /**
- * Returns a lenient check for a number that is only used in arithmetic. A numeric string such as `'5000'` from an environment variable, or a
- * negative number, gets only a warning.
+ * Returns a lenient check for a number that is only used in arithmetic. A numeric string such as
+ * `'5000'` from an environment variable, or a negative number, gets only a warning.
  */
 export function lenient({ wanted }: Kind): Kind {
   return {
@@ -59,9 +66,10 @@ export function oneOf(...words: readonly string[]): Kind {
 }
 
 /**
- * Programs often pass an object that the library returned back to it as options. Each row lists the fields of one such object: a lease, a held
- * lock, a leadership, a tick of a schedule, the result of a write, an item or an event. An object that has all fields of a row gets no warning
- * about those fields.
+ * Programs often pass an object that the library returned back to it as options. Each row lists the
+ * fields of one such object: a lease, a held lock, a leadership, a tick of a schedule, the result
+ * of a write, an item or an event. An object that has all fields of a row gets no warning about
+ * those fields.
  */
 const HANDED_OUT: readonly (readonly string[])[] = [
   ['lease'],
@@ -80,11 +88,17 @@ const HANDED_OUT: readonly (readonly string[])[] = [
   ['revision', 'type', 'previous', 'isInitial', 'cursor'],
 ]
 
-/** Caps the warnings that are remembered and printed, because a program may pass records with any number of field names as options. */
+/**
+ * Caps the warnings that are remembered and printed, because a program may pass records with any
+ * number of field names as options.
+ */
 const WARNED_MAX = 1000
 const warned = new Set<string>()
 
-/** Checks options against their rules. `where` names the function in messages. Options that are undefined or null count as absent. */
+/**
+ * Checks options against their rules. `where` names the function in messages. Options that are
+ * undefined or null count as absent.
+ */
 export function checkOptions(where: string, options: unknown, rules: AnyRules): void {
   if (typeof options === 'object') inspect(where, options ?? {}, rules, null)
   else if (options !== undefined) {
@@ -92,15 +106,24 @@ export function checkOptions(where: string, options: unknown, rules: AnyRules): 
   }
 }
 
-/** Warns about a mistake in a call, such as a surplus argument. `where` names the called function, and each function gets only one such warning. */
+/**
+ * Warns about a mistake in a call, such as a surplus argument. `where` names the called function,
+ * and each function gets only one such warning.
+ */
 export function warnOnce(where: string, mistake: string): void {
   if (isNew(where, '')) warn(`${where} ${mistake}`)
 }
 
-/** Decides whether an unknown field is a TypeError instead of a warning, because ignoring it could lose data. */
+/**
+ * Decides whether an unknown field is a TypeError instead of a warning, because ignoring it could
+ * lose data.
+ */
 export type IsRefused = (name: string, value: unknown) => boolean
 
-/** As `checkOptions`, but throws TypeError for a non-object, and for an unknown field for which `isRefused` holds (by default, every one). */
+/**
+ * As `checkOptions`, but throws TypeError for a non-object, and for an unknown field for which
+ * `isRefused` holds (by default, every one).
+ */
 export function checkFields(
   where: string,
   fields: unknown,
@@ -124,7 +147,8 @@ function inspect(
     if (value === undefined) continue
     const kind = Object.hasOwn(rules, name) ? rules[name] : undefined
     if (kind !== undefined && (value === null || kind.fits(value))) continue
-    // Unknown inherited properties are skipped, such as `abort` when an AbortController is passed as options.
+    // Unknown inherited properties are skipped, such as `abort` when an AbortController is passed
+    // as options.
     if (kind === undefined && !Object.hasOwn(options, name)) continue
     const isTolerated =
       kind === undefined ? !isRefused?.(name, value) : kind.tolerates?.(value) === true

@@ -1,6 +1,9 @@
 /** Finds the known name closest to a misspelt one, for "did you mean" hints. Pure. */
 
-/** Ignores case, `-` and `_`. Tolerates up to two typos (fewer in short names), and a missing or added suffix, as in `ttl` for `ttlMs`. */
+/**
+ * Ignores case, `-` and `_`. Tolerates up to two typos (fewer in short names), and a missing or
+ * added suffix, as in `ttl` for `ttlMs`.
+ */
 export function nearestName(name: string, known: readonly string[]): string | undefined {
   const plain = (word: string): string => word.replaceAll(/[-_]/g, '').toLowerCase()
   const given = plain(name).slice(0, 64)
@@ -13,7 +16,10 @@ export function nearestName(name: string, known: readonly string[]): string | un
   return near.sort((a, b) => a.typos - b.typos)[0]?.one
 }
 
-/** Returns the edit distance: the number of insertions, deletions, substitutions and swaps of adjacent letters. */
+/**
+ * Returns the edit distance: the number of insertions, deletions, substitutions and swaps of
+ * adjacent letters.
+ */
 export function distance(from: string, to: string): number {
   let beforeLast: number[] = []
   let last = Array.from({ length: to.length + 1 }, (_, at) => at)

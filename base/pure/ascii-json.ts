@@ -1,6 +1,7 @@
 /**
- * JSON as ASCII bytes, for the rare messages that must stay readable by every later version. Pure code may not use TextEncoder, and needs none here,
- * because non-ASCII characters are written as \u escapes.
+ * JSON as ASCII bytes, for the rare messages that must stay readable by every later version. Pure
+ * code may not use TextEncoder, and needs none here, because non-ASCII characters are written as \u
+ * escapes.
  */
 
 export function encodeAsciiJson(value: unknown): Uint8Array {
@@ -27,7 +28,10 @@ function encodeAscii(text: string): Uint8Array {
   return bytes
 }
 
-/** Returns undefined when the bytes are not ASCII or not JSON. The caller still has to validate the shape. */
+/**
+ * Returns undefined when the bytes are not ASCII or not JSON. The caller still has to validate the
+ * shape.
+ */
 export function decodeAsciiJson(bytes: Uint8Array): unknown {
   for (let at = 0; at < bytes.length; at++) if ((bytes[at] as number) > 0x7f) return undefined
   let text = ''

@@ -1,4 +1,7 @@
-/** Assertions of the core. They stay on in production, because a crash is better than a wrong answer. */
+/**
+ * Assertions of the core. They stay on in production, because a crash is better than a wrong
+ * answer.
+ */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError'
 }

@@ -1,6 +1,7 @@
 /**
- * A doubly linked list, for items that come and go with each request. A Set would hash each one and resize all the time, and V8's old hash tables
- * would keep the items alive until a full garbage collection.
+ * A doubly linked list, for items that come and go with each request. A Set would hash each one and
+ * resize all the time, and V8's old hash tables would keep the items alive until a full garbage
+ * collection.
  */
 export interface Link<Member> {
   readonly member: Member

@@ -12,7 +12,10 @@ export function toHex(bytes: Uint8Array): string {
   return text
 }
 
-/** Throws on anything but an even number of lower-case hex digits. The caller checks untrusted text with `isHex` first. */
+/**
+ * Throws on anything but an even number of lower-case hex digits. The caller checks untrusted text
+ * with `isHex` first.
+ */
 export function fromHex(text: string): Uint8Array {
   if (!isHex(text, text.length) || text.length % 2 !== 0) throw new Error('bug: not hex digits')
   const bytes = new Uint8Array(text.length / 2)
@@ -27,7 +30,10 @@ export function writeHex(bytes: Uint8Array, at: number, text: string): void {
   }
 }
 
-/** Returns the value of a hex digit. The low four bits of the ASCII code are 0 to 9 for `0` to `9`, and 1 to 6 for `a` to `f`. */
+/**
+ * Returns the value of a hex digit. The low four bits of the ASCII code are 0 to 9 for `0` to `9`,
+ * and 1 to 6 for `a` to `f`.
+ */
 function digitAt(text: string, at: number): number {
   const code = text.charCodeAt(at)
   return (code & 0xf) + (code > 0x39 ? 9 : 0)

@@ -1,4 +1,7 @@
-/** A list that is too long to have as objects all at once. It makes its elements in small chunks, anew for each reading. Pure. */
+/**
+ * A list that is too long to have as objects all at once. It makes its elements in small chunks,
+ * anew for each reading. Pure.
+ */
 
 /** A chunk ends with the element that brings it to this size. */
 const CHUNK_BYTES = 32 * 1024
@@ -23,7 +26,10 @@ export class LongList<Element> {
   }
 }
 
-/** Makes a list of `count` elements. Each reading calls `begin`, and then the function that `begin` returned with 0, 1, 2 and so on. */
+/**
+ * Makes a list of `count` elements. Each reading calls `begin`, and then the function that `begin`
+ * returned with 0, 1, 2 and so on.
+ */
 export function longList<Element>(
   count: number,
   begin: () => (at: number) => Element,

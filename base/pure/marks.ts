@@ -1,6 +1,7 @@
 /**
- * Marks name rare paths in the code. The simulator counts them and reports the ones that no run reaches. Outside tests a mark
- * does nothing. A name is `part: event`, and is used in one place only.
+ * Marks name rare paths in the code. The simulator counts them and reports the ones that no run
+ * reaches. Outside tests a mark does nothing. A name is `part: event`, and is used in one place
+ * only.
  */
 let listener: ((name: string) => void) | null = null
 

@@ -1,6 +1,7 @@
 /**
- * Composable type guards for untrusted values. `objectOf` takes a table with one guard for each field. Either the type is inferred from that table
- * (`Checked`), or the table is written for an existing type, and the compiler reports any field without a guard.
+ * Composable type guards for untrusted values. `objectOf` takes a table with one guard for each
+ * field. Either the type is inferred from that table (`Checked`), or the table is written for an
+ * existing type, and the compiler reports any field without a guard.
  */
 import { isHex } from './hex.ts'
 
@@ -38,7 +39,9 @@ type ObjectShape<T> = Shape<T> & {
   readonly pick: (value: T) => T
 }
 
-/** Builds a guard for an object. Unknown fields are allowed, because a later version may add some. */
+/**
+ * Builds a guard for an object. Unknown fields are allowed, because a later version may add some.
+ */
 export function objectOf<T extends object>(fields: FieldShapes<T>): ObjectShape<Fields<T>> {
   const all = Object.entries<Shape<unknown>>(fields).map(([name, isRight]) => ({ name, isRight }))
   const fits = (value: unknown): value is Fields<T> =>

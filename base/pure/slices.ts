@@ -1,9 +1,17 @@
-/** Time-slicing: long work is written as a generator that yields after each short slice, so that its caller can let the event loop run. Pure. */
+/**
+ * Time-slicing: long work is written as a generator that yields after each short slice, so that its
+ * caller can let the event loop run. Pure.
+ */
 
-/** Work that yields between slices and returns a Result. The result must not depend on where it yields. */
+/**
+ * Work that yields between slices and returns a Result. The result must not depend on where it
+ * yields.
+ */
 export type Sliced<Result = void> = Generator<void, Result, void>
 
-/** The number of items per slice. Reading them takes about 20 µs, and deleting them at most 0.3 ms. */
+/**
+ * The number of items per slice. Reading them takes about 20 µs, and deleting them at most 0.3 ms.
+ */
 const SLICE_ITEMS = 64
 /** Copying or comparing this many bytes counts as handling one item. */
 const BYTES_PER_ITEM = 1024
@@ -30,8 +38,9 @@ export function runWhole<Result>(work: Sliced<Result>): Result {
 }
 
 /**
- * Returns the indices 0 to `count` - 1 in the order of `compare`, with ties in their original order. It is a bottom-up merge sort, because the
- * built-in sort cannot pause. `comparedBytes` estimates how many bytes one comparison reads.
+ * Returns the indices 0 to `count` - 1 in the order of `compare`, with ties in their original
+ * order. It is a bottom-up merge sort, because the built-in sort cannot pause. `comparedBytes`
+ * estimates how many bytes one comparison reads.
  */
 export function* sortedIndices(
   count: number,

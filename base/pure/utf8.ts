@@ -1,4 +1,7 @@
-/** UTF-8 for pure code, which may not use TextEncoder. A *packed* string has one character for each byte. */
+/**
+ * UTF-8 for pure code, which may not use TextEncoder. A *packed* string has one character for each
+ * byte.
+ */
 
 const NON_ASCII = /[\u0080-\uffff]+/g
 

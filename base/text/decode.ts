@@ -1,6 +1,7 @@
 /**
- * Decodes text as editors and shells save it: UTF-8 with or without a BOM, UTF-16, or Windows-1252. It never produces U+FFFD for bytes
- * that it cannot read: those are refused. Line ends and white space stay as they are.
+ * Decodes text as editors and shells save it: UTF-8 with or without a BOM, UTF-16, or Windows-1252.
+ * It never produces U+FFFD for bytes that it cannot read: those are refused. Line ends and white
+ * space stay as they are.
  */
 import { UsageError } from '../command-error.ts'
 
@@ -12,32 +13,37 @@ const BOMS: readonly (readonly [Encoding, readonly number[]])[] = [
   ['utf-16be', [0xfe, 0xff]],
 ]
 /**
- * The Windows-1252 characters of the bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The table is needed because the TextDecoder of Node
- * 20 reads Windows-1252 as Latin-1.
+ * The Windows-1252 characters of the bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The
+ * table is needed because the TextDecoder of Node 20 reads Windows-1252 as Latin-1.
  */
 const WINDOWS_1252 = '€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•–—˜™š›œ\0žŸ'
 /**
- * Matches text that is not Windows-1252: a UTF-8 sequence means mixed encodings, and four non-ASCII bytes in a row mean another code page, such
- * as Windows-1251 or GBK.
+ * Matches text that is not Windows-1252: a UTF-8 sequence means mixed encodings, and four non-ASCII
+ * bytes in a row mean another code page, such as Windows-1251 or GBK.
  */
 const NOT_WESTERN = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\x80-\xff]{4}/
 const SAVE_AS_UTF8 = 'Save it as UTF-8'
 
-/** Returns the encoding that the BOM at the start of `bytes` declares, or null if there is no BOM. */
+/**
+ * Returns the encoding that the BOM at the start of `bytes` declares, or null if there is no BOM.
+ */
 export function declaredEncoding(bytes: Uint8Array): Encoding | null {
   return BOMS.find(([, bom]) => bom.every((byte, at) => bytes[at] === byte))?.[0] ?? null
 }
 
 /**
- * Returns the encoding of the BOM, or detects UTF-16 without a BOM if the first character is ASCII. Returns null for UTF-8 without a BOM, and for
- * Windows-1252.
+ * Returns the encoding of the BOM, or detects UTF-16 without a BOM if the first character is ASCII.
+ * Returns null for UTF-8 without a BOM, and for Windows-1252.
  */
 export function encodingOf(bytes: Uint8Array): Encoding | null {
   if (bytes.length < 2 || (bytes[0] === 0) === (bytes[1] === 0)) return declaredEncoding(bytes)
   return bytes[0] === 0 ? 'utf-16be' : 'utf-16le'
 }
 
-/** Decodes the text and strips its BOM. `source` names the input in errors: a path, or `stdin`. Throws UsageError for invalid bytes or a NUL. */
+/**
+ * Decodes the text and strips its BOM. `source` names the input in errors: a path, or `stdin`.
+ * Throws UsageError for invalid bytes or a NUL.
+ */
 export function decodeText(
   bytes: Uint8Array,
   source: string,

@@ -1,6 +1,9 @@
 /** Escapes text from other machines and users before it reaches a terminal. */
 
-/** Replaces control and invisible characters by escapes, so that the text cannot control a terminal. `layout` keeps line breaks and tabs. */
+/**
+ * Replaces control and invisible characters by escapes, so that the text cannot control a terminal.
+ * `layout` keeps line breaks and tabs.
+ */
 export function escapeControls(text: string, kept: 'none' | 'layout' = 'none'): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu, (char) =>
     kept === 'layout' && (char === '\n' || char === '\t') ? char : escapeChar(char),

@@ -1,13 +1,17 @@
 /**
- * Parses JSON that people write: comments and trailing commas are allowed, and a syntax error has a line and a column. An error never quotes a
- * value, which may be a secret. Import this file lazily, so that not every command loads the parser package at its start.
+ * Parses JSON that people write: comments and trailing commas are allowed, and a syntax error has a
+ * line and a column. An error never quotes a value, which may be a secret. Import this file lazily,
+ * so that not every command loads the parser package at its start.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { printParseErrorCode, visit } from 'jsonc-parser'
 import { CommandError, UsageError } from '../command-error.ts'
 
 export const JSON_DEPTH_MAX = 64
-/** The limit on the number of values in one text. It bounds memory: 3 bytes of text can take up to 200 bytes once parsed. */
+/**
+ * The limit on the number of values in one text. It bounds memory: 3 bytes of text can take up to
+ * 200 bytes once parsed.
+ */
 export const JSON_VALUES_MAX = 500_000
 
 const CAUSES: Readonly<Record<string, string>> = {
@@ -28,8 +32,8 @@ interface Open {
 }
 
 /**
- * `source` names the input in errors, and `firstLine` is the number of the text's first line in it. A key that is given twice with
- * different values is an error. Throws CommandError.
+ * `source` names the input in errors, and `firstLine` is the number of the text's first line in it.
+ * A key that is given twice with different values is an error. Throws CommandError.
  */
 export function parseJsonText(text: string, source: string, firstLine = 1): unknown {
   const top: unknown[] = []
@@ -63,7 +67,10 @@ export function parseJsonText(text: string, source: string, firstLine = 1): unkn
     open = outer.pop() ?? open
     add(Array.isArray(members) ? members : Object.fromEntries(members))
   }
-  /** Refuses a string with a lone surrogate, which UTF-8 cannot encode: it would be stored as U+FFFD. */
+  /**
+   * Refuses a string with a lone surrogate, which UTF-8 cannot encode: it would be stored as
+   * U+FFFD.
+   */
   function whole<T>(value: T, at: Location): T {
     const isBroken = typeof value === 'string' && /\p{Surrogate}/u.test(value)
     return isBroken

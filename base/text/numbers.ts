@@ -1,4 +1,7 @@
-/** Parses the integers and sizes of flags, settings and the shell. A comma is refused, because `1,500` may mean 1500 or 1.5. */
+/**
+ * Parses the integers and sizes of flags, settings and the shell. A comma is refused, because
+ * `1,500` may mean 1500 or 1.5.
+ */
 
 /** Parses `1500`, `+1500` or `1_500`. Returns null for anything else. */
 export function parseWholeNumber(text: string): number | null {
@@ -8,8 +11,9 @@ export function parseWholeNumber(text: string): number | null {
 }
 
 /**
- * Parses a size such as `1048576`, `512KiB` or `1.5 GiB`, or returns null. `MiB`, `Mi` and `M` are powers of 1024, as in Docker and the JVM; `MB`
- * is a power of 1000. A fraction of a unit is rounded to whole bytes.
+ * Parses a size such as `1048576`, `512KiB` or `1.5 GiB`, or returns null. `MiB`, `Mi` and `M` are
+ * powers of 1024, as in Docker and the JVM; `MB` is a power of 1000. A fraction of a unit is
+ * rounded to whole bytes.
  */
 export function parseBytes(text: string): number | null {
   const match = /^([\d_]+(?:\.\d+)?|\.\d+)\s*(?:b|bytes?|([kmgt])(ib|i|b)?)?$/.exec(

@@ -1,4 +1,7 @@
-/** Reads user-supplied files and streams up to a size limit, because the input may be an endless pipe or device. */
+/**
+ * Reads user-supplied files and streams up to a size limit, because the input may be an endless
+ * pipe or device.
+ */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -8,7 +11,10 @@ import { decodeText } from './decode.ts'
 const KIB = 1024
 const CHUNK_BYTES = 64 * KIB
 
-/** The size limit for each kind of input, in bytes before decoding. docs/reference/input.md lists them. */
+/**
+ * The size limit for each kind of input, in bytes before decoding. docs/reference/input.md lists
+ * them.
+ */
 export const INPUT_BYTES_MAX = {
   topic: 64 * KIB,
   token: 64 * KIB,
@@ -27,14 +33,18 @@ export const INPUT_BYTES_MAX = {
 } as const
 
 /**
- * Expands `~` and `~/x`, which no shell does in a config file, a unit file or after `--flag=`. A path that exists literally is left alone, because
- * raft-p2p 0.1.0 created a folder called `~` and kept data in it.
+ * Expands `~` and `~/x`, which no shell does in a config file, a unit file or after `--flag=`. A
+ * path that exists literally is left alone, because raft-p2p 0.1.0 created a folder called `~` and
+ * kept data in it.
  */
 export function expandHome(path: string): string {
   return /^~($|[/\\])/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path
 }
 
-/** The text of a file, with its line ends and white space. Throws CommandError: `io`, `too-large` or `usage`. */
+/**
+ * The text of a file, with its line ends and white space. Throws CommandError: `io`, `too-large` or
+ * `usage`.
+ */
 export function readTextFile(path: string, bytesMax: number): string {
   return decodeText(readFileBytes(path, bytesMax), path)
 }

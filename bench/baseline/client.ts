@@ -1,4 +1,6 @@
-/** A connection to the baseline's leader. All requests under way must be of one kind: puts or gets. */
+/**
+ * A connection to the baseline's leader. All requests under way must be of one kind: puts or gets.
+ */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { GET, KEY_AT, newFrame, readFrames } from './frames.ts'

@@ -1,4 +1,7 @@
-/** The baseline's leader: it batches the requests of a turn of the event loop into a round, and answers when two of three have it. */
+/**
+ * The baseline's leader: it batches the requests of a turn of the event loop into a round, and
+ * answers when two of three have it.
+ */
 import type { Socket } from 'node:net'
 import {
   applyPuts,

@@ -1,7 +1,9 @@
 /**
- * One process of the baseline: the least that a Node program must do to acknowledge a put when two of three processes have synced it, and
- * to answer a get after a round of heartbeats. It has no elections, sessions, encryption or recovery, and is no design to copy.
- * Arguments: LOG_FILE for a follower, LOG_FILE FOLLOWER_PORT FOLLOWER_PORT for the leader. It listens on loopback and prints its port.
+ * One process of the baseline: the least that a Node program must do to acknowledge a put when two
+ * of three processes have synced it, and to answer a get after a round of heartbeats. It has no
+ * elections, sessions, encryption or recovery, and is no design to copy. Arguments: LOG_FILE for a
+ * follower, LOG_FILE FOLLOWER_PORT FOLLOWER_PORT for the leader. It listens on loopback and prints
+ * its port.
  */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { applyPuts, newFrame, readFrames } from './frames.ts'

@@ -1,4 +1,7 @@
-/** The noisy neighbour's loads and their data. Counts are those for 1M keys, and scale with `--keys`; value sizes and bit rates do not. */
+/**
+ * The noisy neighbour's loads and their data. Counts are those for 1M keys, and scale with
+ * `--keys`; value sizes and bit rates do not.
+ */
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import type { Readable } from 'node:stream'
@@ -44,7 +47,9 @@ function rangeOf({ prefix, count }: KeySet): Required<KeyRange> {
   return { key: keyAt(prefix, 0), range_end: keyAt(prefix, count) }
 }
 
-/** Writes the keys in large transactions. It retries, because filling may itself cause an election. */
+/**
+ * Writes the keys in large transactions. It retries, because filling may itself cause an election.
+ */
 export async function fill(url: string, { prefix, count, valueBytes }: KeySet): Promise<void> {
   const value = Buffer.alloc(valueBytes, 'v')
   const batch = Math.min(BATCH_PUTS_MAX, Math.floor(BATCH_BYTES_MAX / valueBytes))
@@ -66,7 +71,10 @@ export async function fill(url: string, { prefix, count, valueBytes }: KeySet): 
   )
 }
 
-/** Counts the bytes of a response until it ends or breaks. While this sleeps, flow control holds the sender back. */
+/**
+ * Counts the bytes of a response until it ends or breaks. While this sleeps, flow control holds the
+ * sender back.
+ */
 async function countBytes(response: Readable, mbitPerSecond: number): Promise<number> {
   let bytes = 0
   let dueMs = 0

@@ -1,6 +1,7 @@
 /**
- * Finds the times in which a hypervisor has stopped a core. An idle process with real-time priority is pinned to each core, so no other process
- * can delay its timer. It needs root, `taskset` and `chrt`; without them no pause is found.
+ * Finds the times in which a hypervisor has stopped a core. An idle process with real-time priority
+ * is pinned to each core, so no other process can delay its timer. It needs root, `taskset` and
+ * `chrt`; without them no pause is found.
  */
 import { spawnSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'

@@ -1,4 +1,7 @@
-/** The process of one load. It logs `ready`, starts at the first input on stdin, and logs `done`. Its parent kills it. */
+/**
+ * The process of one load. It logs `ready`, starts at the first input on stdin, and logs `done`.
+ * Its parent kills it.
+ */
 import { once } from 'node:events'
 import { GrpcClient } from '../../test/support/grpc.ts'
 import { messageOf } from './calls.ts'

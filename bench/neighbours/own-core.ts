@@ -1,4 +1,7 @@
-/** Gives one process a core to itself, as a machine of its own would, so that its stalls include no waits for the other processes. */
+/**
+ * Gives one process a core to itself, as a machine of its own would, so that its stalls include no
+ * waits for the other processes.
+ */
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 

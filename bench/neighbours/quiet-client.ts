@@ -1,4 +1,7 @@
-/** The client that no load may disturb: small gets and puts, a watch on the key it puts, idle watches, and a held lock. It never retries. */
+/**
+ * The client that no load may disturb: small gets and puts, a watch on the key it puts, idle
+ * watches, and a held lock. It never retries.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GrpcClient } from '../../test/support/grpc.ts'
 import { percentile } from '../figures.ts'
@@ -53,7 +56,8 @@ export async function runQuietClient(
   const keepAlive = client.open('Lease/LeaseKeepAlive')
   void keepAlive.status.then(({ code, message }) => note(`keep-alive ended: ${code} ${message}`))
   const renewing = setInterval(() => keepAlive.send({ ID }), (LEASE_SECONDS * 1000) / 3)
-  // Requests do not wait for each other, or a long stall would be a single sample (coordinated omission).
+  // Requests do not wait for each other, or a long stall would be a single sample (coordinated
+  // omission).
   const requests: Promise<void>[] = []
   const pacing = setInterval(() => requests.push(request(requests.length % 2 === 0)), PACE_MS)
   await work().catch(note)

@@ -1,4 +1,7 @@
-/** The noisy neighbour that opens a connection for each request, as scripts that call curl do. It reads one key through etcd's JSON gateway. */
+/**
+ * The noisy neighbour that opens a connection for each request, as scripts that call curl do. It
+ * reads one key through etcd's JSON gateway.
+ */
 import { request } from 'node:http'
 
 const CLIENTS = 256

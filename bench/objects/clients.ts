@@ -1,4 +1,7 @@
-/** The load generator for S3: unsigned payloads on kept-alive connections. Small requests use raw sockets, because node:http would cost as much as a server. */
+/**
+ * The load generator for S3: unsigned payloads on kept-alive connections. Small requests use raw
+ * sockets, because node:http would cost as much as a server.
+ */
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import { Readable } from 'node:stream'
@@ -55,7 +58,9 @@ function open(endpoint: string, credentials: Credentials): { send: Send; close()
   return { send, close: () => void socket.destroy() }
 }
 
-/** Repeats `step` on connections to all nodes, for a time or a count. Returns the steps per second. */
+/**
+ * Repeats `step` on connections to all nodes, for a time or a count. Returns the steps per second.
+ */
 export async function rateOf(
   { endpoints, credentials }: Target,
   { callers = 32, seconds = Number.POSITIVE_INFINITY, count = Number.POSITIVE_INFINITY },
@@ -72,7 +77,10 @@ export async function rateOf(
   return (1000 * begun) / (performance.now() - startMs)
 }
 
-/** Uploads incompressible data in one PUT to the first node, and reads it through the last. Returns both rates in MB/s. */
+/**
+ * Uploads incompressible data in one PUT to the first node, and reads it through the last. Returns
+ * both rates in MB/s.
+ */
 export async function roundTrip(
   { endpoints, credentials }: Target,
   path: string,

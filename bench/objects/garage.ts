@@ -1,4 +1,7 @@
-/** Starts three Garage nodes on loopback, with three copies and fsync. `garage` is taken from the PATH. */
+/**
+ * Starts three Garage nodes on loopback, with three copies and fsync. `garage` is taken from the
+ * PATH.
+ */
 import { randomBytes } from 'node:crypto'
 import { fileWith, run, succeed } from '../../test/process/etcd/programs.ts'
 import { freePort } from '../../test/support/free-port.ts'

@@ -1,6 +1,7 @@
 /**
- * `raft-p2p bench`: measures the user's cluster for a bounded time. Each of the `--clients` concurrent callers repeats a request on its own key
- * under a random prefix. All keys share one lease, so that they go away even after a kill -9 of the command.
+ * `raft-p2p bench`: measures the user's cluster for a bounded time. Each of the `--clients`
+ * concurrent callers repeats a request on its own key under a random prefix. All keys share one
+ * lease, so that they go away even after a kill -9 of the command.
  */
 import { randomBytes } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
@@ -97,8 +98,8 @@ function prepare(connections: readonly Client[], plan: Plan, lease: number): Pro
 }
 
 /**
- * Repeats the requests concurrently for `durationMs`. The first failure ends the measurement, because the client library already retries across a
- * failover.
+ * Repeats the requests concurrently for `durationMs`. The first failure ends the measurement,
+ * because the client library already retries across a failover.
  */
 async function measure(requests: readonly Request[], durationMs: number, signal: AbortSignal) {
   const latencies = new Latencies()

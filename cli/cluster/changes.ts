@@ -1,4 +1,6 @@
-/** Commands that change the cluster: its members, its leader, and the settings that all nodes share. */
+/**
+ * Commands that change the cluster: its members, its leader, and the settings that all nodes share.
+ */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -21,7 +23,9 @@ import { printLeader } from './status.ts'
 const POLL_MS = 50
 
 interface MemberOperation {
-  /** True if the operation removes a member permanently. The user must confirm such an operation. */
+  /**
+   * True if the operation removes a member permanently. The user must confirm such an operation.
+   */
   readonly isForGood: boolean
   readonly takesTwo?: boolean
   run(client: ShellClient, named: MemberChange, options: RemovalOptions): Promise<ChangeResult>
@@ -99,7 +103,8 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
   if (!isForGood || options.dryRun === true || view.confirm === null) {
     return printChange(await make(options), view)
   }
-  // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the configuration has changed since.
+  // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the
+  // configuration has changed since.
   const planned = await make({ ...options, dryRun: true })
   const isAgreed = await view.confirm([
     ...planned.changes,
@@ -115,7 +120,10 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
 
 type TransferArguments = { readonly to: string | null; readonly timeoutMs: number }
 
-/** Hands leadership to the voter `to`, or to the voter with the longest log. Waits until a member other than the old leader leads, and prints it. */
+/**
+ * Hands leadership to the voter `to`, or to the voter with the longest log. Waits until a member
+ * other than the old leader leads, and prints it.
+ */
 export const transferLeader: Action<TransferArguments> = async (client, given, view) => {
   const { to, timeoutMs } = given
   const { signal } = view
@@ -202,7 +210,7 @@ function countOf(ids: readonly number[], what: string): string {
   return `${ids.length} ${what}${ids.length === 1 ? '' : 's'}`
 }
 
-// --- refusals -------------------------------------------------------------------------------------------------
+// --- refusals ------------------------------------------------------------------------------------
 
 const HINTS: Readonly<Record<string, string>> = {
   'not-found': 'See the members with: raft-p2p members',

@@ -1,5 +1,6 @@
 /**
- * Parses the arguments of `status`, `members`, `leader` and `config`. The commands themselves are in status.ts and changes.ts.
+ * Parses the arguments of `status`, `members`, `leader` and `config`. The commands themselves are
+ * in status.ts and changes.ts.
  */
 import type { ChangeOptions } from '../../client/admin.ts'
 import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
@@ -28,7 +29,8 @@ export const status: Run = async (invocation) => {
   }
   return withClient(invocation, 'read', showStatus, HERE).catch((error) => {
     if (failureOf(error).code !== 'timeout') throw error
-    // Replace the default hint for a timeout: it suggests `status`, which is the command that has just failed.
+    // Replace the default hint for a timeout: it suggests `status`, which is the command that has
+    // just failed.
     const hint = "Ask another node, or run this on the node's machine: raft-p2p doctor"
     throw new CommandError('timeout', 'the node did not answer in time', hint)
   })

@@ -9,7 +9,8 @@ import { roleOf } from './secrets.ts'
 export const dashboard: Run = async (invocation) => {
   const role = roleOf(invocation)
   const target = await findCluster(invocation)
-  // Refuse addresses that only discovery has found: anyone can announce one, and a page served from it could read the token.
+  // Refuse addresses that only discovery has found: anyone can announce one, and a page served from
+  // it could read the token.
   if (target.token === null && !namesAddresses(invocation)) {
     throw new CommandError(
       'usage',
@@ -34,8 +35,9 @@ export const dashboard: Run = async (invocation) => {
 }
 
 /**
- * Builds the link. The first node in `urls` serves the page, which then sends the token to every node in `urls`. The token is in the URL
- * fragment, which browsers leave out of requests. `client` must have the admin role.
+ * Builds the link. The first node in `urls` serves the page, which then sends the token to every
+ * node in `urls`. The token is in the URL fragment, which browsers leave out of requests. `client`
+ * must have the admin role.
  */
 export async function dashboardLink(
   client: Client,

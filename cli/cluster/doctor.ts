@@ -32,7 +32,10 @@ const MARKS = {
   skipped: { sign: '-', tone: 'dim' },
 } as const
 
-/** Maps the kind of a finding to the check that reports it. The `cluster` check reports all other kinds. */
+/**
+ * Maps the kind of a finding to the check that reports it. The `cluster` check reports all other
+ * kinds.
+ */
 const CHECK_OF: ReadonlyMap<string, string> = new Map([
   ['clock-wrong', 'clocks'],
   ['unreachable', 'links'],
@@ -85,7 +88,10 @@ export const doctor: Run = async (invocation) => {
   return ok ? EXIT.ok : EXIT.error
 }
 
-/** Returns one directory for each disk that holds a node. Without nodes, returns one on the disk that `join` would use. */
+/**
+ * Returns one directory for each disk that holds a node. Without nodes, returns one on the disk
+ * that `join` would use.
+ */
 function onePerDisk(nodes: readonly NodeDirectory[], root: string): string[] {
   const existing = (path: string): string => (existsSync(path) ? path : existing(dirname(path)))
   const paths = (nodes.length === 0 ? [root] : nodes.map(({ path }) => path)).map(existing)
@@ -130,7 +136,8 @@ async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked
     return answered(await client.status().finally(() => client.close()))
   } catch (error) {
     const { message } = error as Error
-    // Skip the check if the node is still starting or runs in another container. The advice below, to kill its process id, would be wrong then.
+    // Skip the check if the node is still starting or runs in another container. The advice below,
+    // to kill its process id, would be wrong then.
     if (error instanceof CommandError || endpoint === null) {
       return { check: check('node', 'skipped', message), status: null }
     }
@@ -166,8 +173,8 @@ function answered(status: NodeStatus): Asked {
 }
 
 /**
- * Turns the diagnosis of a status into checks. A finding of severity `notice` becomes a warning, and any other finding a failure. A check without
- * findings passes or is skipped.
+ * Turns the diagnosis of a status into checks. A finding of severity `notice` becomes a warning,
+ * and any other finding a failure. A check without findings passes or is skipped.
  */
 export function clusterChecks(status: NodeStatus): Check[] {
   const { findings, nextFailure } = diagnose(status)

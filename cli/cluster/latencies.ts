@@ -1,4 +1,7 @@
-/** A latency histogram with logarithmic buckets. It uses fixed memory, and its percentiles are at most 1 % too high. */
+/**
+ * A latency histogram with logarithmic buckets. It uses fixed memory, and its percentiles are at
+ * most 1 % too high.
+ */
 const GROWTH = 1.01
 const SHORTEST_MS = 0.001
 /** The last bucket begins at about 17 hours. */
@@ -17,7 +20,10 @@ export class Latencies {
     this.longestMs = Math.max(this.longestMs, ms)
   }
 
-  /** Returns the percentile for `share`, such as 0.99 for p99: the upper bound of its bucket, but no more than the longest latency. */
+  /**
+   * Returns the percentile for `share`, such as 0.99 for p99: the upper bound of its bucket, but no
+   * more than the longest latency.
+   */
   percentileMs(share: number): number {
     let left = Math.ceil(this.count * share)
     for (const [bucket, count] of this.#counts.entries()) {

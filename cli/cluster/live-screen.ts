@@ -1,6 +1,6 @@
 /**
- * `status --watch` and `top`: a screen that is redrawn periodically. It keeps running while no node answers, and must never show a stale status
- * as the current one.
+ * `status --watch` and `top`: a screen that is redrawn periodically. It keeps running while no node
+ * answers, and must never show a stale status as the current one.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, NodeStatus } from '../../client/client.ts'
@@ -22,7 +22,10 @@ import { type Look, paintOf, statusScreen, topScreen, wrapped } from './status-s
 
 const INTERVAL_MS = { usual: 1000, min: 100, max: 3_600_000 }
 const ANSWER_MS_USUAL = 3000
-/** ENTER switches to the terminal's alternate screen, hides the cursor and turns line wrapping off. LEAVE undoes that. */
+/**
+ * ENTER switches to the terminal's alternate screen, hides the cursor and turns line wrapping off.
+ * LEAVE undoes that.
+ */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l'
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l'
 const HOME = '\x1b[H'
@@ -34,7 +37,8 @@ const QUIT_KEYS = ['q', '\x03', '\x04']
 export const watchStatus: Run = (invocation) => repeat(invocation, statusScreen)
 export const top: Run = (invocation) =>
   repeat(invocation, (status, look) => {
-    // A node that has applied entries has a state, unless it hides the state and the reports from a named user.
+    // A node that has applied entries has a state, unless it hides the state and the reports from a
+    // named user.
     if (status.state !== null || status.appliedIndex === 0) return topScreen(status, look)
     throw new CommandError(
       'unauthorised',
@@ -60,7 +64,8 @@ async function repeat(
     return `${paintOf(view).red(lines.join('\n'))}\n\n`
   }
   try {
-    // A failure of the first request, such as a wrong address or token, ends the command. Later failures are shown on the screen.
+    // A failure of the first request, such as a wrong address or token, ends the command. Later
+    // failures are shown on the screen.
     const first = await ask()
     const isLive = view.isTerminal && !view.json && limit === null
     const show = isLive ? takeTerminal(invocation.io, view) : view.print
@@ -86,7 +91,10 @@ function paceOf(invocation: Invocation): { intervalMs: number; limit: number | n
   return { intervalMs, limit }
 }
 
-/** Fetches the status. After each failure it locates the cluster again, because a node may restart on another port. */
+/**
+ * Fetches the status. After each failure it locates the cluster again, because a node may restart
+ * on another port.
+ */
 class StatusSource {
   readonly #invocation: Invocation
   #client: Client | null = null
@@ -116,7 +124,10 @@ class StatusSource {
   }
 }
 
-/** Switches to the alternate screen and returns a function that redraws it. At exit the last content is printed again, so that it stays visible. */
+/**
+ * Switches to the alternate screen and returns a function that redraws it. At exit the last content
+ * is printed again, so that it stays visible.
+ */
 function takeTerminal({ stdin, stdout }: Io, look: Look): (screen: string) => void {
   let last = ''
   stdout.write(ENTER)

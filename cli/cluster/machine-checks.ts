@@ -22,7 +22,10 @@ import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
 
 export interface Check {
   readonly name: string
-  /** `warning` is a problem that a cluster can run with. `skipped` means that the check cannot be made now. */
+  /**
+   * `warning` is a problem that a cluster can run with. `skipped` means that the check cannot be
+   * made now.
+   */
   readonly result: 'ok' | 'warning' | 'failed' | 'skipped'
   readonly detail: string
   readonly steps: readonly Step[]
@@ -57,7 +60,10 @@ export function checkRuntime(runtime: string, platform: string): Check {
   return check('runtime', 'warning', `${detail} is not tested`, step('Install the newest Node 24'))
 }
 
-/** Mirrors `engines` in package.json. Node 21, 22.0 and 22.1 lack the CRC-32 function that the log needs. */
+/**
+ * Mirrors `engines` in package.json. Node 21, 22.0 and 22.1 lack the CRC-32 function that the log
+ * needs.
+ */
 function isSupportedNode(major: number, minor: number): boolean {
   return major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 20)
 }
@@ -98,7 +104,10 @@ export async function checkMulticast(runtime: string): Promise<Check> {
   return check('multicast', 'warning', reason, NAME_A_PEER)
 }
 
-/** Sends a UDP packet to the sending socket's own port at `host`. Returns null if it arrives, and otherwise the reason for the failure. */
+/**
+ * Sends a UDP packet to the sending socket's own port at `host`. Returns null if it arrives, and
+ * otherwise the reason for the failure.
+ */
 async function echo(host: string, prepare: (socket: Socket) => void): Promise<string | null> {
   const socket = createSocket('udp4')
   try {

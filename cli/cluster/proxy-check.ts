@@ -1,6 +1,7 @@
 /**
- * The `proxy` check of `doctor`. By default a node requires no token from local programs of its own OS user. A reverse proxy that runs as that user
- * therefore lets all its callers in, unless it adds a header such as X-Forwarded-For.
+ * The `proxy` check of `doctor`. By default a node requires no token from local programs of its own
+ * OS user. A reverse proxy that runs as that user therefore lets all its callers in, unless it adds
+ * a header such as X-Forwarded-For.
  */
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
@@ -43,8 +44,8 @@ export async function checkProxies(
 }
 
 /**
- * Whether the node refuses its own user without a token. Returns false if that cannot be tested: the node does not answer, or this process runs as
- * another user, which always needs a token.
+ * Whether the node refuses its own user without a token. Returns false if that cannot be tested:
+ * the node does not answer, or this process runs as another user, which always needs a token.
  */
 async function demandsToken(node: NodeDirectory, timeoutMs: number): Promise<boolean> {
   if (node.endpoint === null || ownerOf(node.path) !== process.geteuid?.()) return false
@@ -58,7 +59,10 @@ async function demandsToken(node: NodeDirectory, timeoutMs: number): Promise<boo
   }
 }
 
-/** Lists the running proxies, without those that are the parent of another: the nginx master runs as root and forwards nothing. */
+/**
+ * Lists the running proxies, without those that are the parent of another: the nginx master runs as
+ * root and forwards nothing.
+ */
 function runningProxies(): Proxy[] {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   const all = pids.flatMap((pid) => proxyOf(Number(pid)) ?? [])
@@ -78,7 +82,10 @@ function proxyOf(pid: number): Proxy | null {
   }
 }
 
-/** Whether the process is in another network namespace, and so cannot reach the node over loopback. Returns false if the kernel hides that. */
+/**
+ * Whether the process is in another network namespace, and so cannot reach the node over loopback.
+ * Returns false if the kernel hides that.
+ */
 function isInOtherNetwork(pid: number): boolean {
   try {
     return readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net')

@@ -1,5 +1,6 @@
 /**
- * `topic`, `invite`, `token` and `key`: print a cluster's credentials or a node's public key. All but the public key are secrets.
+ * `topic`, `invite`, `token` and `key`: print a cluster's credentials or a node's public key. All
+ * but the public key are secrets.
  */
 
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
@@ -43,8 +44,9 @@ export const topic: Run = async (invocation) => {
 }
 
 /**
- * Prints an invitation, which a new machine passes to `join`: the topic, the cluster id and, if the cluster has rotated its secret, an expiring
- * key. Only a running node issues that key, so an invitation made from a stopped node's data has none.
+ * Prints an invitation, which a new machine passes to `join`: the topic, the cluster id and, if the
+ * cluster has rotated its secret, an expiring key. Only a running node issues that key, so an
+ * invitation made from a stopped node's data has none.
  */
 export const invite: Run = async (invocation) => {
   const named = await topicOfCluster(invocation)
@@ -67,12 +69,16 @@ export const invite: Run = async (invocation) => {
     const why = 'they need a running node, and a secret that `raft-p2p token rotate` has renewed'
     warn(invocation.io, `--once and --valid have no effect on this invite: ${why}`)
   }
-  // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting has just shown which reading this cluster uses.
+  // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting
+  // has just shown which reading this cluster uses.
   const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))
   return report(invocation, { invite: made, clusterId }, [made])
 }
 
-/** Returns the target cluster's topic. With `--connect` and no topic, it takes a local node's topic, and throws if the remote nodes refuse that. */
+/**
+ * Returns the target cluster's topic. With `--connect` and no topic, it takes a local node's topic,
+ * and throws if the remote nodes refuse that.
+ */
 async function topicOfCluster(invocation: Invocation): Promise<string> {
   if (!namesAddresses(invocation) || namesDirectory(invocation)) return topicOf(invocation)
   const { urls } = await findCluster(invocation)
@@ -84,7 +90,10 @@ async function topicOfCluster(invocation: Invocation): Promise<string> {
   throw new CommandError('no-topic', `${urls[0]} is not the cluster of this machine`, hint)
 }
 
-/** Returns the cluster id stored in this machine's data directories, or null if there is none or more than one. */
+/**
+ * Returns the cluster id stored in this machine's data directories, or null if there is none or
+ * more than one.
+ */
 async function stoppedClusterId(
   invocation: Invocation,
 ): Promise<{ readonly clusterId: string; readonly key: null } | null> {
@@ -101,7 +110,8 @@ export const token: Run = async (invocation) => {
   if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
   const role = roleOf(invocation)
   const named = await topicOfCluster(invocation)
-  // Only a running node knows whether the secret was rotated. If none runs on this machine, the token is derived as if it never was.
+  // Only a running node knows whether the secret was rotated. If none runs on this machine, the
+  // token is derived as if it never was.
   const answer = await askLocalNode(invocation, (client) => client.admin('token', { role }))
   const made =
     answer === null
@@ -139,7 +149,10 @@ interface NodeKey {
   readonly path: string
 }
 
-/** Prints the public key of this machine's node, for `--founders`. Creates a key pair if there is none yet. */
+/**
+ * Prints the public key of this machine's node, for `--founders`. Creates a key pair if there is
+ * none yet.
+ */
 export const key: Run = async (given) => {
   const invocation = withNodeSettings(given)
   const { publicKey, path } = (await existingKey(invocation)) ?? (await newKey(invocation))

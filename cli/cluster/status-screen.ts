@@ -1,4 +1,7 @@
-/** The screens of `status` and `top`. Text from a node is untrusted, and must go through `escapeControls` before it is coloured. */
+/**
+ * The screens of `status` and `top`. Text from a node is untrusted, and must go through
+ * `escapeControls` before it is coloured.
+ */
 import colors from 'picocolors'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
@@ -93,7 +96,8 @@ function screenOf(blocks: readonly (readonly string[])[]): string {
 function verdict(status: NodeStatus, look: Look): string {
   const { health, nextFailure, findings } = diagnose(status)
   const paint = paintOf(look)
-  // A cluster can have a quorum while its data is at risk, so the headline points to a critical finding.
+  // A cluster can have a quorum while its data is at risk, so the headline points to a critical
+  // finding.
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
   const warning = isCritical ? paint.red('; see CRITICAL below') : ''
   return paint.bold(
@@ -171,7 +175,10 @@ function findingLines(finding: Finding, look: Look): string[] {
   return [findingTitle(finding, look), ...problem, ...stepLines('  ', finding.steps, look)]
 }
 
-/** Renders the steps of a fix. Each command gets its own line and is never wrapped, so that it can be copied. */
+/**
+ * Renders the steps of a fix. Each command gets its own line and is never wrapped, so that it can
+ * be copied.
+ */
 export function stepLines(indent: string, steps: readonly Step[], look: Look): string[] {
   return steps.flatMap(({ text, command }, at) => {
     const start = steps.length > 1 ? `${indent}${at + 1}. ` : indent
@@ -181,7 +188,9 @@ export function stepLines(indent: string, steps: readonly Step[], look: Look): s
   })
 }
 
-/** Word-wraps `text` after the prefix `start`. Later lines are indented by the length of `start`. */
+/**
+ * Word-wraps `text` after the prefix `start`. Later lines are indented by the length of `start`.
+ */
 export function wrapped(start: string, text: string, look: Look): string[] {
   const columns = Math.min(COLUMNS_MAX, (look.isTerminal && look.width()) || COLUMNS_MAX)
   const lines: string[] = []

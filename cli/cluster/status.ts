@@ -11,7 +11,10 @@ import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'
 import { leaderName, statusScreen } from './status-screen.ts'
 
-/** Prints the status screen. The exit code is 4 (unavailable) if the diagnosis calls the cluster `down`, and otherwise 0. */
+/**
+ * Prints the status screen. The exit code is 4 (unavailable) if the diagnosis calls the cluster
+ * `down`, and otherwise 0.
+ */
 export async function showStatus(client: ShellClient, view: View): Promise<number> {
   const status = await client.status({ signal: view.signal })
   await view.print(view.json ? jsonLine(status) : statusScreen(status, view))
@@ -51,7 +54,10 @@ export async function printLeader(status: NodeStatus, view: View): Promise<numbe
   return EXIT.ok
 }
 
-/** Throws `not-founded` when the node is in no cluster yet, or still waits for admission to one: it knows neither members nor leader. */
+/**
+ * Throws `not-founded` when the node is in no cluster yet, or still waits for admission to one: it
+ * knows neither members nor leader.
+ */
 function refuseOutsider(status: NodeStatus): void {
   const { clusterId, founding } = status
   if (clusterId === null) {

@@ -11,7 +11,8 @@ export const CONTEXT: CommandSpec = {
     'context use <name>': 'commands go there from now on; `local` is this machine',
     'context remove <name>': 'forget a context',
   },
-  // `context add` saves only flags, so the mentions of environment variables are removed from the help texts.
+  // `context add` saves only flags, so the mentions of environment variables are removed from the
+  // help texts.
   flags: {
     ...Object.fromEntries(
       Object.entries(CLUSTER)

@@ -1,4 +1,7 @@
-/** `raft-p2p context`: adds, chooses, lists and removes contexts, which are named sets of connection flags. It never prints a topic or a token. */
+/**
+ * `raft-p2p context`: adds, chooses, lists and removes contexts, which are named sets of connection
+ * flags. It never prints a topic or a token.
+ */
 import { resolve } from 'node:path'
 import { connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
 import { namedTopic } from '../../locate/named-topic.ts'
@@ -59,7 +62,10 @@ async function add(invocation: Invocation, saved: SavedContexts, name: string): 
   return report(invocation, { added: name }, [line])
 }
 
-/** Returns the flags to save in a context. Paths become absolute, because later commands run in other folders. */
+/**
+ * Returns the flags to save in a context. Paths become absolute, because later commands run in
+ * other folders.
+ */
 async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
   if (CLUSTER_FLAGS.every((flag) => textFlag(invocation, flag) === null)) {
     throw new UsageError('a context needs --connect, --topic, --topic-file or --data', HELP)
@@ -78,8 +84,9 @@ async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
 }
 
 /**
- * Returns the topic in canonical form. If version 0.1.0 read the input as a different topic, and this machine is not known to use that older
- * reading, it returns the input as typed: only the cluster knows which reading applies.
+ * Returns the topic in canonical form. If version 0.1.0 read the input as a different topic, and
+ * this machine is not known to use that older reading, it returns the input as typed: only the
+ * cluster knows which reading applies.
  */
 async function topicToSave(invocation: Invocation): Promise<string | null> {
   const source = wantedTopic(invocation)

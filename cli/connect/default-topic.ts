@@ -1,6 +1,6 @@
 /**
- * Creates a topic file for nodes that share a disk and are given no topic, such as the containers of a compose file. The first node creates it.
- * When several start at once, all use the same topic.
+ * Creates a topic file for nodes that share a disk and are given no topic, such as the containers
+ * of a compose file. The first node creates it. When several start at once, all use the same topic.
  */
 import { dirname } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
@@ -12,7 +12,8 @@ import { CommandError } from '../command.ts'
 export function ensureTopicFile(path: string): void {
   try {
     if (nodeDisk.stat(path) === null) makeTopic(path)
-    // Sync even if another node has just created the file: the topic must be durable before any data of the cluster is.
+    // Sync even if another node has just created the file: the topic must be durable before any
+    // data of the cluster is.
     nodeDisk.syncDirectory(dirname(path))
   } catch (error) {
     const reason = (error as Error).message

@@ -1,6 +1,6 @@
 /**
- * Connects to the cluster that the command line names, for the duration of one command. It also builds the command's View, through which the
- * command prints and asks for confirmation.
+ * Connects to the cluster that the command line names, for the duration of one command. It also
+ * builds the command's View, through which the command prints and asks for confirmation.
  */
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
@@ -17,23 +17,33 @@ export { durationOf, timeoutOf } from '../../locate/wanted.ts'
 
 export interface ClientTarget
   extends Pick<Target, 'urls' | 'token' | 'tls' | 'local' | 'finder' | 'ended'> {
-  /** Returns the credentials derived from the topic, which the client uses if it has no token. Omitted if the command does not know the topic. */
+  /**
+   * Returns the credentials derived from the topic, which the client uses if it has no token.
+   * Omitted if the command does not know the topic.
+   */
   readonly proof?: Target['proof'] | undefined
   /** The role to request when authenticating with the topic. A token carries its own role. */
   readonly role: ClientRole
   readonly timeoutMs: number
   /** If false, the client does not move its connection to the leader. Default: true. */
   readonly followLeader?: boolean
-  /** Marks a short administrative command, which a node admits even when it has reached `--max-clients`. */
+  /**
+   * Marks a short administrative command, which a node admits even when it has reached
+   * `--max-clients`.
+   */
   readonly operator?: boolean
 }
 
 export const OPERATOR = { operator: true } as const
 
-/** Connects to `target`. The client library is imported lazily, so that commands that need no connection start without it. */
+/**
+ * Connects to `target`. The client library is imported lazily, so that commands that need no
+ * connection start without it.
+ */
 export async function openClient(target: ClientTarget): Promise<Client> {
   const library = await import('../../client/connect-to.ts')
-  // `overloaded` while connecting gets exit code 4 (unavailable). After connecting, it gets exit code 1.
+  // `overloaded` while connecting gets exit code 4 (unavailable). After connecting, it gets exit
+  // code 1.
   const connect: typeof library.connectTo = (...given) =>
     library.connectTo(...given).catch((error) => {
       throw error?.code === 'overloaded' ? Object.assign(error, { isUnavailable: true }) : error
@@ -47,8 +57,9 @@ export async function openClient(target: ClientTarget): Promise<Client> {
 }
 
 /**
- * Connects to the node of this data directory, and verifies its key. Containers that share a volume see each other's directories and record the
- * same loopback address, so without the check a command such as `stop` could hit the wrong node.
+ * Connects to the node of this data directory, and verifies its key. Containers that share a volume
+ * see each other's directories and record the same loopback address, so without the check a command
+ * such as `stop` could hit the wrong node.
  */
 export async function openNode(node: NodeDirectory, timeoutMs: number): Promise<Client> {
   const { path, endpoint } = node
@@ -75,8 +86,9 @@ export async function openNode(node: NodeDirectory, timeoutMs: number): Promise<
 }
 
 /**
- * Runs `work` against a local node of this user, or returns null if none listens. Containers that share a volume also see each other's nodes, so it
- * uses the first node that answers with the expected key. If none does, it throws the last failure.
+ * Runs `work` against a local node of this user, or returns null if none listens. Containers that
+ * share a volume also see each other's nodes, so it uses the first node that answers with the
+ * expected key. If none does, it throws the last failure.
  */
 export async function askLocalNode<T>(
   invocation: Invocation,
@@ -100,7 +112,10 @@ export async function askLocalNode<T>(
   return null
 }
 
-/** Finds the cluster, connects and runs `work`. `role` is the least privileged role that `work` needs. */
+/**
+ * Finds the cluster, connects and runs `work`. `role` is the least privileged role that `work`
+ * needs.
+ */
 export async function withClient<T>(
   invocation: Invocation,
   role: ClientRole,

@@ -1,4 +1,7 @@
-/** `d1 migrate`. A migration and the row that records it are one transaction, so commands that race or fail apply none twice. */
+/**
+ * `d1 migrate`. A migration and the row that records it are one transaction, so commands that race
+ * or fail apply none twice.
+ */
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeJson } from '../../base/json.ts'
@@ -35,7 +38,9 @@ export const migrate: Run = async (invocation) => {
   )
 }
 
-/** Yields the name of each migration that this call has applied, and stops at the first that fails. */
+/**
+ * Yields the name of each migration that this call has applied, and stops at the first that fails.
+ */
 export async function* applyMigrations(
   declared: Declared,
   ask: Ask,

@@ -1,4 +1,7 @@
-/** Reads the backup file of `snapshot restore`: parses its header, and copies it into a snapshot folder with verification. */
+/**
+ * Reads the backup file of `snapshot restore`: parses its header, and copies it into a snapshot
+ * folder with verification.
+ */
 import { createHash } from 'node:crypto'
 import type { Disk } from '../../directory/disk.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -28,20 +31,26 @@ export interface BackupFile {
   readonly offer: SnapshotOffer
 }
 
-/** Returns the error for a damaged backup. Its hint is about the backup, not about a node's data. */
+/**
+ * Returns the error for a damaged backup. Its hint is about the backup, not about a node's data.
+ */
 export function damaged(message: string): CommandError {
   const hint = 'Restore another backup: this one cannot be trusted'
   return new CommandError('corrupt-snapshot', message, hint)
 }
 
-/** Parses the header and computes the file's SHA-256. Throws CommandError `corrupt-snapshot`, or StorageError. */
+/**
+ * Parses the header and computes the file's SHA-256. Throws CommandError `corrupt-snapshot`, or
+ * StorageError.
+ */
 export async function readBackup(
   invocation: Invocation,
   path: string,
   name = path,
 ): Promise<BackupFile> {
   const fileBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
-  // The trailer of a file from `etcdctl snapshot save` is ignored, because the backup has checksums of its own.
+  // The trailer of a file from `etcdctl snapshot save` is ignored, because the backup has checksums
+  // of its own.
   const tail = nodeDisk.readPart(path, Math.max(0, fileBytes - TRAILER_BYTES), TRAILER_BYTES)
   const sizeBytes = backupBytesIn(fileBytes, tail ?? NOTHING)
   const length = headerBytesOf(nodeDisk.readPart(path, 0, SNAPSHOT_HEADER_BYTES) ?? NOTHING, name)
@@ -79,7 +88,10 @@ export async function receiveBackup(
   return readBackup(invocation, path, name)
 }
 
-/** Copies the backup into `folder`, because the storage code verifies and loads only files in a snapshot folder. */
+/**
+ * Copies the backup into `folder`, because the storage code verifies and loads only files in a
+ * snapshot folder.
+ */
 export async function copyBackup(
   invocation: Invocation,
   { path, offer }: BackupFile,

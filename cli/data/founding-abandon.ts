@@ -1,6 +1,7 @@
 /**
- * `founding abandon`: stops waiting for a founder that is lost. A disk must never retract its pledge (rule F5), so the node's whole identity is
- * archived. To the other nodes this looks like one more lost disk.
+ * `founding abandon`: stops waiting for a founder that is lost. A disk must never retract its
+ * pledge (rule F5), so the node's whole identity is archived. To the other nodes this looks like
+ * one more lost disk.
  */
 
 import { escapeControls } from '../../base/text/escape.ts'

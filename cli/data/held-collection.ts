@@ -1,4 +1,7 @@
-/** What `snapshot restore` and `recover` say about objects: the new cluster has their metadata, and deletes no chunk until the operator agrees. */
+/**
+ * What `snapshot restore` and `recover` say about objects: the new cluster has their metadata, and
+ * deletes no chunk until the operator agrees.
+ */
 import { CHECK_FILES, RESUME_COLLECTION } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
@@ -7,7 +10,10 @@ export function hasObjects({ applied }: OldState): boolean {
   return applied.changes?.catalog?.store != null
 }
 
-/** Returns the fields for `--json` and the lines for a person. Both are empty for a cluster that never had a bucket. */
+/**
+ * Returns the fields for `--json` and the lines for a person. Both are empty for a cluster that
+ * never had a bucket.
+ */
 export function heldCollection(isHeld: boolean): {
   readonly fields: { readonly isCollectionHeld?: true }
   readonly lines: readonly string[]

@@ -10,8 +10,8 @@ export interface InputStream {
 }
 
 /**
- * Returns a stream for stdin, a pipe or a device, and null for a regular file. Throws CommandError `no-data` if the path is missing or is a
- * directory, and UsageError for stdin on a terminal.
+ * Returns a stream for stdin, a pipe or a device, and null for a regular file. Throws CommandError
+ * `no-data` if the path is missing or is a directory, and UsageError for stdin on a terminal.
  */
 export function inputStream(io: Io, file: string): InputStream | null {
   if (['-', '/dev/stdin', '/dev/fd/0'].includes(file)) {

@@ -1,4 +1,7 @@
-/** Finds the data directory that a command is about: `--data DIR` or the name of its node, else the only one on this machine that fits. */
+/**
+ * Finds the data directory that a command is about: `--data DIR` or the name of its node, else the
+ * only one on this machine that fits.
+ */
 
 import {
   holdsNode,
@@ -19,8 +22,9 @@ import { type IdentityRecord, readIdentity } from '../../node/storage/identity.t
 import { CommandError, dataFlag, type Invocation } from '../command.ts'
 
 /**
- * Returns the one data directory that `fits` accepts, or throws CommandError. A node name in the command's first argument narrows the choice, and a
- * node in this container is preferred to nodes in other containers. `isNamed` tells `fits` whether `--data` named the directory.
+ * Returns the one data directory that `fits` accepts, or throws CommandError. A node name in the
+ * command's first argument narrows the choice, and a node in this container is preferred to nodes
+ * in other containers. `isNamed` tells `fits` whether `--data` named the directory.
  */
 export async function theDirectory(
   invocation: Invocation,
@@ -68,8 +72,8 @@ export function nameOf(path: string): string {
 }
 
 /**
- * Runs `work` on the data directory of the only matching stopped node, holding its lock so that the node cannot start. `none` builds the error
- * for a directory that holds no node.
+ * Runs `work` on the data directory of the only matching stopped node, holding its lock so that the
+ * node cannot start. `none` builds the error for a directory that holds no node.
  */
 export async function inStoppedNode<T>(
   invocation: Invocation,
@@ -81,7 +85,8 @@ export async function inStoppedNode<T>(
     'stopped node',
     ({ live, path }, isNamed) => !live && (isNamed || holdsNode(nodeDisk, path)),
   )
-  // Check before locking: taking the lock would leave a lock folder in a directory that may belong to another program.
+  // Check before locking: taking the lock would leave a lock folder in a directory that may belong
+  // to another program.
   if (!holdsNode(nodeDisk, path)) throw none(path)
   const { lock } = await takeDirectory(nodeDisk, { data: path })
   try {
@@ -99,15 +104,18 @@ function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
 }
 
 /**
- * Returns the command that restarts the node of this directory. `join` finds a directory in the default location by the topic; others need
- * `--data`.
+ * Returns the command that restarts the node of this directory. `join` finds a directory in the
+ * default location by the topic; others need `--data`.
  */
 export function joinCommand(path: string, topic = '<topic>'): string {
   const isSlot = /\/raft-p2p\/[0-9a-f]{16}\/\d+$/.test(path)
   return `raft-p2p join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`
 }
 
-/** Reads the identity file of a data directory. Returns null if it is missing or damaged, because read-only commands can continue without it. */
+/**
+ * Reads the identity file of a data directory. Returns null if it is missing or damaged, because
+ * read-only commands can continue without it.
+ */
 export function identityOf(path: string): IdentityRecord | null {
   try {
     return readIdentity(nodeDisk, path)
@@ -117,13 +125,14 @@ export function identityOf(path: string): IdentityRecord | null {
 }
 
 /**
- * Returns the topic that the user named, or else the one topic of this machine's nodes. Stopped nodes count only if none runs. Throws CommandError
- * `no-topic` if there are none or several.
+ * Returns the topic that the user named, or else the one topic of this machine's nodes. Stopped
+ * nodes count only if none runs. Throws CommandError `no-topic` if there are none or several.
  */
 export async function topicOf(invocation: Invocation): Promise<string> {
   const named = await topicHere(invocation)
   if (named !== null) return named
-  // A context (saved connection flags) with addresses may name another cluster than that of the local nodes, so their topic is not used.
+  // A context (saved connection flags) with addresses may name another cluster than that of the
+  // local nodes, so their topic is not used.
   if (invocation.flags.context !== undefined && namesAddresses(invocation)) {
     const hint = 'Run this on a machine of that cluster, or with --context local for this machine'
     throw new CommandError('no-topic', `the context ${invocation.flags.context} has no topic`, hint)

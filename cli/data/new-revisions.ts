@@ -1,11 +1,15 @@
-/** Chooses where revisions continue after `snapshot restore` and `recover`, so that the new cluster does not reuse those of the old one. */
+/**
+ * Chooses where revisions continue after `snapshot restore` and `recover`, so that the new cluster
+ * does not reuse those of the old one.
+ */
 import type { NewCluster } from '../../node/snapshots/reseed.ts'
 import { FLOOR_MAX, floorAt } from '../../node/snapshots/revision-floor.ts'
 import { type Invocation, textFlag, UsageError } from '../command.ts'
 
 /**
- * Validates `--revision-above` and returns a function that computes the new cluster's minimum revision: the larger of that flag and a number
- * derived from the wall clock. Call the function only after the user has confirmed, so that it reads the current time.
+ * Validates `--revision-above` and returns a function that computes the new cluster's minimum
+ * revision: the larger of that flag and a number derived from the wall clock. Call the function
+ * only after the user has confirmed, so that it reads the current time.
  */
 export function floorOf(invocation: Invocation): () => number {
   const text = textFlag(invocation, 'revision-above') ?? '0'

@@ -1,6 +1,8 @@
 /**
- * `raft-p2p recover`: after a lost quorum, turns the data of one stopped node into a new single-node cluster (docs/operating/recover.md). It also
- * imports a data directory of the preview (a pre-release with another format), and salvages a damaged one. The old data is archived, never deleted.
+ * `raft-p2p recover`: after a lost quorum, turns the data of one stopped node into a new
+ * single-node cluster (docs/operating/recover.md). It also imports a data directory of the preview
+ * (a pre-release with another format), and salvages a damaged one. The old data is archived, never
+ * deleted.
  */
 import { randomBytes } from 'node:crypto'
 import { LOG_FOLDER, OBJECTS_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
@@ -169,7 +171,8 @@ function reportNew(
   return report(invocation, { data: path, clusterId, index, ...held.fields }, [
     `The data of ${path} is now cluster ${clusterId}.`,
     `Start it with: ${joinCommand(path)}`,
-    // Print the new invitation: the old one has the old cluster's id, so a node started with it would be refused, and advised to discard this data.
+    // Print the new invitation: the old one has the old cluster's id, so a node started with it
+    // would be refused, and advised to discard this data.
     `If it was started with an invitation, that is <topic>.${clusterId} now.`,
     `On the other machines: raft-p2p rejoin, then raft-p2p join <topic>.${clusterId}`,
     ...held.lines,

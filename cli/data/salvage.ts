@@ -1,4 +1,7 @@
-/** `raft-p2p recover --salvage`: reads what is intact in a damaged data directory, and says what is lost. It changes neither log nor identity. */
+/**
+ * `raft-p2p recover --salvage`: reads what is intact in a damaged data directory, and says what is
+ * lost. It changes neither log nor identity.
+ */
 
 import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'

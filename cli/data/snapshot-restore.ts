@@ -1,6 +1,6 @@
 /**
- * `raft-p2p snapshot restore <file>`: creates a data directory for a new cluster from a backup. The directory must be empty, and the file is
- * verified before any of it is used. `-` is stdin.
+ * `raft-p2p snapshot restore <file>`: creates a data directory for a new cluster from a backup. The
+ * directory must be empty, and the file is verified before any of it is used. `-` is stdin.
  */
 import { randomBytes } from 'node:crypto'
 import { dataRoot, foreignNames, holdsNode, takeDirectory } from '../../directory/directory.ts'
@@ -45,7 +45,8 @@ export const restore: Run = async (given) => {
   const [file = ''] = invocation.args
   const floor = floorOf(invocation)
   const source = inputStream(invocation.io, file) ?? (await readBackup(invocation, file))
-  // Check before locking: taking the lock would leave a lock folder in a directory that may belong to another program.
+  // Check before locking: taking the lock would leave a lock folder in a directory that may belong
+  // to another program.
   if ('data' in wanted && !holdsNode(nodeDisk, wanted.data)) refuseForeign(wanted.data)
   const directory = await takeDirectory(nodeDisk, wanted)
   const { path, lock } = directory
@@ -98,8 +99,9 @@ export const restore: Run = async (given) => {
 }
 
 /**
- * Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`, where the user may have stored the backup itself.
- * The chunks of objects may be there, because the backup lacks them.
+ * Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`,
+ * where the user may have stored the backup itself. The chunks of objects may be there, because the
+ * backup lacks them.
  */
 function refuseForeign(path: string): void {
   const [name] = foreignNames(nodeDisk, path, [RESEEDING_FOLDER, COPY_FOLDER, OBJECTS_FOLDER])
@@ -115,7 +117,8 @@ async function wantedDirectory(
   invocation: Invocation,
 ): Promise<{ data: string } | { dataRoot: string; discoveryKey: string }> {
   const data = textFlag(invocation, 'data')
-  // Read the topic first, so that a malformed one is an error even when `--data` names the directory.
+  // Read the topic first, so that a malformed one is an error even when `--data` names the
+  // directory.
   const topic = await topicHere(invocation)
   if (data !== null) return { data }
   if (topic === null) {
@@ -128,7 +131,9 @@ async function wantedDirectory(
   return { dataRoot: dataRoot(), discoveryKey: Buffer.from(discoveryKey).toString('hex') }
 }
 
-/** Loads the state from the backup, using `folder` as temporary space and removing it afterwards. */
+/**
+ * Loads the state from the backup, using `folder` as temporary space and removing it afterwards.
+ */
 async function load(invocation: Invocation, source: InputStream | BackupFile, folder: string) {
   nodeDisk.remove(folder)
   const removeFolder = atAnyEnd(() => nodeDisk.remove(folder))

@@ -1,6 +1,7 @@
 /**
- * `raft-p2p snapshot save <file>`: saves the replicated state of the cluster as one checksummed file, while writes continue. The file gets its final
- * name only when it is complete and its checksum matches. `-` is stdout.
+ * `raft-p2p snapshot save <file>`: saves the replicated state of the cluster as one checksummed
+ * file, while writes continue. The file gets its final name only when it is complete and its
+ * checksum matches. `-` is stdout.
  */
 import { createHash } from 'node:crypto'
 import type { Client, Snapshot } from '../../client/client.ts'
@@ -28,7 +29,8 @@ export const save: Run = async (invocation) => {
   const target = await findCluster(invocation)
   const timeoutMs = timeoutOf(invocation)
   const saved = await withOutput(invocation, file, (write) =>
-    // A snapshot transfer is tied to its connection, so the client must not follow the leader to another node.
+    // A snapshot transfer is tied to its connection, so the client must not follow the leader to
+    // another node.
     withClientAt(
       { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
       async (client) => ({
@@ -44,7 +46,10 @@ export const save: Run = async (invocation) => {
   ])
 }
 
-/** A node that stops answering after the transfer must not cost a whole backup, so that is only a warning. */
+/**
+ * A node that stops answering after the transfer must not cost a whole backup, so that is only a
+ * warning.
+ */
 async function hasBuckets({ io }: Invocation, client: Client): Promise<boolean> {
   try {
     return ((await client.status()).objects?.buckets ?? 0) > 0
@@ -54,7 +59,10 @@ async function hasBuckets({ io }: Invocation, client: Client): Promise<boolean> 
   }
 }
 
-/** Requests the snapshot. The timeout covers only the wait until it is ready; the transfer of the bytes has no time limit. */
+/**
+ * Requests the snapshot. The timeout covers only the wait until it is ready; the transfer of the
+ * bytes has no time limit.
+ */
 async function begin(client: Client, timeoutMs: number): Promise<Snapshot> {
   try {
     return await client.snapshot({ timeoutMs })
@@ -64,7 +72,10 @@ async function begin(client: Client, timeoutMs: number): Promise<Snapshot> {
   }
 }
 
-/** Explains a timeout. A backup needs a leader, because it must contain every write that was acknowledged before it. */
+/**
+ * Explains a timeout. A backup needs a leader, because it must contain every write that was
+ * acknowledged before it.
+ */
 async function whyNone(client: Client, timeoutMs: number): Promise<CommandError> {
   const status = await client.status({ timeoutMs: STATUS_MS_MAX }).catch(() => null)
   if (status === null) {

@@ -1,4 +1,7 @@
-/** `raft-p2p wal dump <dir>`: prints a write-ahead log record by record, even if it is damaged. It changes no file. */
+/**
+ * `raft-p2p wal dump <dir>`: prints a write-ahead log record by record, even if it is damaged. It
+ * changes no file.
+ */
 import { basename, dirname, resolve } from 'node:path'
 import { escapeControls } from '../../base/text/escape.ts'
 import { LOG_FOLDER } from '../../directory/file-names.ts'
@@ -34,7 +37,10 @@ export const dump: Run = async (invocation) => {
   return isDamaged ? EXIT.error : EXIT.ok
 }
 
-/** Refuses a directory of a newer version, whose records might be reported as damage. A damaged identity file is tolerated. */
+/**
+ * Refuses a directory of a newer version, whose records might be reported as damage. A damaged
+ * identity file is tolerated.
+ */
 function refuseNewer(directory: string): void {
   const path = resolve(directory)
   try {

@@ -1,6 +1,7 @@
 /**
- * The three nodes of a demo: real processes of this executable, on loopback, with their data in one temporary folder. A running node exits and
- * removes the folder when its pipe from this process closes (lifeline.ts), so it cleans up even after a kill -9 of the demo.
+ * The three nodes of a demo: real processes of this executable, on loopback, with their data in one
+ * temporary folder. A running node exits and removes the folder when its pipe from this process
+ * closes (lifeline.ts), so it cleans up even after a kill -9 of the demo.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
@@ -33,7 +34,9 @@ export type DemoState = 'running' | 'paused' | 'killed'
 interface DemoNode {
   readonly name: string
   readonly arguments: string[]
-  /** The port for `--listen`. With 0, the node takes the port of its last start, or any free one. */
+  /**
+   * The port for `--listen`. With 0, the node takes the port of its last start, or any free one.
+   */
   port: number
   /** The port for `--s3`. With 0, the node takes any free one. */
   s3Port: number
@@ -122,7 +125,10 @@ export class DemoCluster {
     this.#notePaused()
   }
 
-  /** Restarts the node with the same arguments and data, killing it first if necessary. Resolves when it listens. */
+  /**
+   * Restarts the node with the same arguments and data, killing it first if necessary. Resolves
+   * when it listens.
+   */
   async restart(name: string): Promise<void> {
     const node = this.#find(name)
     if (node.state !== 'killed') await this.kill(name)
@@ -172,8 +178,8 @@ export class DemoCluster {
   }
 
   /**
-   * Starts the node in its own process session, so that Ctrl-C reaches only the demo, which then stops the nodes gracefully. The node detects
-   * the demo's exit by the pipe on its stdin.
+   * Starts the node in its own process session, so that Ctrl-C reaches only the demo, which then
+   * stops the nodes gracefully. The node detects the demo's exit by the pipe on its stdin.
    */
   #launch(node: DemoNode): void {
     const addresses = ['--listen', `127.0.0.1:${node.port}`, '--s3', `127.0.0.1:${node.s3Port}`]
@@ -208,7 +214,8 @@ export class DemoCluster {
   async #listening(node: DemoNode): Promise<void> {
     const endMs = performance.now() + START_MS_MAX
     while (node.url === null) {
-      // The node has exited, perhaps because another program took one of its ports. Try once more on any free ones.
+      // The node has exited, perhaps because another program took one of its ports. Try once more
+      // on any free ones.
       if (node.state === 'killed' && node.port + node.s3Port > 0 && this.#closing === null) {
         node.port = 0
         node.s3Port = 0
@@ -223,7 +230,10 @@ export class DemoCluster {
     }
   }
 
-  /** Writes the pids of the paused nodes to a file, so that the other nodes can resume them if this process is killed. */
+  /**
+   * Writes the pids of the paused nodes to a file, so that the other nodes can resume them if this
+   * process is killed.
+   */
   #notePaused(): void {
     const pids = this.#nodes.filter((one) => one.state === 'paused').map((one) => one.child.pid)
     writeWhole(join(this.folder, PAUSED_FILE), pids.join('\n'))
@@ -252,7 +262,10 @@ export class DemoCluster {
   }
 }
 
-/** Drops the user's RAFT_P2P_* variables from the nodes' environment, so that the demo is the same everywhere, and on loopback only. */
+/**
+ * Drops the user's RAFT_P2P_* variables from the nodes' environment, so that the demo is the same
+ * everywhere, and on loopback only.
+ */
 function demoEnvironment(folder: string): NodeJS.ProcessEnv {
   const others = Object.entries(process.env).filter(([name]) => !name.startsWith('RAFT_P2P_'))
   return { ...Object.fromEntries(others), RAFT_P2P_DATA_ROOT: folder, [LIFELINE_ENV]: folder }
@@ -269,8 +282,8 @@ function urlOfEvent(line: string, wanted: string): string | null {
 }
 
 /**
- * Tests whether a port is in use by connecting to it. Binding would not tell: macOS allows binding 127.0.0.1:port while a node listens on
- * 0.0.0.0:port.
+ * Tests whether a port is in use by connecting to it. Binding would not tell: macOS allows binding
+ * 127.0.0.1:port while a node listens on 0.0.0.0:port.
  */
 async function isAnswering(port: number): Promise<boolean> {
   const socket = connect({ host: '127.0.0.1', port, signal: AbortSignal.timeout(PROBE_MS_MAX) })
@@ -284,7 +297,10 @@ async function isAnswering(port: number): Promise<boolean> {
   }
 }
 
-/** Finds `count` free UDP ports. It binds them all at the same time, so that they differ, and then releases them. */
+/**
+ * Finds `count` free UDP ports. It binds them all at the same time, so that they differ, and then
+ * releases them.
+ */
 async function freeUdpPorts(count: number): Promise<number[]> {
   const sockets = Array.from({ length: count }, () => createSocket('udp4').bind(0, '127.0.0.1'))
   await Promise.all(sockets.map((socket) => once(socket, 'listening')))

@@ -1,6 +1,7 @@
 /**
- * `raft-p2p demo`: three real nodes on this machine with the shell attached. It removes its processes and files when it ends. After a kill -9 of
- * the demo, the nodes that still run do that instead (lifeline.ts).
+ * `raft-p2p demo`: three real nodes on this machine with the shell attached. It removes its
+ * processes and files when it ends. After a kill -9 of the demo, the nodes that still run do that
+ * instead (lifeline.ts).
  */
 import { rmSync } from 'node:fs'
 import type { Client } from '../../client/client.ts'
@@ -13,7 +14,10 @@ import { attachShell } from '../shell/repl.ts'
 import type { DotCommand } from '../shell/shell.ts'
 import { DemoCluster } from './demo-cluster.ts'
 
-/** How long to wait for the first leader. Founding waits 2 s for further nodes by design; a loaded machine may take several times that. */
+/**
+ * How long to wait for the first leader. Founding waits 2 s for further nodes by design; a loaded
+ * machine may take several times that.
+ */
 const LEADER_MS_MAX = 30_000
 const CALL_MS = 10_000
 
@@ -35,7 +39,10 @@ export const demo: Run = async ({ io, json }) => {
   }
 }
 
-/** Resolves at the first SIGINT, SIGTERM or SIGHUP, but not before the cluster has finished starting. A second signal exits immediately. */
+/**
+ * Resolves at the first SIGINT, SIGTERM or SIGHUP, but not before the cluster has finished
+ * starting. A second signal exits immediately.
+ */
 function endOnSignal(starting: Promise<DemoCluster>): Promise<number> {
   return new Promise((resolve) => {
     let count = 0
@@ -59,7 +66,8 @@ interface Surface {
 }
 
 async function attach({ io, json, isInteractive }: Surface, cluster: DemoCluster): Promise<number> {
-  // Authenticating with the topic gives the shell the admin role, and keeps working when a node restarts on a new port.
+  // Authenticating with the topic gives the shell the admin role, and keeps working when a node
+  // restarts on a new port.
   const { proof } = await findCluster({ flags: { data: cluster.directory }, io: { env: {} } })
   const client = await openClient({
     urls: cluster.urls,
@@ -113,7 +121,10 @@ function nodeLines(cluster: DemoCluster): string[] {
 function demoCommands(cluster: DemoCluster, client: Client): Record<string, DotCommand> {
   const names = cluster.nodes.map(({ name }) => name)
   const all = ['leader', ...names]
-  /** Builds a shell command such as `.kill`, which takes a node's name or `leader`. `act` returns the message to print. */
+  /**
+   * Builds a shell command such as `.kill`, which takes a node's name or `leader`. `act` returns
+   * the message to print.
+   */
   const about = (
     usage: string,
     help: string,

@@ -1,18 +1,27 @@
 /**
- * How the nodes of a demo notice that the demo has ended, even by kill -9: their stdin is a pipe from the demo. The demo writes nothing
- * to it, and the pipe closes when the demo ends.
+ * How the nodes of a demo notice that the demo has ended, even by kill -9: their stdin is a pipe
+ * from the demo. The demo writes nothing to it, and the pipe closes when the demo ends.
  */
 
 import { basename, dirname, join } from 'node:path'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { DEMO_FOLDER_PREFIX } from '../../locate/demo-folders.ts'
 
-/** The environment variable with the path of the demo's folder. Only `demo` and `dev` set it, for the nodes that they start. */
+/**
+ * The environment variable with the path of the demo's folder. Only `demo` and `dev` set it, for
+ * the nodes that they start.
+ */
 export const LIFELINE_ENV = 'RAFT_P2P_DEMO_FOLDER'
-/** A file in the demo's folder with the process ids of its paused nodes, which cannot notice the end themselves. */
+/**
+ * A file in the demo's folder with the process ids of its paused nodes, which cannot notice the end
+ * themselves.
+ */
 export const PAUSED_FILE = 'paused'
 
-/** Calls `ended` with the demo's folder when the demo has ended. Does nothing in a node that no demo started. */
+/**
+ * Calls `ended` with the demo's folder when the demo has ended. Does nothing in a node that no demo
+ * started.
+ */
 export function onLifelineEnd(ended: (demoFolder: string) => void): void {
   const folder = process.env[LIFELINE_ENV]
   if (folder === undefined || folder === '') return
@@ -23,7 +32,10 @@ export function onLifelineEnd(ended: (demoFolder: string) => void): void {
   process.stdin.resume().once('end', once).once('error', once)
 }
 
-/** Resumes the paused nodes and removes the folder of a demo that has ended. Does nothing if the folder's name is not that of a demo. */
+/**
+ * Resumes the paused nodes and removes the folder of a demo that has ended. Does nothing if the
+ * folder's name is not that of a demo.
+ */
 export function removeDemoData(folder: string): void {
   if (!basename(folder).startsWith(DEMO_FOLDER_PREFIX) || dirname(folder) === folder) return
   try {
@@ -34,7 +46,10 @@ export function removeDemoData(folder: string): void {
   }
 }
 
-/** Resumes the paused nodes, so that they notice the end too. SIGCONT does nothing to a process that runs, so an outdated pid does no harm. */
+/**
+ * Resumes the paused nodes, so that they notice the end too. SIGCONT does nothing to a process that
+ * runs, so an outdated pid does no harm.
+ */
 function wakePaused(folder: string): void {
   const text = new TextDecoder().decode(nodeDisk.read(join(folder, PAUSED_FILE)) ?? undefined)
   for (const pid of text.split('\n').map(Number)) {

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p simulate`: prints the URL of the simulator's page. Given a scenario in the format of that page's URLs, it replays the run and checks
- * it.
+ * `raft-p2p simulate`: prints the URL of the simulator's page. Given a scenario in the format of
+ * that page's URLs, it replays the run and checks it.
  */
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'

@@ -5,7 +5,10 @@ import type { FunctionRecord } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { UsageError } from '../command.ts'
 
-/** Normalises a host name as in a `Host` header: lower case and Punycode. Returns null if it is invalid. */
+/**
+ * Normalises a host name as in a `Host` header: lower case and Punycode. Returns null if it is
+ * invalid.
+ */
 export function hostNameIn(text: string): string | null {
   const name = /[/:?#@\\]/.test(text) ? '' : domainToASCII(text).replace(/\.$/, '')
   return /^[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name) && name.length <= 253 ? name : null

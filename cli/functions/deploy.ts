@@ -25,7 +25,10 @@ import { type Code, codeFor, type Project, projectOf } from './project/project.t
 import { type Choices, release } from './release.ts'
 import { reportVersion, rollout } from './rollout.ts'
 
-/** Passing this word to `--cron`, `--watch`, `--port` or `--host` clears that setting, which the new version would otherwise inherit. */
+/**
+ * Passing this word to `--cron`, `--watch`, `--port` or `--host` clears that setting, which the new
+ * version would otherwise inherit.
+ */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
 
@@ -64,7 +67,10 @@ export const deploy: Run = async (invocation) => {
   })
 }
 
-/** Builds for the likely engine before the cluster is asked, so that code that builds for no engine is refused without a cluster. */
+/**
+ * Builds for the likely engine before the cluster is asked, so that code that builds for no engine
+ * is refused without a cluster.
+ */
 async function earlyCode(plan: Plan, flag: Engine | null): Promise<Code> {
   const likely = chooseEngine(plan, flag, localDestination())
   try {

@@ -1,6 +1,7 @@
 /**
- * The throwaway node of `raft-p2p dev`: a process of this executable, alone and on loopback. It exits and deletes its data when its stdin, a pipe
- * from `dev`, closes, so it goes away even when `dev` is killed.
+ * The throwaway node of `raft-p2p dev`: a process of this executable, alone and on loopback. It
+ * exits and deletes its data when its stdin, a pipe from `dev`, closes, so it goes away even when
+ * `dev` is killed.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,7 +26,10 @@ export interface DevNode {
 
 const LOG_LINES_KEPT = 20
 
-/** Starts the node. Other commands find it only by `--data`, so a `deploy` in another terminal never reaches it by mistake. */
+/**
+ * Starts the node. Other commands find it only by `--data`, so a `deploy` in another terminal never
+ * reaches it by mistake.
+ */
 export async function startDevNode(): Promise<DevNode> {
   const folder = await mkdtemp(join(tmpdir(), `${DEMO_FOLDER_PREFIX}dev-`))
   const directory = join(folder, 'node')

@@ -1,4 +1,7 @@
-/** `raft-p2p dev`: runs a project on a throwaway node, and deploys it again whenever one of its files changes. */
+/**
+ * `raft-p2p dev`: runs a project on a throwaway node, and deploys it again whenever one of its
+ * files changes.
+ */
 
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -44,17 +47,25 @@ interface Session {
   readonly access: Access
   readonly triggers: Choices
   readonly engineFlag: Engine | null
-  /** The function's name and port. If null, the first successful build sets them. They then stay the same until `dev` ends. */
+  /**
+   * The function's name and port. If null, the first successful build sets them. They then stay the
+   * same until `dev` ends.
+   */
   name: string | null
   port: number | null
-  /** Identifies the running version's code, schedules and settings. Empty before the first deploy. */
+  /**
+   * Identifies the running version's code, schedules and settings. Empty before the first deploy.
+   */
   fingerprint: string
 }
 
 const LOOPBACK = '127.0.0.1'
 /** The same default as wrangler's. */
 const PORT_DEFAULT = 8787
-/** The retry interval after an unresolved import. The missing file may appear in a folder that is not polled for changes. */
+/**
+ * The retry interval after an unresolved import. The missing file may appear in a folder that is
+ * not polled for changes.
+ */
 const RETRY_MS = 2000
 const TIMEOUT_MS = 30_000
 
@@ -96,14 +107,16 @@ async function startHost(
   closers: (() => unknown)[],
 ): Promise<Access> {
   await node.listening
-  // Pass an empty `env`, because the user's environment variables and saved contexts could select another cluster.
+  // Pass an empty `env`, because the user's environment variables and saved contexts could select
+  // another cluster.
   const where = { args: [], flags: { data: node.directory }, json: false, io: { ...io, env: {} } }
   const target = await findCluster(where)
   const connect = () => openClient({ ...target, role: 'admin', timeoutMs: TIMEOUT_MS })
   const client = await connect()
   closers.push(() => client.close())
   const log = (_: string, line: string): void => {
-    // Hide two log lines: that a version is ready, and that Ctrl-C has ended the function's process.
+    // Hide two log lines: that a version is ready, and that Ctrl-C has ended the function's
+    // process.
     if (!/^version \d+ is ready$|^the process ended: .*SIGINT$/.test(line))
       io.stdout.write(`${escapeControls(line, 'layout')}\n`)
   }
@@ -136,14 +149,18 @@ async function deployAlways(session: Session, signal: AbortSignal): Promise<void
   }
 }
 
-/** Builds and deploys the project. Returns false, without deploying, if the result equals the running version. */
+/**
+ * Builds and deploys the project. Returns false, without deploying, if the result equals the
+ * running version.
+ */
 async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const { invocation, path, access, name } = session
   const environment = textFlag(invocation, 'env')
   const plan = await planOf({ path, name, environment, mode: 'development', touch })
   const folders = isFolder(path) ? [path] : [dirname(path), dirname(plan.config?.file ?? path)]
   const settings = localVariables(folders, environment, touch)
-  // Each save is built like a first deploy. The data is thrown away, so a class may be renamed without a migration.
+  // Each save is built like a first deploy. The data is thrown away, so a class may be renamed
+  // without a migration.
   const engine = chooseEngine(plan, session.engineFlag, localDestination())
   const binary = engine === 'workerd' ? findWorkerd() : null
   if (binary instanceof Error) throw new CommandError('dev', binary.message)
@@ -158,7 +175,8 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const choices = { crons, ...session.triggers, settings, port: session.port, hosts: [] }
   const { record, notes } = await release(access, project, choices)
   let nodes = await rollout(access, record)
-  // The function host, which runs in this process, registers in the store a moment after its start. Until then `rollout` finds no host.
+  // The function host, which runs in this process, registers in the store a moment after its start.
+  // Until then `rollout` finds no host.
   while (nodes.length === 0) nodes = await rollout(access, record)
   if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
   const first = session.fingerprint === '' ? engineNote(record) : []

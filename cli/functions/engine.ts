@@ -42,7 +42,10 @@ export async function destinationOf(access: Access, present: FunctionRecord): Pr
   }
 }
 
-/** Throws UsageError if the engine that the flag or the deployed version dictates cannot run the project. */
+/**
+ * Throws UsageError if the engine that the flag or the deployed version dictates cannot run the
+ * project.
+ */
 export function chooseEngine(
   { name, config, workerdProducts }: Pick<Plan, 'name' | 'config' | 'workerdProducts'>,
   flag: Engine | null,
@@ -65,7 +68,10 @@ export function chooseEngine(
   return engine
 }
 
-/** Names the engine for the output of commands. A single module on the built-in engine gets no text, because scripts compare its whole output. */
+/**
+ * Names the engine for the output of commands. A single module on the built-in engine gets no text,
+ * because scripts compare its whole output.
+ */
 export function engineNote(record: FunctionRecord): string[] {
   return record.bindings.compatibility === undefined ? [] : [`engine ${engineOf(record)}`]
 }

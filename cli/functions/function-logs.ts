@@ -39,7 +39,9 @@ async function follow(invocation: Invocation, access: Access, name: string): Pro
   return EXIT.ok
 }
 
-/** Formats a log line. Control characters are escaped, because a function may log untrusted input. */
+/**
+ * Formats a log line. Control characters are escaped, because a function may log untrusted input.
+ */
 function shown({ at, node, text }: NodeLine): string {
   return escapeControls(`${at} ${node}  ${text}`, 'layout')
 }

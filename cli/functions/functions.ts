@@ -1,4 +1,7 @@
-/** `raft-p2p functions`: lists and changes the code that runs on the machines of the cluster (functions/). */
+/**
+ * `raft-p2p functions`: lists and changes the code that runs on the machines of the cluster
+ * (functions/).
+ */
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { blobsPrefix } from '../../functions/store/blobs.ts'
@@ -57,8 +60,8 @@ export const functions: Run = async (invocation) => {
   if (name !== undefined) checkName(name)
   return withClient(invocation, 'admin', async (client) => {
     const access = await accessOf(client)
-    // An action on a name requires that function to exist, except `rollback`, which can restore a deleted one, and `set` and `secret`, which may
-    // precede the first deploy.
+    // An action on a name requires that function to exist, except `rollback`, which can restore a
+    // deleted one, and `set` and `secret`, which may precede the first deploy.
     const isNeeded = name !== undefined && !['rollback', 'set', 'secret'].includes(word)
     if (isNeeded && !(await exists(access, name))) {
       throw new CommandError('not-found', `there is no function ${name}`)
@@ -67,7 +70,10 @@ export const functions: Run = async (invocation) => {
   })
 }
 
-/** Whether the function exists, even if it has only secrets so far, or only the files of an interrupted deploy. */
+/**
+ * Whether the function exists, even if it has only secrets so far, or only the files of an
+ * interrupted deploy.
+ */
 async function exists({ client }: Access, name: string): Promise<boolean> {
   const prefixes = [keyOfPending(name), blobsPrefix(name)]
   const pages = await Promise.all(
@@ -98,7 +104,8 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
 
 async function setVariable(invocation: Invocation, access: Access, name: string): Promise<number> {
   const [word, , key = '', value = ''] = invocation.args
-  // The error does not quote the invalid KEY, because the user may have typed the secret there by mistake.
+  // The error does not quote the invalid KEY, because the user may have typed the secret there by
+  // mistake.
   if (!VARIABLE.test(key)) {
     throw new UsageError(
       'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once',
@@ -178,8 +185,8 @@ async function remove(invocation: Invocation, access: Access, name: string): Pro
 }
 
 /**
- * Waits until each `serve` process runs the version, has failed or has timed out, then prints the result. Version 0 has no code yet, so it skips
- * the wait.
+ * Waits until each `serve` process runs the version, has failed or has timed out, then prints the
+ * result. Version 0 has no code yet, so it skips the wait.
  */
 async function served(
   invocation: Invocation,

@@ -1,4 +1,7 @@
-/** Reads the value of `functions secret` from stdin. An argument would show in the process list and the shell history. */
+/**
+ * Reads the value of `functions secret` from stdin. An argument would show in the process list and
+ * the shell history.
+ */
 
 import { isUtf8 } from 'node:buffer'
 import { declaredEncoding, decodeSource, encodingOf } from '../../base/text/decode.ts'
@@ -19,8 +22,9 @@ export async function givenSecret(invocation: Invocation): Promise<string | Uint
 }
 
 /**
- * Returns the secret as text, or the unchanged bytes if they are not text. A single line that ends in a newline is trimmed at both ends; several
- * lines lose only the final newline. Text without a newline, or with control characters, is kept as it is: `printf ' a '` keeps its spaces.
+ * Returns the secret as text, or the unchanged bytes if they are not text. A single line that ends
+ * in a newline is trimmed at both ends; several lines lose only the final newline. Text without a
+ * newline, or with control characters, is kept as it is: `printf ' a '` keeps its spaces.
  */
 export function secretIn(bytes: Uint8Array): string | Uint8Array {
   const text = textIn(bytes)
@@ -31,8 +35,9 @@ export function secretIn(bytes: Uint8Array): string | Uint8Array {
 }
 
 /**
- * Decodes the bytes, or returns null if they are binary. Random bytes are often valid Windows-1252, so encodings other than UTF-8 need further
- * evidence, such as a byte order mark or a final newline.
+ * Decodes the bytes, or returns null if they are binary. Random bytes are often valid Windows-1252,
+ * so encodings other than UTF-8 need further evidence, such as a byte order mark or a final
+ * newline.
  */
 function textIn(bytes: Uint8Array): string | null {
   const encoding = encodingOf(bytes)

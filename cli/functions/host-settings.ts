@@ -1,4 +1,6 @@
-/** Checks the flags with which `serve` and `join --functions` configure how deployed functions run. */
+/**
+ * Checks the flags with which `serve` and `join --functions` configure how deployed functions run.
+ */
 import { networkOf } from '../../functions/caller.ts'
 import type { FunctionSettings } from '../../functions/host/deployed-function.ts'
 import { NOT_ON_BUN } from '../../functions/store/record.ts'
@@ -11,7 +13,9 @@ interface Given {
   readonly unconfined: boolean
 }
 
-/** `prefix` is the start of the flag names in messages: `--` for `serve`, `--functions-` for `join`. */
+/**
+ * `prefix` is the start of the flag names in messages: `--` for `serve`, `--functions-` for `join`.
+ */
 export function hostSettings(
   { proxies, idleMs, unconfined }: Given,
   prefix: string,

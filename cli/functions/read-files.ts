@@ -1,12 +1,15 @@
 /**
- * Tracks the files that a build has read, and detects changes by polling. Polling also works with editors that save by renaming, and on
- * container mounts.
+ * Tracks the files that a build has read, and detects changes by polling. Polling also works with
+ * editors that save by renaming, and on container mounts.
  */
 import { statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 
 const POLL_MS = 150
-/** The pause between polls is at least this many times as long as a poll, so that polling many assets takes at most a tenth of the time. */
+/**
+ * The pause between polls is at least this many times as long as a poll, so that polling many
+ * assets takes at most a tenth of the time.
+ */
 const PAUSE_FACTOR = 10
 
 export class ReadFiles {

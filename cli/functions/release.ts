@@ -13,7 +13,10 @@ import { haveSameClasses } from './project/classes.ts'
 import type { Project } from './project/project.ts'
 import { checkSharedData } from './shared-data.ts'
 
-/** The settings of a deploy. An omitted field comes from the wrangler file if that sets it, and otherwise from the current version. */
+/**
+ * The settings of a deploy. An omitted field comes from the wrangler file if that sets it, and
+ * otherwise from the current version.
+ */
 export type Choices = Partial<
   Pick<FunctionRecord, 'crons' | 'watch' | 'port' | 'hosts' | 'settings'>
 >
@@ -21,8 +24,8 @@ export type Choices = Partial<
 const HANDLERS = ['fetch', 'scheduled', 'changed']
 
 /**
- * Checks the project and stores it as a new version. A failed check throws UsageError, and adds no version. `migrated` holds the bindings to
- * which the project's class migrations were applied.
+ * Checks the project and stores it as a new version. A failed check throws UsageError, and adds no
+ * version. `migrated` holds the bindings to which the project's class migrations were applied.
  */
 export async function release(
   access: Access,
@@ -83,7 +86,10 @@ function checkVariables({ name, config }: Project, { settings, secrets, bindings
   )
 }
 
-/** Loads the function locally as `serve` will, so that a version that cannot run is refused. Returns notes for the user. */
+/**
+ * Loads the function locally as `serve` will, so that a version that cannot run is refused. Returns
+ * notes for the user.
+ */
 async function tryOut(
   { path: given, config, source }: Project,
   draft: Planned,
@@ -121,7 +127,10 @@ async function tryOut(
   })
 }
 
-/** Returns null if this machine cannot tell: it lacks workerd, or is Bun, which cannot confine the module. The hosts still report a version that does not start. */
+/**
+ * Returns null if this machine cannot tell: it lacks workerd, or is Bun, which cannot confine the
+ * module. The hosts still report a version that does not start.
+ */
 async function handlersOf(source: Source, draft: Planned): Promise<readonly string[] | null> {
   const { name, bindings, settings, secrets } = draft
   if (bindings.workerd === undefined) {

@@ -1,4 +1,7 @@
-/** Waits until the hosts (the `serve` processes, which run functions beside a node) serve a new version, and reports those that do not. */
+/**
+ * Waits until the hosts (the `serve` processes, which run functions beside a node) serve a new
+ * version, and reports those that do not.
+ */
 import { setTimeout as pause } from 'node:timers/promises'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
@@ -16,7 +19,10 @@ export interface HostOutcome {
 
 /** How long to wait for a host's report. A function's process alone may take 15 s to start. */
 const WAIT_MS_MAX = 25_000
-/** The shorter wait for a host whose node has no link to the node that this client uses. Such a host may still reach the leader and report. */
+/**
+ * The shorter wait for a host whose node has no link to the node that this client uses. Such a host
+ * may still reach the leader and report.
+ */
 const DOWN_MS_MAX = 2000
 const POLL_MS = 50
 
@@ -40,7 +46,10 @@ export async function rollout(access: Access, record: FunctionRecord): Promise<H
   }
 }
 
-/** Returns the host's outcome for this version, or null while the host has neither started it nor reported a failure. */
+/**
+ * Returns the host's outcome for this version, or null while the host has neither started it nor
+ * reported a failure.
+ */
 export function outcomeOf(
   host: Presence,
   record: FunctionRecord,
@@ -54,7 +63,8 @@ export function outcomeOf(
     reason: reason || null,
   })
   const shared = [`${url}/fn/${record.name}/`]
-  // Scripts written for raft-p2p 0.1.0 expect the first URL to be the one under /fn/, so a function that 0.1.0 could run reports that URL.
+  // Scripts written for raft-p2p 0.1.0 expect the first URL to be the one under /fn/, so a function
+  // that 0.1.0 could run reports that URL.
   const fitsFirstRelease =
     runsOnFirstRelease(record) && record.port === null && record.hosts.length === 0
   if (functions === undefined) {
@@ -81,17 +91,21 @@ export function outcomeOf(
 }
 
 /**
- * Whether `other` seems to run on the same machine as `host`, and serves the function's port. Only one `serve` process on a machine can bind the
- * port; another takes it over when that one stops.
+ * Whether `other` seems to run on the same machine as `host`, and serves the function's port. Only
+ * one `serve` process on a machine can bind the port; another takes it over when that one stops.
  */
 function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionRecord): boolean {
-  // `other` must serve the port at the IP address of `host`. That alone does not prove the same machine, because any host can report 127.0.0.1. Two
-  // hosts on one machine listen on different ports, so an equal `url` means `host` itself or a host on another machine.
+  // `other` must serve the port at the IP address of `host`. That alone does not prove the same
+  // machine, because any host can report 127.0.0.1. Two hosts on one machine listen on different
+  // ports, so an equal `url` means `host` itself or a host on another machine.
   const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
   return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
 }
 
-/** Prints the result of a command that created a version. Returns exit code 1 if a host's outcome is `failed`, and otherwise 0. */
+/**
+ * Prints the result of a command that created a version. Returns exit code 1 if a host's outcome is
+ * `failed`, and otherwise 0.
+ */
 export function reportVersion(
   invocation: Invocation,
   record: FunctionRecord,
@@ -107,7 +121,9 @@ export function reportVersion(
   return nodes.some(({ state }) => state === 'failed') ? EXIT.error : EXIT.ok
 }
 
-/** Returns the record for `--json`, without code and secret values. `cron` is the first schedule. */
+/**
+ * Returns the record for `--json`, without code and secret values. `cron` is the first schedule.
+ */
 export function shown({ code: _, bundle: __, secrets, ...record }: FunctionRecord): object {
   const crons = record.crons.map(({ text }) => text)
   return {

@@ -36,7 +36,8 @@ export const serve: Run = async (invocation) => {
     io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)
     await new Promise<void>((resolve) => {
       onEndingSignal(() => resolve())
-      // Stop too when the node that started this process ends, even by kill -9. Its end closes the IPC channel.
+      // Stop too when the node that started this process ends, even by kill -9. Its end closes the
+      // IPC channel.
       process.once('disconnect', resolve)
       if (process.send !== undefined && !process.connected) resolve()
     })

@@ -1,4 +1,7 @@
-/** On Cloudflare, Workers share queues, databases and buckets by name. Here each belongs to one function, so `deploy` points out names that two use. */
+/**
+ * On Cloudflare, Workers share queues, databases and buckets by name. Here each belongs to one
+ * function, so `deploy` points out names that two use.
+ */
 import type { Access } from '../../functions/host/access.ts'
 import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'

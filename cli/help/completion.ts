@@ -1,6 +1,7 @@
 /**
- * `raft-p2p completion`: shell completion for bash, zsh and fish. On each Tab, the shell's script passes the words to this command, which
- * answers from table.ts. A saved script therefore works with every later version.
+ * `raft-p2p completion`: shell completion for bash, zsh and fish. On each Tab, the shell's script
+ * passes the words to this command, which answers from table.ts. A saved script therefore works
+ * with every later version.
  */
 
 import { LOCAL, loadContexts } from '../../locate/saved-contexts.ts'
@@ -74,7 +75,10 @@ export function offersFor(
   return candidates().filter(([word]) => word.startsWith(partial))
 }
 
-/** Returns the placeholder of the flag in `word`, such as `FILE`, or undefined for a switch and for any other word. */
+/**
+ * Returns the placeholder of the flag in `word`, such as `FILE`, or undefined for a switch and for
+ * any other word.
+ */
 function takenBy(word: string | undefined, spec: CommandSpec | undefined): string | undefined {
   const flags = Object.keys(spec?.flags ?? {}).map((flag) => flag.split(' '))
   return flags.find(([name]) => `--${name}` === word)?.[1]
@@ -85,7 +89,10 @@ function flagOffers(spec: CommandSpec | undefined): Offer[] {
   return Object.entries(flags).map(([flag, help]) => [`--${flag.split(' ')[0]}`, help])
 }
 
-/** Returns the words that can follow `typed` in a command or in one of its usage variants, each with its help text. */
+/**
+ * Returns the words that can follow `typed` in a command or in one of its usage variants, each with
+ * its help text.
+ */
 function wordsAfter(commands: readonly CommandSpec[], typed: readonly string[]): Offer[] {
   const forms = [
     ...Object.entries(GROUPS),

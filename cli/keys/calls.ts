@@ -1,4 +1,7 @@
-/** The commands for a state machine that was made with `defineMachine`: `call` changes its state, `ask` reads it. Both print JSON. */
+/**
+ * The commands for a state machine that was made with `defineMachine`: `call` changes its state,
+ * `ask` reads it. Both print JSON.
+ */
 import { CommandError, EXIT } from '../../base/command-error.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { ShellClient, View } from '../output/types.ts'

@@ -1,6 +1,7 @@
 /**
- * The commands for keys, transactions, leases and custom state machines. A new command needs only an entry in KEY_COMMANDS. A short `run` can be
- * written inline; a longer one is imported when it runs.
+ * The commands for keys, transactions, leases and custom state machines. A new command needs only
+ * an entry in KEY_COMMANDS. A short `run` can be written inline; a longer one is imported when it
+ * runs.
  */
 import type { FlagSpec } from '../../options/config.ts'
 import { KV_OPERATION_TYPES, parsePosition } from '../../protocol/protocol.ts'
@@ -39,7 +40,9 @@ const TTL: FlagSpec = {
   help: 'the key is deleted after this time, such as 30s or 365d',
 }
 
-/** The help text for the input of `txn`, which has the same format as the body of `POST /v1/txn`. */
+/**
+ * The help text for the input of `txn`, which has the same format as the body of `POST /v1/txn`.
+ */
 const TRANSACTION_FORM = [
   '',
   'The file is JSON, and may have comments. `then` runs if all of `compare` hold, `else` if not; each may be left out:',

@@ -17,7 +17,10 @@ export async function givenValue(invocation: Invocation): Promise<string | Uint8
   return file === null ? text : bytesIn(createReadStream(file), file)
 }
 
-/** Reads the stream, but fails beyond the largest value that any node accepts, because the stream may never end. */
+/**
+ * Reads the stream, but fails beyond the largest value that any node accepts, because the stream
+ * may never end.
+ */
 async function bytesIn(stream: AsyncIterable<Uint8Array>, name: string): Promise<Uint8Array> {
   return readStreamBytes(stream, name, VALUE_BYTES_CEILING).catch((error: CommandError) => {
     if (error.code !== 'too-large') throw error

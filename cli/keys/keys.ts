@@ -1,4 +1,7 @@
-/** The commands for keys, of the command line and the shell. Each prints its result and returns the exit code. */
+/**
+ * The commands for keys, of the command line and the shell. Each prints its result and returns the
+ * exit code.
+ */
 import pc from 'picocolors'
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../../client/client.ts'
@@ -7,7 +10,10 @@ import { tellingOutages } from '../output/outages.ts'
 import type { Action, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
-/** A write echoes a value up to this size. For a larger value it prints only the size, except with --json. */
+/**
+ * A write echoes a value up to this size. For a larger value it prints only the size, except with
+ * --json.
+ */
 const ECHO_BYTES_MAX = 200
 const NEWLINE = Uint8Array.of(10)
 const TAB = Uint8Array.of(9)
@@ -21,7 +27,10 @@ type Written = Pick<KvItem, 'key' | 'value' | 'revision'>
 
 export interface WriteArguments {
   readonly key: BytesLike
-  /** The value to write, or the amount of an increment. Empty if the command was given none, as with `del`. */
+  /**
+   * The value to write, or the amount of an increment. Empty if the command was given none, as with
+   * `del`.
+   */
   readonly value: BytesLike
   readonly lease?: number | undefined
   readonly ttlMs?: number | undefined
@@ -65,7 +74,8 @@ export const get: Action<GetArguments> = async (client, { key, ...options }, vie
     throw new CommandError('not-found', `there is no key ${wordFor(encodeUtf8(key))}`)
   if (view.json) await view.print(jsonLine(itemJson(item)))
   else if (view.isTerminal) await view.print(`${shown(item.value, 'layout')}\n`)
-  // To a pipe or file, the command line writes the exact bytes of the value, and the shell adds a newline.
+  // To a pipe or file, the command line writes the exact bytes of the value, and the shell adds a
+  // newline.
   else await view.print(view.isShell ? Buffer.concat([item.value, NEWLINE]) : item.value)
   return EXIT.ok
 }
@@ -109,7 +119,10 @@ export interface CasValues {
   readonly value: string
 }
 
-/** Compare-and-set. If the comparison fails, it writes nothing and throws `compare-failed` (exit code 3). */
+/**
+ * Compare-and-set. If the comparison fails, it writes nothing and throws `compare-failed` (exit
+ * code 3).
+ */
 export const cas: Action<CasValues> = async (client, { key, expected, value }, view) => {
   const { succeeded, revision } = await client.cas(key, expected, value, { signal: view.signal })
   if (succeeded) return written(view, { key: encodeUtf8(key), value: encodeUtf8(value), revision })
@@ -122,10 +135,15 @@ export const cas: Action<CasValues> = async (client, { key, expected, value }, v
 
 export interface WatchArguments {
   readonly prefix: BytesLike
-  /** The first revision to report, or a cursor: the position of a change, after which the watch resumes. Null starts at the next change. */
+  /**
+   * The first revision to report, or a cursor: the position of a change, after which the watch
+   * resumes. Null starts at the next change.
+   */
   readonly from: number | string | null
   readonly hasCursors: boolean
-  /** The number of changes after which the watch ends. With null it runs until it is interrupted. */
+  /**
+   * The number of changes after which the watch ends. With null it runs until it is interrupted.
+   */
   readonly limit: number | null
 }
 

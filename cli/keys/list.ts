@@ -12,20 +12,29 @@ const PAGE = 1000
 /** The default limit when the shell prints a table on a terminal. */
 const LIMIT_ON_TERMINAL = 100
 const NEWLINE = Uint8Array.of(10)
-/** The prefixes of the internal keys, in which locks, elections, `once`, schedules and deployed functions keep their records. */
+/**
+ * The prefixes of the internal keys, in which locks, elections, `once`, schedules and deployed
+ * functions keep their records.
+ */
 const INTERNAL_PREFIXES = ['election/', 'functions/', 'lock/', 'once/', 'schedule/']
 
 export interface ListArguments extends Pick<ListOptions, 'from' | 'to' | 'atRevision'> {
   readonly prefix: Uint8Array
   readonly limit: number | null
   readonly keysOnly: boolean
-  /** Whether a list without a prefix includes the internal keys. A list with a prefix never hides a key. */
+  /**
+   * Whether a list without a prefix includes the internal keys. A list with a prefix never hides a
+   * key.
+   */
   readonly all: boolean
   /** Default: linearizable. */
   readonly consistency?: Consistency | undefined
 }
 
-/** Lists page by page, so that plain output uses bounded memory. Each page is consistent, but pages may be from different revisions. */
+/**
+ * Lists page by page, so that plain output uses bounded memory. Each page is consistent, but pages
+ * may be from different revisions.
+ */
 export const list: Action<ListArguments> = async (client, given, view) => {
   const { keysOnly } = given
   const isTable = view.isShell && view.isTerminal && !view.json && !keysOnly
@@ -46,7 +55,10 @@ export const list: Action<ListArguments> = async (client, given, view) => {
   return EXIT.ok
 }
 
-/** Passes each page to `take`. The result's `hidden` lists the internal prefixes whose keys were left out. */
+/**
+ * Passes each page to `take`. The result's `hidden` lists the internal prefixes whose keys were
+ * left out.
+ */
 async function eachPage(
   client: ShellClient,
   { prefix, limit, all, ...options }: ListArguments,
@@ -75,7 +87,10 @@ async function eachPage(
   }
 }
 
-/** Returns the key after which the next page starts. It skips the rest of a hidden prefix by appending 0xff, which UTF-8 never contains. */
+/**
+ * Returns the key after which the next page starts. It skips the rest of a hidden prefix by
+ * appending 0xff, which UTF-8 never contains.
+ */
 function behind(key: Uint8Array, hiddenPrefix: string | undefined): Uint8Array {
   if (hiddenPrefix === undefined || key[hiddenPrefix.length] === 0xff) return key
   return Uint8Array.of(...key.subarray(0, hiddenPrefix.length), 0xff)

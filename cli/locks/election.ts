@@ -1,4 +1,7 @@
-/** The `elect` command, for the command line and the shell: shows the elected process, or makes this process a candidate. */
+/**
+ * The `elect` command, for the command line and the shell: shows the elected process, or makes this
+ * process a candidate.
+ */
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -17,7 +20,10 @@ export async function showElected(client: ShellClient, name: string, view: View)
   return EXIT.ok
 }
 
-/** Prints the value of the elected process, or that there is none, and then one line after each change. */
+/**
+ * Prints the value of the elected process, or that there is none, and then one line after each
+ * change.
+ */
 export async function watchElected(client: ShellClient, name: string, view: View): Promise<number> {
   try {
     await tellingOutages(client, view, async () => {
@@ -38,7 +44,10 @@ function changeLine(leader: Elected | null, { json }: View): string {
   return `leader ${escapeControls(leader.value)}  (token ${leader.token})\n`
 }
 
-/** Waits until this process is elected, says so, and stays elected until the command is cancelled. Throws if the leadership is lost before that. */
+/**
+ * Waits until this process is elected, says so, and stays elected until the command is cancelled.
+ * Throws if the leadership is lost before that.
+ */
 export async function standForElection(
   client: ShellClient,
   { name, value, ...options }: { readonly name: string; readonly value: string } & LockOptions,

@@ -1,6 +1,7 @@
 /**
- * Runs a child command while this process holds a lock or a leadership, and terminates it if that is lost. It returns only when the whole job has
- * exited, because the caller then releases the lock. The job is the command and its descendants, except those that called setsid.
+ * Runs a child command while this process holds a lock or a leadership, and terminates it if that
+ * is lost. It returns only when the whole job has exited, because the caller then releases the
+ * lock. The job is the command and its descendants, except those that called setsid.
  */
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,18 +12,28 @@ import { Job } from './job.ts'
 import { processTable } from './process-table.ts'
 
 /**
- * The time from SIGTERM to SIGKILL after the lock is lost, as a share of the lease's TTL. The client reports the loss with a tenth of the TTL
- * left, so the command is dead before another process can get the lock.
+ * The time from SIGTERM to SIGKILL after the lock is lost, as a share of the lease's TTL. The
+ * client reports the loss with a tenth of the TTL left, so the command is dead before another
+ * process can get the lock.
  */
 const END_SHARE = 0.05
-/** After this process was sent a signal and the command has exited, the job's remaining processes get SIGTERM, and SIGKILL this much later. */
+/**
+ * After this process was sent a signal and the command has exited, the job's remaining processes
+ * get SIGTERM, and SIGKILL this much later.
+ */
 const GRACE_MS = 5_000
-/** The interval between scans of the job's processes while the command runs. After its exit, the interval grows from 5 ms to LEFT_LOOK_MS_MAX. */
+/**
+ * The interval between scans of the job's processes while the command runs. After its exit, the
+ * interval grows from 5 ms to LEFT_LOOK_MS_MAX.
+ */
 const RUNNING_LOOK_MS = 1_000
 const LEFT_LOOK_MS_MAX = 200
 const SIGNALED = 128
 
-/** The fatal signals that are forwarded besides SIGTERM, SIGINT and SIGHUP. Node cannot safely catch SIGSEGV, SIGBUS, SIGFPE and SIGILL. */
+/**
+ * The fatal signals that are forwarded besides SIGTERM, SIGINT and SIGHUP. Node cannot safely catch
+ * SIGSEGV, SIGBUS, SIGFPE and SIGILL.
+ */
 const OTHER_SIGNALS = [
   ...(['SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGVTALRM', 'SIGPROF', 'SIGXCPU'] as const),
   ...(['SIGABRT', 'SIGTRAP', 'SIGSYS', 'SIGIO', 'SIGPWR', 'SIGSTKFLT'] as const),
@@ -33,8 +44,8 @@ interface HeldCommand {
   /** The executable and its arguments. */
   readonly command: readonly string[]
   /**
-   * The lock or leadership. It must be acquired with `outlivesProcess`, so that the node does not free it as soon as this process dies: the command
-   * may still be running then.
+   * The lock or leadership. It must be acquired with `outlivesProcess`, so that the node does not
+   * free it as soon as this process dies: the command may still be running then.
    */
   readonly held: Held
   readonly ttlMs: number
@@ -42,7 +53,10 @@ interface HeldCommand {
   readonly tokenVariable: string
 }
 
-/** Resolves with the command's exit code, or with 128 plus the signal number if a signal killed it, as shells do. */
+/**
+ * Resolves with the command's exit code, or with 128 plus the signal number if a signal killed it,
+ * as shells do.
+ */
 export async function runHeldCommand(
   { io }: Invocation,
   { client, command, held, ttlMs, tokenVariable }: HeldCommand,
@@ -54,13 +68,15 @@ export async function runHeldCommand(
   const end = (graceMs: number): void => {
     if (killAtMs <= performance.now() + graceMs) return
     killAtMs = performance.now() + graceMs
-    // Many programs skip their clean-up on a second SIGTERM, so it is sent once. A suspended process needs SIGCONT to handle it.
+    // Many programs skip their clean-up on a second SIGTERM, so it is sent once. A suspended
+    // process needs SIGCONT to handle it.
     if (!given.has('SIGTERM')) job.kill('SIGTERM')
     given.add('SIGTERM')
     job.kill('SIGCONT')
     timers.push(setTimeout(() => job.kill('SIGKILL'), graceMs))
   }
-  // Install the handlers before the command starts, so that a catchable signal does not end this process while the command runs.
+  // Install the handlers before the command starts, so that a catchable signal does not end this
+  // process while the command runs.
   onEverySignal((signal) => {
     given.add(signal)
     if (!mayBeFromKeyboard(signal)) job.kill(signal)
@@ -68,7 +84,8 @@ export async function runHeldCommand(
   const job = new Job(command, { ...io.env, [tokenVariable]: String(held.token) })
   const exited = exitOf(job)
   if (job.child.pid === undefined) return exited
-  // Have the lease revoked as soon as both this process and the command have exited, so that waiters need not wait for the TTL.
+  // Have the lease revoked as soon as both this process and the command have exited, so that
+  // waiters need not wait for the TTL.
   void client.endLeaseWith(held.lease, [job.child.pid])
   const lose = (): void => end(ttlMs * END_SHARE)
   if (held.signal.aborted) lose()
@@ -102,7 +119,8 @@ export async function runHeldCommand(
 function exitOf({ child }: Job): Promise<ExitCode> {
   return new Promise((resolve, reject) => {
     child.on('error', ({ message }) => {
-      // `error` also fires when a signal cannot be sent to another user's process, such as sudo. The command keeps running and the lock stays held.
+      // `error` also fires when a signal cannot be sent to another user's process, such as sudo.
+      // The command keeps running and the lock stays held.
       if (child.pid !== undefined) return
       reject(new CommandError('command-failed', `the command did not start: ${message}`))
     })
@@ -119,13 +137,19 @@ function onEverySignal(listener: (signal: NodeJS.Signals) => void): void {
   }
 }
 
-/** Whether the signal may come from Ctrl-C or Ctrl-\. Those reach the whole foreground process group, so forwarding them would deliver them twice. */
+/**
+ * Whether the signal may come from Ctrl-C or Ctrl-\. Those reach the whole foreground process
+ * group, so forwarding them would deliver them twice.
+ */
 function mayBeFromKeyboard(signal: NodeJS.Signals): boolean {
   if (signal !== 'SIGINT' && signal !== 'SIGQUIT') return false
   return processTable().some(({ pid, isForeground }) => pid === process.pid && isForeground)
 }
 
-/** Suspends and resumes the job together with this process (Ctrl-Z), because a suspended process does not renew its lease. */
+/**
+ * Suspends and resumes the job together with this process (Ctrl-Z), because a suspended process
+ * does not renew its lease.
+ */
 function suspendWith(job: Job): void {
   const suspend = (): void => {
     job.kill('SIGTSTP')

@@ -1,8 +1,10 @@
 /**
- * A job is a command and the processes that it starts. They stay in this process's process group, because Node can create a group only together with
- * a new Unix session. A new session would cut the command off from /dev/tty, Ctrl-C and Ctrl-Z, and hide it from a supervisor that kills the group.
- * The shared group may also hold unrelated processes, such as the other end of a pipe. So the job's processes are found by ancestry, and orphans by
- * an inherited environment variable. A descendant that starts its own session counts as a daemon, and is not part of the job.
+ * A job is a command and the processes that it starts. They stay in this process's process group,
+ * because Node can create a group only together with a new Unix session. A new session would cut
+ * the command off from /dev/tty, Ctrl-C and Ctrl-Z, and hide it from a supervisor that kills the
+ * group. The shared group may also hold unrelated processes, such as the other end of a pipe. So
+ * the job's processes are found by ancestry, and orphans by an inherited environment variable. A
+ * descendant that starts its own session counts as a daemon, and is not part of the job.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -10,7 +12,10 @@ import { type ProcessRow, processTable } from './process-table.ts'
 
 export class Job {
   readonly child: ChildProcess
-  /** The variable that marks the job's processes. The id is in its name, so that a nested job does not overwrite the outer job's marker. */
+  /**
+   * The variable that marks the job's processes. The id is in its name, so that a nested job does
+   * not overwrite the outer job's marker.
+   */
   readonly #variable = `_RAFT_P2P_JOB_${randomBytes(8).toString('hex')}`
   /** The start time of each of the job's processes, by pid, as of the last `look`. */
   #members = new Map<number, string>()
@@ -24,7 +29,10 @@ export class Job {
     return this.child.exitCode !== null || this.child.signalCode !== null
   }
 
-  /** Returns the pids of the job's live processes. It remembers them, so that an orphan without the marker variable is still found later. */
+  /**
+   * Returns the pids of the job's live processes. It remembers them, so that an orphan without the
+   * marker variable is still found later.
+   */
   look(): number[] {
     const table = processTable()
     const { pid: first } = this.child
@@ -50,7 +58,8 @@ export class Job {
       try {
         process.kill(pid, signal)
       } catch {
-        // The process has exited, or belongs to another user, as after sudo. Another user's process keeps running, and the lock stays held.
+        // The process has exited, or belongs to another user, as after sudo. Another user's process
+        // keeps running, and the lock stays held.
       }
     }
   }

@@ -1,6 +1,7 @@
 /**
- * `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership while another command runs, or without a command until a signal arrives. `lock
- * list`, `lock break` and `elect` without a value are dispatched from here too.
+ * `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership while another command runs, or
+ * without a command until a signal arrives. `lock list`, `lock break` and `elect` without a value
+ * are dispatched from here too.
  */
 import type { Held, LockOptions } from '../../client/client.ts'
 import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
@@ -12,7 +13,8 @@ import { runHeldCommand } from './held-command.ts'
 
 export const lock: Run = async (invocation) => {
   const [name = '', ...command] = invocation.args
-  // A lock may itself be named `list` or `break`. `--`, `--ttl` or `--wait` shows that the user wants to acquire it.
+  // A lock may itself be named `list` or `break`. `--`, `--ttl` or `--wait` shows that the user
+  // wants to acquire it.
   const { ttl, wait } = invocation.flags
   const isHolding = process.argv.includes('--') || (ttl ?? wait) !== undefined
   if ((name === 'list' || name === 'break') && !isHolding) {
@@ -72,7 +74,9 @@ export const elect: Run = async (invocation) => {
   })
 }
 
-/** Parses `--ttl` and `--wait`. The returned signal aborts when this process is told to terminate. */
+/**
+ * Parses `--ttl` and `--wait`. The returned signal aborts when this process is told to terminate.
+ */
 function optionsOf(invocation: Invocation): LockOptions & { ttlMs: number; signal: AbortSignal } {
   const ttlMs = durationOf(invocation, 'ttl') ?? LEASE_MS_DEFAULT
   if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {

@@ -1,4 +1,7 @@
-/** The live processes of this machine: from /proc on Linux, and from `ps` elsewhere. Synchronous, so that it also works at exit. */
+/**
+ * The live processes of this machine: from /proc on Linux, and from `ps` elsewhere. Synchronous, so
+ * that it also works at exit.
+ */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 
@@ -11,11 +14,17 @@ export interface ProcessRow {
   readonly start: string
   /** Whether it is in the terminal's foreground process group, which receives Ctrl-C. */
   readonly isForeground: boolean
-  /** Contains `NAME=value` for each variable that the process started with. The variables of another user's process are usually unreadable. */
+  /**
+   * Contains `NAME=value` for each variable that the process started with. The variables of another
+   * user's process are usually unreadable.
+   */
   readonly environment: () => string
 }
 
-/** Lists the processes, except zombies: they run no code, and PID 1 of a container may never reap them. */
+/**
+ * Lists the processes, except zombies: they run no code, and PID 1 of a container may never reap
+ * them.
+ */
 export function processTable(): ProcessRow[] {
   return process.platform === 'linux' ? tableOfProc() : tableOfPs()
 }
@@ -23,7 +32,8 @@ export function processTable(): ProcessRow[] {
 function tableOfProc(): ProcessRow[] {
   return readdirSync('/proc').flatMap((name) => {
     const stat = /^\d+$/.test(name) ? readText(`/proc/${name}/stat`) : ''
-    // The program name is in parentheses and may contain any character, so parsing starts after the last `)`.
+    // The program name is in parentheses and may contain any character, so parsing starts after the
+    // last `)`.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
     const [state, parent, group, session, , foreground] = fields
     const [threads, start] = [fields[17], fields[19]]
@@ -48,7 +58,10 @@ export function tableOfPs(): ProcessRow[] {
   })
 }
 
-/** Reads a file of /proc. Returns '' if that fails, as when the process has ended meanwhile or belongs to another user. */
+/**
+ * Reads a file of /proc. Returns '' if that fails, as when the process has ended meanwhile or
+ * belongs to another user.
+ */
 function readText(path: string): string {
   try {
     return readFileSync(path, 'latin1')

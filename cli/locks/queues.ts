@@ -41,8 +41,9 @@ function rowsOf({ kind, name, holders, waiters, count }: Queue): string[][] {
 }
 
 /**
- * Looks up the lock's holder, or the holder or waiter with the fencing token `token`, and revokes its lease. A caller that takes the lock between
- * these two steps has another lease, and so is not affected.
+ * Looks up the lock's holder, or the holder or waiter with the fencing token `token`, and revokes
+ * its lease. A caller that takes the lock between these two steps has another lease, and so is not
+ * affected.
  */
 async function breakLock(
   client: ShellClient,

@@ -1,17 +1,25 @@
 /**
- * Frees dead buffers by young collections while a node moves bulk data. V8 starts a young collection by the size of new objects, which their buffers
- * do not count towards. So without this, every 64 MiB of buffers would cause a full collection, which takes a third of the CPU time of an upload.
+ * Frees dead buffers by young collections while a node moves bulk data. V8 starts a young
+ * collection by the size of new objects, which their buffers do not count towards. So without this,
+ * every 64 MiB of buffers would cause a full collection, which takes a third of the CPU time of an
+ * upload.
  */
 
 /** A young collection is due when buffers have grown by this much. */
 const GROWTH_BYTES_MAX = 12 * 1024 * 1024
 const POLL_MS = 10
-/** Polling ends after this many polls without a collection, so that it costs nothing on an idle node or under small writes. */
+/**
+ * Polling ends after this many polls without a collection, so that it costs nothing on an idle node
+ * or under small writes.
+ */
 const QUIET_POLLS_MAX = 100
 
 export interface Heap {
   bufferBytes(): number
-  /** Whether a full collection is under way. A young collection would then finish it in one long pause. */
+  /**
+   * Whether a full collection is under way. A young collection would then finish it in one long
+   * pause.
+   */
   isMarking(): boolean
   collectYoung(): void
 }
@@ -34,7 +42,8 @@ export class DeadBuffers {
   wake(): void {
     this.#quietPolls = 0
     this.#lowestBytes = this.#heap.bufferBytes()
-    // Node reports the start of a full collection just before the immediates run, so only there is `isMarking` current.
+    // Node reports the start of a full collection just before the immediates run, so only there is
+    // `isMarking` current.
     this.#timer ??= setInterval(() => setImmediate(() => this.poll()), POLL_MS).unref()
   }
 

@@ -1,13 +1,18 @@
 /**
- * Keeps the node running when the system is out of file descriptors or buffers. The discovery libraries then throw from their own timers, where
- * nothing can catch it. Storage failures are StorageErrors, which the node handles. Any other uncaught exception is a bug and ends the process.
+ * Keeps the node running when the system is out of file descriptors or buffers. The discovery
+ * libraries then throw from their own timers, where nothing can catch it. Storage failures are
+ * StorageErrors, which the node handles. Any other uncaught exception is a bug and ends the
+ * process.
  */
 import type { Log } from '../../options/log.ts'
 
 const EXHAUSTED: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOBUFS'])
 const QUIET_MS = 10_000
 
-/** Wraps the existing `uncaughtException` listeners. Resource exhaustion is only logged, at most every 10 s; other exceptions reach those listeners. */
+/**
+ * Wraps the existing `uncaughtException` listeners. Resource exhaustion is only logged, at most
+ * every 10 s; other exceptions reach those listeners.
+ */
 export function surviveExhaustion(log: Log): void {
   const others = process.listeners('uncaughtException')
   let toldMs = Number.NEGATIVE_INFINITY

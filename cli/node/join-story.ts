@@ -1,13 +1,16 @@
 /**
- * What `join` shows on a terminal when no log was asked for: a few sentences up to "ready", and then
- * the changes of leader and members. It never drops a warning or an error.
+ * What `join` shows on a terminal when no log was asked for: a few sentences up to "ready", and
+ * then the changes of leader and members. It never drops a warning or an error.
  */
 import pc from 'picocolors'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
 
-/** Low-level info events that are hidden, because the sentences summarise them. `--log pretty` shows them. */
+/**
+ * Low-level info events that are hidden, because the sentences summarise them. `--log pretty` shows
+ * them.
+ */
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 
 export interface StoryParts {
@@ -25,7 +28,9 @@ export class JoinStory {
   readonly #colors: ReturnType<typeof pc.createColors>
   /** Returns the node's status. Null until the node is ready, and while it stops. */
   #status: (() => NodeStatus) | null = null
-  /** The last sentence printed on each subject, so that a repeated event does not print it again. */
+  /**
+   * The last sentence printed on each subject, so that a repeated event does not print it again.
+   */
   readonly #told = new Map<string, string>()
   /** The highest count of nodes ready to found the cluster since a peer last disconnected. */
   #mostFounders = 0
@@ -41,19 +46,26 @@ export class JoinStory {
     }, 'info')
   }
 
-  /** Prints the "ready" message. `next` suggests a first command, and `flags` are the flags that a command needs to reach this node. */
+  /**
+   * Prints the "ready" message. `next` suggests a first command, and `flags` are the flags that a
+   * command needs to reach this node.
+   */
   ready(status: () => NodeStatus, next: string, flags: string): void {
     this.#status = status
     const now = status()
     this.#told.set('leader', leaderText(now))
     this.#told.set('members', membersText(now))
     this.#say(`${membersText(now)} ${leaderText(now)}`)
-    // Print the command and not the link, because the link contains a token and this output may be saved or shared.
+    // Print the command and not the link, because the link contains a token and this output may be
+    // saved or shared.
     this.#say(`For a link to the dashboard: raft-p2p dashboard${flags}`)
     this.#say(`${now.name} is ready. ${next}`, this.#colors.green)
   }
 
-  /** Prints the sentence for an info event, if it has one. Returns false if the event should go to the ordinary log instead. */
+  /**
+   * Prints the sentence for an info event, if it has one. Returns false if the event should go to
+   * the ordinary log instead.
+   */
   #tell(event: string, fields: LogFields, name: string): boolean {
     switch (event) {
       case 'node.listening':
@@ -70,7 +82,8 @@ export class JoinStory {
         return this.#news('cluster', waitingText(fields))
       case 'founding.waiting':
       case 'founding.cluster-seen':
-        // Print the event's text, which names the awaited cluster. Skip a text that counts the founders, because `cluster.waiting` prints that count.
+        // Print the event's text, which names the awaited cluster. Skip a text that counts the
+        // founders, because `cluster.waiting` prints that count.
         return /founders are here/.test(`${fields.text}`) || this.#news(event, `${fields.text}`)
       case 'cluster.founded':
         return this.#news('cluster', 'Founded a new cluster.')
@@ -119,7 +132,10 @@ export class JoinStory {
     return true
   }
 
-  /** Prints a sentence with the time. Control characters are escaped, because names come from other machines. */
+  /**
+   * Prints a sentence with the time. Control characters are escaped, because names come from other
+   * machines.
+   */
   #say(sentence: string, paint = (text: string) => text): void {
     const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
     this.#parts.write(`${time} ${paint(escapeControls(sentence))}\n`)
@@ -127,7 +143,8 @@ export class JoinStory {
 }
 
 function waitingText({ have, need, missing }: LogFields): string {
-  // A node that was started with an invitation to an existing cluster does not count itself, because it never founds.
+  // A node that was started with an invitation to an existing cluster does not count itself,
+  // because it never founds.
   if (have === 0) return 'Looking for a member of the cluster.'
   const lacking = Number(need) - Number(have)
   if (lacking <= 0) return 'Enough nodes are here to found a cluster.'

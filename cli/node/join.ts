@@ -1,6 +1,7 @@
 /**
- * `raft-p2p join <topic>`: runs a node until it is told to stop. The log goes to stderr. This file handles the options, the signals and the end of
- * the process; node/local-node.ts assembles the node itself.
+ * `raft-p2p join <topic>`: runs a node until it is told to stop. The log goes to stderr. This file
+ * handles the options, the signals and the end of the process; node/local-node.ts assembles the
+ * node itself.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -81,7 +82,10 @@ export const join: Run = async (invocation) => {
   }
 }
 
-/** Writes a log line above the shell's prompt. The `resize` event makes readline redraw the prompt and the typed text. */
+/**
+ * Writes a log line above the shell's prompt. The `resize` event makes readline redraw the prompt
+ * and the typed text.
+ */
 function writeAbovePrompt({ stdout, stderr }: Invocation['io'], line: string): void {
   const isShared = stdout.isTTY === true && stderr.isTTY === true
   stderr.write(isShared ? `\r\u001b[K${line}` : line)
@@ -118,7 +122,10 @@ interface Prepared {
   readonly options: NodeOptions
   readonly parsed: ParsedTopic
   readonly log: Log
-  /** Prints progress on a terminal as plain sentences. Null when the node writes an ordinary log instead. */
+  /**
+   * Prints progress on a terminal as plain sentences. Null when the node writes an ordinary log
+   * instead.
+   */
   readonly story: JoinStory | null
 }
 
@@ -138,8 +145,9 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const starting = ownMachine(options, log).then((machine) =>
     whenDiskHasSpace(log, () => startNode(options, { log, machine })),
   )
-  // A signal does not cancel the start, because only a started node can release the lock on its data directory: `attach` stops it afterwards.
-  // `ending.ended` wins this race only if the start outlasts the shutdown deadline.
+  // A signal does not cancel the start, because only a started node can release the lock on its
+  // data directory: `attach` stops it afterwards. `ending.ended` wins this race only if the start
+  // outlasts the shutdown deadline.
   const node = await Promise.race([starting, ending.ended])
   if (!('stop' in node)) {
     starting.catch(() => {})
@@ -168,7 +176,10 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   return code
 }
 
-/** Retries the start while the disk is full. If the node exited, its supervisor would soon give up, and it would stay down after space is freed. */
+/**
+ * Retries the start while the disk is full. If the node exited, its supervisor would soon give up,
+ * and it would stay down after space is freed.
+ */
 async function whenDiskHasSpace<T>(log: Log, start: () => Promise<T>): Promise<T> {
   for (let attempt = 0; ; attempt++) {
     try {
@@ -183,7 +194,10 @@ async function whenDiskHasSpace<T>(log: Log, start: () => Promise<T>): Promise<T
   }
 }
 
-/** Opens the shell on this node. It uses the admin token from the data directory, so that every shell command is allowed. */
+/**
+ * Opens the shell on this node. It uses the admin token from the data directory, so that every
+ * shell command is allowed.
+ */
 async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
   const { attachShell } = await import('../shell/repl.ts')
   const target = await findCluster({
@@ -198,7 +212,10 @@ async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
   }
 }
 
-/** Handles shutdown. SIGTERM and SIGINT stop the node gracefully within 5 s. A second signal exits at once, which is as safe as kill -9. */
+/**
+ * Handles shutdown. SIGTERM and SIGINT stop the node gracefully within 5 s. A second signal exits
+ * at once, which is as safe as kill -9.
+ */
 class Ending {
   readonly ended: Promise<{ code: number; reason: string }>
   readonly #log: Log
@@ -218,13 +235,19 @@ class Ending {
     })
   }
 
-  /** Registers the function that stops the node, and calls it at once if shutdown was already requested. */
+  /**
+   * Registers the function that stops the node, and calls it at once if shutdown was already
+   * requested.
+   */
   attach(stop: () => Promise<void>): void {
     this.#stop = stop
     if (this.#reason !== null) this.#perform(stop, this.#reason)
   }
 
-  /** Begins the shutdown; later calls do nothing. Even if the start hangs, on a slow disk for example, the process ends within `LIMITS.stopMsMax`. */
+  /**
+   * Begins the shutdown; later calls do nothing. Even if the start hangs, on a slow disk for
+   * example, the process ends within `LIMITS.stopMsMax`.
+   */
   end(reason: string): void {
     if (this.#reason !== null) return
     this.#reason = reason

@@ -34,9 +34,11 @@ export async function ownMachine(options: NodeOptions, log: Log): Promise<StateM
 }
 
 /**
- * Returns the state machine for a command that reads a cluster's data offline. It must be the state machine named in `record`, the cluster's
- * configuration, because another would compute a different state from the same log; otherwise this throws UsageError. A null `record` accepts any
- * state machine. `any-version` accepts another version of the named one, which is safe for loading a snapshot.
+ * Returns the state machine for a command that reads a cluster's data offline. It must be the state
+ * machine named in `record`, the cluster's configuration, because another would compute a different
+ * state from the same log; otherwise this throws UsageError. A null `record` accepts any state
+ * machine. `any-version` accepts another version of the named one, which is safe for loading a
+ * snapshot.
  */
 export async function machineFor(
   invocation: Invocation,
@@ -75,7 +77,10 @@ function startProgram(parts: ProgramParts): StateMachine {
   }
 }
 
-/** Whether the file is valid UTF-8. An unreadable file counts as valid, so that the later `import()` reports the real error. */
+/**
+ * Whether the file is valid UTF-8. An unreadable file counts as valid, so that the later `import()`
+ * reports the real error.
+ */
 function isSavedAsUtf8(path: string): boolean {
   try {
     return isUtf8(readFileBytes(path, INPUT_BYTES_MAX.module))

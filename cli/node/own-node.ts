@@ -1,4 +1,7 @@
-/** `stop`, `leave` and `rejoin`: stop this machine's node, or end its membership. Data is archived, never deleted. */
+/**
+ * `stop`, `leave` and `rejoin`: stop this machine's node, or end its membership. Data is archived,
+ * never deleted.
+ */
 import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
@@ -15,7 +18,10 @@ import { confirmOnTerminal } from '../output/confirm.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
-/** How long `stop` waits for the node to end. The node hands over leadership, flushes and closes its links, each step with its own timeout. */
+/**
+ * How long `stop` waits for the node to end. The node hands over leadership, flushes and closes its
+ * links, each step with its own timeout.
+ */
 const STOP_MS_MAX = 10_000
 const LEAVE_MS_MAX = 15_000
 const POLL_MS = 25
@@ -42,7 +48,10 @@ export const stop: Run = async (invocation) => {
   )
 }
 
-/** Stops the node by a request, not a signal: the pid in its directory may have been reused, or belong to another container. */
+/**
+ * Stops the node by a request, not a signal: the pid in its directory may have been reused, or
+ * belong to another container.
+ */
 async function stopNode(node: NodeDirectory): Promise<void> {
   const client = await openNode(node, ASK_MS_MAX)
   try {
@@ -68,7 +77,10 @@ async function waitUntilStopped(
   }
 }
 
-/** Removes the node from its cluster, waits for it to exit, and archives its data, so that the same `join` command starts a blank node. */
+/**
+ * Removes the node from its cluster, waits for it to exit, and archives its data, so that the same
+ * `join` command starts a blank node.
+ */
 export const leave: Run = async (invocation) => {
   const node = await theDirectory(invocation, 'running node', (slot) => slot.live)
   const { path } = node
@@ -92,7 +104,8 @@ async function askToLeave(node: NodeDirectory, timeoutMs: number): Promise<void>
   try {
     await withHint(leaveCluster(client), 'leader')
   } catch (error) {
-    // A node that leaves may close the connection before it answers. `archiveLeft` later checks in the data directory whether it left.
+    // A node that leaves may close the connection before it answers. `archiveLeft` later checks in
+    // the data directory whether it left.
     const { code, maybeApplied } = error as { code?: unknown; maybeApplied?: unknown }
     if (maybeApplied !== true) throw error
     if (code === 'timeout' && (await leaderOf(client)) === null) {
@@ -107,7 +120,10 @@ async function askToLeave(node: NodeDirectory, timeoutMs: number): Promise<void>
   }
 }
 
-/** Returns the leader's id, null if the node knows no leader, or undefined if it does not answer, as when it is shutting down. */
+/**
+ * Returns the leader's id, null if the node knows no leader, or undefined if it does not answer, as
+ * when it is shutting down.
+ */
 async function leaderOf(client: Client): Promise<number | null | undefined> {
   try {
     return (await client.status({ timeoutMs: STATUS_MS_MAX })).leaderId
@@ -127,7 +143,9 @@ async function archiveLeft({ path }: NodeDirectory): Promise<string> {
   }
 }
 
-/** Archives the data of a stopped node, so that its next start is blank and enters as a new member. */
+/**
+ * Archives the data of a stopped node, so that its next start is blank and enters as a new member.
+ */
 export const rejoin: Run = (invocation) =>
   inStoppedNode(invocation, nothingArchived, async (path) => {
     const identity = identityOf(path)
@@ -153,7 +171,8 @@ export const rejoin: Run = (invocation) =>
         `Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
       ])
     }
-    // Suggest `<topic>.<clusterId>`, which only joins that cluster. A blank node with the bare topic could take part in founding a second one.
+    // Suggest `<topic>.<clusterId>`, which only joins that cluster. A blank node with the bare
+    // topic could take part in founding a second one.
     const topic = clusterId === null ? '<topic>' : `<topic>.${clusterId}`
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path} now lies in ${archived}.`,

@@ -1,4 +1,7 @@
-/** `raft-p2p ready`: asks `/readyz` of the nodes of this machine or container, at whatever port and scheme they listen. For health checks. */
+/**
+ * `raft-p2p ready`: asks `/readyz` of the nodes of this machine or container, at whatever port and
+ * scheme they listen. For health checks.
+ */
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
@@ -7,8 +10,8 @@ import { CommandError, type Run, report } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 
 /**
- * The default address, tried when no node is found. A node with `--data` cannot be found if it was unable to record its directory in the user's
- * default data folder.
+ * The default address, tried when no node is found. A node with `--data` cannot be found if it was
+ * unable to record its directory in the user's default data folder.
  */
 const UNRECORDED_URL = 'ws://127.0.0.1:7700'
 
@@ -29,7 +32,8 @@ export const checkReady: Run = async (invocation) => {
 
 async function askReadiness(url: string, timeoutMs: number): Promise<void> {
   const { get } = url.startsWith('wss:') ? await import('node:https') : await import('node:http')
-  // The certificate is not verified: the request holds no secret, and certificates seldom name the loopback address.
+  // The certificate is not verified: the request holds no secret, and certificates seldom name the
+  // loopback address.
   const options = {
     rejectUnauthorized: false,
     agent: false,

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p join --functions`: runs `raft-p2p serve` as a child process for as long as the node runs. A separate process keeps functions from
- * delaying heartbeats.
+ * `raft-p2p join --functions`: runs `raft-p2p serve` as a child process for as long as the node
+ * runs. A separate process keeps functions from delaying heartbeats.
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -20,7 +20,10 @@ export interface Beside {
   readonly log: Log
 }
 
-/** Returns the flags for `serve`. Throws UsageError for options that `serve` would refuse, so that the node does not start without its functions. */
+/**
+ * Returns the flags for `serve`. Throws UsageError for options that `serve` would refuse, so that
+ * the node does not start without its functions.
+ */
 export function serveFlags(options: NodeOptions): string[] {
   const { functionsTrustProxy: proxies, functionsIdleMs, functionsUnconfined: unconfined } = options
   hostSettings({ proxies, unconfined }, '--functions-')
@@ -32,8 +35,8 @@ export function serveFlags(options: NodeOptions): string[] {
 }
 
 /**
- * Starts `serve`, and restarts it whenever it exits. Returns a function that stops it and resolves when it has exited, so that another machine can
- * take over its work.
+ * Starts `serve`, and restarts it whenever it exits. Returns a function that stops it and resolves
+ * when it has exited, so that another machine can take over its work.
  */
 export function serveBeside({ directory, listen, flags, log }: Beside): () => Promise<void> {
   const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host

@@ -1,6 +1,7 @@
 /**
- * `join --stay-left`, for a supervisor that restarts a process however it ended, as Docker's `unless-stopped` does. After `leave` the
- * process idles, and so does each later start under the same host name. Otherwise it would come back as a new member.
+ * `join --stay-left`, for a supervisor that restarts a process however it ended, as Docker's
+ * `unless-stopped` does. After `leave` the process idles, and so does each later start under the
+ * same host name. Otherwise it would come back as a new member.
  */
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
@@ -14,7 +15,10 @@ function markIn(directory: string): string {
   return resolve(directory, RETIRED_PREFIX + encodeURIComponent(hostname()))
 }
 
-/** Writes a marker file when the node stops after leaving its cluster, while it still holds the directory's lock. */
+/**
+ * Writes a marker file when the node stops after leaving its cluster, while it still holds the
+ * directory's lock.
+ */
 export function markWhenLeft(node: LocalNode, log: Log): void {
   const { beforeStop, directory } = node
   node.beforeStop = () => {
@@ -28,7 +32,10 @@ export function markWhenLeft(node: LocalNode, log: Log): void {
   }
 }
 
-/** If a marker file says that this host's node has left its cluster, waits for a signal and returns true. `data` is the value of `--data`. */
+/**
+ * If a marker file says that this host's node has left its cluster, waits for a signal and returns
+ * true. `data` is the value of `--data`.
+ */
 export async function idleIfLeft(data: string | null, log: Log): Promise<boolean> {
   const directories = data === null ? await listSlots(nodeDisk, dataRoot()) : [{ path: data }]
   const mark = directories

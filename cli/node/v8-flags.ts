@@ -1,6 +1,7 @@
 /**
- * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs nothing but a node or a host of functions. The executable cannot
- * choose its own startup flags, so it uses only flags that V8 rereads at run time.
+ * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs
+ * nothing but a node or a host of functions. The executable cannot choose its own startup flags, so
+ * it uses only flags that V8 rereads at run time.
  */
 import {
   constants,
@@ -16,8 +17,9 @@ import { lowerV8ThreadPriority } from './v8-threads.ts'
 /** The cap on each of the young generation's two semi-spaces. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
 /**
- * How far the heap may grow before the next full collection, to which V8 adds a semi-space. The sum must stay below 64 MiB: after that many new
- * buffers V8 collects anyway, and then marks on the main thread at every further allocation, which stalls the event loop.
+ * How far the heap may grow before the next full collection, to which V8 adds a semi-space. The sum
+ * must stay below 64 MiB: after that many new buffers V8 collects anyway, and then marks on the
+ * main thread at every further allocation, which stalls the event loop.
  */
 const HEAP_ROOM_BYTES = 36 * 1024 * 1024
 /** The growth of a larger heap is left to V8. */
@@ -27,8 +29,9 @@ const GAP_MS_MIN = 30_000
 /** The old generation is compacted only while it has at least this much unused space. */
 const COMPACTED_BYTES_MIN = 16 * 1024 * 1024
 /**
- * V8 optimises a function once enough of its bytecode has run. A node takes short paths through long functions in each event-loop turn, so they
- * would stay unoptimised for a long time. These flags lower the thresholds; their names changed in V8 12 (Node 22).
+ * V8 optimises a function once enough of its bytecode has run. A node takes short paths through
+ * long functions in each event-loop turn, so they would stay unoptimised for a long time. These
+ * flags lower the thresholds; their names changed in V8 12 (Node 22).
  */
 const EARLY_OPTIMISATION =
   Number(process.versions.v8.split('.')[0]) < 12
@@ -39,7 +42,9 @@ const EARLY_OPTIMISATION =
         '--minimum-invocations-after-ic-update=100',
       ]
 
-/** Sets the flags that suit any server, such as the host of functions. Returns null on Bun and Deno. */
+/**
+ * Sets the flags that suit any server, such as the host of functions. Returns null on Bun and Deno.
+ */
 export function tuneV8ForServer(): V8Flags | null {
   if ('Bun' in globalThis || 'Deno' in globalThis) return null
   const flags = new V8Flags([...process.execArgv, process.env.NODE_OPTIONS].join(' '))
@@ -52,7 +57,8 @@ export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
   lowerV8ThreadPriority()
-  // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without this, that would be under load, after a snapshot.
+  // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without
+  // this, that would be under load, after a snapshot.
   new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({
@@ -106,23 +112,28 @@ export class V8Flags {
   #percent = 0
   #collectedFullyMs = Number.NEGATIVE_INFINITY
 
-  /** `given` holds the flags that the process was started with. A flag that the operator set there is never overridden. */
+  /**
+   * `given` holds the flags that the process was started with. A flag that the operator set there
+   * is never overridden.
+   */
   constructor(given: string, setFlag: (flag: string) => void = setFlagsFromString) {
     this.#given = given.replaceAll('_', '-')
     this.#setFlag = setFlag
   }
 
   start(): void {
-    // The objects of clients' writes are long-lived during a log replay or a burst. V8 would then allocate all later ones in the old generation
-    // (pretenuring), where they would keep their buffers alive until a full collection.
+    // The objects of clients' writes are long-lived during a log replay or a burst. V8 would then
+    // allocate all later ones in the old generation (pretenuring), where they would keep their
+    // buffers alive until a full collection.
     this.#set('pretenuring', '--no-allocation-site-pretenuring')
     for (const flag of EARLY_OPTIMISATION) this.#set(flag.slice(0, flag.indexOf('=')), flag)
   }
 
   /**
-   * Called after each collection. Stops the young generation from growing once it nears its cap, and lets it grow again after it has shrunk, as it
-   * does on an idle node. Under load Node 24 would grow it to 128 MiB, four times as much as Node 20, and retain dead buffers correspondingly
-   * longer.
+   * Called after each collection. Stops the young generation from growing once it nears its cap,
+   * and lets it grow again after it has shrunk, as it does on an idle node. Under load Node 24
+   * would grow it to 128 MiB, four times as much as Node 20, and retain dead buffers
+   * correspondingly longer.
    */
   collected(semiSpaceBytes: number): void {
     const mayGrow = semiSpaceBytes < SEMI_SPACE_BYTES_MAX * 0.75
@@ -132,9 +143,11 @@ export class V8Flags {
   }
 
   /**
-   * Called after each full collection. While those are frequent, it sets the heap's headroom (the growth that triggers the next one) to
-   * HEAP_ROOM_BYTES. V8 counts new buffers against the headroom, which by default is about 8 MiB for a small heap with few new objects. With that
-   * default, V8 would collect after every fifty writes of 64 KiB, which takes half of a node's CPU time.
+   * Called after each full collection. While those are frequent, it sets the heap's headroom (the
+   * growth that triggers the next one) to HEAP_ROOM_BYTES. V8 counts new buffers against the
+   * headroom, which by default is about 8 MiB for a small heap with few new objects. With that
+   * default, V8 would collect after every fifty writes of 64 KiB, which takes half of a node's CPU
+   * time.
    */
   collectedFully(atMs: number, heapBytes: number): void {
     const isFrequent = atMs - this.#collectedFullyMs < GAP_MS_MIN
@@ -148,8 +161,9 @@ export class V8Flags {
   }
 
   /**
-   * Called after each full collection, with the unused space of the old generation. Compaction is about half of the pause when V8 shrinks the
-   * heap of a quiet node, so it is allowed only while it can free much memory.
+   * Called after each full collection, with the unused space of the old generation. Compaction is
+   * about half of the pause when V8 shrinks the heap of a quiet node, so it is allowed only while
+   * it can free much memory.
    */
   adaptCompaction(unusedBytes: number): void {
     const mayCompact = unusedBytes >= COMPACTED_BYTES_MIN
@@ -158,7 +172,10 @@ export class V8Flags {
     this.#set('compact', mayCompact ? '--compact' : '--no-compact')
   }
 
-  /** Runs a young collection on this thread alone. Few objects survive it, so helper threads would cost more CPU time than they save. */
+  /**
+   * Runs a young collection on this thread alone. Few objects survive it, so helper threads would
+   * cost more CPU time than they save.
+   */
   collectYoung(collect: Collect): void {
     this.#set('parallel-scavenge', '--no-parallel-scavenge')
     collect({ type: 'minor' })

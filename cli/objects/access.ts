@@ -1,4 +1,7 @@
-/** `bucket access`: grants a user a bucket or a prefix, and prints a configuration for an S3 client. Only that goes to stdout, so it can be redirected. */
+/**
+ * `bucket access`: grants a user a bucket or a prefix, and prints a configuration for an S3 client.
+ * Only that goes to stdout, so it can be redirected.
+ */
 import { createHash } from 'node:crypto'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
@@ -63,7 +66,10 @@ export const access: Run = async (invocation) => {
   })
 }
 
-/** Each bucket, prefix and kind of access gets a user of its own, so that no printed keys gain rights later. No bucket's name has an underscore. */
+/**
+ * Each bucket, prefix and kind of access gets a user of its own, so that no printed keys gain
+ * rights later. No bucket's name has an underscore.
+ */
 function defaultUser({ bucket, key }: ObjectPath, isReadOnly: boolean): string {
   const prefix = key === '' ? '' : `_${createHash('sha256').update(key).digest('hex').slice(0, 12)}`
   return `s3_${bucket}${prefix}${isReadOnly ? '_read' : ''}`

@@ -1,4 +1,7 @@
-/** `files where` and `files check`: which members hold the chunks of objects, according to the catalog. */
+/**
+ * `files where` and `files check`: which members hold the chunks of objects, according to the
+ * catalog.
+ */
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'

@@ -1,4 +1,7 @@
-/** `files get`: downloads an object in pieces, and checks its size and MD5. A file gets its name only after that. */
+/**
+ * `files get`: downloads an object in pieces, and checks its size and MD5. A file gets its name
+ * only after that.
+ */
 import { createHash } from 'node:crypto'
 import { lstatSync, statSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -39,7 +42,10 @@ export const get: Run = async (invocation) => {
   return reportOutput(invocation, file, { ...path, ...fetched, file }, isStdout(file) ? [] : [line])
 }
 
-/** In a folder, the file is named after the key's last part. Such a name must not lead out of the folder. */
+/**
+ * In a folder, the file is named after the key's last part. Such a name must not lead out of the
+ * folder.
+ */
 function destinationOf(named: string, key: string): string {
   if (named === '') throw new UsageError('the file must be a path or -, but is ""')
   const look = (path: string, stat: typeof lstatSync) => {
@@ -61,7 +67,10 @@ function destinationOf(named: string, key: string): string {
   return file
 }
 
-/** If the node is lost, the download continues on another one, from the first byte that has not arrived. */
+/**
+ * If the node is lost, the download continues on another one, from the first byte that has not
+ * arrived.
+ */
 async function receive(
   client: Client,
   { path, info, stallMs }: Download,
@@ -92,7 +101,8 @@ async function receive(
   )
   const md5 = hash.digest('hex')
   if (length !== info.size) throw damaged(path, `${info.size} bytes`, `${length}`)
-  // The ETag of a multipart object is no MD5 of its data. The node has still checked the CRC of each chunk.
+  // The ETag of a multipart object is no MD5 of its data. The node has still checked the CRC of
+  // each chunk.
   if (!info.etag.includes('-') && md5 !== info.etag)
     throw damaged(path, `the MD5 ${info.etag}`, md5)
   return { ...info, md5 }

@@ -1,4 +1,7 @@
-/** Reads and prints the names of buckets and objects. A key is never normalised, so `a/../b` and `a//b` stay as they are. */
+/**
+ * Reads and prints the names of buckets and objects. A key is never normalised, so `a/../b` and
+ * `a//b` stay as they are.
+ */
 import { escapeControls } from '../../base/text/escape.ts'
 import { BUCKET_NAME_RULE, isBucketName } from '../../protocol/objects.ts'
 import { UsageError } from '../command.ts'

@@ -1,4 +1,7 @@
-/** `files put`: uploads a file or stdin in pieces. The object is replaced only when the node has all of them, with the right MD5. */
+/**
+ * `files put`: uploads a file or stdin in pieces. The object is replaced only when the node has all
+ * of them, with the right MD5.
+ */
 import { createHash } from 'node:crypto'
 import { basename, extname } from 'node:path'
 import { lookup } from 'mime-types'

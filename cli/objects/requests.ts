@@ -28,7 +28,10 @@ export function withFiles<T>(
   return withClient(invocation, role, work, { followLeader: false, operator: role === 'admin' })
 }
 
-/** Sends a request. After a lost connection it is sent again if it `isRepeatable`, which by default means that it changes nothing. */
+/**
+ * Sends a request. After a lost connection it is sent again if it `isRepeatable`, which by default
+ * means that it changes nothing.
+ */
 export async function ask<Type extends RequestType>(
   client: Client,
   type: Type,
@@ -46,14 +49,20 @@ export async function ask<Type extends RequestType>(
   }
 }
 
-/** The client takes each admin operation for a write that "may have been applied". This corrects the error of one that changes nothing. */
+/**
+ * The client takes each admin operation for a write that "may have been applied". This corrects the
+ * error of one that changes nothing.
+ */
 export function withoutDoubt(error: unknown): unknown {
   const { code, message, maybeApplied } = failureOf(error)
   if (!maybeApplied) return error
   return new CommandError(code, code === 'timeout' ? 'no answer in time' : message)
 }
 
-/** Yields the pages of the objects whose keys begin with the path's key. With the delimiter '', no folders are rolled up. */
+/**
+ * Yields the pages of the objects whose keys begin with the path's key. With the delimiter '', no
+ * folders are rolled up.
+ */
 export async function* pagesOf(
   client: Client,
   { bucket, key: prefix }: ObjectPath,

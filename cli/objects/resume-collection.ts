@@ -1,11 +1,15 @@
-/** `files resume-collection`: the operator's agreement to garbage collection, which a restore or a recovery has put on hold. */
+/**
+ * `files resume-collection`: the operator's agreement to garbage collection, which a restore or a
+ * recovery has put on hold.
+ */
 import { type Run, report } from '../command.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'
 import { ask, withFiles } from './requests.ts'
 
 export const resumeCollection: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
-    // This requires the admin role, and makes the node catch up, so that its status is complete and current.
+    // This requires the admin role, and makes the node catch up, so that its status is complete and
+    // current.
     await client.admin('users.list')
     const wasHeld = (await client.status()).objects?.isCollectionHeld === true
     if (!wasHeld)

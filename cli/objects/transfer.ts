@@ -1,4 +1,7 @@
-/** What uploads and downloads share: a window of pipelined requests, and new attempts when a node is lost. */
+/**
+ * What uploads and downloads share: a window of pipelined requests, and new attempts when a node is
+ * lost.
+ */
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { FileRequests, Message } from '../../protocol/objects.ts'
@@ -8,7 +11,10 @@ import { ATTEMPTS_MAX, withoutDoubt } from './requests.ts'
 
 /** This many pieces, 4 MiB, are in flight at most. A node queues up to 32 requests. */
 const WINDOW = 16
-/** This is longer than other timeouts, because one answer may wait until a few chunks have crossed the slowest link between members. */
+/**
+ * This is longer than other timeouts, because one answer may wait until a few chunks have crossed
+ * the slowest link between members.
+ */
 const STALL_MS_DEFAULT = 60_000
 /** The failures after which the same or another node may succeed. */
 const TRANSIENT = ['unreachable', 'closing', 'no-leader', 'overloaded', 'timeout']
@@ -17,7 +23,10 @@ export function stallMsOf(invocation: Invocation): number {
   return durationOf(invocation, 'timeout') ?? STALL_MS_DEFAULT
 }
 
-/** The open requests of one attempt. Only the oldest can time out, so a slow link fails no transfer that makes progress. */
+/**
+ * The open requests of one attempt. Only the oldest can time out, so a slow link fails no transfer
+ * that makes progress.
+ */
 export class Pipeline {
   readonly #client: Client
   readonly #stallMs: number
@@ -70,11 +79,17 @@ export class Pipeline {
 interface Attempts {
   readonly stallMs: number
   readonly mayRepeat: () => boolean
-  /** Returns the bytes that a new attempt need not send again. An attempt that has added to them does not count towards the limit. */
+  /**
+   * Returns the bytes that a new attempt need not send again. An attempt that has added to them
+   * does not count towards the limit.
+   */
   readonly kept?: () => number
 }
 
-/** Runs `attempt`, and repeats it after a transient failure if `mayRepeat` agrees. A write that may have been applied is never repeated. */
+/**
+ * Runs `attempt`, and repeats it after a transient failure if `mayRepeat` agrees. A write that may
+ * have been applied is never repeated.
+ */
 export async function withAttempts<T>(
   client: Client,
   { stallMs, mayRepeat, kept = () => 0 }: Attempts,

@@ -28,7 +28,10 @@ export async function openSource(io: Io, file: string): Promise<Source> {
   return { name: file, isFile: true, size, read }
 }
 
-/** Reads the first piece ahead, because only an object whose size is known at the start can be stored inline. */
+/**
+ * Reads the first piece ahead, because only an object whose size is known at the start can be
+ * stored inline.
+ */
 async function begin(bytes: Bytes, size: number | null): ReturnType<Source['read']> {
   const rest = inChunks(bytes, FILE_PIECE_BYTES)
   const { value: first = new Uint8Array(0) } = await rest.next()
@@ -39,7 +42,10 @@ async function begin(bytes: Bytes, size: number | null): ReturnType<Source['read
   return { size: first.length < FILE_PIECE_BYTES ? first.length : size, pieces: pieces() }
 }
 
-/** Throws at the end if the file was written to meanwhile, because the pieces may then be of two versions. */
+/**
+ * Throws at the end if the file was written to meanwhile, because the pieces may then be of two
+ * versions.
+ */
 async function* contentOf(name: string, handle: FileHandle): AsyncGenerator<Uint8Array> {
   const before = await handle.stat()
   for (let at = 0; ; ) {

@@ -1,7 +1,10 @@
 /** Asks for confirmation before a command that no other command can undo. */
 import { CommandError, type Invocation, type Io, switchFlag, textFlag } from '../command.ts'
 
-/** Requires the user to type `word` on a terminal, or to pass `--confirm <word>`. Throws CommandError `not-confirmed` otherwise. */
+/**
+ * Requires the user to type `word` on a terminal, or to pass `--confirm <word>`. Throws
+ * CommandError `not-confirmed` otherwise.
+ */
 export async function confirm(
   invocation: Invocation,
   { word, what }: { readonly word: string; readonly what: readonly string[] },
@@ -20,8 +23,9 @@ export async function confirm(
 }
 
 /**
- * Asks the user to type `yes` before a step such as removing a member, and throws CommandError `not-confirmed` for any other answer. It returns
- * without asking if `--yes` is given or stdin is not a terminal. Otherwise, with `--json`, it throws instead of asking.
+ * Asks the user to type `yes` before a step such as removing a member, and throws CommandError
+ * `not-confirmed` for any other answer. It returns without asking if `--yes` is given or stdin is
+ * not a terminal. Otherwise, with `--json`, it throws instead of asking.
  */
 export async function confirmOnTerminal(
   invocation: Invocation,
@@ -42,7 +46,10 @@ export function isAsked(invocation: Invocation): boolean {
   return invocation.io.stdin.isTTY === true && !switchFlag(invocation, 'yes')
 }
 
-/** Prints `what`, and throws unless the user then types `word`. Uses stderr when stdout is a file or a pipe. */
+/**
+ * Prints `what`, and throws unless the user then types `word`. Uses stderr when stdout is a file or
+ * a pipe.
+ */
 async function ask(io: Io, word: string, what: readonly string[]): Promise<void> {
   const output = io.stdout.isTTY === true ? io.stdout : io.stderr
   for (const line of what) output.write(`${line}\n`)

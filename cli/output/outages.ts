@@ -1,6 +1,7 @@
 /**
- * Reports on stderr when a command that waits for changes loses the cluster, and when the cluster is back. The client retries silently, so an
- * outage would otherwise look like a period without changes.
+ * Reports on stderr when a command that waits for changes loses the cluster, and when the cluster
+ * is back. The client retries silently, so an outage would otherwise look like a period without
+ * changes.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { failureOf } from '../../base/command-error.ts'
@@ -8,7 +9,10 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { ShellClient, View } from './types.ts'
 
 const PAUSE_MS = 1000
-/** The timeout of the status request that probes for an outage. It is longer than the client needs to fail over to another node. */
+/**
+ * The timeout of the status request that probes for an outage. It is longer than the client needs
+ * to fail over to another node.
+ */
 const ANSWER_MS_MAX = 3000
 /** Error codes that come from a node that answers, and so do not indicate an outage. */
 const ANSWERED: readonly string[] = ['unauthorised', 'forbidden-origin', 'bad-request']

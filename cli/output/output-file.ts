@@ -1,4 +1,7 @@
-/** The output file of a command, or stdout for `-`. A file gets its final name only when the command has succeeded. */
+/**
+ * The output file of a command, or stdout for `-`. A file gets its final name only when the command
+ * has succeeded.
+ */
 import { AtomicFile } from '../../base/files/atomic-file.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
@@ -11,7 +14,10 @@ export function isStdout(file: string): boolean {
   return ['-', '/dev/stdout', '/dev/fd/1'].includes(file)
 }
 
-/** Runs `work` with a writer for `file`. The file is opened before `work` begins, so a wrong path fails first. Throws CommandError `unwritable`. */
+/**
+ * Runs `work` with a writer for `file`. The file is opened before `work` begins, so a wrong path
+ * fails first. Throws CommandError `unwritable`.
+ */
 export async function withOutput<T>(
   { io }: Invocation,
   file: string,

@@ -1,4 +1,7 @@
-/** A progress bar on stderr, if that is a terminal and `--json` is off. It is erased when the work ends, so the result stands alone. */
+/**
+ * A progress bar on stderr, if that is a terminal and `--json` is off. It is erased when the work
+ * ends, so the result stands alone.
+ */
 import { sizeText } from '../../diagnosis/finding.ts'
 import type { Invocation } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
@@ -6,7 +9,9 @@ import { atAnyEnd } from '../signals.ts'
 export interface Task {
   readonly label: string
   readonly unit: 'bytes' | 'keys'
-  /** The total amount, or null if it is unknown. The line then shows the amount so far, and no bar. */
+  /**
+   * The total amount, or null if it is unknown. The line then shows the amount so far, and no bar.
+   */
   readonly total: number | null
 }
 

@@ -1,4 +1,7 @@
-/** Formats tables: with borders and colour in the shell on a terminal, and as plain aligned columns elsewhere. */
+/**
+ * Formats tables: with borders and colour in the shell on a terminal, and as plain aligned columns
+ * elsewhere.
+ */
 import Table from 'cli-table3'
 import type { View } from './types.ts'
 
@@ -19,7 +22,10 @@ export function alignedLines(
   )
 }
 
-/** Formats a table, ending in a newline. The caller must have escaped control characters in the cells. */
+/**
+ * Formats a table, ending in a newline. The caller must have escaped control characters in the
+ * cells.
+ */
 export function tableText(
   view: View,
   head: readonly string[],
@@ -39,7 +45,10 @@ export function tableText(
   return `${table.toString()}\n`
 }
 
-/** Returns how much of the terminal's width stays unused if each column is cut to `room` characters. The caller adds that to the cells' limit. */
+/**
+ * Returns how much of the terminal's width stays unused if each column is cut to `room` characters.
+ * The caller adds that to the cells' limit.
+ */
 function spareRoom(
   view: View,
   head: readonly string[],

@@ -5,12 +5,18 @@ import type { Client } from '../../client/client.ts'
 /** A client that commands borrow and must not close. */
 export type ShellClient = Omit<Client, 'close'>
 
-/** An extra command, with a leading dot in its name, that the caller adds to the shell, such as the demo's `.kill`. */
+/**
+ * An extra command, with a leading dot in its name, that the caller adds to the shell, such as the
+ * demo's `.kill`.
+ */
 export interface DotCommand {
   readonly help: string
   /** Defaults to the command's name. */
   readonly usage?: string
-  /** Returns the lines to print. An error that it throws is shown with its `hint`, and the error's `code` decides the exit code. */
+  /**
+   * Returns the lines to print. An error that it throws is shown with its `hint`, and the error's
+   * `code` decides the exit code.
+   */
   // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing is meant.
   run(args: readonly string[]): Promise<string | readonly string[] | void>
   /** Completes the last of `words`, which are those after the command's name. */
@@ -24,9 +30,14 @@ export interface ShellOptions {
   readonly input: NodeJS.ReadableStream & { readonly isTTY?: boolean }
   readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number }
   readonly errorOutput: NodeJS.WritableStream
-  /** The cluster's name in the prompt: a masked form of the topic, or a label such as `demo`. It must not be the secret topic itself. */
+  /**
+   * The cluster's name in the prompt: a masked form of the topic, or a label such as `demo`. It
+   * must not be the secret topic itself.
+   */
   readonly topic: string
-  /** The history file, or null for none. It contains keys and values, so only the user may read it. */
+  /**
+   * The history file, or null for none. It contains keys and values, so only the user may read it.
+   */
   readonly historyFile: string | null
   readonly color: boolean
   /** Extra commands by name, including the leading dot. */
@@ -36,17 +47,27 @@ export interface ShellOptions {
 }
 
 /**
- * Shows what cannot be undone and asks the user whether to continue. If the user declines, it resolves with false in the shell, and throws
- * `not-confirmed` on the command line. It is null in a script or with `--yes`; the command then proceeds without asking.
+ * Shows what cannot be undone and asks the user whether to continue. If the user declines, it
+ * resolves with false in the shell, and throws `not-confirmed` on the command line. It is null in a
+ * script or with `--yes`; the command then proceeds without asking.
  */
 export type Confirm = ((what: readonly string[]) => Promise<boolean>) | null
 
-/** A command's interface to the user: output, confirmation and cancellation. The command line and the shell each implement it. */
+/**
+ * A command's interface to the user: output, confirmation and cancellation. The command line and
+ * the shell each implement it.
+ */
 export interface View {
   readonly json: boolean
-  /** The shell answers in sentences (`Success! Set "a" to: "1"`), the command line in short lines (`OK a = 1`). */
+  /**
+   * The shell answers in sentences (`Success! Set "a" to: "1"`), the command line in short lines
+   * (`OK a = 1`).
+   */
   readonly isShell: boolean
-  /** Whether the output is a terminal. If so, control characters in keys, values and names must be escaped. */
+  /**
+   * Whether the output is a terminal. If so, control characters in keys, values and names must be
+   * escaped.
+   */
   readonly isTerminal: boolean
   readonly color: boolean
   /** Columns of the terminal. */
@@ -60,7 +81,10 @@ export interface View {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Runs a command with its parsed arguments and prints the result. Resolves with the exit code, and throws on failure. */
+/**
+ * Runs a command with its parsed arguments and prints the result. Resolves with the exit code, and
+ * throws on failure.
+ */
 export type Action<Arguments> = (
   client: ShellClient,
   given: Arguments,

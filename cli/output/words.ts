@@ -1,6 +1,7 @@
 /**
- * Splits a line of the interactive shell into words, and formats bytes for it. A word ends at a space or tab. A word with white space, quotes or
- * bytes that are not UTF-8 is written "...", with \" \\ \n \r \t \xNN \u{N} in it. The last argument of PUT and CAS is the rest of the line,
+ * Splits a line of the interactive shell into words, and formats bytes for it. A word ends at a
+ * space or tab. A word with white space, quotes or bytes that are not UTF-8 is written "...", with
+ * \" \\ \n \r \t \xNN \u{N} in it. The last argument of PUT and CAS is the rest of the line,
  * exactly as it stands.
  */
 
@@ -17,7 +18,10 @@ export interface Word {
 
 const ENCODER = new TextEncoder()
 const LOSSY = new TextDecoder()
-/** No-break spaces, the zero-width space and ESC. An unquoted word with one is refused: in pasted text they make it differ from how it looks. */
+/**
+ * No-break spaces, the zero-width space and ESC. An unquoted word with one is refused: in pasted
+ * text they make it differ from how it looks.
+ */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape of a colour code is meant.
 const DECEPTIVE = /[\u00a0\u202f\u200b\x1b]/
 const WORDS_MAX = 65_536
@@ -43,7 +47,10 @@ export class LineReader {
     return this.#at >= this.#line.length
   }
 
-  /** The next word, or null at the end. Throws UsageError for a malformed word, such as one with an unclosed quote or an unknown escape. */
+  /**
+   * The next word, or null at the end. Throws UsageError for a malformed word, such as one with an
+   * unclosed quote or an unknown escape.
+   */
   word(): Word | null {
     if (this.atEnd) return null
     const word = this.#line[this.#at] === '"' ? this.#quoted() : this.#bare()
@@ -94,7 +101,10 @@ export class LineReader {
   }
 }
 
-/** Decodes an argument that must be text, unlike keys and values, which may be any bytes. Throws UsageError. */
+/**
+ * Decodes an argument that must be text, unlike keys and values, which may be any bytes. Throws
+ * UsageError.
+ */
 export function textOfWord({ bytes }: Word): string {
   const text = decodeIfUtf8(bytes)
   if (text === null) throw new UsageError(`${wordFor(bytes)} is not valid UTF-8`)
@@ -108,12 +118,16 @@ export function wholeNumber(text: string | undefined, what: string): number {
   throw new UsageError(`${what} takes a whole number from 1, not ${JSON.stringify(text ?? '')}`)
 }
 
-/** Reads a quoted word that begins at `start`. `closed` is false if the line ends before the closing quote. */
+/**
+ * Reads a quoted word that begins at `start`. `closed` is false if the line ends before the closing
+ * quote.
+ */
 export function unquote(
   line: string,
   start: number,
 ): { readonly bytes: Uint8Array; readonly end: number; readonly closed: boolean } {
-  // The buffer is large enough: no character or escape yields more than three bytes per UTF-16 code unit.
+  // The buffer is large enough: no character or escape yields more than three bytes per UTF-16 code
+  // unit.
   const bytes = Buffer.allocUnsafe(3 * (endOfQuote(line, start) - start))
   let [at, size] = [start + 1, 0]
   while (at < line.length && line[at] !== '"') {
@@ -169,7 +183,10 @@ export function decodeIfUtf8(bytes: Uint8Array): string | null {
   }
 }
 
-/** Formats bytes as a word that LineReader parses back to the same bytes. By default it is quoted only if necessary. */
+/**
+ * Formats bytes as a word that LineReader parses back to the same bytes. By default it is quoted
+ * only if necessary.
+ */
 export function wordFor(bytes: Uint8Array, quotes: 'if needed' | 'always' = 'if needed'): string {
   const text = decodeIfUtf8(bytes)
   const isPlain = text !== null && text !== '' && !/[\p{C}\p{Z}"\\]/u.test(text)
@@ -192,8 +209,8 @@ function escapeBytes(bytes: Uint8Array): string {
 }
 
 /**
- * Formats bytes for a terminal: as text if they are valid UTF-8, and otherwise with \xNN escapes. Control characters are escaped; `layout` keeps
- * the line breaks and tabs of valid text.
+ * Formats bytes for a terminal: as text if they are valid UTF-8, and otherwise with \xNN escapes.
+ * Control characters are escaped; `layout` keeps the line breaks and tabs of valid text.
  */
 export function shown(bytes: Uint8Array, kept: 'none' | 'layout' = 'none'): string {
   const text = decodeIfUtf8(bytes)

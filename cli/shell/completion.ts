@@ -1,4 +1,7 @@
-/** Tab completion in the shell, for command names and keys. Keys are fetched from the cluster with a short timeout. */
+/**
+ * Tab completion in the shell, for command names and keys. Keys are fetched from the cluster with a
+ * short timeout.
+ */
 
 import type { DotCommand, ShellClient } from '../output/types.ts'
 import { decodeIfUtf8, unquote, wordFor } from '../output/words.ts'
@@ -71,7 +74,8 @@ async function keys(client: Pick<ShellClient, 'listBytes'>, rest: string): Promi
   const page = await client.listBytes(prefix, options)
   const hits = page.items
     .map(({ key }) => wordFor(key, isQuoted && decodeIfUtf8(key) !== null ? 'always' : 'if needed'))
-    // Completion cannot change what was typed, so a key that needs quotes is dropped if the user began typing it without a quote.
+    // Completion cannot change what was typed, so a key that needs quotes is dropped if the user
+    // began typing it without a quote.
     .filter((hit) => hit.startsWith(rest))
   return { hits, partial: rest }
 }

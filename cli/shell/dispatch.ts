@@ -1,6 +1,7 @@
 /**
- * Finds the command that a line of the shell names. There are three kinds: commands shared with the command line (GET), built-ins (HELP),
- * and dot commands, which are added by the program that opens the shell (the demo's `.kill`).
+ * Finds the command that a line of the shell names. There are three kinds: commands shared with the
+ * command line (GET), built-ins (HELP), and dot commands, which are added by the program that opens
+ * the shell (the demo's `.kill`).
  */
 import pc from 'picocolors'
 import { EXIT, UsageError } from '../../base/command-error.ts'
@@ -65,7 +66,10 @@ export type Found =
   | { readonly type: 'leave'; readonly remark?: string }
   | { readonly type: 'run'; readonly run: Work; readonly remark?: string }
 
-/** Parses one line without running it. Throws UsageError for an unknown command or invalid arguments. */
+/**
+ * Parses one line without running it. Throws UsageError for an unknown command or invalid
+ * arguments.
+ */
 export function findCommand(typed: string, readers: LineReaders, dotCommands: DotCommands): Found {
   // Pasted text may be indented with no-break spaces, or begin with an invisible character.
   const text = typed.replace(/^[\s\p{Cf}]+/u, '')
@@ -97,7 +101,10 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
   }
 }
 
-/** Refuses command-line syntax that the shell would silently take for a key, such as `'a key'` or `--stale`. */
+/**
+ * Refuses command-line syntax that the shell would silently take for a key, such as `'a key'` or
+ * `--stale`.
+ */
 function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
   const hint = 'Write such a key in double quotes: "a key"'
   if (/^('[^'\s]*\s[^']*'|“[^”\s]*\s[^”]*”)(\s|$)/.test(rest)) {
@@ -107,7 +114,8 @@ function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
     )
   }
   const flag = /^--([a-z-]+)/.exec(rest)?.[1]
-  // A single word after a command such as GET or DEL can only be the key, even if it looks like a flag.
+  // A single word after a command such as GET or DEL can only be the key, even if it looks like a
+  // flag.
   if (usage.includes(' key') && !/\s\S/.test(rest)) return
   if (flag === undefined || new RegExp(`(--|\\[)${flag}\\b`, 'i').test(`${usage} ${help}`)) return
   const isKnown = CLIENT_COMMANDS.some(({ flags }) =>

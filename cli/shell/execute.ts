@@ -6,10 +6,15 @@ import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
 import { findCommand, type LineReaders } from './dispatch.ts'
 
-/** Matches `raft-p2p status` and the like in hints, so that the shell can show its own command (`STATUS`) instead. */
+/**
+ * Matches `raft-p2p status` and the like in hints, so that the shell can show its own command
+ * (`STATUS`) instead.
+ */
 const OWN_COMMAND = /raft-p2p (status|members|leader)\b(?! -)/g
 
-/** The context that all lines of one shell run in. It is unrelated to a client's session in the log. */
+/**
+ * The context that all lines of one shell run in. It is unrelated to a client's session in the log.
+ */
 export interface Session {
   readonly client: ShellClient
   readonly view: View

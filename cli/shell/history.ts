@@ -1,4 +1,7 @@
-/** The lines that the user typed, in a file that only the user may read. Errors in reading or writing the file are ignored. */
+/**
+ * The lines that the user typed, in a file that only the user may read. Errors in reading or
+ * writing the file are ignored.
+ */
 import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'

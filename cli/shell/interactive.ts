@@ -9,7 +9,10 @@ import { complete } from './completion.ts'
 import { execute, type Session } from './execute.ts'
 import { HISTORY_LINES_MAX, History } from './history.ts'
 
-/** How often the prompt polls the client's cached leader. A poll sends a request only if the leader's name is unknown. */
+/**
+ * How often the prompt polls the client's cached leader. A poll sends a request only if the
+ * leader's name is unknown.
+ */
 const PROMPT_POLL_MS = 200
 const STATUS_TIMEOUT_MS = 1000
 
@@ -71,7 +74,10 @@ class InteractiveShell {
     this.#promptTimer = setInterval(() => this.#refreshPrompt(), PROMPT_POLL_MS)
   }
 
-  /** Asks for confirmation. The first line that arrives after the question is the answer. Lines that were queued before it stay commands. */
+  /**
+   * Asks for confirmation. The first line that arrives after the question is the answer. Lines that
+   * were queued before it stay commands.
+   */
   async #confirm(what: readonly string[]): Promise<boolean> {
     for (const line of what) this.#options.output.write(`${escapeControls(line, 'layout')}\n`)
     // Makes #refreshPrompt draw the usual prompt again after the question.
@@ -113,7 +119,10 @@ class InteractiveShell {
     this.#readline.prompt()
   }
 
-  /** Handles Ctrl-C. It cancels a running command, or else clears the typed line. On an empty line, or while cancelling, it leaves the shell. */
+  /**
+   * Handles Ctrl-C. It cancels a running command, or else clears the typed line. On an empty line,
+   * or while cancelling, it leaves the shell.
+   */
   #interrupted(): void {
     const running = this.#running
     if (running !== null) {
@@ -150,7 +159,8 @@ class InteractiveShell {
     if (prompt === this.#prompt) return
     this.#prompt = prompt
     this.#readline.setPrompt(prompt)
-    // Do not draw before the first prompt or while a command runs: #begin and #work draw the prompt afterwards.
+    // Do not draw before the first prompt or while a command runs: #begin and #work draw the prompt
+    // afterwards.
     if (this.#promptTimer !== null && this.#running === null) this.#readline.prompt(true)
   }
 
@@ -175,12 +185,14 @@ class InteractiveShell {
     try {
       const status = await this.#session.client.status({ timeoutMs: STATUS_TIMEOUT_MS })
       const names = new Map(status.members.map(({ memberId, name }) => [memberId, name]))
-      // `members` may lack the leader. Without an entry for it, the prompt would request the status again and again.
+      // `members` may lack the leader. Without an entry for it, the prompt would request the status
+      // again and again.
       const name = leaderName(status)
       if (status.leaderId !== null && name !== null) names.set(status.leaderId, name)
       this.#names = names
     } catch {
-      // The status request failed, so the prompt shows a leader with an unknown name by its memberId.
+      // The status request failed, so the prompt shows a leader with an unknown name by its
+      // memberId.
     }
     this.#learning = false
     this.#refreshPrompt()

@@ -1,4 +1,7 @@
-/** `raft-p2p repl`: the interactive shell on a cluster. Without a terminal it runs the commands from stdin. */
+/**
+ * `raft-p2p repl`: the interactive shell on a cluster. Without a terminal it runs the commands from
+ * stdin.
+ */
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
 import { dataRoot } from '../../directory/directory.ts'
@@ -19,7 +22,10 @@ export const repl: Run = async (invocation) => {
 }
 
 export interface Attachment {
-  /** The cluster's name in the prompt, which must never be a secret topic. Defaults to the masked topic from the node's status. */
+  /**
+   * The cluster's name in the prompt, which must never be a secret topic. Defaults to the masked
+   * topic from the node's status.
+   */
   readonly topic?: string
   /** Whether typed lines are saved to the history file. */
   readonly keepsHistory: boolean

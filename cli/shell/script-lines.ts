@@ -1,4 +1,7 @@
-/** Splits a script on stdin into lines. Each is yielded at once, because another program may wait for the answer before it writes the next. */
+/**
+ * Splits a script on stdin into lines. Each is yielded at once, because another program may wait
+ * for the answer before it writes the next.
+ */
 import { UsageError } from '../../base/command-error.ts'
 import { decodeSource, type Encoding, encodingOf } from '../../base/text/decode.ts'
 import { INPUT_BYTES_MAX, tooLarge } from '../../base/text/read.ts'
@@ -7,8 +10,9 @@ const NEWLINE = 0x0a
 const BOM_BYTES_MAX = 3
 
 /**
- * Lines end with \n or \r\n: readline would also end them at a bare \r or at U+2028, and then part of a value would be run as a command.
- * A script is split at \r only if it has no \n and ends with \r. Throws CommandError at a line that is too long or cannot be decoded.
+ * Lines end with \n or \r\n: readline would also end them at a bare \r or at U+2028, and then part
+ * of a value would be run as a command. A script is split at \r only if it has no \n and ends with
+ * \r. Throws CommandError at a line that is too long or cannot be decoded.
  */
 export async function* linesOf(input: AsyncIterable<string | Uint8Array>): AsyncGenerator<string> {
   let parts: Uint8Array[] = []

@@ -1,6 +1,7 @@
 /**
- * The shell, in which the user types commands such as GET and PUT. On a terminal it is interactive. Otherwise it runs its input as a
- * script. It knows the cluster only through the client it is given, and never ends the process.
+ * The shell, in which the user types commands such as GET and PUT. On a terminal it is interactive.
+ * Otherwise it runs its input as a script. It knows the cluster only through the client it is
+ * given, and never ends the process.
  */
 import { EXIT } from '../../base/command-error.ts'
 import type { ShellOptions, View } from '../output/types.ts'
@@ -13,7 +14,10 @@ export type { DotCommand, ShellClient, ShellOptions } from '../output/types.ts'
 
 const WIDTH_DEFAULT = 80
 
-/** Runs the shell and leaves the client open. Resolves with the exit code, which for a script is that of the first failed command. */
+/**
+ * Runs the shell and leaves the client open. Resolves with the exit code, which for a script is
+ * that of the first failed command.
+ */
 export async function runShell(options: ShellOptions): Promise<number> {
   const { input, output, errorOutput } = options
   const isTerminal = input.isTTY === true && output.isTTY === true
@@ -39,8 +43,8 @@ export async function runShell(options: ShellOptions): Promise<number> {
       ]),
     ),
   }
-  // The shell ignores write errors, because the reader may close the pipe early, as `head` does. In the executable, cli.ts still exits on a stdout
-  // error.
+  // The shell ignores write errors, because the reader may close the pipe early, as `head` does. In
+  // the executable, cli.ts still exits on a stdout error.
   const ignore = (): void => {}
   output.on('error', ignore)
   errorOutput.on('error', ignore)
@@ -53,7 +57,10 @@ export async function runShell(options: ShellOptions): Promise<number> {
   }
 }
 
-/** Runs a script line by line, and goes on after a failure. Returns the exit code of the first command that failed. */
+/**
+ * Runs a script line by line, and goes on after a failure. Returns the exit code of the first
+ * command that failed.
+ */
 async function runLines(
   session: Session,
   input: AsyncIterable<string | Uint8Array>,
@@ -67,7 +74,10 @@ async function runLines(
   return first
 }
 
-/** Writes with backpressure. Write errors are ignored, because a closed pipe is not a failure of the command. */
+/**
+ * Writes with backpressure. Write errors are ignored, because a closed pipe is not a failure of the
+ * command.
+ */
 function write(stream: NodeJS.WritableStream, text: string | Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     stream.write(text, () => resolve())

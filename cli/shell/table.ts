@@ -1,4 +1,7 @@
-/** The commands that the shell can offer. Using cli/table.ts would be an import cycle, because `join`, `demo` and `repl` open a shell. */
+/**
+ * The commands that the shell can offer. Using cli/table.ts would be an import cycle, because
+ * `join`, `demo` and `repl` open a shell.
+ */
 import { BENCH, CLUSTER_COMMANDS } from '../cluster/commands.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { KEY_COMMANDS } from '../keys/commands.ts'

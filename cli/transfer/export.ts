@@ -1,4 +1,7 @@
-/** `raft-p2p export [file]`: the keys as JSON Lines, page by page, so that memory use does not grow with the store. */
+/**
+ * `raft-p2p export [file]`: the keys as JSON Lines, page by page, so that memory use does not grow
+ * with the store.
+ */
 import { fstatSync } from 'node:fs'
 import type { Client, KvItem } from '../../client/client.ts'
 import { deadlineOf, isSharedLease, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
@@ -28,10 +31,12 @@ async function exportWith(invocation: Invocation, client: Client, file: string, 
   const { revision, pages } = switchFlag(invocation, 'inconsistent')
     ? { revision: null, pages: livePages(client, prefix) }
     : await client.consistentList(prefix)
-  // The log time turns deadlines into remaining TTLs. A node that does not report it has no keys with a time to live.
+  // The log time turns deadlines into remaining TTLs. A node that does not report it has no keys
+  // with a time to live.
   const { keys = null, logTimeMs = 0 } = await client.status()
   const copy = (advance: Advance) => writeLines({ pages, logTimeMs, write, advance }).catch(explain)
-  // There is no progress bar when the keys go to a pipe or a terminal, because they could mix with the bar on the screen.
+  // There is no progress bar when the keys go to a pipe or a terminal, because they could mix with
+  // the bar on the screen.
   const hasBar = !isStdout(file) || fstatSync(1).isFile()
   const task = { label: 'exporting', unit: 'keys', total: prefix.length > 0 ? null : keys } as const
   return { ...(await (hasBar ? withProgress(invocation, task, copy) : copy(() => {}))), revision }
@@ -59,8 +64,8 @@ async function writeLines(parts: {
   let leased = 0
   await write([{ kind: 'header' }])
   for await (const items of pages) {
-    // Keys attached to a client's lease are left out: imported without the lease, they would never expire. Keys of a shared lease were put with a
-    // TTL, and are exported with the remaining time.
+    // Keys attached to a client's lease are left out: imported without the lease, they would never
+    // expire. Keys of a shared lease were put with a TTL, and are exported with the remaining time.
     const lasting = items.filter(({ lease }) => lease === 0 || isSharedLease(lease))
     const lines = lasting.map(({ key, value, mediaType, lease }) => {
       const ttlMs =

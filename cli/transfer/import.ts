@@ -1,4 +1,6 @@
-/** `raft-p2p import [file]`: reads its input twice, first to check all of it, then to put the keys. */
+/**
+ * `raft-p2p import [file]`: reads its input twice, first to check all of it, then to put the keys.
+ */
 import type { Client } from '../../client/client.ts'
 import { KEY_TTL_LEVEL } from '../../protocol/kv/expiry.ts'
 import { CommandError, failureOf, type Invocation, type Run, report } from '../command.ts'
@@ -14,7 +16,8 @@ const BATCH = { keys: 1000, bytes: 4 * 1024 * 1024 }
 export const importKeys: Run = async (invocation) => {
   const [file = '-'] = invocation.args
   const input = openTwice(invocation.io, file)
-  // Connects before reading the input, so that a wrong address or token does not waste a long stream that cannot be read again.
+  // Connects before reading the input, so that a wrong address or token does not waste a long
+  // stream that cannot be read again.
   const keys = await withClient(invocation, 'write', async (client) => {
     const { total, ttlLine } = await check(invocation, input)
     if (ttlLine !== null && (await client.status()).featureLevel < KEY_TTL_LEVEL) {
@@ -27,7 +30,10 @@ export const importKeys: Run = async (invocation) => {
   return report(invocation, { file, keys }, [`OK ${file}  (${keysText(keys)})`])
 }
 
-/** Validates the whole input. Returns the number of keys, and the line number of the first key with a time to live, or null. */
+/**
+ * Validates the whole input. Returns the number of keys, and the line number of the first key with
+ * a time to live, or null.
+ */
 function check(invocation: Invocation, input: TwiceRead) {
   const task = { label: 'checking', unit: 'bytes', total: input.sizeBytes } as const
   return withProgress(invocation, task, async (advance) => {

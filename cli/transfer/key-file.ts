@@ -1,4 +1,7 @@
-/** Reads the input of `import`, a JSON object for each key (key-lines.ts), as a stream. Refuses input that is damaged or truncated. */
+/**
+ * Reads the input of `import`, a JSON object for each key (key-lines.ts), as a stream. Refuses
+ * input that is damaged or truncated.
+ */
 import { isUtf8 } from 'node:buffer'
 import { encodingOf } from '../../base/text/decode.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
@@ -15,8 +18,9 @@ type Chunks = AsyncIterable<Uint8Array>
 const EDIT_HINT = 'To import an export that you have edited, remove its first and last line'
 
 /**
- * Yields the keys. Throws CommandError `bad-file`, with the number of the line. An export ends in a trailer with its key count and checksum, so
- * a truncated or edited one is noticed only after its keys were yielded.
+ * Yields the keys. Throws CommandError `bad-file`, with the number of the line. An export ends in a
+ * trailer with its key count and checksum, so a truncated or edited one is noticed only after its
+ * keys were yielded.
  */
 export async function* keysIn(chunks: Chunks, name: string): AsyncGenerator<NumberedKey> {
   const splitter = new RecordSplitter()
@@ -79,7 +83,10 @@ async function* recordsOf(chunks: Chunks, splitter: RecordSplitter): AsyncGenera
   yield* splitter.end()
 }
 
-/** Converts UTF-16 input to UTF-8, because Windows PowerShell saves the output of a command as UTF-16. */
+/**
+ * Converts UTF-16 input to UTF-8, because Windows PowerShell saves the output of a command as
+ * UTF-16.
+ */
 async function* asUtf8(chunks: Chunks): Chunks {
   let decoder: InstanceType<typeof TextDecoder> | null | undefined
   const transcode = (chunk?: Uint8Array): Uint8Array => {

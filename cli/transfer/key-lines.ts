@@ -1,6 +1,7 @@
 /**
- * The format of `export` and `import` (docs/guide/export.md): a line of JSON for each key. An export puts them between a header and a
- * trailer, so that a file that was cut or changed is noticed. A file without header and trailer is valid too.
+ * The format of `export` and `import` (docs/guide/export.md): a line of JSON for each key. An
+ * export puts them between a header and a trailer, so that a file that was cut or changed is
+ * noticed. A file without header and trailer is valid too.
  */
 import { createHash } from 'node:crypto'
 import { MalformedError } from '../../protocol/bytes.ts'
@@ -56,7 +57,8 @@ export function parseKeyLine(text: string): KeyLine {
     }
     const [key, value] = [toBytes(fields.bytes('key')), toBytes(fields.bytes('value'))]
     const [mediaType, ttlMs] = [fields.text('mediaType', ''), fields.number('ttlMs', 0)]
-    // `get --json` and `list --json` print a revision. It is ignored, because an imported key gets a new one.
+    // `get --json` and `list --json` print a revision. It is ignored, because an imported key gets
+    // a new one.
     fields.number('revision', 0)
     if (key.length === 0)
       throw new MalformedError('"key" must have at least one byte, but is empty')
@@ -84,7 +86,10 @@ function jsonOf(text: string): unknown {
   }
 }
 
-/** Computes the trailer: a key count and a checksum. It hashes each parsed record, value included, so reformatting the JSON keeps the checksum valid. */
+/**
+ * Computes the trailer: a key count and a checksum. It hashes each parsed record, value included,
+ * so reformatting the JSON keeps the checksum valid.
+ */
 export class Tally {
   readonly #hash = createHash('sha256')
   #count = 0

@@ -1,12 +1,17 @@
 /**
- * Splits a stream into the JSON objects that `import` reads, with their line numbers. The objects may stand one to a line, span several lines, or
- * be the elements of an array. Lines end with LF, CRLF or CR. Between objects, `#` and `//` begin a comment that ends with its line.
+ * Splits a stream into the JSON objects that `import` reads, with their line numbers. The objects
+ * may stand one to a line, span several lines, or be the elements of an array. Lines end with LF,
+ * CRLF or CR. Between objects, `#` and `//` begin a comment that ends with its line.
  *
- * It only finds where an object ends. Any other text is passed on up to the end of its line, so that the parser refuses it.
+ * It only finds where an object ends. Any other text is passed on up to the end of its line, so
+ * that the parser refuses it.
  */
 import { MalformedError } from '../../protocol/bytes.ts'
 
-/** The size limit of one object. It fits the largest value that any node accepts, even with each byte escaped as \u0001. */
+/**
+ * The size limit of one object. It fits the largest value that any node accepts, even with each
+ * byte escaped as \u0001.
+ */
 export const RECORD_BYTES_MAX = 32 * 1024 * 1024
 
 const [TAB, LF, CR, SPACE, QUOTE, HASH, COMMA, SLASH, BACKSLASH] = Buffer.from('\t\n\r "#,/\\')
@@ -76,7 +81,10 @@ export class RecordSplitter {
     this.#depth = 1
   }
 
-  /** Whether this byte ends the record. A JSON string cannot span lines, so a line end inside one ends the record, which is then invalid. */
+  /**
+   * Whether this byte ends the record. A JSON string cannot span lines, so a line end inside one
+   * ends the record, which is then invalid.
+   */
   #ends(byte: number, isLineEnd: boolean): boolean {
     if (this.#state === 'object') {
       if (byte === QUOTE) this.#state = 'string'

@@ -1,4 +1,7 @@
-/** An input that can be read twice. A stream is spooled to an unlinked temporary file, which disappears when the process ends. */
+/**
+ * An input that can be read twice. A stream is spooled to an unlinked temporary file, which
+ * disappears when the process ends.
+ */
 import { randomBytes } from 'node:crypto'
 import { fstatSync, openSync, readSync, unlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -21,7 +24,10 @@ export interface TwiceRead {
   again(): AsyncIterable<Uint8Array>
 }
 
-/** Opens a file or stdin. A file stays open for both reads, so renaming another file onto its path changes nothing. Throws CommandError. */
+/**
+ * Opens a file or stdin. A file stays open for both reads, so renaming another file onto its path
+ * changes nothing. Throws CommandError.
+ */
 export function openTwice(io: Io, file: string): TwiceRead {
   const stream = inputStream(io, file)
   if (stream !== null) return spooled(stream)

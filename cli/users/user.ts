@@ -1,4 +1,7 @@
-/** `user`: lists and changes named users. A new token is printed with no other text on stdout, so that a script can capture it. */
+/**
+ * `user`: lists and changes named users. A new token is printed with no other text on stdout, so
+ * that a script can capture it.
+ */
 import { escapeControls } from '../../base/text/escape.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { type GrantedKeys, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'

@@ -1,13 +1,19 @@
-/** The node addresses that a client knows: those that it was given, and those that it learned from the cluster. */
+/**
+ * The node addresses that a client knows: those that it was given, and those that it learned from
+ * the cluster.
+ */
 import { CLIENT_PATH } from '../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
 
-/** The most learned addresses that are kept, which is more than any cluster has members. Beyond it the oldest is dropped. */
+/**
+ * The most learned addresses that are kept, which is more than any cluster has members. Beyond it
+ * the oldest is dropped.
+ */
 const LEARNED_MAX = 64
 
 /**
- * Normalises `ws://host:port`, `http://...` or `host:port`, with or without a path, to the URL of the client endpoint. Throws TypeError for an
- * invalid address.
+ * Normalises `ws://host:port`, `http://...` or `host:port`, with or without a path, to the URL of
+ * the client endpoint. Throws TypeError for an invalid address.
  */
 export function clientUrl(address: string): string {
   const withScheme = /^[a-z]+:\/\//i.test(address) ? address : `ws://${address}`
@@ -32,7 +38,10 @@ export function namedUrl(address: unknown): string | null {
   }
 }
 
-/** Strips trailing slashes with a loop. A regular expression would take quadratic time on many slashes, and a node may send the address. */
+/**
+ * Strips trailing slashes with a loop. A regular expression would take quadratic time on many
+ * slashes, and a node may send the address.
+ */
 function withoutSlashesAtEnd(path: string): string {
   let end = path.length
   while (path[end - 1] === '/') end--
@@ -62,8 +71,9 @@ export class Addresses {
     options: {
       readonly learning: boolean
       /**
-       * How this client authenticates. `token`: it uses a learned address only with TLS and a verified certificate, to protect the token.
-       * `proof`: it sends no request before the node has proved the topic, and may use every address.
+       * How this client authenticates. `token`: it uses a learned address only with TLS and a
+       * verified certificate, to protect the token. `proof`: it sends no request before the node
+       * has proved the topic, and may use every address.
        */
       readonly trust?: 'none' | 'token' | 'proof'
       /** If set, the addresses of this source replace the given ones. */
@@ -80,7 +90,10 @@ export class Addresses {
     this.#secureOnly = trust === 'token' || (trust === 'none' && isSecure)
   }
 
-  /** Remembers an address that a node reported. Returns its normal form, or null when the client must not use it. */
+  /**
+   * Remembers an address that a node reported. Returns its normal form, or null when the client
+   * must not use it.
+   */
   learn(address: unknown): string | null {
     const url = this.#learning ? namedUrl(address) : null
     if (url === null) return null
@@ -98,14 +111,19 @@ export class Addresses {
     this.#nodeKeys = nodeKeys
   }
 
-  /** Returns where to dial the leader. It prefers the address from discovery, because a leader behind NAT reports a private one. */
+  /**
+   * Returns where to dial the leader. It prefers the address from discovery, because a leader
+   * behind NAT reports a private one.
+   */
   ofLeader({ leaderId, leaderUrl }: LeaderInfo): string | null {
     const nodeKey = this.#nodeKeys.get(leaderId)
     const better = typeof nodeKey === 'string' ? this.#source?.urlOfNode(nodeKey) : null
     return this.learn(better ?? leaderUrl)
   }
 
-  /** Returns the dial order: every address once, with `last` (the one that just failed) at the end. */
+  /**
+   * Returns the dial order: every address once, with `last` (the one that just failed) at the end.
+   */
   round(last: string | null): string[] {
     const known = this.#source?.urls().flatMap((url) => namedUrl(url) ?? []) ?? this.#given
     const all = [...new Set([...known, ...this.#learned])]

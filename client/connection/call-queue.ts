@@ -1,11 +1,20 @@
-/** A queue of calls in the order in which they were made. A call that must be sent again returns to its old position. */
+/**
+ * A queue of calls in the order in which they were made. A call that must be sent again returns to
+ * its old position.
+ */
 import type { ClientCall } from './call.ts'
 
-/** Dequeued calls stay in the array until it is drained, or until there are this many and they fill half of it. */
+/**
+ * Dequeued calls stay in the array until it is drained, or until there are this many and they fill
+ * half of it.
+ */
 const COMPACT_AT = 1024
 
 export class CallQueue {
-  /** The calls that were put back for a retry. Once sorted, the oldest is at the end of the array, and is sent first. */
+  /**
+   * The calls that were put back for a retry. Once sorted, the oldest is at the end of the array,
+   * and is sent first.
+   */
   #returned: ClientCall[] = []
   #sorted = true
   #calls: ClientCall[] = []
@@ -40,8 +49,8 @@ export class CallQueue {
   drop(): void {
     if (this.#returned.pop() !== undefined) return
     this.#head++
-    // Usually one flush drains the queue. Clearing the array right then drops its references to the calls, which the garbage collector would
-    // otherwise have to keep and copy.
+    // Usually one flush drains the queue. Clearing the array right then drops its references to the
+    // calls, which the garbage collector would otherwise have to keep and copy.
     const isEmpty = this.#head === this.#calls.length
     if (isEmpty || (this.#head >= COMPACT_AT && this.#head * 2 >= this.#calls.length)) {
       this.#calls.splice(0, this.#head)

@@ -11,8 +11,8 @@ import type {
 import type { Session } from '../../protocol/session.ts'
 
 /**
- * A watch whose changes the node pushes. `creditBytes` is how much the node may still push for this request. Each push reduces it and advances
- * `cursor`, so that a retry resumes from there.
+ * A watch whose changes the node pushes. `creditBytes` is how much the node may still push for this
+ * request. Each push reduces it and advances `cursor`, so that a retry resumes from there.
  */
 export interface StreamRequest {
   readonly type: 'stream'
@@ -26,7 +26,10 @@ export type CallRequest =
   | {
       readonly type: 'write'
       readonly operation: Uint8Array
-      /** Set when the caller needs the result in any case. Once the write may have been applied, neither an abort nor a lost quorum ends the call. */
+      /**
+       * Set when the caller needs the result in any case. Once the write may have been applied,
+       * neither an abort nor a lost quorum ends the call.
+       */
       readonly isPatient?: true
     }
   | { readonly type: 'query'; readonly query: Uint8Array; readonly consistency: Consistency }
@@ -38,7 +41,9 @@ export type CallRequest =
       readonly type: 'admin'
       readonly name: Uint8Array
       readonly json: Uint8Array
-      /** The operation applies to the node that was asked, so it must not be sent to another one. */
+      /**
+       * The operation applies to the node that was asked, so it must not be sent to another one.
+       */
       readonly ofNode: boolean
       /** The operation is not sent again, even after a transient refusal. */
       readonly isSingle?: boolean
@@ -53,7 +58,10 @@ export interface CallResult {
   readonly body: Uint8Array
 }
 
-/** The key of an internal call option. A call with this option may still run while the client closes (closing.ts). */
+/**
+ * The key of an internal call option. A call with this option may still run while the client closes
+ * (closing.ts).
+ */
 export const CLEAN_UP = Symbol('clean-up')
 
 /** The key of an internal option of a request for files. It sets `isSingle`. */
@@ -95,7 +103,10 @@ export class ClientCall {
   /** The bucket of CallDeadlines that holds this call. `slotIndex` is its index there. */
   slot: DeadlineSlot | null = null
   slotIndex = 0
-  /** The session and the command are set at the first attempt and reused by every retry, so that the write runs exactly once. */
+  /**
+   * The session and the command are set at the first attempt and reused by every retry, so that the
+   * write runs exactly once.
+   */
   session: Session | null = null
   command: Command | null = null
   /** The address of the node that was asked first. */
@@ -108,11 +119,17 @@ export class ClientCall {
   requestId = 0
   sentMs = 0
   sentBytes = 0
-  /** True once any attempt has ended with an unknown result, which means that the call may have run. It is never reset. */
+  /**
+   * True once any attempt has ended with an unknown result, which means that the call may have run.
+   * It is never reset.
+   */
   doubt = false
   /** The last refusal by a node, for the message when time runs out. */
   refusal: ErrorBody | null = null
-  /** When a node first refused this call because it reached too few voters, and the last node that did. */
+  /**
+   * When a node first refused this call because it reached too few voters, and the last node that
+   * did.
+   */
   cutOff: { readonly sinceMs: number; readonly url: string } | null = null
   settled = false
   readonly #read: CallParts['read']
@@ -150,8 +167,8 @@ export class ClientCall {
   }
 
   /**
-   * Whether a successful answer proves that the node reaches a majority. That is not so for a stale read or a status, which an isolated node answers
-   * too.
+   * Whether a successful answer proves that the node reaches a majority. That is not so for a stale
+   * read or a status, which an isolated node answers too.
    */
   get provesService(): boolean {
     const { request } = this
@@ -164,7 +181,10 @@ export class ClientCall {
     return this.request.type === 'write' || this.request.type === 'query'
   }
 
-  /** Whether the call may be sent again. An admin operation that may have run must not be, because no session deduplicates it. */
+  /**
+   * Whether the call may be sent again. An admin operation that may have run must not be, because
+   * no session deduplicates it.
+   */
   get repeatable(): boolean {
     return this.request.type !== 'admin' || !(this.maybeApplied || this.request.isSingle)
   }
@@ -175,7 +195,10 @@ export class ClientCall {
     return !isBound || this.askedAt === null || this.askedAt === url
   }
 
-  /** Delivers pushed changes to a stream, which stays open. A push shows that the node serves it, so earlier refusals are cleared. */
+  /**
+   * Delivers pushed changes to a stream, which stays open. A push shows that the node serves it, so
+   * earlier refusals are cleared.
+   */
   push(body: Uint8Array): void {
     if (this.settled || this.request.type !== 'stream') return
     this.refusal = null
@@ -216,7 +239,10 @@ export class ClientCall {
     if (this.#settle()) this.#reject(error)
   }
 
-  /** Returns the error for an answer that cannot be decoded, because the cluster runs another state machine or version. */
+  /**
+   * Returns the error for an answer that cannot be decoded, because the cluster runs another state
+   * machine or version.
+   */
   #unreadable({ message: detail }: MalformedError): RaftError {
     const message = `the node's answer cannot be decoded: ${detail}. Check that the cluster runs the state machine that this call is for, and the same version of raft-p2p as this client`
     const maybeApplied = this.request.type === 'write'

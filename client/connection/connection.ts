@@ -1,6 +1,7 @@
 /**
- * One WebSocket to one node: from dialling to the end, with the requests that wait for answers on it. It knows nothing of retries and
- * sessions: when it ends, it hands the unanswered calls back to its owner.
+ * One WebSocket to one node: from dialling to the end, with the requests that wait for answers on
+ * it. It knows nothing of retries and sessions: when it ends, it hands the unanswered calls back to
+ * its owner.
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
@@ -39,7 +40,10 @@ export interface Socket {
   terminate?(): void
   /** The underlying TCP socket, which only the package `ws` has. */
   readonly _socket?: { readonly bytesRead?: number } | null
-  /** The bytes received so far, including those of an incomplete message. Only this library's own WebSocket classes have this field. */
+  /**
+   * The bytes received so far, including those of an incomplete message. Only this library's own
+   * WebSocket classes have this field.
+   */
   readonly receivedBytes?: number
 }
 
@@ -47,16 +51,23 @@ export interface Socket {
 const DIAL_MS = 5_000
 /** After this much silence with answers outstanding, the client sends a liveness probe. */
 const SILENCE_MS = 500
-/** If the probe is unanswered for this long, the client looks for another node. TCP would not notice: a stopped process keeps its connections. */
+/**
+ * If the probe is unanswered for this long, the client looks for another node. TCP would not
+ * notice: a stopped process keeps its connections.
+ */
 const SUSPECT_MS = 250
-/** An estimate of what TCP carries per round trip at 1% packet loss. The probe's timeout allows for the requests that queue ahead of it. */
+/**
+ * An estimate of what TCP carries per round trip at 1% packet loss. The probe's timeout allows for
+ * the requests that queue ahead of it.
+ */
 const BYTES_PER_ROUND_TRIP = 16 * 1024
 /** After this much further silence, the client ends the connection. */
 const GONE_MS = 2_750
 /**
- * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's number of clients, so that a node gets at most about
- * 500 probes a second. Once the time has grown to WATCHING_MS_MAX, a healthy node gets no probes at all, because it answers even an idle watch within
- * 6 s.
+ * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's
+ * number of clients, so that a node gets at most about 500 probes a second. Once the time has grown
+ * to WATCHING_MS_MAX, a healthy node gets no probes at all, because it answers even an idle watch
+ * within 6 s.
  */
 const WATCHING_MS_MIN = 1_000
 const WATCHING_MS_PER_CLIENT = 2
@@ -67,20 +78,27 @@ const WATCHING_SUSPECT_MS = 750
 const CLOSE_MS = 1_000
 /** The initial size of the frame buffer, enough for the requests of a typical event-loop turn. */
 const FRAME_BYTES = 4096
-/** The requests of one event-loop turn share a frame, which is sent early when it reaches this size. Nodes limit the size of a frame. */
+/**
+ * The requests of one event-loop turn share a frame, which is sent early when it reaches this size.
+ * Nodes limit the size of a frame.
+ */
 const FRAME_BYTES_MAX = 1024 * 1024
 /** No further request is sent while the unanswered ones on a connection have this many bytes. */
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 /**
- * A request id is `round * SLOTS + slot`. The slot indexes the pending calls, and the round tells the request from earlier ones in that slot.
- * Rounds start at 1, so OWN_ID, the id of the connection's own requests, never collides.
+ * A request id is `round * SLOTS + slot`. The slot indexes the pending calls, and the round tells
+ * the request from earlier ones in that slot. Rounds start at 1, so OWN_ID, the id of the
+ * connection's own requests, never collides.
  */
 const SLOTS = 2 * WINDOW_MAX
 const ROUND_MAX = 2 ** 32 / SLOTS - 1
 const OWN_ID = 1
 /** "Message too big" (RFC 6455). */
 const CLOSE_TOO_BIG = 1009
-/** "Try again later". A node at its client limit refuses with this close code where the client cannot see an HTTP status. */
+/**
+ * "Try again later". A node at its client limit refuses with this close code where the client
+ * cannot see an HTTP status.
+ */
 const CLOSE_TRY_LATER = 1013
 
 /** What a node said of itself when the connection opened. */
@@ -106,7 +124,10 @@ export interface ConnectionOwner {
   silent(connection: Connection): void
   /** Called repeatedly while calls that need a majority make no progress (stall-monitor.ts). */
   stalled(connection: Connection): void
-  /** Called exactly once when the connection ends, unless `close` ended it. `unanswered` is unordered. */
+  /**
+   * Called exactly once when the connection ends, unless `close` ended it. `unanswered` is
+   * unordered.
+   */
   ended(connection: Connection, failure: ConnectionFailure, unanswered: ClientCall[]): void
 }
 
@@ -117,18 +138,27 @@ export class Connection {
   leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
   /** The number of clients connected to the node, as it last reported. */
   clients = 0
-  /** Whether the node supports `stream` requests, watches whose changes it pushes. A node of 0.1.0 would close the connection at one. */
+  /**
+   * Whether the node supports `stream` requests, watches whose changes it pushes. A node of 0.1.0
+   * would close the connection at one.
+   */
   hasStreams = false
   /** When the last message came, by performance.now(). */
   heardMs = 0
-  /** How many calls in a row this node has refused for a reason that may not apply to other nodes, such as `no-leader`. */
+  /**
+   * How many calls in a row this node has refused for a reason that may not apply to other nodes,
+   * such as `no-leader`.
+   */
   refusals = 0
   readonly #owner: ConnectionOwner
   readonly #socket: Socket
   #phase: 'dialling' | 'open' | 'ended' = 'dialling'
   #frame: ByteWriter | null = null
   #introduced = false
-  /** The unanswered calls, indexed by the slot in their request id. It is an array, because a busy Map retains garbage (base/churn-map.ts). */
+  /**
+   * The unanswered calls, indexed by the slot in their request id. It is an array, because a busy
+   * Map retains garbage (base/churn-map.ts).
+   */
   #pending: (ClientCall | null)[] = []
   #freeSlots: number[] = []
   #pendingBytes = 0
@@ -191,8 +221,8 @@ export class Connection {
   }
 
   /**
-   * Whether a pending call waits for a majority. A long poll counts only if the node knows no leader, because an unanswered long poll is otherwise
-   * normal: it means that nothing has changed.
+   * Whether a pending call waits for a majority. A long poll counts only if the node knows no
+   * leader, because an unanswered long poll is otherwise normal: it means that nothing has changed.
    */
   get needsMajority(): boolean {
     return this.#majorityCalls > 0 || (this.#polls > 0 && this.leader.leaderId === null)
@@ -212,7 +242,10 @@ export class Connection {
     return this.#pending.length - this.#freeSlots.length
   }
 
-  /** The number of pending requests that the node answers as soon as it can, which excludes long polls. */
+  /**
+   * The number of pending requests that the node answers as soon as it can, which excludes long
+   * polls.
+   */
   get due(): number {
     return this.inFlight - this.#polls
   }
@@ -229,7 +262,8 @@ export class Connection {
 
   /** Adds the request of a call to the frame under construction; `flush` sends it. */
   post(call: ClientCall, write: (frame: ByteWriter, requestId: number) => void): void {
-    // A large request gets a frame of its own. Together with others it could exceed the node's size limit.
+    // A large request gets a frame of its own. Together with others it could exceed the node's size
+    // limit.
     if (sizeOfRequest(call.request) >= FRAME_BYTES_MAX) this.flush()
     const slot = this.#freeSlots.pop() ?? this.#pending.length
     this.#round = this.#round === ROUND_MAX ? 1 : this.#round + 1
@@ -268,7 +302,10 @@ export class Connection {
     this.#stall.start()
   }
 
-  /** Sends the frame under construction. Returns false when there is none, or the socket is not open. */
+  /**
+   * Sends the frame under construction. Returns false when there is none, or the socket is not
+   * open.
+   */
   #sendFrame(): boolean {
     const frame = this.#frame
     if (frame === null || this.#phase !== 'open') return false
@@ -316,7 +353,8 @@ export class Connection {
 
   #take(answer: Answer): void {
     if (answer.type === 'leader') {
-      // News of a leader is ignored until the node's first status, because the node may be of another cluster. The status names the leader too.
+      // News of a leader is ignored until the node's first status, because the node may be of
+      // another cluster. The status names the leader too.
       const news = decodeJsonObject(answer.json)
       if (typeof news?.clients === 'number') this.clients = news.clients
       this.hasStreams = news?.streams === true
@@ -374,7 +412,10 @@ export class Connection {
     if (failure !== null) this.#end(failure)
   }
 
-  /** Schedules the next liveness check. Checks run only while requests are in flight, so that an idle client keeps no timer. */
+  /**
+   * Schedules the next liveness check. Checks run only while requests are in flight, so that an
+   * idle client keeps no timer.
+   */
   #monitor(afterMs = this.#silenceMs): void {
     this.#heard = false
     this.#isPatient = this.#onlyPolls && this.#silence === 'none'
@@ -382,7 +423,8 @@ export class Connection {
     this.#arrivedBefore = this.#arrivedBytes
     this.#timer = setTimeout(() => {
       this.#timer = null
-      // A large request that is still being sent over a slow link does not count as silence, nor does a large answer that is arriving.
+      // A large request that is still being sent over a slow link does not count as silence, nor
+      // does a large answer that is arriving.
       const leaving = this.#backlogBytes !== this.#bufferedBytes
       const arriving = this.#arrivedBytes !== this.#arrivedBefore
       if (this.inFlight === 0 || this.#heard || leaving || arriving) {
@@ -404,20 +446,27 @@ export class Connection {
   }
 
   /**
-   * The unsent bytes in the socket, where a small amount counts as 0. A browser and an encrypted link buffer each message briefly, so the probe
-   * to a stopped node would otherwise look like a request that is still being sent.
+   * The unsent bytes in the socket, where a small amount counts as 0. A browser and an encrypted
+   * link buffer each message briefly, so the probe to a stopped node would otherwise look like a
+   * request that is still being sent.
    */
   get #backlogBytes(): number {
     const { bufferedAmount } = this.#socket
     return bufferedAmount > FRAME_BYTES ? bufferedAmount : 0
   }
 
-  /** The bytes received so far. It is always 0 where the socket does not report it, as in browsers and on Bun. */
+  /**
+   * The bytes received so far. It is always 0 where the socket does not report it, as in browsers
+   * and on Bun.
+   */
   get #arrivedBytes(): number {
     return this.#socket.receivedBytes ?? this.#socket._socket?.bytesRead ?? 0
   }
 
-  /** The network delay allowed for a probe: its round trip, another for a lost packet, and the time to send a frame of requests ahead of it. */
+  /**
+   * The network delay allowed for a probe: its round trip, another for a lost packet, and the time
+   * to send a frame of requests ahead of it.
+   */
   get #travelMs(): number {
     const bytes = Math.min(this.#pendingBytes, FRAME_BYTES_MAX)
     return this.#rttMs * (2 + bytes / BYTES_PER_ROUND_TRIP)
@@ -489,7 +538,10 @@ export function askStatus(frame: ByteWriter, requestId: number): void {
   writeRequest(frame, { type: 'status', requestId })
 }
 
-/** Writes the cheapest request that every node answers at once: a non-blocking watch from a revision that is never reached. */
+/**
+ * Writes the cheapest request that every node answers at once: a non-blocking watch from a revision
+ * that is never reached.
+ */
 function askBriefly(frame: ByteWriter, requestId: number): void {
   const position = { from: Number.MAX_SAFE_INTEGER, skip: 0, target: new Uint8Array(0) }
   const cursor = { ...position, isKey: false, hasPrevious: false, isBrief: true }
@@ -505,7 +557,10 @@ function untrusted(message: string): ConnectionFailure {
   return { code: 'untrusted', message, refused: true, tooBig: false }
 }
 
-/** The error codes for HTTP statuses that refuse the WebSocket upgrade. `ws`, Bun and Deno show the status, and browsers hide it. */
+/**
+ * The error codes for HTTP statuses that refuse the WebSocket upgrade. `ws`, Bun and Deno show the
+ * status, and browsers hide it.
+ */
 const REFUSALS: Readonly<Record<string, RaftErrorCode>> = {
   401: 'unauthorised',
   403: 'forbidden-origin',
@@ -523,7 +578,8 @@ function failureOf(
     const message = `${url} has too many clients (--max-clients); try again, or another node`
     return { code: 'overloaded', message, refused: false, tooBig: false }
   }
-  // On an open connection a node refuses with the close code 4000 + HTTP status, in the range that is reserved for applications.
+  // On an open connection a node refuses with the close code 4000 + HTTP status, in the range that
+  // is reserved for applications.
   const code = REFUSALS[status ?? event.code - 4000]
   if (code === 'unauthorised' && status !== undefined) {
     const message = `${url} refused this client: its token is missing, wrong or revoked. \`raft-p2p token\` prints the token of a role, and \`raft-p2p user token\` a new one for a user`

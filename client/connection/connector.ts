@@ -1,8 +1,10 @@
 /**
- * Keeps one usable connection to the cluster. It dials the known nodes one after another, and reconnects with back-off and jitter. In the
- * background it moves to the leader, or away from a node that cannot serve. A move first waits up to DRAIN_MS for the old connection's answers, to
- * avoid resending and reordering calls. It does not wait for a node that is silent (fails a liveness probe) or stalled (completes no call that
- * needs a majority). While its node is in trouble, the client opens *scouts*: extra connections that look for a better node (scouts.ts).
+ * Keeps one usable connection to the cluster. It dials the known nodes one after another, and
+ * reconnects with back-off and jitter. In the background it moves to the leader, or away from a
+ * node that cannot serve. A move first waits up to DRAIN_MS for the old connection's answers, to
+ * avoid resending and reordering calls. It does not wait for a node that is silent (fails a
+ * liveness probe) or stalled (completes no call that needs a majority). While its node is in
+ * trouble, the client opens *scouts*: extra connections that look for a better node (scouts.ts).
  */
 
 import type { Answer } from '../../protocol/protocol.ts'
@@ -23,15 +25,22 @@ import { Scouts } from './scouts.ts'
 const STAGGER_MS = 250
 const BACKOFF_MS_MIN = 50
 const BACKOFF_MS_MAX = 1_000
-/** How long a move waits for answers on the old connection before it sends the rest again on the new one. */
+/**
+ * How long a move waits for answers on the old connection before it sends the rest again on the new
+ * one.
+ */
 const DRAIN_MS = 1_000
 /**
- * Spreads out reconnects. When a leader with 5,000 idle clients dies and all reconnect at once, the other nodes are blocked for more than a
- * second. So an idle client waits a random time of up to RETURN_MS per client of its node. A new call ends the wait.
+ * Spreads out reconnects. When a leader with 5,000 idle clients dies and all reconnect at once, the
+ * other nodes are blocked for more than a second. So an idle client waits a random time of up to
+ * RETURN_MS per client of its node. A new call ends the wait.
  */
 const RETURN_MS = 2
 const RETURN_MS_MAX = 30_000
-/** After this many consecutive refusals the client tries another node. A single one may be due to a brief election. */
+/**
+ * After this many consecutive refusals the client tries another node. A single one may be due to a
+ * brief election.
+ */
 const REFUSALS_MAX = 2
 
 export interface ConnectorEvents {
@@ -39,7 +48,10 @@ export interface ConnectorEvents {
   readonly isIdle: boolean
   /** Calls go to another connection from now on. */
   connected(): void
-  /** A node has reported the leader of a new term, so refused calls can be retried without waiting out their back-off. */
+  /**
+   * A node has reported the leader of a new term, so refused calls can be retried without waiting
+   * out their back-off.
+   */
   elected(): void
   /** There is room to send, possibly on another connection. */
   flushSoon(): void
@@ -63,12 +75,18 @@ export class Connector implements ConnectionOwner {
   readonly #options: ConnectorOptions
   readonly #events: ConnectorEvents
   #current: Connection | null = null
-  /** The connection that takes over once `#current` is drained. Its node has sent its status already. */
+  /**
+   * The connection that takes over once `#current` is drained. Its node has sent its status
+   * already.
+   */
   #next: Connection | null = null
   /** A connection to the leader that is still being opened. Meanwhile calls go to `#current`. */
   #candidate: Connection | null = null
   readonly #scouts: Scouts
-  /** A round dials each known address once. These are its open dials, and the addresses that it has still to dial. */
+  /**
+   * A round dials each known address once. These are its open dials, and the addresses that it has
+   * still to dial.
+   */
   readonly #dials = new Set<Connection>()
   #round: string[] = []
   #failures: ConnectionFailure[] = []
@@ -108,7 +126,10 @@ export class Connector implements ConnectionOwner {
     return this.#leader
   }
 
-  /** Why there is no connection, or null while there is one. A refusal is reported in preference to an unreachable node. */
+  /**
+   * Why there is no connection, or null while there is one. A refusal is reported in preference to
+   * an unreachable node.
+   */
   get problem(): ConnectionFailure | null {
     return this.#current === null ? this.#problem : null
   }
@@ -117,7 +138,10 @@ export class Connector implements ConnectionOwner {
     this.#startRound()
   }
 
-  /** Ends an idle client's random delay (RETURN_MS), and reconnects or follows the leader at once. Does nothing when no delay runs. */
+  /**
+   * Ends an idle client's random delay (RETURN_MS), and reconnects or follows the leader at once.
+   * Does nothing when no delay runs.
+   */
   stopWaiting(): void {
     if (this.#returnTimer === null) return
     this.#stopReturnTimer()
@@ -125,7 +149,10 @@ export class Connector implements ConnectionOwner {
     else this.#follow()
   }
 
-  /** Closes all connections, and returns the unanswered calls. `last` may add a final request to the current connection. */
+  /**
+   * Closes all connections, and returns the unanswered calls. `last` may add a final request to the
+   * current connection.
+   */
   close(last?: (connection: Connection) => void): ClientCall[] {
     if (this.#closed) return []
     this.#closed = true
@@ -143,18 +170,24 @@ export class Connector implements ConnectionOwner {
     return unanswered
   }
 
-  /** Whether the client may still get another node: it is moving, has no connection, or has addresses that have neither answered nor failed. */
+  /**
+   * Whether the client may still get another node: it is moving, has no connection, or has
+   * addresses that have neither answered nor failed.
+   */
   get isSearching(): boolean {
     return this.#next !== null || this.#current === null || this.#scouts.mayFindMore(this.#current)
   }
 
-  /** Records that a node refused a call for a reason that another node may not have. `forLong` means that the node expects this to last. */
+  /**
+   * Records that a node refused a call for a reason that another node may not have. `forLong` means
+   * that the node expects this to last.
+   */
   noteRefusal(connection: Connection, forLong: boolean): void {
     connection.refusals = forLong ? REFUSALS_MAX : connection.refusals + 1
     if (connection === this.#current) this.#lookAround()
   }
 
-  // --- what connections report ---------------------------------------------------------------------------------------
+  // --- what connections report -------------------------------------------------------------------
 
   introduced(connection: Connection, introduction: Introduction): ConnectionFailure | null {
     const failure = this.#checkCluster(connection, introduction.clusterId)
@@ -188,7 +221,10 @@ export class Connector implements ConnectionOwner {
     if (this.#noteLeader(leader)) this.#afterJitter(() => this.#follow())
   }
 
-  /** Records the leader. Returns false for a report from an older term, which a lagging node may send. */
+  /**
+   * Records the leader. Returns false for a report from an older term, which a lagging node may
+   * send.
+   */
   #noteLeader(leader: LeaderInfo): boolean {
     if (this.#leader !== null && leader.term < this.#leader.term) return false
     this.#leader = leader
@@ -200,7 +236,10 @@ export class Connector implements ConnectionOwner {
     return true
   }
 
-  /** Calls `run` at once if the client has calls. An idle client instead starts a random delay (RETURN_MS), which ends in `stopWaiting`. */
+  /**
+   * Calls `run` at once if the client has calls. An idle client instead starts a random delay
+   * (RETURN_MS), which ends in `stopWaiting`.
+   */
   #afterJitter(run: () => void): void {
     this.#stopReturnTimer()
     const clients = this.#current?.clients ?? this.#clients
@@ -209,7 +248,10 @@ export class Connector implements ConnectionOwner {
     this.#returnTimer = setTimeout(() => this.stopWaiting(), waitMs)
   }
 
-  /** Tries other nodes before the silent connection times out. A stopped process keeps its connections open. */
+  /**
+   * Tries other nodes before the silent connection times out. A stopped process keeps its
+   * connections open.
+   */
   silent(connection: Connection): void {
     if (connection === this.#current) this.#lookAround()
   }
@@ -242,7 +284,7 @@ export class Connector implements ConnectionOwner {
     }
   }
 
-  // --- dialling ------------------------------------------------------------------------------------------------
+  // --- dialling ----------------------------------------------------------------------------------
 
   #startRound(): void {
     this.#round = this.#options.addresses.round(this.#lastUrl)
@@ -276,7 +318,10 @@ export class Connector implements ConnectionOwner {
     this.#timer = setTimeout(() => this.#startRound(), delayMs * (0.5 + Math.random()))
   }
 
-  /** Returns null when the runtime forbids the address outright, as a page served over https does with ws://. */
+  /**
+   * Returns null when the runtime forbids the address outright, as a page served over https does
+   * with ws://.
+   */
   #dial(url: string): Connection | null {
     try {
       return new Connection(url, this.#options, this)
@@ -294,7 +339,7 @@ export class Connector implements ConnectionOwner {
     return { code: 'wrong-cluster', message, refused: true, tooBig: false }
   }
 
-  // --- moving --------------------------------------------------------------------------------------------------
+  // --- moving ------------------------------------------------------------------------------------
 
   #adopt(connection: Connection): void {
     clearTimeout(this.#timer)
@@ -311,7 +356,10 @@ export class Connector implements ConnectionOwner {
     this.#events.flushSoon()
   }
 
-  /** Dials the leader if the client is connected to another node, unless that dial is already under way. */
+  /**
+   * Dials the leader if the client is connected to another node, unless that dial is already under
+   * way.
+   */
   #follow(): void {
     const leader = this.#leader
     const current = this.#current
@@ -327,8 +375,9 @@ export class Connector implements ConnectionOwner {
   }
 
   /**
-   * If this failed connection is to the leader, remembers the term, so that the client does not return to that leader. The leader is recognised
-   * by its memberId or its URL, because after losing its disk it may be back at the same URL without a memberId.
+   * If this failed connection is to the leader, remembers the term, so that the client does not
+   * return to that leader. The leader is recognised by its memberId or its URL, because after
+   * losing its disk it may be back at the same URL without a memberId.
    */
   #noteFailure({ memberId, url }: Connection): void {
     const leader = this.#leader
@@ -338,13 +387,18 @@ export class Connector implements ConnectionOwner {
     if (isLeader) this.#failedTerm = leader.term
   }
 
-  /** The current connection if it is silent, keeps refusing calls, or is stalled; otherwise null. */
+  /**
+   * The current connection if it is silent, keeps refusing calls, or is stalled; otherwise null.
+   */
   get #troubled(): Connection | null {
     const current = this.#current
     return current !== null && (hasFailed(current) || current.isStalled) ? current : null
   }
 
-  /** If the current node is in trouble, moves to a better one that a scout has found, or else keeps searching. */
+  /**
+   * If the current node is in trouble, moves to a better one that a scout has found, or else keeps
+   * searching.
+   */
   #lookAround(): void {
     const current = this.#troubled
     if (current === null) return
@@ -362,8 +416,9 @@ export class Connector implements ConnectionOwner {
   }
 
   /**
-   * Whether the scout's node is a better choice: it knows a leader while the current node knows none or one of an older term, or it is itself the
-   * leader and has not failed this client. So a client does not leave a leader that is merely busy.
+   * Whether the scout's node is a better choice: it knows a leader while the current node knows
+   * none or one of an older term, or it is itself the leader and has not failed this client. So a
+   * client does not leave a leader that is merely busy.
    */
   #knowsBetter(scout: Connection, current: Connection): boolean {
     const { leaderId, term } = scout.leader
@@ -416,7 +471,10 @@ function hasFailed(connection: Connection): boolean {
   return connection.isSilent || connection.refusals >= REFUSALS_MAX
 }
 
-/** Whether draining the connection is pointless. An admin operation cannot be sent again, so its answer is awaited unless the node is silent. */
+/**
+ * Whether draining the connection is pointless. An admin operation cannot be sent again, so its
+ * answer is awaited unless the node is silent.
+ */
 function isStuck(connection: Connection): boolean {
   return connection.isSilent || (connection.isStalled && connection.isRepeatable)
 }

@@ -1,6 +1,6 @@
 /**
- * Tracks the deadline of every open call with a single timer. Most calls are answered long before their deadline, and a timer per call would cost
- * more than the rest of its bookkeeping.
+ * Tracks the deadline of every open call with a single timer. Most calls are answered long before
+ * their deadline, and a timer per call would cost more than the rest of its bookkeeping.
  */
 import type { ClientCall, DeadlineSlot } from './call.ts'
 
@@ -12,8 +12,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 export class CallDeadlines {
   readonly #expire: (call: ClientCall) => void
   /**
-   * The slots, the newest last. There are few. It is an array, because the deleted entries of a busy Map survive minor garbage collections
-   * (base/churn-map.ts).
+   * The slots, the newest last. There are few. It is an array, because the deleted entries of a
+   * busy Map survive minor garbage collections (base/churn-map.ts).
    */
   readonly #slots: DeadlineSlot[] = []
   #timer: ReturnType<typeof setTimeout> | null = null

@@ -1,7 +1,8 @@
 /**
- * Drives each call to its answer: gives writes a sequence number in the session, sends calls in order while flow control allows, retries calls
- * that were lost or temporarily refused, and gives up at the deadline. A write is retried only with the same session and sequence, so that it
- * runs once, however often it is sent (thesis 6.3).
+ * Drives each call to its answer: gives writes a sequence number in the session, sends calls in
+ * order while flow control allows, retries calls that were lost or temporarily refused, and gives
+ * up at the deadline. A write is retried only with the same session and sequence, so that it runs
+ * once, however often it is sent (thesis 6.3).
  */
 import type { ByteWriter } from '../../protocol/bytes.ts'
 import {
@@ -39,22 +40,30 @@ import { RequestWindow, WINDOW_MAX } from './flow-control.ts'
 import { requireSendable, sizeOfRequest } from './request-size.ts'
 
 /**
- * The timeout of one attempt. It is longer than an election, and short enough to leave time for a retry when a node is cut off from the others
- * but still talks to clients.
+ * The timeout of one attempt. It is longer than an election, and short enough to leave time for a
+ * retry when a node is cut off from the others but still talks to clients.
  */
 const ATTEMPT_MS = 4_000
 /**
- * An attempt's timeout grows by ATTEMPT_MS for every this many bytes in flight. Otherwise large writes would time out on a slow link, and each retry
- * would be replicated again. The timeout grows in whole steps, because a node batches only adjacent requests with the same timeout.
+ * An attempt's timeout grows by ATTEMPT_MS for every this many bytes in flight. Otherwise large
+ * writes would time out on a slow link, and each retry would be replicated again. The timeout grows
+ * in whole steps, because a node batches only adjacent requests with the same timeout.
  */
 const BYTES_PER_ATTEMPT = 64 * 1024
-/** The back-off after a transient refusal. It doubles from the minimum to the maximum, with jitter. */
+/**
+ * The back-off after a transient refusal. It doubles from the minimum to the maximum, with jitter.
+ */
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 500
-/** How long the client looks for a node with a majority after a node without one has refused a call. */
+/**
+ * How long the client looks for a node with a majority after a node without one has refused a call.
+ */
 const QUORUM_MS_MAX = 500
 
-/** The transient refusals, which are retried until the call's deadline. `timeout` here is that of a single attempt. */
+/**
+ * The transient refusals, which are retried until the call's deadline. `timeout` here is that of a
+ * single attempt.
+ */
 const PASSING: ReadonlySet<RaftErrorCode> = new Set<RaftErrorCode>([
   'no-leader',
   'not-founded',
@@ -67,7 +76,9 @@ export class Dispatcher implements ConnectorEvents {
   readonly #connector: Connector
   readonly #timeoutMs: number
   readonly #connected: () => void
-  /** Writes have their own queue, because they must wait for a session and the other calls need not. */
+  /**
+   * Writes have their own queue, because they must wait for a session and the other calls need not.
+   */
   readonly #writes = new CallQueue()
   readonly #others = new CallQueue()
   /** All of the user's unsettled calls, whether queued or in flight. */
@@ -86,7 +97,9 @@ export class Dispatcher implements ConnectorEvents {
   #pauses = 0
   #pauseTimer: ReturnType<typeof setTimeout> | null = null
   #closed = false
-  /** While it is true, only clean-up calls are accepted, such as the release of a lock (closing.ts). */
+  /**
+   * While it is true, only clean-up calls are accepted, such as the release of a lock (closing.ts).
+   */
   #isClosing = false
   /** The reason of the signal that closed the client. */
   #closeCause: unknown
@@ -178,7 +191,7 @@ export class Dispatcher implements ConnectorEvents {
     this.#open.stop()
   }
 
-  // --- what the connector reports ------------------------------------------------------------------------------
+  // --- what the connector reports ----------------------------------------------------------------
 
   connected(): void {
     this.#connected()
@@ -242,7 +255,7 @@ export class Dispatcher implements ConnectorEvents {
     this.#cancelOpening()
   }
 
-  // --- the life of a call --------------------------------------------------------------------------------------
+  // --- the life of a call ------------------------------------------------------------------------
 
   /** Cleans up after a call that has ended, just before its promise settles. */
   released(call: ClientCall): void {
@@ -278,8 +291,9 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /**
-   * The cluster does not know the session any more, and did not run this write now. The write may have run earlier, even if the
-   * client sent it once: a node forwards it to the leader, and forwards it again after a change of leader.
+   * The cluster does not know the session any more, and did not run this write now. The write may
+   * have run earlier, even if the client sent it once: a node forwards it to the leader, and
+   * forwards it again after a change of leader.
    */
   #sessionLost(call: ClientCall): void {
     if (call.session === this.#session) this.#session = null
@@ -308,7 +322,8 @@ export class Dispatcher implements ConnectorEvents {
       return
     }
     if (error.quorumLost === true && !call.mustGoOn && this.#isCutOff(connection, call)) {
-      // The node's "nothing was changed" is true only of this attempt. An earlier one may have reached a leader.
+      // The node's "nothing was changed" is true only of this attempt. An earlier one may have
+      // reached a leader.
       const { code, message } = error
       const told = call.maybeApplied
         ? message.replace(UNCHANGED, 'it may have been applied')
@@ -324,7 +339,10 @@ export class Dispatcher implements ConnectorEvents {
     this.#pause()
   }
 
-  /** Records a lost-quorum refusal. Returns true when the call should fail: every other node was tried, or QUORUM_MS_MAX has passed. */
+  /**
+   * Records a lost-quorum refusal. Returns true when the call should fail: every other node was
+   * tried, or QUORUM_MS_MAX has passed.
+   */
   #isCutOff(connection: Connection, call: ClientCall): boolean {
     const nowMs = performance.now()
     const wasSearched = this.#wasSearched(connection, call)
@@ -333,7 +351,10 @@ export class Dispatcher implements ConnectorEvents {
     return wasSearched || nowMs - sinceMs >= QUORUM_MS_MAX
   }
 
-  /** Whether this call's last `quorumLost` refusal came from the same node, and the search for another node has ended. */
+  /**
+   * Whether this call's last `quorumLost` refusal came from the same node, and the search for
+   * another node has ended.
+   */
   #wasSearched(connection: Connection, call: ClientCall): boolean {
     return call.cutOff?.url === connection.url && !this.#connector.isSearching
   }
@@ -341,7 +362,8 @@ export class Dispatcher implements ConnectorEvents {
   /** Fails a call whose deadline has passed, with the most specific reason that is known. */
   #expire(call: ClientCall): void {
     const waitedFor = this.#connector.problem
-    // A write that still waits for a session reports the refusal of `openSession`, because it was never sent itself.
+    // A write that still waits for a session reports the refusal of `openSession`, because it was
+    // never sent itself.
     const refusal = call.refusal ?? (call.session === null ? this.#openingRefusal(call) : null)
     if (call.maybeApplied) {
       const reason = waitedFor === null ? '' : ` (${waitedFor.message})`
@@ -384,7 +406,7 @@ export class Dispatcher implements ConnectorEvents {
     )
   }
 
-  // --- sending -------------------------------------------------------------------------------------------------
+  // --- sending -----------------------------------------------------------------------------------
 
   #flush(): void {
     const connection = this.#connector.sendable
@@ -402,8 +424,9 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /**
-   * Whether the call has spent most of its timeout in the queue, and its answer would come too late. Under overload this is true of each call
-   * that reaches the head of the queue. If the client sent them, the node would only run writes whose callers have given up.
+   * Whether the call has spent most of its timeout in the queue, and its answer would come too
+   * late. Under overload this is true of each call that reaches the head of the queue. If the
+   * client sent them, the node would only run writes whose callers have given up.
    */
   #isTooLate({ isData, deadlineMs, madeMs }: ClientCall, nowMs: number): boolean {
     const leftMs = deadlineMs - nowMs
@@ -414,7 +437,8 @@ export class Dispatcher implements ConnectorEvents {
   #take(nowMs: number): ClientCall | null {
     const write = this.#writes.peek()
     const mayWrite = write !== null && this.#maySend(write, nowMs)
-    // `#others.peek()` must come last: `#maySend` may queue an `openSession` call in `#others`, and `#cancelOpening` may cancel one.
+    // `#others.peek()` must come last: `#maySend` may queue an `openSession` call in `#others`, and
+    // `#cancelOpening` may cancel one.
     if (write === null) this.#cancelOpening()
     const other = this.#others.peek()
     if (write !== null && mayWrite && (other === null || write.order < other.order)) {
@@ -500,7 +524,10 @@ export class Dispatcher implements ConnectorEvents {
     return session.admit(operation)
   }
 
-  /** Fails a call that is bound to the node it was first sent to, after the client has moved to another node. */
+  /**
+   * Fails a call that is bound to the node it was first sent to, after the client has moved to
+   * another node.
+   */
   #failMoved(call: ClientCall): void {
     const { code, message } =
       call.refusal ?? notReached(`the client has moved from ${call.askedAt} to another node`)
@@ -532,7 +559,10 @@ export class Dispatcher implements ConnectorEvents {
     this.#others.putBack([opening])
   }
 
-  /** Cancels the opening of a session that no write waits for. If the cluster opens it anyway, it expires unused. */
+  /**
+   * Cancels the opening of a session that no write waits for. If the cluster opens it anyway, it
+   * expires unused.
+   */
   #cancelOpening(): void {
     const opening = this.#opening
     this.#opening = null
@@ -547,9 +577,12 @@ export class Dispatcher implements ConnectorEvents {
     }
   }
 
-  // --- signals -------------------------------------------------------------------------------------------------
+  // --- signals -----------------------------------------------------------------------------------
 
-  /** Adds one listener per signal, however many calls share it, because runtimes warn about many listeners. */
+  /**
+   * Adds one listener per signal, however many calls share it, because runtimes warn about many
+   * listeners.
+   */
   #listen(call: ClientCall, signal: AbortSignal): void {
     let known = this.#signals.get(signal)
     if (known === undefined) {

@@ -1,29 +1,42 @@
 /**
- * A WebSocket class that authenticates to a local node of this user with the token from that node's data directory. The token is looked up anew
- * for each connection: it must never go to another address, nor to a program that has taken the port of a node that has ended.
+ * A WebSocket class that authenticates to a local node of this user with the token from that node's
+ * data directory. The token is looked up anew for each connection: it must never go to another
+ * address, nor to a program that has taken the port of a node that has ended.
  */
 import { TOKEN_SUBPROTOCOL_PREFIX } from '../../protocol/protocol.ts'
 import type { Socket, WebSocketConstructor } from './connection.ts'
 
 /** A *pass*: the address and credentials that a running node has written to its data directory. */
 export interface LocalPass {
-  /** The node's exact address. For `localhost` that is 127.0.0.1, because another program may have the same port on ::1. */
+  /**
+   * The node's exact address. For `localhost` that is 127.0.0.1, because another program may have
+   * the same port on ::1.
+   */
   readonly url: string
   readonly token: string
   readonly fingerprint: string | undefined
 }
 
 export interface LocalAccess {
-  /** Returns the pass of the node of this user that listens at this client URL, or null if there is none. Never rejects. */
+  /**
+   * Returns the pass of the node of this user that listens at this client URL, or null if there is
+   * none. Never rejects.
+   */
   passAt(url: string): Promise<LocalPass | null>
-  /** These client URLs are dialled only with a pass. Any other URL is first dialled without a pass, and again with one if that is refused. */
+  /**
+   * These client URLs are dialled only with a pass. Any other URL is first dialled without a pass,
+   * and again with one if that is refused.
+   */
   readonly onlyWithPass: readonly string[]
 }
 
 export interface Shown {
   /** The fingerprint of the node's own certificate, which is trusted for this connection. */
   readonly fingerprint: string | undefined
-  /** Checks that the node still runs. Call it between connecting and sending the token: the node may have ended since the pass was looked up. */
+  /**
+   * Checks that the node still runs. Call it between connecting and sending the token: the node may
+   * have ended since the pass was looked up.
+   */
   readonly isStillThere: () => Promise<boolean>
 }
 
@@ -92,7 +105,9 @@ class LocalWebSocket implements Socket {
     this.#socket?.terminate?.()
   }
 
-  /** Looks up the pass and dials with it. If there is none, it reports `failure` through `onerror`. */
+  /**
+   * Looks up the pass and dials with it. If there is none, it reports `failure` through `onerror`.
+   */
   async #showPass(failure: ErrorEvent): Promise<void> {
     const { url, protocols, open, access } = this.#dial
     const pass = await access.passAt(url)
@@ -118,7 +133,10 @@ class LocalWebSocket implements Socket {
   }
 }
 
-/** Whether the handshake failed for a missing token or an untrusted certificate. Bun says "Expected 101" without the HTTP status. */
+/**
+ * Whether the handshake failed for a missing token or an untrusted certificate. Bun says "Expected
+ * 101" without the HTTP status.
+ */
 function isRefusal({ message, error }: ErrorEvent): boolean {
   return error?.code === 'untrusted' || /: 401\b|Expected 101/.test(String(message))
 }

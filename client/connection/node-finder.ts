@@ -1,18 +1,24 @@
 /**
- * The interface through which a client without addresses uses discovery. This file has only types, because discovery needs native code, which the
- * client library loads lazily.
+ * The interface through which a client without addresses uses discovery. This file has only types,
+ * because discovery needs native code, which the client library loads lazily.
  */
 import type { AddressSource } from './addresses.ts'
 
 export interface NodeFinder extends AddressSource {
-  /** The addresses that the user gave with `--peer`. A node with another topic at one of them is reported as the user's mistake. */
+  /**
+   * The addresses that the user gave with `--peer`. A node with another topic at one of them is
+   * reported as the user's mistake.
+   */
   readonly named: readonly string[]
   /**
-   * Starts a hole punch and returns the connecting `ws` WebSocket, or null when this address is dialled by TCP. It is typed as `object` to avoid
-   * Node's types.
+   * Starts a hole punch and returns the connecting `ws` WebSocket, or null when this address is
+   * dialled by TCP. It is typed as `object` to avoid Node's types.
    */
   punch(url: string): object | null
-  /** Tells the finder that a connection began or ended. Without a connection the finder searches eagerly, because nodes may have appeared or moved. */
+  /**
+   * Tells the finder that a connection began or ended. Without a connection the finder searches
+   * eagerly, because nodes may have appeared or moved.
+   */
   connected(isUp: boolean): void
   /** Whether to keep connecting after the timeout, because a slow hole punch is under way. */
   needsMoreTime(): boolean

@@ -1,4 +1,7 @@
-/** A node closes the connection at a message that is too large, and every write on it is then in doubt. So such a request is never sent. */
+/**
+ * A node closes the connection at a message that is too large, and every write on it is then in
+ * doubt. So such a request is never sent.
+ */
 import { RaftError } from '../../protocol/errors.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { MESSAGE_BYTES_MAX } from '../../protocol/request-limits.ts'

@@ -1,22 +1,32 @@
 /**
- * *Scouts* are extra connections to other nodes while the client's own node does not serve. They carry no calls. Every node pushes each change of
- * leader to its clients, so the client hears of an election at once, even if its own node never does.
+ * *Scouts* are extra connections to other nodes while the client's own node does not serve. They
+ * carry no calls. Every node pushes each change of leader to its clients, so the client hears of an
+ * election at once, even if its own node never does.
  */
 import { type Addresses, namedUrl } from './addresses.ts'
 import type { Connection } from './connection.ts'
 
-/** Dials start this far apart: a short stall costs one connection, and a silent address does not hold up the others. */
+/**
+ * Dials start this far apart: a short stall costs one connection, and a silent address does not
+ * hold up the others.
+ */
 const STAGGER_MS = 75
 /** An address that could not be reached is dialled again after this time. */
 const REDIAL_MS = 250
-/** Scouts stay this long after they were last needed, so that a cluster that stalls often is not dialled each time. */
+/**
+ * Scouts stay this long after they were last needed, so that a cluster that stalls often is not
+ * dialled each time.
+ */
 const LINGER_MS = 3_000
 
 export interface ScoutParts {
   readonly addresses: Addresses
   /** Returns null when the address cannot be dialled. */
   readonly dial: (url: string) => Connection | null
-  /** Returns the client's current connection if it is silent, refusing or stalled, and null while it works. */
+  /**
+   * Returns the client's current connection if it is silent, refusing or stalled, and null while it
+   * works.
+   */
   readonly troubled: () => Connection | null
 }
 
@@ -37,7 +47,10 @@ export class Scouts {
     return this.#connections.get(connection.url) === connection
   }
 
-  /** Returns the scouts whose nodes have answered, in address order, starting after the address of `own`. */
+  /**
+   * Returns the scouts whose nodes have answered, in address order, starting after the address of
+   * `own`.
+   */
   ready(own: Connection): Connection[] {
     return this.#others(own)
       .flatMap((url) => this.#connections.get(url) ?? [])
@@ -59,8 +72,9 @@ export class Scouts {
     this.#lingerTimer = setTimeout(() => this.close(), LINGER_MS)
     const nowMs = performance.now()
     const free = this.#others(own).filter((url) => !this.#connections.has(url))
-    // The leader is dialled first, because the fault may be in the client's own node alone. But if that node has refused calls, the leader gets
-    // no priority: the refusals may have come from the leader.
+    // The leader is dialled first, because the fault may be in the client's own node alone. But if
+    // that node has refused calls, the leader gets no priority: the refusals may have come from the
+    // leader.
     const leaderUrl = own.refusals === 0 ? namedUrl(own.leader.leaderUrl) : null
     const fresh = free.filter((one) => !this.#failedMs.has(one))
     const url =

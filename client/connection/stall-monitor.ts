@@ -1,17 +1,25 @@
 /**
- * Notices that a node is alive but does not serve. Example: n1 leads and is cut off from n2 and n3. It accepts writes and answers status
- * requests, but commits nothing. A stall is only a reason to ask other nodes (scouts.ts): a busy cluster looks the same.
+ * Notices that a node is alive but does not serve. Example: n1 leads and is cut off from n2 and n3.
+ * It accepts writes and answers status requests, but commits nothing. A stall is only a reason to
+ * ask other nodes (scouts.ts): a busy cluster looks the same.
  */
 
-/** The shortest wait that counts as a stall. Together with a dial it stays well under half a second. */
+/**
+ * The shortest wait that counts as a stall. Together with a dial it stays well under half a second.
+ */
 const PATIENCE_MS_MIN = 200
-/** The longest wait before a stall is reported. It is the default election timeout: after a silent fault there is no new leader any sooner. */
+/**
+ * The longest wait before a stall is reported. It is the default election timeout: after a silent
+ * fault there is no new leader any sooner.
+ */
 const PATIENCE_MS_MAX = 1_000
-/** Added for each client of the node, so that a short pause does not make thousands dial at once. */
+/**
+ * Added for each client of the node, so that a short pause does not make thousands dial at once.
+ */
 const PATIENCE_MS_PER_CLIENT = 0.25
 /**
- * The delay of a second check that confirms a stall. After a blocked event loop, timers run before sockets are read, so the first check may miss an
- * answer that has already arrived.
+ * The delay of a second check that confirms a stall. After a blocked event loop, timers run before
+ * sockets are read, so the first check may miss an answer that has already arrived.
  */
 const CONFIRM_MS = 25
 /** The interval between two reports of the same stall. */
@@ -28,11 +36,14 @@ export class StallMonitor {
   readonly #subject: StallSubject
   readonly #stalled: () => void
   /**
-   * When the wait without progress began, or null when the client is not waiting. An error is not progress, so calls with short timeouts add up
-   * to a stall.
+   * When the wait without progress began, or null when the client is not waiting. An error is not
+   * progress, so calls with short timeouts add up to a stall.
    */
   #sinceMs: number | null = null
-  /** The length of the last wait that ended with progress. The stall timeout grows with it, so that a slow cluster is not taken for a stalled one. */
+  /**
+   * The length of the last wait that ended with progress. The stall timeout grows with it, so that
+   * a slow cluster is not taken for a stalled one.
+   */
   #lastWaitMs = 0
   #phase: 'patient' | 'confirming' | 'stalled' = 'patient'
   #timer: ReturnType<typeof setTimeout> | null = null

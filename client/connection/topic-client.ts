@@ -14,8 +14,8 @@ import type { NodeFinder } from './node-finder.ts'
 import { type TopicAccess, topicWebSocket } from './topic-web-socket.ts'
 
 /**
- * `topic` is the text as a person wrote it, the bytes of a topic file, or the link capability (the key derived from the topic). Any array of exactly
- * 32 bytes is taken for the capability.
+ * `topic` is the text as a person wrote it, the bytes of a topic file, or the link capability (the
+ * key derived from the topic). Any array of exactly 32 bytes is taken for the capability.
  */
 export function connectByTopic<Client>(
   topic: string | Uint8Array,
@@ -32,7 +32,9 @@ export function connectByTopic<Client>(
   })
 }
 
-/** Connects through discovery. Releases the finder when the client ends, or when connecting fails. */
+/**
+ * Connects through discovery. Releases the finder when the client ends, or when connecting fails.
+ */
 export async function connectByFinder<Client extends { readonly ended: AbortSignal }>(
   finder: NodeFinder,
   connect: () => Promise<Client>,

@@ -1,7 +1,8 @@
 /**
- * The WebSocket class of a client that knows the topic. It opens an encrypted link to a node, runs the topic proof, and speaks the client protocol
- * inside. The client may dial an address from any source: it sends no request before the node has proved the topic, and an impostor can test only one
- * guess of the topic per connection (topic-proof.ts).
+ * The WebSocket class of a client that knows the topic. It opens an encrypted link to a node, runs
+ * the topic proof, and speaks the client protocol inside. The client may dial an address from any
+ * source: it sends no request before the node has proved the topic, and an impostor can test only
+ * one guess of the topic per connection (topic-proof.ts).
  */
 import { WebSocket } from 'ws'
 import { CLIENT_PATH, PEER_PATH } from '../../protocol/protocol.ts'
@@ -30,25 +31,32 @@ export interface TopicAccess {
   readonly role: ClientRole
   readonly operator?: boolean | undefined
   /**
-   * The addresses that the user gave. If this field is absent, every address counts as given. A node with another topic causes `unauthorised` only at
-   * these. Elsewhere it counts as unreachable, because a learned address may lead to an unrelated machine.
+   * The addresses that the user gave. If this field is absent, every address counts as given. A
+   * node with another topic causes `unauthorised` only at these. Elsewhere it counts as
+   * unreachable, because a learned address may lead to an unrelated machine.
    */
   readonly named?: readonly string[]
   readonly finder?: NodeFinder
 }
 
-/** The largest message from the node. One message holds all its answers to this client from one event-loop turn. */
+/**
+ * The largest message from the node. One message holds all its answers to this client from one
+ * event-loop turn.
+ */
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 /** HTTP's 401 in the range of WebSocket codes that is free for applications. */
 const CLOSE_UNAUTHORISED = 4401
 const CLOSE_ABNORMAL = 1006
 
 export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
-  // After a rotation of the cluster's secret, a client needs a client key besides the topic (client-key.ts). These are the keys that nodes have
-  // sent, the newest first. All connections of a client share them.
+  // After a rotation of the cluster's secret, a client needs a client key besides the topic
+  // (client-key.ts). These are the keys that nodes have sent, the newest first. All connections of
+  // a client share them.
   const keys: Uint8Array[] = []
   return class extends TopicWebSocket {
-    /** Tells the client that it may dial any learned address, because each node proves the topic. */
+    /**
+     * Tells the client that it may dial any learned address, because each node proves the topic.
+     */
     static readonly provesNodes = true
     static readonly source = access.finder
 
@@ -63,7 +71,8 @@ function directWebSocket(url: string): WebSocket {
   return new WebSocket(peerUrl, {
     perMessageDeflate: false,
     maxPayload: MESSAGE_BYTES_MAX,
-    // The certificate is not checked, because the node authenticates inside TLS by proving the topic.
+    // The certificate is not checked, because the node authenticates inside TLS by proving the
+    // topic.
     rejectUnauthorized: false,
     // The mask stays zero, which saves a pass over the bytes. They are encrypted already.
     generateMask: () => {},
@@ -157,7 +166,10 @@ class TopicWebSocket {
     return false
   }
 
-  /** Opens the socket if the message is the node's welcome, which admits this client. Others, such as its hello for peers, are ignored. */
+  /**
+   * Opens the socket if the message is the node's welcome, which admits this client. Others, such
+   * as its hello for peers, are ignored.
+   */
   #await(channel: NoiseChannel, bytes: Uint8Array): void {
     if (!isClientWelcome(bytes)) return
     const socket = new WebSocketOverChannel(channel, { messageBytesMax: ANSWER_BYTES_MAX })

@@ -1,6 +1,7 @@
 /**
- * Puts one caller's claim into a queue (protocol/kv/claims.ts), and waits until it holds the lock. From feature level 2 one write puts
- * the claim, and a long poll waits. Below that, the library grants a lease, puts the same key itself, and lists the queue after each change.
+ * Puts one caller's claim into a queue (protocol/kv/claims.ts), and waits until it holds the lock.
+ * From feature level 2 one write puts the claim, and a long poll waits. Below that, the library
+ * grants a lease, puts the same key itself, and lists the queue after each change.
  */
 import { RaftError } from '../../protocol/errors.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
@@ -18,7 +19,10 @@ import { listedClaims } from './queues.ts'
 import { isUnsupported } from './retry.ts'
 import type { Wait } from './wait.ts'
 
-/** The minimum interval between two long polls. It prevents a busy loop, because a node at its limit of polls answers at once. */
+/**
+ * The minimum interval between two long polls. It prevents a busy loop, because a node at its limit
+ * of polls answers at once.
+ */
 const POLL_MS_MIN = 1_000
 
 export interface WantedClaim {
@@ -35,11 +39,17 @@ export interface Claim {
   readonly token: number
   /** Whether the answer to the claim already said that it holds the lock. */
   readonly isHeld: boolean
-  /** Waits until the claim is among the `places` oldest or is gone, so `places` 0 waits for its loss. Abort `signal` afterwards, to free resources. */
+  /**
+   * Waits until the claim is among the `places` oldest or is gone, so `places` 0 waits for its
+   * loss. Abort `signal` afterwards, to free resources.
+   */
   settled(places: number, signal: AbortSignal): Promise<Exclude<ClaimStatus, 'waiting'>>
 }
 
-/** Puts a claim under a new lease. Returns null when the lease ended first, and the caller must try again. */
+/**
+ * Puts a claim under a new lease. Returns null when the lease ended first, and the caller must try
+ * again.
+ */
 export async function putClaim(
   db: LeaseClient,
   wanted: WantedClaim,
@@ -64,7 +74,8 @@ async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Pr
   const { id, token, isHeld, elapsedMs } = await wait.retried(async () => {
     const elapsedMs = clock.measure()
     const asked = db.claim({ type: 'claim', queue, ttlMs, places, value }, wait.signal)
-    // If the wait is aborted, the late answer's lease is revoked. Otherwise the claim would block its queue for `ttlMs`.
+    // If the wait is aborted, the late answer's lease is revoked. Otherwise the claim would block
+    // its queue for `ttlMs`.
     const answer = await wait.race(asked, (late) => void revoke(db, late.lease, { clock }))
     return { ...answer, id: answer.lease, elapsedMs }
   })
@@ -105,7 +116,8 @@ async function claimInSteps(db: LeaseClient, wanted: WantedClaim, wait: Wait): P
         { signal: wait.signal },
       )
       if (succeeded) return revision
-      // The key exists: either an earlier attempt put it and its answer was lost, or an unrelated key has the same name.
+      // The key exists: either an earlier attempt put it and its answer was lost, or an unrelated
+      // key has the same name.
       const [present] = results[0].items
       if (present?.lease === lease.id) return present.createRevision
       throw new RaftError(errorOfRefusal('no-lease'))
@@ -145,7 +157,8 @@ async function listUntilSettled(
     if (places > 1 || before === undefined) {
       return lookUntil(db, { ...looking, target: prefix }, async () => (await look()).status)
     }
-    // Each waiter for a lock watches only its predecessor's key, so a release wakes only the next waiter.
+    // Each waiter for a lock watches only its predecessor's key, so a release wakes only the next
+    // waiter.
     await untilGone(before.key, before.createRevision)
   }
 }

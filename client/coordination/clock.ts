@@ -18,7 +18,8 @@ export const SYSTEM_CLOCK: Clock = {
   now: () => Date.now(),
   measure() {
     const [startMs, startDateMs] = [performance.now(), Date.now()]
-    // On Linux the monotonic clock stops while the machine is suspended. The wall clock does not, but it may be set back.
+    // On Linux the monotonic clock stops while the machine is suspended. The wall clock does not,
+    // but it may be set back.
     return () => Math.max(performance.now() - startMs, Date.now() - startDateMs)
   },
   wait(ms, signal) {

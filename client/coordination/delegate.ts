@@ -1,6 +1,7 @@
 /**
- * Waits for locks, elections and runs of `once` on behalf of callers that have no library, and hands them the lease. A node does that for its
- * HTTP routes, so both kinds of caller follow one protocol.
+ * Waits for locks, elections and runs of `once` on behalf of callers that have no library, and
+ * hands them the lease. A node does that for its HTTP routes, so both kinds of caller follow one
+ * protocol.
  */
 import { SYSTEM_CLOCK } from './clock.ts'
 import { revoke } from './kept-lease.ts'
@@ -9,7 +10,10 @@ import { electionQueue, type LockOptions, lockQueue, waitForLock } from './locks
 import { beginRun, finishRun, type OnceOptions } from './once.ts'
 import type { Result } from './result-values.ts'
 
-/** The lease that is handed to the caller, who must keep it alive. It has just been granted or renewed. */
+/**
+ * The lease that is handed to the caller, who must keep it alive. It has just been granted or
+ * renewed.
+ */
 export interface Handed {
   readonly lease: number
   readonly token: number

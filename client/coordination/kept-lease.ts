@@ -1,7 +1,9 @@
 /**
- * A lease that this process keeps alive, with a signal that aborts when the lease may have expired. Locks and `once` build on it. The lease's age
- * is measured from when the last successful keep-alive was *sent*: the cluster renewed the lease after that moment, and a lease never expires
- * early. A caller that still waits for a lock ignores the age, and stays in the queue for as long as the cluster keeps the lease.
+ * A lease that this process keeps alive, with a signal that aborts when the lease may have expired.
+ * Locks and `once` build on it. The lease's age is measured from when the last successful
+ * keep-alive was *sent*: the cluster renewed the lease after that moment, and a lease never expires
+ * early. A caller that still waits for a lock ignores the age, and stays in the queue for as long
+ * as the cluster keeps the lease.
  */
 
 import { RaftError } from '../../protocol/errors.ts'
@@ -13,16 +15,22 @@ import type { LeaseClient } from './lease-client.ts'
 import { retried } from './retry.ts'
 import type { Wait } from './wait.ts'
 
-/** The signal aborts after this fraction of the TTL. The rest is a margin for the work to stop, and for clock drift. */
+/**
+ * The signal aborts after this fraction of the TTL. The rest is a margin for the work to stop, and
+ * for clock drift.
+ */
 const SAFE_SHARE = 0.9
 const KEEP_SHARE = 0.3
 /** If the lease is older than this fraction of the TTL, it is renewed before work begins. */
 const FRESH_SHARE = 0.5
-/** A lease that is older than this is renewed before it is handed to another program (delegate.ts), which cannot know its age. */
+/**
+ * A lease that is older than this is renewed before it is handed to another program (delegate.ts),
+ * which cannot know its age.
+ */
 const HANDED_MS_MAX = 100
 /**
- * The interval between checks of the lease's age, as a fraction of the TTL, and at most LOOK_MS_MAX. One long timer would not do, because timers may
- * stop while the machine is suspended.
+ * The interval between checks of the lease's age, as a fraction of the TTL, and at most
+ * LOOK_MS_MAX. One long timer would not do, because timers may stop while the machine is suspended.
  */
 const LOOK_SHARE = 0.1
 const LOOK_MS_MAX = 1_000
@@ -79,7 +87,10 @@ export class KeptLease {
     void this.#run()
   }
 
-  /** Aborts when the lease has ended or is released. After `rely`, it also aborts shortly before the lease could expire. */
+  /**
+   * Aborts when the lease has ended or is released. After `rely`, it also aborts shortly before the
+   * lease could expire.
+   */
   get signal(): AbortSignal {
     return this.#end.signal
   }
@@ -89,8 +100,9 @@ export class KeptLease {
   }
 
   /**
-   * Call this before work begins under the lease. It renews the lease unless that was done recently. From then on `signal` aborts shortly before the
-   * lease could expire. Returns false when the lease has ended.
+   * Call this before work begins under the lease. It renews the lease unless that was done
+   * recently. From then on `signal` aborts shortly before the lease could expire. Returns false
+   * when the lease has ended.
    */
   async rely(wait: Wait, { isDelegated }: Delegation): Promise<boolean> {
     let ageMsMax = isDelegated === true ? HANDED_MS_MAX : this.#ttlMs * FRESH_SHARE
@@ -102,7 +114,10 @@ export class KeptLease {
     return this.isAlive()
   }
 
-  /** Whether the lease is still safe to use. It checks the clock too, because the signal may abort late in a process that was frozen. */
+  /**
+   * Whether the lease is still safe to use. It checks the clock too, because the signal may abort
+   * late in a process that was frozen.
+   */
   isAlive(): boolean {
     if (this.#leftMs() <= 0) {
       this.lose(
@@ -115,8 +130,9 @@ export class KeptLease {
   }
 
   /**
-   * Whether the lease has been valid all along, as far as this process knows. Unlike `isAlive`, it stays true after the client is closed, until the
-   * lease nears its expiry: closing aborts the signal, but does not revoke the lease.
+   * Whether the lease has been valid all along, as far as this process knows. Unlike `isAlive`, it
+   * stays true after the client is closed, until the lease nears its expiry: closing aborts the
+   * signal, but does not revoke the lease.
    */
   hasLasted(): boolean {
     return this.isAlive() || (this.#endedByClose && this.#leftMs() > 0)
@@ -127,14 +143,19 @@ export class KeptLease {
     if (!this.signal.aborted) this.#end.abort(lost(why))
   }
 
-  /** Ends the lease and deletes its keys. Waits for the first attempt, at most about as long as the lease could live, and never fails. */
+  /**
+   * Ends the lease and deletes its keys. Waits for the first attempt, at most about as long as the
+   * lease could live, and never fails.
+   */
   release(): Promise<void> {
     this.lose('was released')
     const timeoutMs = Math.max(this.#ttlMs - this.#elapsedMs(), this.#ttlMs * LOOK_SHARE)
     return revoke(this.#db, this.id, { clock: this.#clock, timeoutMs })
   }
 
-  /** Like `release`, but waits only briefly. It is for a caller that has timed out or was aborted. */
+  /**
+   * Like `release`, but waits only briefly. It is for a caller that has timed out or was aborted.
+   */
   giveUp(): Promise<void> {
     return briefly(this.release(), this.#clock)
   }
@@ -147,7 +168,8 @@ export class KeptLease {
   async #run(): Promise<void> {
     while (this.isAlive()) {
       if (!this.#isAsking && this.#elapsedMs() >= this.#ttlMs * KEEP_SHARE) void this.#keep()
-      // The checks are aligned to the wall clock, so that the renewals of a thousand waiters are batched into a few log entries.
+      // The checks are aligned to the wall clock, so that the renewals of a thousand waiters are
+      // batched into a few log entries.
       const everyMs = Math.min(this.#ttlMs * LOOK_SHARE, LOOK_MS_MAX)
       const lookMs = everyMs - (this.#clock.now() % everyMs)
       await this.#clock.wait(Math.min(this.#leftMs(), lookMs), this.signal)
@@ -181,8 +203,9 @@ export class KeptLease {
 }
 
 /**
- * Revokes a lease. Resolves after the first attempt, and never fails. Retries continue in the background until the client ends, because after a
- * short outage the next caller would otherwise wait for the rest of `ttlMs`.
+ * Revokes a lease. Resolves after the first attempt, and never fails. Retries continue in the
+ * background until the client ends, because after a short outage the next caller would otherwise
+ * wait for the rest of `ttlMs`.
  */
 export function revoke(
   db: LeaseClient,

@@ -22,7 +22,10 @@ import type { WatchEvent, WatchOptions, WatchTarget } from '../watch.ts'
 export interface LeaseClient {
   /** Aborts when the client is closed. */
   readonly closed: AbortSignal
-  /** Aborts when the clean-up after `close` has ended. Until then, calls that are marked with CLEAN_UP still run. */
+  /**
+   * Aborts when the clean-up after `close` has ended. Until then, calls that are marked with
+   * CLEAN_UP still run.
+   */
   readonly ended: AbortSignal
   leader(): { readonly term: number } | null
   grantLease(ttlMs: number, options?: GrantOptions): Promise<{ lease: number }>

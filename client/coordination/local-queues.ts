@@ -1,13 +1,14 @@
 /**
- * Orders the callers of one client that wait in the same queue. None can get the lock before the older ones, so only the oldest few poll the
- * node: ten thousand calls on one semaphore do not need ten thousand long polls.
+ * Orders the callers of one client that wait in the same queue. None can get the lock before the
+ * older ones, so only the oldest few poll the node: ten thousand calls on one semaphore do not need
+ * ten thousand long polls.
  */
 import { onAbort } from '../signals.ts'
 import type { LeaseClient } from './lease-client.ts'
 
 /**
- * The cap on how many waiters of one queue poll at once. Up to this cap, one more waiter polls than there are permits, so that the next one is
- * already polling when a permit is freed.
+ * The cap on how many waiters of one queue poll at once. Up to this cap, one more waiter polls than
+ * there are permits, so that the next one is already polling when a permit is freed.
  */
 const ASKING_MAX = 64
 
@@ -19,7 +20,10 @@ interface Waiter {
 /** The waiters of each client by queue, the oldest first. */
 const WAITERS = new WeakMap<LeaseClient, Map<string, Waiter[]>>()
 
-/** Resolves when this caller may poll, or when the signal aborts. The caller stays among the waiters until the signal aborts. */
+/**
+ * Resolves when this caller may poll, or when the signal aborts. The caller stays among the waiters
+ * until the signal aborts.
+ */
 export function amongOldest(
   db: LeaseClient,
   { prefix, places, token }: { prefix: string; places: number; token: number },

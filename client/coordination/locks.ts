@@ -1,6 +1,7 @@
 /**
- * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and the oldest claims hold the permits. A claim's
- * `createRevision` is its position in the queue and its fencing token. docs/guide/locks.md states the guarantees and limits.
+ * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and
+ * the oldest claims hold the permits. A claim's `createRevision` is its position in the queue and
+ * its fencing token. docs/guide/locks.md states the guarantees and limits.
  */
 import { LeaderLostError, type RaftError } from '../../protocol/errors.ts'
 import { lockNoteOf } from '../../protocol/kv/queues.ts'
@@ -17,33 +18,61 @@ import { retried } from './retry.ts'
 import { Wait } from './wait.ts'
 
 export interface LockOptions {
-  /** The TTL of the lock's lease, which is how long others wait after the holder has vanished: 1 second to 24 hours, 10 seconds by default. */
+  /**
+   * The TTL of the lock's lease, which is how long others wait after the holder has vanished: 1
+   * second to 24 hours, 10 seconds by default.
+   */
   readonly ttlMs?: number | undefined
-  /** How long to wait for the lock before failing with `timeout`; 0 tries once. By default the call waits indefinitely, also through outages. */
+  /**
+   * How long to wait for the lock before failing with `timeout`; 0 tries once. By default the call
+   * waits indefinitely, also through outages.
+   */
   readonly waitMs?: number | undefined
   /**
-   * Set this if the work may continue in another process, such as a child, after this one exits. Others then always wait for `ttlMs`. By default
-   * a node on the same machine frees the lock as soon as this process exits.
+   * Set this if the work may continue in another process, such as a child, after this one exits.
+   * Others then always wait for `ttlMs`. By default a node on the same machine frees the lock as
+   * soon as this process exits.
    */
   readonly outlivesProcess?: boolean | undefined
-  /** The name that the dashboard shows beside a lock or semaphore. The default is the `caller` option of `connect`. */
+  /**
+   * The name that the dashboard shows beside a lock or semaphore. The default is the `caller`
+   * option of `connect`.
+   */
   readonly caller?: string | undefined
-  /** Cancels the wait. Once the lock is held, it aborts the signal of the work instead, and the lock is released when the work ends. */
+  /**
+   * Cancels the wait. Once the lock is held, it aborts the signal of the work instead, and the lock
+   * is released when the work ends.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
 export interface Held {
-  /** The fencing token, higher than that of every earlier holder. The protected resource should refuse lower ones. */
+  /**
+   * The fencing token, higher than that of every earlier holder. The protected resource should
+   * refuse lower ones.
+   */
   readonly token: number
-  /** Aborts when the lock is lost, and the work must then stop. It aborts before the lease can expire, unless this process is frozen. */
+  /**
+   * Aborts when the lock is lost, and the work must then stop. It aborts before the lease can
+   * expire, unless this process is frozen.
+   */
   readonly signal: AbortSignal
-  /** A comparison for transactions: `if: [proof]` is true only while the lock is held, so that a late write changes nothing. */
+  /**
+   * A comparison for transactions: `if: [proof]` is true only while the lock is held, so that a
+   * late write changes nothing.
+   */
   readonly proof: Compare
-  /** The id of the lock's lease. A key that is put with it is deleted when the lock is released or lost. */
+  /**
+   * The id of the lock's lease. A key that is put with it is deleted when the lock is released or
+   * lost.
+   */
   readonly lease: number
 }
 
-/** The leadership that `elect` has won. With `await using` the caller resigns at the end of the block. */
+/**
+ * The leadership that `elect` has won. With `await using` the caller resigns at the end of the
+ * block.
+ */
 export interface Office extends Held, AsyncDisposable {
   /** Gives up the leadership at once. */
   resign(): Promise<void>
@@ -66,10 +95,15 @@ export interface HeldPermit {
 
 type Queue = Omit<WantedClaim, 'ttlMs'>
 
-/** A holder starts to poll for the loss of its claim only after this time. Most locks are released sooner, which saves the long poll. */
+/**
+ * A holder starts to poll for the loss of its claim only after this time. Most locks are released
+ * sooner, which saves the long poll.
+ */
 const UNMONITORED_MS = 100
 
-/** Describes the queue of a lock or semaphore. Throws TypeError for an invalid number of permits. */
+/**
+ * Describes the queue of a lock or semaphore. Throws TypeError for an invalid number of permits.
+ */
 export function lockQueue(name: string, places: number, caller: string | undefined): Queue {
   if (!Number.isSafeInteger(places) || places < 1) {
     throw new TypeError(
@@ -112,13 +146,17 @@ export async function elect(
   const resign = () => kept.release()
   onAbort(kept.signal, onAbort(options.signal, resign))
   onAbort(kept.signal, () => {
-    // Closing the client resigns, unless the work may go on in another process. The caller's abort listeners run before the revocation is sent.
+    // Closing the client resigns, unless the work may go on in another process. The caller's abort
+    // listeners run before the revocation is sent.
     if (db.closed.aborted && options.outlivesProcess !== true) void resign()
   })
   return { ...held, resign, [Symbol.asyncDispose]: resign }
 }
 
-/** Yields the elected caller, or null while there is none, at once and after each change. Rapid changes may be skipped. */
+/**
+ * Yields the elected caller, or null while there is none, at once and after each change. Rapid
+ * changes may be skipped.
+ */
 export async function* elected(
   db: LeaseClient,
   name: string,
@@ -129,7 +167,8 @@ export async function* elected(
   const stop = linkedSignal(given, db.closed)
   const { signal } = stop
   const onFailure = (error: RaftError): void => {
-    // This error is not retried: the cluster goes on without this node, and the caller would keep trusting a stale leader.
+    // This error is not retried: the cluster goes on without this node, and the caller would keep
+    // trusting a stale leader.
     if (error instanceof LeaderLostError) throw error
   }
   const retry = { clock, signal, onFailure }
@@ -188,7 +227,8 @@ export async function waitForLock(
         await lease.giveUp()
         throw error
       }
-      // The claim has ended during the wait, so the next iteration puts a new one at the back of the queue.
+      // The claim has ended during the wait, so the next iteration puts a new one at the back of
+      // the queue.
       await lease.giveUp()
     }
   })
@@ -207,7 +247,10 @@ async function waitUntilHeld(claim: Claim, places: number, wait: Wait): Promise<
   }
 }
 
-/** Aborts the holder's signal when its claim is gone, as after a forced release. If this poll fails, a keep-alive still notices an ended lease. */
+/**
+ * Aborts the holder's signal when its claim is gone, as after a forced release. If this poll fails,
+ * a keep-alive still notices an ended lease.
+ */
 async function monitorClaim(claim: Claim, clock: Clock): Promise<void> {
   const { lease } = claim
   await clock.wait(UNMONITORED_MS, lease.signal)

@@ -16,7 +16,10 @@ interface Looking {
   readonly clock: Clock
 }
 
-/** Calls `look` until it returns a value other than null. The watch starts before the first call, so no change is missed, and no history is needed. */
+/**
+ * Calls `look` until it returns a value other than null. The watch starts before the first call, so
+ * no change is missed, and no history is needed.
+ */
 export async function lookUntil<T>(
   db: LeaseClient,
   { target, type, signal, clock }: Looking,
@@ -41,7 +44,8 @@ export async function lookUntil<T>(
   try {
     for (;;) {
       const changed = nextChange()
-      // The race also handles the rejection of `changed` when the watch is aborted after the last read.
+      // The race also handles the rejection of `changed` when the watch is aborted after the last
+      // read.
       await Promise.race([started, changed])
       const found = await look()
       if (found !== null) return found

@@ -1,7 +1,8 @@
 /**
- * Runs a function on one of the callers that name the same key, and gives its result to all of them. Two keys track its progress. `once/KEY/run`
- * holds a start marker (the *mark*) when a run begins, and later its result. `once/KEY/runner` lives as long as the lease of the caller that runs
- * the function. docs/guide/locks.md states the guarantees and limits.
+ * Runs a function on one of the callers that name the same key, and gives its result to all of
+ * them. Two keys track its progress. `once/KEY/run` holds a start marker (the *mark*) when a run
+ * begins, and later its result. `once/KEY/runner` lives as long as the lease of the caller that
+ * runs the function. docs/guide/locks.md states the guarantees and limits.
  */
 import { equalBytes } from '../../protocol/bytes.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -28,17 +29,21 @@ import { Wait } from './wait.ts'
 
 export interface OnceOptions {
   /**
-   * Whether another caller runs the function again when a run does not finish, because its process died, was out of reach for longer than
-   * `ttlMs`, or the function threw. By default it never runs again, and all other callers fail with `unfinished`.
+   * Whether another caller runs the function again when a run does not finish, because its process
+   * died, was out of reach for longer than `ttlMs`, or the function threw. By default it never runs
+   * again, and all other callers fail with `unfinished`.
    */
   readonly retry?: boolean | undefined
-  /** How long the result is kept, 24 hours by default. After that the function can run again. `Infinity` keeps the result until it is deleted. */
+  /**
+   * How long the result is kept, 24 hours by default. After that the function can run again.
+   * `Infinity` keeps the result until it is deleted.
+   */
   readonly keepMs?: number | undefined
   /** How long others wait after the runner has vanished: 10 seconds by default. */
   readonly ttlMs?: number | undefined
   /**
-   * How long to wait for another caller's result before failing with `timeout`. It does not limit the function itself. By default the call waits
-   * indefinitely.
+   * How long to wait for another caller's result before failing with `timeout`. It does not limit
+   * the function itself. By default the call waits indefinitely.
    */
   readonly waitMs?: number | undefined
   /** Ends the wait, and aborts the signal of the function. */
@@ -47,12 +52,16 @@ export interface OnceOptions {
 
 const FOREVER = Number.POSITIVE_INFINITY
 const KEEP_MS_DEFAULT = 24 * 60 * 60 * 1000
-/** How long storing the result is still retried after the caller's signal has aborted, because the function has already run. */
+/**
+ * How long storing the result is still retried after the caller's signal has aborted, because the
+ * function has already run.
+ */
 const FINISH_MS = 10_000
 
 /**
- * After a change of leader, others wait this long before they report `unfinished`. Meanwhile a caller whose lease expired in the outage, before
- * its function began, can recognise its own mark and start the run under a new lease.
+ * After a change of leader, others wait this long before they report `unfinished`. Meanwhile a
+ * caller whose lease expired in the outage, before its function began, can recognise its own mark
+ * and start the run under a new lease.
  */
 const RETAKE_MS = 2_000
 
@@ -104,7 +113,8 @@ export async function beginRun(
   const keepMs = keepMsOf(options)
   checkLeaseTime(ttlMs)
   const keys = keysOf(key)
-  // Without `retry` the mark never expires, because only the mark keeps the function from running again.
+  // Without `retry` the mark never expires, because only the mark keeps the function from running
+  // again.
   const markMs = retry ? ttlMs + (keepMs === FOREVER ? KEEP_MS_DEFAULT : keepMs) : FOREVER
   return Wait.during({ db, clock, what: keys.run }, options, async (wait) => {
     const start = new Start(db, keys, wait)
@@ -135,8 +145,9 @@ export async function beginRun(
 }
 
 /**
- * One caller's attempts to mark the run as begun. The mark's value is the id of the caller's lease. So a caller whose answer was lost, or whose
- * lease ended before the function began, recognises its own mark and knows that the function has not run under it.
+ * One caller's attempts to mark the run as begun. The mark's value is the id of the caller's lease.
+ * So a caller whose answer was lost, or whose lease ended before the function began, recognises its
+ * own mark and knows that the function has not run under it.
  */
 class Start {
   readonly #db: LeaseClient
@@ -144,7 +155,10 @@ class Start {
   readonly #wait: Wait
   readonly #marks: string[] = []
   #kept: KeptLease | null = null
-  /** False once this caller has tried to replace another caller's mark. The function may then have begun elsewhere. */
+  /**
+   * False once this caller has tried to replace another caller's mark. The function may then have
+   * begun elsewhere.
+   */
   #isFirst = true
 
   constructor(db: LeaseClient, keys: Keys, wait: Wait) {
@@ -157,7 +171,10 @@ class Start {
     return this.#marks.includes(decodeUtf8(run.value))
   }
 
-  /** Tries to start the run under a new lease. Returns null when another caller was quicker, or the lease has ended. */
+  /**
+   * Tries to start the run under a new lease. Returns null when another caller was quicker, or the
+   * lease has ended.
+   */
   async attempt(
     before: KvItem | undefined,
     options: { ttlMs: number; markMs: number; isDelegated: boolean },
@@ -178,8 +195,9 @@ class Start {
   }
 
   /**
-   * Removes this caller's marks and releases its lease, when it gives up before the function has begun. The marks stay if they may have replaced
-   * another caller's mark, because the function may have begun there.
+   * Removes this caller's marks and releases its lease, when it gives up before the function has
+   * begun. The marks stay if they may have replaced another caller's mark, because the function may
+   * have begun there.
    */
   async takeBack(): Promise<void> {
     const [db, kept, { run, runner }] = [this.#db, this.#kept, this.#keys]
@@ -197,13 +215,17 @@ class Start {
         await retried(() => db.txn(parts, cleanUp), retry)
       }
     }
-    // The marks are removed before the lease is released, or waiting callers would find a mark without a runner and fail with `unfinished`. They are
-    // removed again afterwards, because a write of a mark that is still in flight may be applied until the lease ends.
+    // The marks are removed before the lease is released, or waiting callers would find a mark
+    // without a runner and fail with `unfinished`. They are removed again afterwards, because a
+    // write of a mark that is still in flight may be applied until the lease ends.
     const released = unmark().finally(() => kept?.release())
     await briefly(released.then(unmark), this.#wait.clock)
   }
 
-  /** Puts the mark and the runner key. Returns the token, or null when another caller was quicker or the lease has ended. It is safe to retry. */
+  /**
+   * Puts the mark and the runner key. Returns the token, or null when another caller was quicker or
+   * the lease has ended. It is safe to retry.
+   */
   async #mark(lease: number, before: KvItem | undefined, markMs: number): Promise<number | null> {
     const [db, { run, runner }, { signal }] = [this.#db, this.#keys, this.#wait]
     try {
@@ -232,7 +254,10 @@ class Start {
   }
 }
 
-/** Stores the result of the run with this token. Fails with `lock-lost` if another run has taken over. The function has run in any case. */
+/**
+ * Stores the result of the run with this token. Fails with `lock-lost` if another run has taken
+ * over. The function has run in any case.
+ */
 export async function finishRun(
   db: LeaseClient,
   { key, token, result }: { readonly key: string; readonly token: number; readonly result: Result },
@@ -253,7 +278,8 @@ export async function finishRun(
       const put = ['put', run, result.value, { mediaType: result.mediaType, ...expiry }] as const
       return db.txn({ if: condition, do: [put, ['delete', runner]] }, cleanUp)
     })
-  // A node that acts for an HTTP caller (delegate.ts) cannot know whether that caller sent this result before, so it may be stored already.
+  // A node that acts for an HTTP caller (delegate.ts) cannot know whether that caller sent this
+  // result before, so it may be stored already.
   let isInDoubt = options.isDelegated === true
   const attempt = async (): Promise<boolean> => {
     if ((await store([[run, 'revision', '=', token]])).succeeded) return true
@@ -282,7 +308,10 @@ export async function finishRun(
   throw lost('had ended, and another caller ran the function again')
 }
 
-/** Runs a transaction whose put expires after `ttlMs`. Below feature level 2 this needs a lease, and a TTL above 24 hours means no expiry. */
+/**
+ * Runs a transaction whose put expires after `ttlMs`. Below feature level 2 this needs a lease, and
+ * a TTL above 24 hours means no expiry.
+ */
 async function expiring<Outcome extends { readonly succeeded: boolean }>(
   db: LeaseClient,
   ttlMs: number,

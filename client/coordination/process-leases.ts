@@ -1,6 +1,7 @@
 /**
- * The leases that end with this process. The client reports them to its node, so that a node on the same machine ends them at once when the
- * process is gone (node/gateway/access/lease-holders.ts). A node on another machine cannot, so there they end only by their TTL.
+ * The leases that end with this process. The client reports them to its node, so that a node on the
+ * same machine ends them at once when the process is gone (node/gateway/access/lease-holders.ts). A
+ * node on another machine cannot, so there they end only by their TTL.
  */
 import { encodeJson } from '../../base/json.ts'
 import { HOLD_LEASES, HOLDS_CHANGES } from '../../protocol/protocol.ts'
@@ -14,9 +15,15 @@ export class ProcessLeases {
   readonly #send: (name: string, json: Uint8Array) => Promise<unknown>
   /** Maps each lease to the ids of the other processes that must also exit before it ends. */
   readonly #leases = new Map<number, readonly number[]>()
-  /** The leases that were added or have ended since the last report. Null means that the next report must list all leases. */
+  /**
+   * The leases that were added or have ended since the last report. Null means that the next report
+   * must list all leases.
+   */
   #changed: Set<number> | null = null
-  /** Whether the node has answered HOLDS_CHANGES: it sees this process, and further reports need to list only added and ended leases. */
+  /**
+   * Whether the node has answered HOLDS_CHANGES: it sees this process, and further reports need to
+   * list only added and ended leases.
+   */
   #takesChanges = false
   #connection = 0
   #isSeen = true
@@ -30,19 +37,24 @@ export class ProcessLeases {
   }
 
   /**
-   * Registers a lease, and resolves when the report is on its way or answered, so that a later exit of the process is noticed. It also resolves
-   * when the report fails or the node cannot see this process; the lease then ends by its TTL.
+   * Registers a lease, and resolves when the report is on its way or answered, so that a later exit
+   * of the process is noticed. It also resolves when the report fails or the node cannot see this
+   * process; the lease then ends by its TTL.
    */
   add(lease: number, others: readonly number[] = []): Promise<void> {
     this.#leases.set(lease, others)
     this.#note(lease)
     const told = this.#tell()
-    // A node that has verified this process reads the report even if the connection then closes, so sending is enough. With other pids the
-    // answer is awaited, because the node must find those processes alive.
+    // A node that has verified this process reads the report even if the connection then closes, so
+    // sending is enough. With other pids the answer is awaited, because the node must find those
+    // processes alive.
     return this.#takesChanges && others.length === 0 ? this.#sent : told
   }
 
-  /** Forgets a lease that has ended. The node learns this with the next report, which is soon enough: ending a lease twice does nothing. */
+  /**
+   * Forgets a lease that has ended. The node learns this with the next report, which is soon
+   * enough: ending a lease twice does nothing.
+   */
   delete(lease: number): void {
     if (this.#leases.delete(lease)) this.#note(lease)
   }
@@ -59,7 +71,10 @@ export class ProcessLeases {
     if (this.#leases.size > 0) void this.#tell()
   }
 
-  /** Sends one report for all changes of this event-loop turn. It never fails: without the report, the leases end by their TTL. */
+  /**
+   * Sends one report for all changes of this event-loop turn. It never fails: without the report,
+   * the leases end by their TTL.
+   */
   #tell(): Promise<void> {
     if (!this.#isSeen) return Promise.resolve()
     if (this.#telling !== null) return this.#telling

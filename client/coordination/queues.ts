@@ -1,4 +1,7 @@
-/** Reads the queues of locks and elections: with a query for queues, or by listing their keys at a node of 0.1.0, which lacks it. */
+/**
+ * Reads the queues of locks and elections: with a query for queues, or by listing their keys at a
+ * node of 0.1.0, which lacks it.
+ */
 import { decodeUtf8, toBytes } from '../../protocol/kv/transaction.ts'
 import { isClaim, type KvItem, type ListedQueue, queueLengthOf } from '../../protocol/protocol.ts'
 import type { ListOptions, ReadOptions } from '../call-options.ts'
@@ -27,8 +30,8 @@ export async function queuesUnder(
 }
 
 /**
- * Lists the claims under `prefix`, the oldest first. A claim that is put between two pages may be missed. That is harmless for a waiter, because such
- * a claim is behind its own in the queue.
+ * Lists the claims under `prefix`, the oldest first. A claim that is put between two pages may be
+ * missed. That is harmless for a waiter, because such a claim is behind its own in the queue.
  */
 export async function listedClaims(
   db: LeaseClient,

@@ -1,4 +1,7 @@
-/** The result of a `once` function as it is stored, and as every caller gets it, the one that ran the function included. */
+/**
+ * The result of a `once` function as it is stored, and as every caller gets it, the one that ran
+ * the function included.
+ */
 
 import { warnOnce } from '../../base/options/check.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -9,12 +12,14 @@ import type { KvItem } from '../../protocol/protocol.ts'
 export type Result = Pick<KvItem, 'value' | 'mediaType'>
 
 /**
- * Encodes a result. A value that JSON alters gets only a warning: the function has run, and an error would leave the run unfinished for good.
- * It throws for a result that is too large, or that JSON cannot encode at all, such as a BigInt.
+ * Encodes a result. A value that JSON alters gets only a warning: the function has run, and an
+ * error would leave the run unfinished for good. It throws for a result that is too large, or that
+ * JSON cannot encode at all, such as a BigInt.
  */
 export function encodeResult(value: unknown): Result {
   const isBytes = value instanceof Uint8Array
-  // `undefined` is stored as an empty value. Bytes are copied, so that this caller gets a plain Uint8Array like the others, not a Buffer.
+  // `undefined` is stored as an empty value. Bytes are copied, so that this caller gets a plain
+  // Uint8Array like the others, not a Buffer.
   const bytes = isBytes ? new Uint8Array(value) : new TextEncoder().encode(jsonOf(value))
   if (bytes.length <= RESULT_BYTES_MAX) {
     return { value: bytes, mediaType: isBytes ? ONCE_TYPES.bytes : ONCE_TYPES.json }
@@ -42,13 +47,17 @@ function jsonOf(result: unknown): string {
   return JSON.stringify(result, check) ?? ''
 }
 
-/** Describes a value that JSON silently alters, such as a Date or NaN. Returns null for other values. */
+/**
+ * Describes a value that JSON silently alters, such as a Date or NaN. Returns null for other
+ * values.
+ */
 function changedKind(value: unknown, isInArray: boolean): string | null {
   if (value === undefined) return isInArray ? 'undefined in an array' : null
   if (typeof value === 'number') return Number.isFinite(value) ? null : `the number ${value}`
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return null
-  // Plain objects are recognised by the depth of their prototype chain, because each realm has its own Object.prototype.
+  // Plain objects are recognised by the depth of their prototype chain, because each realm has its
+  // own Object.prototype.
   const prototype = Object.getPrototypeOf(value)
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return null
   return `an instance of ${value.constructor?.name || 'a class'}`

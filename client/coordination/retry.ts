@@ -1,27 +1,43 @@
-/** The retry loop of locks, elections, `once` and schedules. It keeps retrying through outages and `quota` errors, without a time limit. */
+/**
+ * The retry loop of locks, elections, `once` and schedules. It keeps retrying through outages and
+ * `quota` errors, without a time limit.
+ */
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import type { Clock } from './clock.ts'
 
-/** The back-off between attempts. It doubles, so that a thousand waiters do not flood a cluster that is at its quota. */
+/**
+ * The back-off between attempts. It doubles, so that a thousand waiters do not flood a cluster that
+ * is at its quota.
+ */
 const PAUSE_MS_MIN = 125
 const PAUSE_MS_MAX = 1_000
 
-/** These codes are retried although they are not `retriable`: the call can succeed once someone frees space, or the caller reads again. */
+/**
+ * These codes are retried although they are not `retriable`: the call can succeed once someone
+ * frees space, or the caller reads again.
+ */
 const PASSING: ReadonlySet<RaftErrorCode> = new Set(['quota', 'compacted'])
-/** These codes are never retried, although other errors with `maybeApplied` are. An aborted write, for example, may have that flag. */
+/**
+ * These codes are never retried, although other errors with `maybeApplied` are. An aborted write,
+ * for example, may have that flag.
+ */
 const FINAL: ReadonlySet<RaftErrorCode> = new Set(['aborted', 'not-found', 'unauthorised'])
 
 export interface Retry {
   readonly clock: Clock
-  /** Ends the loop. It should also abort when the client closes, so that `close()` interrupts the pause between attempts. */
+  /**
+   * Ends the loop. It should also abort when the client closes, so that `close()` interrupts the
+   * pause between attempts.
+   */
   readonly signal: AbortSignal | undefined
   /** Called for each failure that will be retried. An error that it throws ends the loop. */
   readonly onFailure?: ((error: RaftError) => void) | undefined
 }
 
 /**
- * Repeats `attempt` until it succeeds. An attempt that failed may have been applied, so it must be safe to repeat. Fails with `aborted`
- * when the signal aborts, and with an error that time cannot cure, such as `unauthorised` or `too-large`.
+ * Repeats `attempt` until it succeeds. An attempt that failed may have been applied, so it must be
+ * safe to repeat. Fails with `aborted` when the signal aborts, and with an error that time cannot
+ * cure, such as `unauthorised` or `too-large`.
  */
 export async function retried<T>(
   attempt: () => Promise<T>,
@@ -44,7 +60,9 @@ function mayPass(error: unknown): error is RaftError {
   return error.retriable || error.maybeApplied || PASSING.has(error.code)
 }
 
-/** Whether the call was refused without effect, because the cluster has a member that runs 0.1.0. */
+/**
+ * Whether the call was refused without effect, because the cluster has a member that runs 0.1.0.
+ */
 export function isUnsupported(error: unknown): boolean {
   return error instanceof RaftError && error.code === 'unsupported'
 }

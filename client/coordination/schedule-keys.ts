@@ -1,11 +1,13 @@
 /**
- * The keys of a schedule. Each holds a *stamp*: a time such as `2026-12-17T03:00:00.000Z`, and maybe a space and a note.
+ * The keys of a schedule. Each holds a *stamp*: a time such as `2026-12-17T03:00:00.000Z`, and
+ * maybe a space and a note.
  *
  *     schedule/NAME         the newest tick that was taken, with the id of the taking process as the note. Before the first tick it holds
  *                           the time of the first registration, without a note
  *     schedule/NAME/since   when the current cron pattern, which is the note, took effect
  *
- * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the second key.
+ * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the
+ * second key.
  */
 import type { Step, TransactionParts } from '../../protocol/kv/transaction.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
@@ -43,14 +45,18 @@ export async function stampAt(
   signal: AbortSignal,
 ): Promise<Stamp> {
   const [item] = (await db.listBytes(key, { limit: 1, signal })).items
-  // The list is by prefix, so the item may be a longer key. If `key` exists it comes first, and as it is ASCII, its length identifies it.
+  // The list is by prefix, so the item may be a longer key. If `key` exists it comes first, and as
+  // it is ASCII, its length identifies it.
   if (item?.key.length !== key.length) return { revision: 0, timeMs: null, note: '' }
   const [, time = '', note = ''] = STAMP.exec(new TextDecoder().decode(item.value)) ?? []
   const timeMs = Date.parse(time)
   return { revision: item.revision, timeMs: Number.isNaN(timeMs) ? null : timeMs, note }
 }
 
-/** Writes the stamp only if the key is unchanged since `seen`. Returns the new revision, or null when the key has changed. */
+/**
+ * Writes the stamp only if the key is unchanged since `seen`. Returns the new revision, or null
+ * when the key has changed.
+ */
 export async function replaceStamp(
   db: ScheduleClient,
   key: string,

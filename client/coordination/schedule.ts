@@ -1,6 +1,7 @@
 /**
- * Runs a function at the ticks of a cron expression, on one of the processes that have registered it. One key holds the newest tick that a
- * process has taken, and a tick is taken by moving this key forward. So no tick is taken twice, without a lock or a lease.
+ * Runs a function at the ticks of a cron expression, on one of the processes that have registered
+ * it. One key holds the newest tick that a process has taken, and a tick is taken by moving this
+ * key forward. So no tick is taken twice, without a lock or a lease.
  */
 
 import { warn } from '../../base/options/warn.ts'
@@ -22,9 +23,15 @@ export type { Ticks } from './ticks.ts'
 export interface Tick {
   /** When the tick was due. */
   readonly at: Date
-  /** The last tick before it that a process took, or else when the schedule's key was created. Ticks between the two were skipped. */
+  /**
+   * The last tick before it that a process took, or else when the schedule's key was created. Ticks
+   * between the two were skipped.
+   */
   readonly previous: Date
-  /** A fencing token, higher than that of every earlier tick. A resource that the function changes should refuse lower ones. */
+  /**
+   * A fencing token, higher than that of every earlier tick. A resource that the function changes
+   * should refuse lower ones.
+   */
   readonly token: number
 }
 
@@ -32,26 +39,36 @@ export interface ScheduleOptions {
   /** The time zone of the cron expression, such as `Europe/Berlin`. Default `UTC`. */
   readonly timezone?: string | undefined
   /**
-   * How late a tick may begin, 1 minute by default. Later ones are skipped. `Infinity` catches up with all that were missed, in order.
+   * How late a tick may begin, 1 minute by default. Later ones are skipped. `Infinity` catches up
+   * with all that were missed, in order.
    */
   readonly lateMs?: number | undefined
   /**
-   * Receives the errors that the function throws. Without it the schedule ends in this process, and its promise rejects with the error. It also
-   * receives the reason when a tick cannot run, such as `quota`; the tick's `token` is then 0.
+   * Receives the errors that the function throws. Without it the schedule ends in this process, and
+   * its promise rejects with the error. It also receives the reason when a tick cannot run, such as
+   * `quota`; the tick's `token` is then 0.
    */
   readonly onError?: ((error: unknown, tick: Tick) => void) | undefined
-  /** Ends the schedule in this process, as closing the client does. A run that has begun goes on. */
+  /**
+   * Ends the schedule in this process, as closing the client does. A run that has begun goes on.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
 const LATE_MS_DEFAULT = 60_000
-/** A long wait is interrupted at this interval, because the wall clock may be set or the key deleted meanwhile. */
+/**
+ * A long wait is interrupted at this interval, because the wall clock may be set or the key deleted
+ * meanwhile.
+ */
 const LOOK_MS = 30_000
-/** The tolerated clock skew. A stored time that is further in the future comes from a wrong clock. */
+/**
+ * The tolerated clock skew. A stored time that is further in the future comes from a wrong clock.
+ */
 const AHEAD_MS_MAX = 60_000
 /**
- * A schedule's key holds a *stamp*: a time and a note, which is the id of the process that took that tick, or empty before the first tick.
- * A key that is recreated after a deletion gets this note, because ticks may have run.
+ * A schedule's key holds a *stamp*: a time and a note, which is the id of the process that took
+ * that tick, or empty before the first tick. A key that is recreated after a deletion gets this
+ * note, because ticks may have run.
  */
 const RESTORED = 'restored'
 
@@ -104,7 +121,9 @@ class Registrant {
   #revision = 0
   /** The tick that this process tried to take without getting an answer. */
   #unanswered: Omit<Tick, 'token'> | null = null
-  /** The *obstacles*, reasons why a tick cannot run, that were reported since the key last changed. */
+  /**
+   * The *obstacles*, reasons why a tick cannot run, that were reported since the key last changed.
+   */
   readonly #told = new Set<Obstacle>()
 
   constructor(parts: RegistrantParts) {
@@ -129,7 +148,10 @@ class Registrant {
     }
   }
 
-  /** Reads the key, and then takes a tick, creates a missing key, or waits. Writes are not abortable, because a tick that was taken must run. */
+  /**
+   * Reads the key, and then takes a tick, creates a missing key, or waits. Writes are not
+   * abortable, because a tick that was taken must run.
+   */
   async #step(): Promise<Tick | null | 'again'> {
     const { db, clock, signal, lateMs } = this.#parts
     if (!this.#isRegistered) this.#floorMs = await this.#register()
@@ -147,7 +169,8 @@ class Registrant {
     const at = this.#next(previousMs === null ? clock.now() : this.#floorMs)
     if (at === null) return null
     const leftMs = at.getTime() - clock.now()
-    // A tick at or before the floor is not taken. A faulty parser may return one, as in the hour that daylight saving repeats.
+    // A tick at or before the floor is not taken. A faulty parser may return one, as in the hour
+    // that daylight saving repeats.
     if (leftMs > 0 || previousMs === null || at.getTime() <= this.#floorMs) {
       await clock.wait(leftMs > 0 ? Math.min(leftMs, LOOK_MS) : LOOK_MS, signal)
       return 'again'
@@ -161,7 +184,10 @@ class Registrant {
     return { ...tick, token }
   }
 
-  /** Stores the cron pattern in the `since` key if it has changed. Returns when it took effect, so that no tick before then is run late. */
+  /**
+   * Stores the cron pattern in the `since` key if it has changed. Returns when it took effect, so
+   * that no tick before then is run late.
+   */
   async #register(): Promise<number> {
     const { db, ticks, clock, signal } = this.#parts
     const note = ticks.getPattern?.()?.trim()
@@ -171,13 +197,17 @@ class Registrant {
       if (seen.revision > 0 && seen.timeMs === null) return 0
       if (seen.timeMs !== null && seen.note === note && !this.#isAhead(seen.timeMs))
         return seen.timeMs
-      // If the `since` key is absent, the pattern is assumed to have always been in effect, so its time is 0.
+      // If the `since` key is absent, the pattern is assumed to have always been in effect, so its
+      // time is 0.
       const timeMs = seen.revision === 0 ? 0 : clock.now()
       await replaceStamp(db, this.#keys.since, seen, { timeMs, note })
     }
   }
 
-  /** Creates the key with the current time, or the floor if that is later. Earlier ticks are skipped: after a deletion they may have run. */
+  /**
+   * Creates the key with the current time, or the floor if that is later. Earlier ticks are
+   * skipped: after a deletion they may have run.
+   */
   async #create(absent: Stamp): Promise<'again'> {
     const { db, clock } = this.#parts
     const wasThere = this.#revision > 0
@@ -194,8 +224,8 @@ class Registrant {
   }
 
   /**
-   * Updates the floor from the key, and returns the time of the newest taken tick. Reports an obstacle and returns null when the key blocks all
-   * ticks.
+   * Updates the floor from the key, and returns the time of the newest taken tick. Reports an
+   * obstacle and returns null when the key blocks all ticks.
    */
   #newestTick({ timeMs, note, revision }: Stamp): number | null {
     const { clock, onError } = this.#parts
@@ -210,7 +240,8 @@ class Registrant {
       return this.#refuse('ahead', `${what}: correct the wrong clock, then delete the key`)
     }
     if (!isAhead) this.#floorMs = Math.max(this.#floorMs, timeMs)
-    // A process whose clock was ahead registered the schedule. No tick is taken yet, so ignore the key's time and start from the current one.
+    // A process whose clock was ahead registered the schedule. No tick is taken yet, so ignore the
+    // key's time and start from the current one.
     else if (revision !== this.#revision) this.#floorMs = Math.max(this.#floorMs, clock.now())
     if (revision !== this.#revision) this.#told.clear()
     this.#revision = revision

@@ -1,24 +1,40 @@
 /**
- * When a schedule is due. A cron parser reads an expression in UTC, and this file moves its ticks into a time zone by the rules of Vixie
- * cron (see `isFixed`). croner's own `timezone` loses the hour that daylight saving repeats.
+ * When a schedule is due. A cron parser reads an expression in UTC, and this file moves its ticks
+ * into a time zone by the rules of Vixie cron (see `isFixed`). croner's own `timezone` loses the
+ * hour that daylight saving repeats.
  */
 import { warn } from '../../base/options/warn.ts'
 
-/** A source of tick times, such as `new Cron('0 3 * * *', { timezone: 'UTC' })` from the package croner. */
+/**
+ * A source of tick times, such as `new Cron('0 3 * * *', { timezone: 'UTC' })` from the package
+ * croner.
+ */
 export interface Ticks {
   /** Returns the first tick later than `after`, or null when there is none. */
   nextRun(after: Date): Date | null
-  /** Returns a string that identifies the ticks, as croner's method does. A schedule uses it to notice that they have changed. */
+  /**
+   * Returns a string that identifies the ticks, as croner's method does. A schedule uses it to
+   * notice that they have changed.
+   */
   getPattern?(): string | undefined
 }
 
 const DAY_MS = 24 * 60 * 60 * 1000
-/** The step of the search for a change of offset. No time zone changes its offset and changes it back within this time. */
+/**
+ * The step of the search for a change of offset. No time zone changes its offset and changes it
+ * back within this time.
+ */
 const STEP_MS = 6 * DAY_MS
-/** Matches a single date with a UTC offset, which croner also accepts. It is the same instant in every time zone. */
+/**
+ * Matches a single date with a UTC offset, which croner also accepts. It is the same instant in
+ * every time zone.
+ */
 const HAS_OFFSET = /:.*(Z|[+-]\d\d:?\d\d)$/i
 
-/** Turns the argument of `schedule` into Ticks. Throws TypeError when an expression never matches, or the time zone is unknown. */
+/**
+ * Turns the argument of `schedule` into Ticks. Throws TypeError when an expression never matches,
+ * or the time zone is unknown.
+ */
 export async function ticksOf(
   given: string | Ticks,
   parse: ((expression: string) => Promise<Ticks>) | undefined,
@@ -40,8 +56,8 @@ export async function ticksOf(
 }
 
 /**
- * Throws for an expression that matches no date at all. One whose ticks are all in the past is accepted, so that a program does not fail when it is
- * restarted after its last tick.
+ * Throws for an expression that matches no date at all. One whose ticks are all in the past is
+ * accepted, so that a program does not fail when it is restarted after its last tick.
  */
 function requireMatch(expression: string, ticks: Ticks): void {
   if ((ticks.nextRun(new Date()) ?? ticks.nextRun(new Date(0))) !== null) return
@@ -71,15 +87,17 @@ interface Zoned {
   readonly inUtc: Ticks
   readonly offsetAt: OffsetAt
   /**
-   * Whether the expression has fixed minutes and hours. Such a time is due when the local clock first reaches or passes it, so exactly once
-   * across a daylight saving change. Other expressions are due whenever the local clock shows a match.
+   * Whether the expression has fixed minutes and hours. Such a time is due when the local clock
+   * first reaches or passes it, so exactly once across a daylight saving change. Other expressions
+   * are due whenever the local clock shows a match.
    */
   readonly isFixed: boolean
 }
 
 /**
- * Returns the first tick after `afterMs`, or null when there is none. It computes the tick with the zone's UTC offset at the start. If the offset
- * changes before that tick, as for daylight saving, it searches again from the change.
+ * Returns the first tick after `afterMs`, or null when there is none. It computes the tick with the
+ * zone's UTC offset at the start. If the offset changes before that tick, as for daylight saving,
+ * it searches again from the change.
  */
 function nextInZone(afterMs: number, { inUtc, offsetAt, isFixed }: Zoned): Date | null {
   for (let fromMs = afterMs; ; ) {
@@ -94,13 +112,19 @@ function nextInZone(afterMs: number, { inUtc, offsetAt, isFixed }: Zoned): Date 
   }
 }
 
-/** Returns the highest local time shown up to `atMs`. If the clock went back from 03:00 to 02:00, that is 02:59:59.999 for the next hour. */
+/**
+ * Returns the highest local time shown up to `atMs`. If the clock went back from 03:00 to 02:00,
+ * that is 02:59:59.999 for the next hour.
+ */
 function latestLocalMs(atMs: number, offsetAt: OffsetAt): number {
   const beforeMs = (firstChange(atMs - DAY_MS, atMs, offsetAt) ?? atMs) - 1
   return Math.max(atMs + offsetAt(atMs), beforeMs + offsetAt(beforeMs))
 }
 
-/** Returns the first moment up to `untilMs` with another UTC offset than at `fromMs`, or null when there is none. */
+/**
+ * Returns the first moment up to `untilMs` with another UTC offset than at `fromMs`, or null when
+ * there is none.
+ */
 function firstChange(fromMs: number, untilMs: number, offsetAt: OffsetAt): number | null {
   const offsetMs = offsetAt(fromMs)
   for (let lowMs = fromMs; lowMs < untilMs; lowMs += STEP_MS) {

@@ -1,6 +1,7 @@
 /**
- * Puts the values of a cache with their TTL. A cluster below feature level 2 has no `ttlMs`, and a limited number of leases. There, values with a
- * similar TTL share a lease: each lives at least as long as its TTL, and at most four times as long, or about 2 s if that is more. No lease lasts
+ * Puts the values of a cache with their TTL. A cluster below feature level 2 has no `ttlMs`, and a
+ * limited number of leases. There, values with a similar TTL share a lease: each lives at least as
+ * long as its TTL, and at most four times as long, or about 2 s if that is more. No lease lasts
  * longer than 24 hours, so a value with a longer TTL never expires there.
  */
 
@@ -43,7 +44,10 @@ export class TtlFallback {
     this.#mediaType = mediaType
   }
 
-  /** Puts a value. As in Keyv and unstorage, a TTL of 0 never expires. A negative one expires at once. */
+  /**
+   * Puts a value. As in Keyv and unstorage, a TTL of 0 never expires. A negative one expires at
+   * once.
+   */
   async put(key: string, value: string | Uint8Array, wantedMs?: number): Promise<void> {
     const put = async (attributes: PutAttributes) => {
       await this.#db.put(key, value, { ...attributes, mediaType: this.#mediaType })
@@ -75,7 +79,8 @@ export class TtlFallback {
     try {
       await putWith(shared)
     } catch (error) {
-      // After any failure the lease is no longer shared. If it was revoked, or expired while this process was paused, retry with a new lease.
+      // After any failure the lease is no longer shared. If it was revoked, or expired while this
+      // process was paused, retry with a new lease.
       this.#current.delete(shared.ttlMs)
       if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
       await putWith(this.#leaseFor(sharedMs))

@@ -1,13 +1,22 @@
-/** The wait for a lock, an election or a run of `once`. Only `waitMs`, the signal, `close()` or a permanent error makes it fail. */
+/**
+ * The wait for a lock, an election or a run of `once`. Only `waitMs`, the signal, `close()` or a
+ * permanent error makes it fail.
+ */
 import { RaftError } from '../../protocol/errors.ts'
 import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
 import type { Clock } from './clock.ts'
 import type { LeaseClient } from './lease-client.ts'
 import { aborted, retried } from './retry.ts'
 
-/** The minimum time that the cluster gets to answer, so that even a very short `waitMs` can acquire a free lock. */
+/**
+ * The minimum time that the cluster gets to answer, so that even a very short `waitMs` can acquire
+ * a free lock.
+ */
 const ANSWER_MS_MIN = 500
-/** The time that the cluster gets to answer with `waitMs: 0`. It covers a failover, which must not look like a lock that is taken. */
+/**
+ * The time that the cluster gets to answer with `waitMs: 0`. It covers a failover, which must not
+ * look like a lock that is taken.
+ */
 const ASK_ONCE_MS = 3_000
 /** Long waits are split into steps of this length, which is below the limit of setTimeout. */
 const STEP_MS_MAX = 24 * 60 * 60 * 1000
@@ -25,7 +34,10 @@ export class Wait {
   #isBlocked = false
   #failure: RaftError | null = null
 
-  /** Runs `run` with a new Wait. `what` names the awaited thing in the `timeout` error, such as `lock/billing`. */
+  /**
+   * Runs `run` with a new Wait. `what` names the awaited thing in the `timeout` error, such as
+   * `lock/billing`.
+   */
   static async during<T>(
     { db, clock, what }: { db: LeaseClient; clock: Clock; what: string },
     { waitMs, signal }: WaitOptions,
@@ -51,7 +63,10 @@ export class Wait {
     return this.#end.signal
   }
 
-  /** Records that another caller is ahead in the queue. Throws when `waitMs` has passed or the wait was aborted. */
+  /**
+   * Records that another caller is ahead in the queue. Throws when `waitMs` has passed or the wait
+   * was aborted.
+   */
   blocked(): void {
     this.#isBlocked = true
     this.#failure = null
@@ -67,7 +82,10 @@ export class Wait {
     return retried(attempt, { clock: this.clock, signal, onFailure })
   }
 
-  /** Awaits a call that cannot be aborted. If the wait ends first, this rejects, the call goes on, and `late` gets its result. */
+  /**
+   * Awaits a call that cannot be aborted. If the wait ends first, this rejects, the call goes on,
+   * and `late` gets its result.
+   */
   race<T>(call: Promise<T>, late: (result: T) => void = () => {}): Promise<T> {
     return new Promise((resolve, reject) => {
       const cancel = onAbort(this.signal, () => reject(aborted(this.signal)))

@@ -1,14 +1,21 @@
 /**
- * Tells whether an unknown field of a transaction could be a guard (a condition for its writes) or a list of steps. Ignoring those would write
- * without the condition, or leave out a write. Anything else, such as a label, is harmless.
+ * Tells whether an unknown field of a transaction could be a guard (a condition for its writes) or
+ * a list of steps. Ignoring those would write without the condition, or leave out a write. Anything
+ * else, such as a label, is harmless.
  */
 import { COMPARE_TARGETS } from '../../protocol/kv/comparisons.ts'
 import { STEP_TYPES } from '../../protocol/kv/operation-table.ts'
 
-/** A field whose name contains one of these words, such as `ifRevision: 7`, counts as a guard unless its value is null. */
+/**
+ * A field whose name contains one of these words, such as `ifRevision: 7`, counts as a guard unless
+ * its value is null.
+ */
 const GUARD_WORD =
   /^(if|unless|guards?|(pre)?cond(itions?)?|compar(es?|isons?)|expect(s|ed)?|dry(run)?|nx|xx|absent|exists)$/
-/** With one of these words a field counts as a guard too, unless its value is a string, a number or a date. So `when: new Date()` is harmless. */
+/**
+ * With one of these words a field counts as a guard too, unless its value is a string, a number or
+ * a date. So `when: new Date()` is harmless.
+ */
 const WEAK_GUARD_WORD = /^(when|where|checks?|requires?|asserts?|match)$/
 const TARGETS: readonly unknown[] = [...COMPARE_TARGETS, 'exists', 'absent']
 
@@ -22,7 +29,10 @@ export function couldBeGuardOrSteps(name: string, value: unknown): boolean {
   return isComparisonOrStep(list) || (Array.isArray(list) && list.some(isComparisonOrStep))
 }
 
-/** Recognises a comparison or a step in the library's array form, and in the object forms of the HTTP API and of etcd. */
+/**
+ * Recognises a comparison or a step in the library's array form, and in the object forms of the
+ * HTTP API and of etcd.
+ */
 function isComparisonOrStep(value: unknown): boolean {
   if (Array.isArray(value)) {
     return value.length > 1 && (STEP_TYPES.includes(value[0]) || TARGETS.includes(value[1]))

@@ -1,4 +1,7 @@
-/** The options of `connect` and of each method of the client. The type checker demands a row for each method, and a validator for each option. */
+/**
+ * The options of `connect` and of each method of the client. The type checker demands a row for
+ * each method, and a validator for each option.
+ */
 import {
   ANY,
   checkOptions,

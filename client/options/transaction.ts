@@ -1,6 +1,7 @@
 /**
- * Checks a transaction as a program wrote it. An unknown field that looks like a guard (a condition, such as a misspelt `if`) or like steps is
- * refused, because ignoring it would change what is written. Any other unknown field gets one warning.
+ * Checks a transaction as a program wrote it. An unknown field that looks like a guard (a
+ * condition, such as a misspelt `if`) or like steps is refused, because ignoring it would change
+ * what is written. Any other unknown field gets one warning.
  */
 
 import {
@@ -85,8 +86,9 @@ export function checkedTransaction(
 }
 
 /**
- * Validates the range of deleteRange. Without `prefix` and `to` an unknown field is an error, because a misspelt `to` would delete all later
- * keys. In a transaction step, a field that looks like a guard or a bound is an error too.
+ * Validates the range of deleteRange. Without `prefix` and `to` an unknown field is an error,
+ * because a misspelt `to` would delete all later keys. In a transaction step, a field that looks
+ * like a guard or a bound is an error too.
  */
 export function checkRange(range: RangeLike, isStep = false): void {
   if (typeof range !== 'object' || range === null) {
@@ -106,8 +108,9 @@ function couldNarrowRange(name: string, value: unknown): boolean {
 function checkComparison(compare: Compare): void {
   const [, target, ...rest]: readonly unknown[] = Array.isArray(compare) ? compare : []
   const isUnary = target === 'exists' || target === 'absent'
-  // A third element after `exists` or `absent` is ignored, so one that looks meant to change the test (a falsy value or a relation) is refused.
-  // Otherwise `[key, 'exists', false]` would silently test that the key exists.
+  // A third element after `exists` or `absent` is ignored, so one that looks meant to change the
+  // test (a falsy value or a relation) is refused. Otherwise `[key, 'exists', false]` would
+  // silently test that the key exists.
   const isRight = isUnary
     ? rest[0] === undefined || (Boolean(rest[0]) && !RELATIONS.includes(rest[0] as never))
     : COMPARE_TARGETS.includes(target as never) && RELATIONS.includes(rest[0] as never)
@@ -142,7 +145,10 @@ function checkStepOptions(where: string, options: unknown, rules: Record<string,
   } else checkFields(where, options, rules, couldBeGuardOrSteps)
 }
 
-/** Returns false when a surplus element of a comparison or a step could be a guard or a step. Other surplus elements get a warning. */
+/**
+ * Returns false when a surplus element of a comparison or a step could be a guard or a step. Other
+ * surplus elements get a warning.
+ */
 function isHarmless(where: string, surplus: readonly unknown[]): boolean {
   if (surplus.every((one) => one === undefined)) return true
   const fields = surplus.flatMap((one) => (one?.constructor === Object ? Object.entries(one) : []))

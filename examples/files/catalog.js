@@ -1,6 +1,7 @@
 /**
- * What all machines agree on: the files with their chunks, and the machines that store them. Each machine runs it, on its own copy.
- * The state and the results of `add`, `remove` and `place` must stay as they are: old logs and members of 0.1.0 have them.
+ * What all machines agree on: the files with their chunks, and the machines that store them. Each
+ * machine runs it, on its own copy. The state and the results of `add`, `remove` and `place` must
+ * stay as they are: old logs and members of 0.1.0 have them.
  */
 import { createHash } from 'node:crypto'
 import { defineMachine } from 'raft-p2p'
@@ -19,7 +20,10 @@ import { defineMachine } from 'raft-p2p'
 /** The size of one answer to `page`, roughly. */
 const PAGE_CHARS = 2_000_000
 
-/** @param {(change: Change) => void} onChange Hears each command that this machine applies. It must not throw. */
+/**
+ * @param {(change: Change) => void} onChange Hears each command that this machine applies. It must
+ * not throw.
+ */
 export function catalogOf(onChange) {
   const count = (state, change) => {
     state.version++
@@ -43,7 +47,9 @@ export function catalogOf(onChange) {
     commands: {
       add,
       remove,
-      /** Compare-and-swap; null is no file. Members of 0.1.0 lack it, so it needs feature level 2. */
+      /**
+       * Compare-and-swap; null is no file. Members of 0.1.0 lack it, so it needs feature level 2.
+       */
       swap(state, name, stamp, file) {
         if (stampOf(find(state, name)) !== stamp) return false
         if (file === null) remove(state, name)
@@ -103,8 +109,9 @@ export function stampOf(file) {
 }
 
 /**
- * All stores, the best for this chunk first (rendezvous hashing). The first ones keep its copies. When a store goes, only its chunks get a
- * new place; one that comes takes its share, and no other chunk moves.
+ * All stores, the best for this chunk first (rendezvous hashing). The first ones keep its copies.
+ * When a store goes, only its chunks get a new place; one that comes takes its share, and no other
+ * chunk moves.
  */
 export function ranking(chunk, stores) {
   const scores = new Map(

@@ -1,4 +1,7 @@
-/** The chunks on this machine's disk: one file each, named by its hash. Only a wrong hash or `remove` deletes one. */
+/**
+ * The chunks on this machine's disk: one file each, named by its hash. Only a wrong hash or
+ * `remove` deletes one.
+ */
 import { createHash } from 'node:crypto'
 import { readdirSync, rmSync, statSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -18,7 +21,9 @@ export class Chunks {
   #archives
   /** @type {Map<string, { bytes: number, usedMs: number, isReadable: boolean }>} */
   #all = new Map()
-  /** @type {Map<string, Promise<unknown>>} The last operation on each chunk that has one under way. */
+  /**
+   * @type {Map<string, Promise<unknown>>} The last operation on each chunk that has one under way.
+   */
   #busy = new Map()
 
   /** @param {string} folder In the node's data directory. */
@@ -153,7 +158,10 @@ export class Chunks {
     this.onChunk(id)
   }
 
-  /** One operation on a chunk at a time, or a deletion could hit the copy that a write has just acknowledged. */
+  /**
+   * One operation on a chunk at a time, or a deletion could hit the copy that a write has just
+   * acknowledged.
+   */
   async #inTurn(id, operation) {
     const turn = (this.#busy.get(id) ?? Promise.resolve()).then(operation, operation)
     this.#busy.set(id, turn)

@@ -55,7 +55,8 @@ export function isCached(headers, file) {
 }
 
 /**
- * The part that a GET asks for, with `end` included. Null: the whole file, which may answer any invalid or multiple ranges.
+ * The part that a GET asks for, with `end` included. Null: the whole file, which may answer any
+ * invalid or multiple ranges.
  * @param {Headers} headers
  * @param {File} file
  * @returns {{ start: number, end: number } | null}
@@ -85,7 +86,10 @@ function modifiedMs({ at }) {
   return new Date(at).setUTCMilliseconds(0)
 }
 
-/** NaN, which fails every comparison, for what is no HTTP date. One of its three formats names no zone. */
+/**
+ * NaN, which fails every comparison, for what is no HTTP date. One of its three formats names no
+ * zone.
+ */
 function msOf(date = '') {
   return /^[A-Z][a-z]+,? .* \d\d:\d\d:\d\d /.test(date)
     ? Date.parse(date.replace(/( GMT)?$/, ' GMT'))

@@ -1,4 +1,7 @@
-/** The copies of chunks on all machines: where they belong, and how they are written, fetched and counted. */
+/**
+ * The copies of chunks on all machines: where they belong, and how they are written, fetched and
+ * counted.
+ */
 import { isDiskFull } from 'raft-p2p/chunks'
 import { ranking } from './catalog.js'
 import { hashOf } from './chunks.js'
@@ -50,7 +53,8 @@ export class Copies {
   }
 
   /**
-   * Writes a chunk to its holders, and resolves with its id. The next machine in the ranking stands in for one that fails.
+   * Writes a chunk to its holders, and resolves with its id. The next machine in the ranking stands
+   * in for one that fails.
    * @param {Buffer} chunk
    */
   async spread(chunk) {
@@ -97,8 +101,8 @@ export class Copies {
   }
 
   /**
-   * Asks the reachable machines which of these chunks they have. Unless `how` is `peek`, they keep those for `keepMs`; with `verify`
-   * they check the hashes first.
+   * Asks the reachable machines which of these chunks they have. Unless `how` is `peek`, they keep
+   * those for `keepMs`; with `verify` they check the hashes first.
    * @param {Iterable<string>} ids
    * @param {'missing' | 'peek' | 'verify'} how
    * @param {(id: string, store: number) => boolean} isAsked
@@ -124,7 +128,8 @@ export class Copies {
   }
 
   /**
-   * Makes all machines keep these chunks, whether or not a file needs them, until the returned function is called.
+   * Makes all machines keep these chunks, whether or not a file needs them, until the returned
+   * function is called.
    * @param {string[]} ids May grow meanwhile.
    */
   pin(ids) {

@@ -1,6 +1,7 @@
 /**
- * A local copy of the catalog, with an index of the chunks that its files need. It follows the commands that this machine applies, so
- * a change costs the same in a catalog of any size. Only after a snapshot does it read the whole catalog.
+ * A local copy of the catalog, with an index of the chunks that its files need. It follows the
+ * commands that this machine applies, so a change costs the same in a catalog of any size. Only
+ * after a snapshot does it read the whole catalog.
  */
 import { catalogOf } from './catalog.js'
 
@@ -31,7 +32,8 @@ export class Mirror {
   }
 
   /**
-   * Resolves when the copy has every change that was acknowledged before the call. Rejects without a quorum.
+   * Resolves when the copy has every change that was acknowledged before the call. Rejects without
+   * a quorum.
    * @param {import('raft-p2p/client').Client} db A client of this machine's node.
    */
   async refresh(db) {
@@ -44,7 +46,9 @@ export class Mirror {
     await this.#refreshing
   }
 
-  /** Versions are consecutive. At a gap the node has loaded a snapshot, and the copy stays behind. */
+  /**
+   * Versions are consecutive. At a gap the node has loaded a snapshot, and the copy stays behind.
+   */
   #follow() {
     for (const { version, name, file, stores } of this.#changes.splice(0)) {
       if (version !== this.#version + 1) continue
@@ -54,7 +58,10 @@ export class Mirror {
     }
   }
 
-  /** Later pages may be newer than the first. Replaying the changes since the first makes them agree. */
+  /**
+   * Later pages may be newer than the first. Replaying the changes since the first makes them
+   * agree.
+   */
   async #load(db) {
     const pages = [await db.ask('page', [null])]
     while (pages.at(-1).more) pages.push(await db.ask('page', [pages.at(-1).entries.at(-1)[0]]))

@@ -1,4 +1,7 @@
-/** Where a command's bytes go: stdout or a local file. A failed write is an error, and leaves an existing file untouched. */
+/**
+ * Where a command's bytes go: stdout or a local file. A failed write is an error, and leaves an
+ * existing file untouched.
+ */
 import { randomUUID } from 'node:crypto'
 import { constants, createWriteStream, fstatSync, rmSync } from 'node:fs'
 import { access, readlink, realpath, stat } from 'node:fs/promises'

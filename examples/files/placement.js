@@ -1,4 +1,6 @@
-/** The leader decides which machines store chunks: the members that it has seen within `awayMsMax`. */
+/**
+ * The leader decides which machines store chunks: the members that it has seen within `awayMsMax`.
+ */
 
 export class Placement {
   #parts

@@ -1,4 +1,7 @@
-/** How the store tells of failures: to the caller with an HTTP status, and to the operator on stderr. */
+/**
+ * How the store tells of failures: to the caller with an HTTP status, and to the operator on
+ * stderr.
+ */
 import { printable } from './printable.js'
 
 const REPEAT_MS = 60_000

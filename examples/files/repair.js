@@ -1,6 +1,6 @@
 /**
- * Makes this machine's disk match the catalog: it fetches the chunks that belong here, deletes the others, and scrubs. A round looks
- * only at chunks that have changed or are not yet in order.
+ * Makes this machine's disk match the catalog: it fetches the chunks that belong here, deletes the
+ * others, and scrubs. A round looks only at chunks that have changed or are not yet in order.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { linesOf } from './copies.js'
@@ -64,7 +64,10 @@ export class Repair {
     await this.#scrub()
   }
 
-  /** A node with a full disk cannot follow the log, and so never learns that files were removed. Another machine tells it. */
+  /**
+   * A node with a full disk cannot follow the log, and so never learns that files were removed.
+   * Another machine tells it.
+   */
   async roundWithoutCatalog() {
     const { chunks, peers, settings } = this.#parts
     if ((await chunks.roomBytes()) >= 0) return
@@ -103,8 +106,8 @@ export class Repair {
   }
 
   /**
-   * An upload pins its chunks until its name is in the catalog. So a chunk is garbage if it was idle before a refresh, no file needs it
-   * after the refresh, and it is still idle.
+   * An upload pins its chunks until its name is in the catalog. So a chunk is garbage if it was
+   * idle before a refresh, no file needs it after the refresh, and it is still idle.
    */
   async #removeSpare(signal) {
     const { db, mirror, chunks, settings } = this.#parts
@@ -164,7 +167,10 @@ export class Repair {
   }
 }
 
-/** Yields the ids for up to STEP_MS. Each moves to the end of the set, so the next round starts with the others. */
+/**
+ * Yields the ids for up to STEP_MS. Each moves to the end of the set, so the next round starts with
+ * the others.
+ */
 function* inTurns(ids, signal) {
   const endMs = performance.now() + STEP_MS
   for (const id of [...ids]) {

@@ -3,7 +3,8 @@ import { open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
 /**
- * @param {{ path: string, temporary: string, mode?: number }} names `temporary` is unique, and in the same folder.
+ * @param {{ path: string, temporary: string, mode?: number }} names `temporary` is unique, and in
+ * the same folder.
  * @param {(file: import('node:fs/promises').FileHandle) => Promise<void>} fill
  */
 export async function replaceFile({ path, temporary, mode }, fill) {

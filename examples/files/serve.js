@@ -1,4 +1,7 @@
-/** Runs a machine of the store until a signal ends it. Its HTTP server listens on this machine alone. */
+/**
+ * Runs a machine of the store until a signal ends it. Its HTTP server listens on this machine
+ * alone.
+ */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { answer } from './routes.js'

@@ -1,6 +1,7 @@
 /**
- * A file store that spreads itself over the machines of a cluster. The log holds the names; the machines hold the bytes, and send them to each other in
- * streams. Every file has several copies, and a machine that is lost has its chunks copied again.
+ * A file store that spreads itself over the machines of a cluster. The log holds the names; the
+ * machines hold the bytes, and send them to each other in streams. Every file has several copies,
+ * and a machine that is lost has its chunks copied again.
  */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -17,7 +18,8 @@ import { Repair } from './repair.js'
 
 /**
  * @typedef {import('./catalog.js').File} File
- * @typedef {(current: File | null) => void} Condition Throws to refuse a change. It is atomic with the change.
+ * @typedef {(current: File | null) => void} Condition Throws to refuse a change. It is atomic with
+ * the change.
  *
  * @typedef {object} Parts
  * @property {import('raft-p2p').LocalNode} node
@@ -33,14 +35,20 @@ const DEFAULTS = {
   chunkBytes: 4 * 1024 * 1024,
   /** A machine that was away for so long is replaced. */
   awayMsMax: 30_000,
-  /** A chunk that no file needs goes after this time without a question for it. Uploads and downloads ask more often. */
+  /**
+   * A chunk that no file needs goes after this time without a question for it. Uploads and
+   * downloads ask more often.
+   */
   keepMs: 60_000,
   repairMs: 2000,
 }
 
 /** From this feature level on no member runs 0.1.0, whose catalog has no `swap`. */
 const SWAP_LEVEL = 2
-/** A download tries again after each of these pauses: its chunk may just be moving, or a link may be coming back. */
+/**
+ * A download tries again after each of these pauses: its chunk may just be moving, or a link may be
+ * coming back.
+ */
 const RETRY_MS = [200, 1000]
 
 export class FileStore {
@@ -129,7 +137,8 @@ export class FileStore {
   }
 
   /**
-   * The bytes of a file that `find` has just returned, from `start` up to `end`. It may be replaced or removed meanwhile.
+   * The bytes of a file that `find` has just returned, from `start` up to `end`. It may be replaced
+   * or removed meanwhile.
    * @param {File} file
    */
   async *read({ bytes, chunkBytes, chunks }, start = 0, end = bytes) {
@@ -162,7 +171,10 @@ export class FileStore {
     return isThere
   }
 
-  /** All files, each with the names of the reachable machines that hold chunks of it, and whether they have all of them. */
+  /**
+   * All files, each with the names of the reachable machines that hold chunks of it, and whether
+   * they have all of them.
+   */
   async list() {
     const { node, db, mirror } = this.#parts
     await mirror.refresh(db)

@@ -1,5 +1,6 @@
-// A NestJS app of which several copies run: one of them writes the report of each second, and no two write at the same time.
-// Start it several times: npx tsx --tsconfig examples/nestjs/tsconfig.json examples/nestjs/main.ts
+// A NestJS app of which several copies run: one of them writes the report of each second, and no
+// two write at the same time. Start it several times: npx tsx --tsconfig
+// examples/nestjs/tsconfig.json examples/nestjs/main.ts
 import 'reflect-metadata'
 import { Inject, Injectable, Module, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'

@@ -1,4 +1,7 @@
-/** The list of the static assets of a function's version, with Cloudflare's `_redirects` and `_headers` rules. `deploy` stores it as a blob. */
+/**
+ * The list of the static assets of a function's version, with Cloudflare's `_redirects` and
+ * `_headers` rules. `deploy` stores it as a blob.
+ */
 import { decodeJsonObject } from '../../base/json.ts'
 import type { BlobId } from '../store/blobs.ts'
 
@@ -28,12 +31,18 @@ export interface Manifest {
   readonly headers: readonly HeaderRule[]
 }
 
-/** Decodes a manifest without validating it: the bytes were checked against a hash that an administrator signed. */
+/**
+ * Decodes a manifest without validating it: the bytes were checked against a hash that an
+ * administrator signed.
+ */
 export function manifestIn(bytes: Uint8Array): Manifest {
   return decodeJsonObject(bytes) as unknown as Manifest
 }
 
-/** Compiles a rule's pattern. `*` matches anything and is named `splat`; `:name` matches a segment of the path or a label of the host. */
+/**
+ * Compiles a rule's pattern. `*` matches anything and is named `splat`; `:name` matches a segment
+ * of the path or a label of the host.
+ */
 export function expressionOf(pattern: string): RegExp {
   const pathAt = pattern.startsWith('https://') ? pattern.indexOf('/', 'https://'.length) : 0
   const source = pattern.replaceAll(/:([A-Za-z]\w*)|\W/g, (part, name: string, at: number) => {

@@ -9,7 +9,10 @@ type Handling = Assets['htmlHandling']
 
 const INDEX = '/index.html'
 
-/** Returns the file to serve at `path`, a redirect if `path` is a non-canonical spelling of an HTML page's path, or null if nothing matches. */
+/**
+ * Returns the file to serve at `path`, a redirect if `path` is a non-canonical spelling of an HTML
+ * page's path, or null if nothing matches.
+ */
 export function assetAt(path: string, handling: Handling, exists: Exists): Found | null {
   const direct = fileAt(path, handling, exists)
   const served: Found | null = direct === undefined ? null : { file: direct, status: 200 }

@@ -1,4 +1,7 @@
-/** Serves a function's static assets as Cloudflare does: by default before its `fetch` handler, and through the assets binding in `env`. */
+/**
+ * Serves a function's static assets as Cloudflare does: by default before its `fetch` handler, and
+ * through the assets binding in `env`.
+ */
 import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
 import { type AssetFile, expressionOf, type Manifest, manifestIn } from './asset-manifest.ts'
@@ -61,7 +64,8 @@ export class StaticAssets {
     const [matched] = redirects(url)
     if (matched !== undefined) {
       const { rule, fill } = matched
-      // The text that `*` matched must not turn a path into another site's address, such as //example.com.
+      // The text that `*` matched must not turn a path into another site's address, such as
+      // //example.com.
       const to = rule.to[0] === '/' ? fill(rule.to).replaceAll(/[/\\]+/g, '/') : fill(rule.to)
       const target = new URL(to, url)
       target.search ||= url.search

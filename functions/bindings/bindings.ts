@@ -1,4 +1,7 @@
-/** What a Workers project's configuration adds to `env`: variables, KV namespaces and static assets. This runs in the function's process. */
+/**
+ * What a Workers project's configuration adds to `env`: variables, KV namespaces and static assets.
+ * This runs in the function's process.
+ */
 import type { Client } from '../../client/client.ts'
 import { loadBlob } from '../store/blobs.ts'
 import type { Bindings } from '../store/record.ts'
@@ -9,13 +12,18 @@ import { unavailable } from './unavailable.ts'
 export interface Bound {
   /** The bindings by name. Settings and secrets of the same name take precedence over them. */
   readonly env: Readonly<Record<string, unknown>>
-  /** Answers a request with a static asset, or by calling `app`, the function's `fetch` handler. It is null when there are no assets. */
+  /**
+   * Answers a request with a static asset, or by calling `app`, the function's `fetch` handler. It
+   * is null when there are no assets.
+   */
   readonly route:
     | ((request: Request, app: () => Response | Promise<Response>) => Promise<Response>)
     | null
 }
 
-/** Creates the bindings of the function `name`. `db` is null while `deploy` test-loads the module. */
+/**
+ * Creates the bindings of the function `name`. `db` is null while `deploy` test-loads the module.
+ */
 export async function bind(name: string, bindings: Bindings, db: Client | null): Promise<Bound> {
   const client = (): Client => {
     if (db !== null) return db

@@ -1,10 +1,12 @@
 /**
- * Cloudflare's KV binding over the cluster's keys, with its checks and error messages. Reads are linearizable.
+ * Cloudflare's KV binding over the cluster's keys, with its checks and error messages. Reads are
+ * linearizable.
  *
  *     kv/ID/KEY         the value as it is
  *     kv/ID.info/KEY    its metadata and expiration as JSON, if it has either
  *
- * One transaction writes both. They are two keys so that `list` need not read values. A dot in ID is escaped.
+ * One transaction writes both. They are two keys so that `list` need not read values. A dot in ID
+ * is escaped.
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
@@ -121,8 +123,8 @@ export class KvNamespace {
   }
 
   /**
-   * Reads a value and its metadata consistently. A transaction cannot read more than 64 KiB, so this uses two reads, and a third to check that
-   * no write came between them.
+   * Reads a value and its metadata consistently. A transaction cannot read more than 64 KiB, so
+   * this uses two reads, and a third to check that no write came between them.
    */
   async #entry(key: unknown, type: string): Promise<{ value: unknown; metadata: unknown }> {
     const name = checkKey('GET', key)
@@ -140,7 +142,9 @@ export class KvNamespace {
   }
 }
 
-/** Returns the requested value type. The `cacheTtl` option is ignored, because nothing is cached. */
+/**
+ * Returns the requested value type. The `cacheTtl` option is ignored, because nothing is cached.
+ */
 function typeOf(options: GetOptions | undefined): string {
   return (typeof options === 'string' ? options : options?.type) ?? 'text'
 }

@@ -1,7 +1,10 @@
 /** Checks and converts the keys and values of a Workers KV binding. */
 
 const KEY_BYTES_MAX = 512
-/** The highest value that the node's `--max-value` allows. The node checks its configured limit, which may be lower. */
+/**
+ * The highest value that the node's `--max-value` allows. The node checks its configured limit,
+ * which may be lower.
+ */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024
 
 export function failure(method: string, status: number, text: string): Error {

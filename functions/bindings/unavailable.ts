@@ -1,6 +1,9 @@
 /** The stand-in for a binding to a service that exists only at Cloudflare. Both engines use it. */
 
-/** Libraries probe these properties when they await, print or copy `env`, which is no use of the binding. */
+/**
+ * Libraries probe these properties when they await, print or copy `env`, which is no use of the
+ * binding.
+ */
 const PROBED = ['then', 'toJSON']
 
 /** Returns an object that throws when any of its members is read. */

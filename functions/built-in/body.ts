@@ -1,4 +1,7 @@
-/** What `Request` and `Response` share. A body becomes a stream only on demand, because a stream costs more than all the rest of a small request. */
+/**
+ * What `Request` and `Response` share. A body becomes a stream only on demand, because a stream
+ * costs more than all the rest of a small request.
+ */
 import { randomUUID } from 'node:crypto'
 import { Readable } from 'node:stream'
 
@@ -6,12 +9,16 @@ const NativeResponse = globalThis.Response
 
 export type Content = string | Uint8Array | Blob | ReadableStream<Uint8Array> | null
 
-/** The lengths of streams whose length is known, such as uploads, so that they keep their Content-Length when passed on. */
+/**
+ * The lengths of streams whose length is known, such as uploads, so that they keep their
+ * Content-Length when passed on.
+ */
 export const streamLengths = new WeakMap<ReadableStream, number>()
 
 /**
- * The content behind each stream that the `body` getter created. Middleware often wraps `response.body` in a new response. If nobody has read that
- * stream, the original content is sent instead, in one write.
+ * The content behind each stream that the `body` getter created. Middleware often wraps
+ * `response.body` in a new response. If nobody has read that stream, the original content is sent
+ * instead, in one write.
  */
 const sources = new WeakMap<ReadableStream, Content>()
 
@@ -24,7 +31,10 @@ export abstract class Body {
     this.#content = content
   }
 
-  /** Returns the content and marks the body as used. Throws if it was used before. A null body never counts as used. */
+  /**
+   * Returns the content and marks the body as used. Throws if it was used before. A null body never
+   * counts as used.
+   */
   static take(body: Body): Content {
     const content = Body.#unused(body)
     body.#isTaken = content !== null
@@ -90,7 +100,10 @@ export abstract class Body {
   }
 }
 
-/** Converts the body argument of a `Request` or `Response` constructor, and adds its Content-Type to `headers` unless they have one. */
+/**
+ * Converts the body argument of a `Request` or `Response` constructor, and adds its Content-Type to
+ * `headers` unless they have one.
+ */
 export function contentOf(given: unknown, headers: Headers): Content {
   const typed = (content: Content, type: string): Content => {
     if (type !== '' && !headers.has('content-type')) headers.set('content-type', type)
@@ -130,7 +143,10 @@ export function streamOf(content: NonNullable<Content>): ReadableStream<Uint8Arr
   return stream
 }
 
-/** Converts a stream's chunks to Uint8Array. In Cloudflare's runtime a body may also consist of ArrayBuffers and other views. */
+/**
+ * Converts a stream's chunks to Uint8Array. In Cloudflare's runtime a body may also consist of
+ * ArrayBuffers and other views.
+ */
 export function ofBytes(stream: ReadableStream): ReadableStream<Uint8Array> {
   return streamLengths.has(stream) ? stream : stream.pipeThrough(new IdentityTransformStream())
 }
@@ -179,7 +195,10 @@ function isDisturbed(stream: ReadableStream): boolean {
   return stream.locked || Readable.isDisturbed(stream as never)
 }
 
-/** Encodes a form as a Blob. The runtime would make a stream of unknown length, and many servers refuse a chunked form. */
+/**
+ * Encodes a form as a Blob. The runtime would make a stream of unknown length, and many servers
+ * refuse a chunked form.
+ */
 function multipart(form: FormData, boundary: string): Blob {
   const quoted = (name: string): string => `"${name.replace(/["\r\n]/g, encodeURIComponent)}"`
   const parts = [...form].flatMap(([name, value]) => [

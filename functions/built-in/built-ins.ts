@@ -1,6 +1,7 @@
 /**
- * The built-in modules that a function may load on Node. A new version of Node can bring a module that its permission model does not
- * cover, so a module must be checked for access to files and processes before it enters this list. file-guards.ts closes the known gaps.
+ * The built-in modules that a function may load on Node. A new version of Node can bring a module
+ * that its permission model does not cover, so a module must be checked for access to files and
+ * processes before it enters this list. file-guards.ts closes the known gaps.
  */
 import Module from 'node:module'
 
@@ -25,7 +26,10 @@ const { registerHooks } = Module as {
   }) => void
 }
 
-/** From now on `import`, `require` and `process.getBuiltinModule` throw for every built-in module that is not allowed. */
+/**
+ * From now on `import`, `require` and `process.getBuiltinModule` throw for every built-in module
+ * that is not allowed.
+ */
 export function allowBuiltIns(allowed: ReadonlySet<string> = BUILT_INS): void {
   const check = (specifier: string): void => {
     if (!Module.isBuiltin(specifier) || allowed.has(specifier.replace(/^node:/, ''))) return

@@ -1,4 +1,7 @@
-/** The `ctx` that a Workers handler gets with a request or event, and the module `cloudflare:workers`. */
+/**
+ * The `ctx` that a Workers handler gets with a request or event, and the module
+ * `cloudflare:workers`.
+ */
 import { stayFor } from '../host-link.ts'
 import type { Exports } from './load.ts'
 
@@ -50,7 +53,8 @@ class WorkerEntrypoint {
 }
 
 export function workersModule(env: object): Exports {
-  // These classes are unsupported, but need stubs that throw when constructed: libraries extend them even if an app never uses them.
+  // These classes are unsupported, but need stubs that throw when constructed: libraries extend
+  // them even if an app never uses them.
   const missing = ['DurableObject', 'WorkflowEntrypoint', 'RpcTarget'].map((name) => [
     name,
     class {

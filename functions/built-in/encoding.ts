@@ -1,6 +1,7 @@
 /**
- * Compresses a response body as its Content-Encoding says (gzip, deflate or br), as Cloudflare's runtime does, where a function sees uncompressed
- * bodies. A function written for version 0.1.0 compresses its responses itself, so a body whose first bytes look compressed goes out unchanged.
+ * Compresses a response body as its Content-Encoding says (gzip, deflate or br), as Cloudflare's
+ * runtime does, where a function sees uncompressed bodies. A function written for version 0.1.0
+ * compresses its responses itself, so a body whose first bytes look compressed goes out unchanged.
  */
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
@@ -8,12 +9,18 @@ import zlib from 'node:zlib'
 import { bodyBytes } from './body.ts'
 
 const { Z_SYNC_FLUSH, BROTLI_OPERATION_FLUSH, BROTLI_PARAM_QUALITY } = zlib.constants
-/** Brotli's default quality of 11 is meant for files that are compressed once, and is too slow for responses. */
+/**
+ * Brotli's default quality of 11 is meant for files that are compressed once, and is too slow for
+ * responses.
+ */
 const BROTLI_QUALITY = 4
 const SAMPLE_BYTES = 256
 
 interface Coding {
-  /** Creates a compressor that flushes after each chunk, so that streamed data such as server-sent events is not delayed. */
+  /**
+   * Creates a compressor that flushes after each chunk, so that streamed data such as server-sent
+   * events is not delayed.
+   */
   readonly compressor: () => Duplex
   /** Throws unless the bytes can begin a compressed body. */
   readonly tryOn: (start: Uint8Array) => unknown
@@ -47,7 +54,10 @@ const CODINGS: ReadonlyMap<string, Coding> = new Map([
   ],
 ])
 
-/** Bodies that `fetch` has decompressed. They are compressed on the way out even if they look compressed, as a .gz file does. */
+/**
+ * Bodies that `fetch` has decompressed. They are compressed on the way out even if they look
+ * compressed, as a .gz file does.
+ */
 export const decompressed = new WeakSet<ReadableStream>()
 
 export function isKnownEncoding(encoding: string): boolean {
@@ -77,8 +87,8 @@ export function encoded(body: ReadableStream, encoding: string): ReadableStream<
 }
 
 function isCompressed(start: Uint8Array, coding: Coding): boolean {
-  // Treat valid UTF-8 as plain: Brotli has no magic number, and some text is a valid start. `stream` allows for a character cut off at the
-  // end.
+  // Treat valid UTF-8 as plain: Brotli has no magic number, and some text is a valid start.
+  // `stream` allows for a character cut off at the end.
   if (!new TextDecoder().decode(start, { stream: true }).includes('\ufffd')) return false
   try {
     coding.tryOn(start)

@@ -1,4 +1,7 @@
-/** The forms in which a module gives its handlers: an object, a class, or listeners as in a service worker. */
+/**
+ * The forms in which a module gives its handlers: an object, a class, or listeners as in a service
+ * worker.
+ */
 import type { ExecutionContext } from './context.ts'
 
 const HANDLERS = ['fetch', 'scheduled', 'changed'] as const
@@ -13,7 +16,10 @@ export interface Entrypoint {
 
 const listeners = new Map<string, ((event: object) => unknown)[]>()
 
-/** Defines the global `addEventListener`, and copies `globals` to the global scope: a service worker finds its bindings there, not in `env`. */
+/**
+ * Defines the global `addEventListener`, and copies `globals` to the global scope: a service worker
+ * finds its bindings there, not in `env`.
+ */
 export function acceptListeners(globals: object): void {
   const others = 'addEventListener' in globalThis ? globalThis : new EventTarget()
   for (const name of ['removeEventListener', 'dispatchEvent'] as const) {
@@ -30,7 +36,10 @@ export function acceptListeners(globals: object): void {
   }
 }
 
-/** Finds the handlers of the default export. Never resolve a promise with `exported`: a router that is a Proxy would be taken for a thenable. */
+/**
+ * Finds the handlers of the default export. Never resolve a promise with `exported`: a router that
+ * is a Proxy would be taken for a thenable.
+ */
 export function entrypointOf(exported: unknown, env: object): Entrypoint {
   if (typeof exported === 'function' && !('fetch' in exported) && exported.prototype) {
     const Class = exported as new (ctx: ExecutionContext, env: object) => Handlers
@@ -52,7 +61,8 @@ export function entrypointOf(exported: unknown, env: object): Entrypoint {
 }
 
 function handlersOf(handlers: Handlers): Name[] {
-  // A router that is a Proxy returns a route-adding method for every name, so it would seem to have all handlers. Use `in` for such an object.
+  // A router that is a Proxy returns a route-adding method for every name, so it would seem to have
+  // all handlers. Use `in` for such an object.
   const hasAll = handlers.noSuchHandler !== undefined
   return HANDLERS.filter((name) => (hasAll ? name in handlers : handlers[name] !== undefined))
 }

@@ -1,11 +1,17 @@
-/** The `env` argument of a function's handlers: a client of the cluster, and the function's bindings, settings and secrets. */
+/**
+ * The `env` argument of a function's handlers: a client of the cluster, and the function's
+ * bindings, settings and secrets.
+ */
 import type { Client } from '../../client/client.ts'
 import { openClient } from '../../client/connect-to.ts'
 import { type Bound, bind } from '../bindings/bindings.ts'
 import type { StartMessage } from '../messages.ts'
 import { secretValue } from '../store/secret-value.ts'
 
-/** Builds `env`, and copies its strings to `process.env`. It does not wait for the cluster, so that a function also starts while no node answers. */
+/**
+ * Builds `env`, and copies its strings to `process.env`. It does not wait for the cluster, so that
+ * a function also starts while no node answers.
+ */
 export async function envOf(start: StartMessage): Promise<Bound> {
   const { name, bindings, settings, secrets, urls } = start
   const db = urls.length === 0 ? null : clientOf(start)
@@ -22,7 +28,8 @@ export async function envOf(start: StartMessage): Promise<Bound> {
 function clientOf({ urls, token, tls }: StartMessage): Client {
   const db = openClient(urls, { token, tls })
   const increment = db.increment.bind(db)
-  // `increment` resolves with an object. Let that object coerce to its `value` field in a string or an arithmetic expression.
+  // `increment` resolves with an object. Let that object coerce to its `value` field in a string or
+  // an arithmetic expression.
   db.increment = async (...args) => {
     const result = await increment(...args)
     return Object.defineProperty(result, Symbol.toPrimitive, { value: () => result.value })

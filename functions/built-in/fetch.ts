@@ -1,4 +1,7 @@
-/** `fetch` as in workerd (Cloudflare's runtime), built on the native one. A function can proxy an incoming request and its response unchanged. */
+/**
+ * `fetch` as in workerd (Cloudflare's runtime), built on the native one. A function can proxy an
+ * incoming request and its response unchanged.
+ */
 import { WebSocket } from 'ws'
 import { Body, lengthOf, ofBytes, streamLengths } from './body.ts'
 import { decompressed, isKnownEncoding } from './encoding.ts'
@@ -9,10 +12,16 @@ import { couple, MESSAGE_BYTES_MAX, WebSocketPair } from './web-socket.ts'
 
 const nativeFetch = globalThis.fetch
 
-/** The Accept-Encoding that asks for no compression. With a plain `identity`, Deno does not decompress a response that the server compresses anyway. */
+/**
+ * The Accept-Encoding that asks for no compression. With a plain `identity`, Deno does not
+ * decompress a response that the server compresses anyway.
+ */
 const IDENTITY = 'Deno' in globalThis ? 'identity;q=1' : 'identity'
 
-/** Keeps each native response alive as long as its body. The runtime cancels a body once its response is garbage-collected. */
+/**
+ * Keeps each native response alive as long as its body. The runtime cancels a body once its
+ * response is garbage-collected.
+ */
 const owners = new WeakMap<ReadableStream, Response>()
 
 export async function workerFetch(
@@ -34,7 +43,10 @@ export async function workerFetch(
   return received(await nativeFetch(url, options as RequestInit))
 }
 
-/** Disables `tee` on the stream. Node's `fetch` tees it and never reads one half, which would hold the whole upload in memory. */
+/**
+ * Disables `tee` on the stream. Node's `fetch` tees it and never reads one half, which would hold
+ * the whole upload in memory.
+ */
 function withoutCopy(stream: ReadableStream): ReadableStream {
   return Object.assign(stream, { tee: () => [stream, stream] })
 }
@@ -44,8 +56,9 @@ function isPassedOn(name: string): boolean {
 }
 
 /**
- * Returns the Accept-Encoding to send. By default the runtime would ask for gzip, which the function's caller may not support if the response is
- * proxied to it. zstd is removed, because only some runtimes decompress it.
+ * Returns the Accept-Encoding to send. By default the runtime would ask for gzip, which the
+ * function's caller may not support if the response is proxied to it. zstd is removed, because only
+ * some runtimes decompress it.
  */
 function acceptedEncodings(headers: Headers): string {
   const asked = headers.get('accept-encoding')?.split(',') ?? []
@@ -62,7 +75,8 @@ function received(response: Response): WorkerResponse {
     else if (length !== null && !headers.has('content-encoding')) streamLengths.set(body, +length)
   }
   const made = new WorkerResponse([204, 205, 304].includes(status) ? null : body, { headers })
-  // Set the status afterwards, because a server may send one that the constructor refuses, such as 999.
+  // Set the status afterwards, because a server may send one that the constructor refuses, such
+  // as 999.
   return Object.assign(made, { status, statusText, url, redirected })
 }
 

@@ -1,6 +1,7 @@
 /**
- * Blocks the calls through which a function could reach files despite the runtime's permissions. It patches the built-in modules themselves, so
- * the block holds however they are imported. Like the permissions, it stops mistakes and not hostile code.
+ * Blocks the calls through which a function could reach files despite the runtime's permissions. It
+ * patches the built-in modules themselves, so the block holds however they are imported. Like the
+ * permissions, it stops mistakes and not hostile code.
  */
 import { createRequire, isBuiltin, syncBuiltinESMExports } from 'node:module'
 import { Server } from 'node:net'
@@ -34,12 +35,18 @@ export function guardFilesOnNode(): void {
   syncBuiltinESMExports()
 }
 
-/** Removes `localStorage`, which Deno keeps in a file without asking for a permission. Cloudflare Workers have no `localStorage` either. */
+/**
+ * Removes `localStorage`, which Deno keeps in a file without asking for a permission. Cloudflare
+ * Workers have no `localStorage` either.
+ */
 export function guardFilesOnDeno(): void {
   Reflect.deleteProperty(globalThis, 'localStorage')
 }
 
-/** Refuses SQLite database files, backups, and SQL that names a file. Databases in memory keep working. */
+/**
+ * Refuses SQLite database files, backups, and SQL that names a file. Databases in memory keep
+ * working.
+ */
 function guardSqlite(sqlite: Record<string, unknown>): void {
   const Database = sqlite.DatabaseSync as new (...args: unknown[]) => object
   const Guarded = new Proxy(Database, {
@@ -56,7 +63,8 @@ function guardSqlite(sqlite: Record<string, unknown>): void {
   for (const method of ['exec', 'prepare']) guard(prototype, method, checkSql)
   const { createTagStore } = prototype
   if (createTagStore === undefined) return
-  // A tag store, SQLite's cache of tagged-template statements, bypasses `prepare`, so guard its methods too.
+  // A tag store, SQLite's cache of tagged-template statements, bypasses `prepare`, so guard its
+  // methods too.
   prototype.createTagStore = function (this: object, ...args: unknown[]): object {
     const store = createTagStore.apply(this, args)
     for (const method of ['all', 'get', 'iterate', 'run']) guard(store, method, checkSql)

@@ -1,4 +1,7 @@
-/** Installs the globals of workerd, Cloudflare's runtime, that Node, Deno or Bun lack or define differently. */
+/**
+ * Installs the globals of workerd, Cloudflare's runtime, that Node, Deno or Bun lack or define
+ * differently.
+ */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -53,7 +56,10 @@ export function installGlobals(bindings: Bindings): void {
   unlockProcess()
 }
 
-/** Makes the description of the runtime assignable, as it is on workerd. OpenNext, for one, assigns `process.version` and all of `process.versions`. */
+/**
+ * Makes the description of the runtime assignable, as it is on workerd. OpenNext, for one, assigns
+ * `process.version` and all of `process.versions`.
+ */
 function unlockProcess(): void {
   const { version, platform, arch } = process
   const values = { version, versions: { ...process.versions }, platform, arch }
@@ -61,7 +67,8 @@ function unlockProcess(): void {
   for (const [key, value] of Object.entries(values)) {
     Reflect.defineProperty(process, key, { value, writable: true })
   }
-  // The HTTP server, the package ws and Bun's own modules call `nextTick` on the global, so a replacement such as `{ env: {} }` must get it.
+  // The HTTP server, the package ws and Bun's own modules call `nextTick` on the global, so a
+  // replacement such as `{ env: {} }` must get it.
   const { nextTick } = process
   let current: unknown = process
   Object.defineProperty(globalThis, 'process', {
@@ -75,14 +82,18 @@ function unlockProcess(): void {
 
 let hasWarned = false
 
-/** A cache that stores nothing. Any cache may drop an entry at any time, so code that uses one stays correct. */
+/**
+ * A cache that stores nothing. Any cache may drop an entry at any time, so code that uses one stays
+ * correct.
+ */
 const EMPTY_CACHE = {
   match: async () => undefined,
   delete: async () => false,
   async put(_key: unknown, response: WorkerResponse): Promise<void> {
     if (!hasWarned) console.warn('caches: the Cache API stores nothing here, so every match misses')
     hasWarned = true
-    // Cancel the body: it is usually one half of a cloned stream, which would be held in memory if nobody read it.
+    // Cancel the body: it is usually one half of a cloned stream, which would be held in memory if
+    // nobody read it.
     response.body?.cancel().catch(() => {})
   },
 }

@@ -1,4 +1,7 @@
-/** `Headers` as in Cloudflare's runtime: a value may be any Unicode text, sent as UTF-8. The native class holds these bytes, one per character. */
+/**
+ * `Headers` as in Cloudflare's runtime: a value may be any Unicode text, sent as UTF-8. The native
+ * class holds these bytes, one per character.
+ */
 import { isUtf8 } from 'node:buffer'
 
 const NativeHeaders = globalThis.Headers
@@ -72,7 +75,10 @@ export function wirePairs(headers: Headers): Iterable<Pair> {
   return NativeHeaders.prototype.entries.call(headers)
 }
 
-/** The headers that describe one connection or the framing of one message, and so are not copied from one message to the next hop. */
+/**
+ * The headers that describe one connection or the framing of one message, and so are not copied
+ * from one message to the next hop.
+ */
 export const FRAMING: ReadonlySet<string> = new Set([
   'connection',
   'content-length',
@@ -91,7 +97,10 @@ export function toWire(text: string): string {
   return isAscii(text) ? text : Buffer.from(text).toString('latin1')
 }
 
-/** Decodes a header value as UTF-8. Invalid bytes make it count as Latin-1, which is what `fetch` in a browser sends. */
+/**
+ * Decodes a header value as UTF-8. Invalid bytes make it count as Latin-1, which is what `fetch` in
+ * a browser sends.
+ */
 function decode(wire: string): string {
   if (isAscii(wire)) return wire
   const bytes = Buffer.from(wire, 'latin1')

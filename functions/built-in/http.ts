@@ -1,6 +1,6 @@
 /**
- * Serves a `fetch` handler over node:http. The adapter @hono/node-server reads and writes the messages; this file adds what Cloudflare's
- * runtime does differently.
+ * Serves a `fetch` handler over node:http. The adapter @hono/node-server reads and writes the
+ * messages; this file adds what Cloudflare's runtime does differently.
  */
 import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -19,7 +19,10 @@ import { abandon, couple, MESSAGE_BYTES_MAX, type PairedSocket } from './web-soc
 
 export type FetchHandler = (request: Request) => unknown
 
-/** The time limit for the handler to return a response. It restarts whenever more bytes of the request arrive. */
+/**
+ * The time limit for the handler to return a response. It restarts whenever more bytes of the
+ * request arrive.
+ */
 const ANSWER_SECONDS_MAX = 30
 
 /** The WebSocket upgrade requests, each with the bytes that were already read after its headers. */
@@ -29,11 +32,13 @@ export function httpHandlers(handler: FetchHandler): Pick<Handlers, 'request' | 
   const listener = getRequestListener(
     (adapted, { incoming, outgoing }) =>
       answer(handler, adapted, incoming as IncomingMessage, outgoing as ServerResponse),
-    // The adapter's own cleanup would close the connection of an upload that takes longer than 500 ms.
+    // The adapter's own cleanup would close the connection of an upload that takes longer than 500
+    // ms.
     { hostname: 'localhost', autoCleanupIncoming: false, overrideGlobalObjects: false },
   )
   const request = (incoming: IncomingMessage, outgoing: ServerResponse): unknown => {
-    // Normalize backslashes and encoded dots in the path first. The adapter refuses them, although the URL parser would resolve them.
+    // Normalize backslashes and encoded dots in the path first. The adapter refuses them, although
+    // the URL parser would resolve them.
     if (/^\/[^?]*(\\|%2e)/i.test(incoming.url ?? '')) {
       const { pathname, search } = new URL(`http://host${incoming.url}`)
       incoming.url = pathname + search
@@ -73,7 +78,10 @@ function failed(error: unknown): Response {
   return new AdapterResponse('the function failed\n', { status: 500 })
 }
 
-/** Answers with 502 if the handler takes too long. It counts timer ticks, so that a suspended machine does not use up the time. */
+/**
+ * Answers with 502 if the handler takes too long. It counts timer ticks, so that a suspended
+ * machine does not use up the time.
+ */
 function inTime(result: Promise<unknown>, { socket }: IncomingMessage): Promise<unknown> {
   return new Promise((resolve, reject) => {
     let [seconds, bytesRead] = [0, 0]
@@ -118,7 +126,8 @@ function sendable(
     content = null
   } else if (content instanceof ReadableStream) content = ofBytes(content)
   if (!isPlainHead) {
-    // Send the body as bytes: with a string body, node:http would encode the non-ASCII head as UTF-8 a second time.
+    // Send the body as bytes: with a string body, node:http would encode the non-ASCII head as
+    // UTF-8 a second time.
     if (typeof content === 'string') content = bodyBytes(content)
     if (!('Bun' in globalThis)) outgoing.flushHeaders = () => outgoing.write('', 'latin1')
   }
@@ -127,8 +136,8 @@ function sendable(
 }
 
 /**
- * Returns the Content-Length to send. The response's own header is used only for HEAD, because it is often copied from a response with another
- * body.
+ * Returns the Content-Length to send. The response's own header is used only for HEAD, because it
+ * is often copied from a response with another body.
  */
 function announcedLength(
   { status, headers }: WorkerResponse,

@@ -1,6 +1,7 @@
 /**
- * Compiles and links a function's module from memory, without running it. Its imports may be built-in modules, `data:` URLs and the modules
- * that the caller passes. This file does not restrict the built-ins; built-ins.ts does.
+ * Compiles and links a function's module from memory, without running it. Its imports may be
+ * built-in modules, `data:` URLs and the modules that the caller passes. This file does not
+ * restrict the built-ins; built-ins.ts does.
  */
 import { isBuiltin } from 'node:module'
 import vm from 'node:vm'
@@ -8,7 +9,10 @@ import { MODULE_NAME } from './stacks.ts'
 
 export type Exports = Readonly<Record<string, unknown>>
 
-/** The module's `import.meta.url`, so that `createRequire(import.meta.url)` works. No such file exists. */
+/**
+ * The module's `import.meta.url`, so that `createRequire(import.meta.url)` works. No such file
+ * exists.
+ */
 export const MODULE_URL = `file:///${MODULE_NAME}`
 
 export async function linked(

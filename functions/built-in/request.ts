@@ -1,4 +1,7 @@
-/** `Request` as in Cloudflare's runtime: it has the metadata object `cf`, takes a stream without `duplex`, and lets the code set every header. */
+/**
+ * `Request` as in Cloudflare's runtime: it has the metadata object `cf`, takes a stream without
+ * `duplex`, and lets the code set every header.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Body, type Content, contentOf } from './body.ts'
 import { fromWire, WorkerHeaders } from './headers.ts'
@@ -9,7 +12,10 @@ export interface WorkerRequestInit extends Omit<RequestInit, 'body'> {
   readonly cf?: unknown
 }
 
-/** An incoming HTTP request, as input for `WorkerRequest`, which converts its headers and signal only when the function reads them. */
+/**
+ * An incoming HTTP request, as input for `WorkerRequest`, which converts its headers and signal
+ * only when the function reads them.
+ */
 export class Arrival {
   readonly adapted: Request
   readonly incoming: IncomingMessage
@@ -67,7 +73,10 @@ export class WorkerRequest extends Body {
     return this.#signal
   }
 
-  /** Cloudflare's request metadata. For an incoming request it is always an object, so that `request.cf.country` does not throw. */
+  /**
+   * Cloudflare's request metadata. For an incoming request it is always an object, so that
+   * `request.cf.country` does not throw.
+   */
   get cf(): unknown {
     this.#cf ??= this.#arrival && { httpProtocol: `HTTP/${this.#arrival.incoming.httpVersion}` }
     return this.#cf
@@ -99,13 +108,14 @@ function arrived(arrival: Arrival): Parts {
   const isSecure = incoming.headers['x-forwarded-proto'] === 'https'
   const url = isSecure ? new URL(adapted.url.replace(/^http:/, 'https:')).href : adapted.url
   const content = method === 'GET' || method === 'HEAD' ? null : uploadOf(incoming, outgoing)
-  // With `manual`, `fetch(request)` returns a redirect instead of following it, so a proxying function passes it on to its caller.
+  // With `manual`, `fetch(request)` returns a redirect instead of following it, so a proxying
+  // function passes it on to its caller.
   return { url, method, redirect: 'manual', content, arrival }
 }
 
 /**
- * Wraps the signal from @hono/node-server so that it aborts with an AbortError. The original reason is a string, but code recognizes an abort by
- * the error's name.
+ * Wraps the signal from @hono/node-server so that it aborts with an AbortError. The original reason
+ * is a string, but code recognizes an abort by the error's name.
  */
 function signalOf(left: AbortSignal | undefined): AbortSignal {
   const controller = new AbortController()

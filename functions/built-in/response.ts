@@ -1,4 +1,7 @@
-/** `Response` as in Cloudflare's runtime: it has `webSocket` with the status 101, `encodeBody`, and the metadata object `cf`. */
+/**
+ * `Response` as in Cloudflare's runtime: it has `webSocket` with the status 101, `encodeBody`, and
+ * the metadata object `cf`.
+ */
 import { Body, contentOf, lengthOf } from './body.ts'
 import { WorkerHeaders } from './headers.ts'
 import type { PairedSocket } from './web-socket.ts'

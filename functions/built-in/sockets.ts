@@ -1,4 +1,7 @@
-/** The module `cloudflare:sockets`, through which database drivers such as pg connect when they find themselves in a Worker. */
+/**
+ * The module `cloudflare:sockets`, through which database drivers such as pg connect when they find
+ * themselves in a Worker.
+ */
 import { once } from 'node:events'
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'

@@ -1,6 +1,7 @@
 /**
- * Finds a position in a source map (ECMA-426). The runtimes' own readers keep an array for each segment, which for the largest bundle is half of a
- * function's heap. This one keeps the encoded text and a checkpoint (`Mark`) every thousand segments, and decodes from there.
+ * Finds a position in a source map (ECMA-426). The runtimes' own readers keep an array for each
+ * segment, which for the largest bundle is half of a function's heap. This one keeps the encoded
+ * text and a checkpoint (`Mark`) every thousand segments, and decodes from there.
  */
 
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/'
@@ -30,11 +31,15 @@ export class SourceLookup {
     }
   }
 
-  /** Returns the original `file:line:column`, or null if that position has no source. Lines and columns count from 1. */
+  /**
+   * Returns the original `file:line:column`, or null if that position has no source. Lines and
+   * columns count from 1.
+   */
   find(line: number, column: number): string | null {
     const isBefore = ({ line: at, fields: [from = 0] }: Mark): boolean =>
       at < line - 1 || (at === line - 1 && from < column)
-    // Start one checkpoint earlier, because a checkpoint does not tell whether its own segment has a source.
+    // Start one checkpoint earlier, because a checkpoint does not tell whether its own segment has
+    // a source.
     const start = this.#marks[Math.max(0, this.#marks.findLastIndex(isBefore) - 1)]
     if (start === undefined) return null
     const mark = { ...start, fields: [...start.fields] }

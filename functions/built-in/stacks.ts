@@ -1,4 +1,7 @@
-/** Maps a function's stack traces from its bundle to the project's source files and lines, in its log and in `error.stack`. */
+/**
+ * Maps a function's stack traces from its bundle to the project's source files and lines, in its
+ * log and in `error.stack`.
+ */
 import { Console } from 'node:console'
 import { inspect } from 'node:util'
 import { SourceLookup } from './source-lookup.ts'
@@ -10,7 +13,10 @@ export const MODULE_NAME = 'function.js'
 const LOCATION = /(?:function\.js|\[source:\d+\]):(\d+):(\d+)/
 const PROGRAM = import.meta.url.replace(/^.*\//, '')
 
-/** Installs source mapping for stack traces, and omits this program's own frames. The map is parsed when the first stack is read. */
+/**
+ * Installs source mapping for stack traces, and omits this program's own frames. The map is parsed
+ * when the first stack is read.
+ */
 export function mapStacks(sourceMap: string | null): void {
   let lookup: SourceLookup | undefined
   const mapped = (_: string, line: string, column: string): string => {
@@ -26,7 +32,10 @@ export function mapStacks(sourceMap: string | null): void {
   }
 }
 
-/** Formats the error from loading a module: its message and stack, without the runtime's internal frames. */
+/**
+ * Formats the error from loading a module: its message and stack, without the runtime's internal
+ * frames.
+ */
 export function reasonOf(error: unknown): string {
   const text = error instanceof Error ? (error.stack ?? `${error}`) : `it threw ${inspect(error)}`
   return text.replace(/\n {4}at (.* \()?(async )?(node:|ext:|native).*/g, '')

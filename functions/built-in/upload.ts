@@ -1,4 +1,7 @@
-/** Streams a request's body to a function. The stream of @hono/node-server is not used: cancelling it closes the connection and loses the response. */
+/**
+ * Streams a request's body to a function. The stream of @hono/node-server is not used: cancelling
+ * it closes the connection and loses the response.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { finished } from 'node:stream'
 import { bodyBytes, streamLengths } from './body.ts'
@@ -6,8 +9,8 @@ import { bodyBytes, streamLengths } from './body.ts'
 const QUEUE = new ByteLengthQueuingStrategy({ highWaterMark: 128 * 1024 })
 
 /**
- * Returns the request body as a stream. Once the response is sent, a body that is not being read is discarded, so that the connection can take
- * the next request.
+ * Returns the request body as a stream. Once the response is sent, a body that is not being read is
+ * discarded, so that the connection can take the next request.
  */
 export function uploadOf(incoming: IncomingMessage, outgoing: ServerResponse): ReadableStream {
   let output: ReadableStreamDefaultController<Uint8Array>

@@ -1,4 +1,7 @@
-/** Cloudflare's `WebSocketPair`: two ends in memory. The function keeps one, and `couple` ties the other to a real connection. */
+/**
+ * Cloudflare's `WebSocketPair`: two ends in memory. The function keeps one, and `couple` ties the
+ * other to a real connection.
+ */
 import type { WebSocket } from 'ws'
 import type { Bindings } from '../store/record.ts'
 import { bodyBytes } from './body.ts'
@@ -42,7 +45,10 @@ export class PairedSocket extends EventTarget {
     return [one, other]
   }
 
-  /** Closes `socket` without the checks of `close`, so the close code may be one that applications must not send, such as 1006. */
+  /**
+   * Closes `socket` without the checks of `close`, so the close code may be one that applications
+   * must not send, such as 1006.
+   */
   static end(socket: PairedSocket, closing: Closing): void {
     if (socket.#state !== OPEN) return
     socket.#state = CLOSING
@@ -125,7 +131,10 @@ export class WebSocketPair {
   }
 }
 
-/** Returns the default `binaryType` for the compatibility settings. A missing date counts as the newest one. */
+/**
+ * Returns the default `binaryType` for the compatibility settings. A missing date counts as the
+ * newest one.
+ */
 export function binaryTypeOf({ compatibility }: Bindings): BinaryType {
   const { date = null, flags = [] } = compatibility ?? {}
   if (flags.includes(`no_${BLOBS.flag}`)) return 'arraybuffer'
@@ -149,7 +158,10 @@ export function couple(end: PairedSocket, connection: WebSocket): void {
   end.accept()
 }
 
-/** Closes the pair with code 1006, to tell the function that the WebSocket handshake did not complete. */
+/**
+ * Closes the pair with code 1006, to tell the function that the WebSocket handshake did not
+ * complete.
+ */
 export function abandon(end: PairedSocket): void {
   PairedSocket.end(end, { code: BROKEN, reason: '' })
 }

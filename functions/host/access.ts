@@ -1,10 +1,15 @@
-/** An admin connection to the cluster for managing and running functions, with the tokens that were valid when it was opened. */
+/**
+ * An admin connection to the cluster for managing and running functions, with the tokens that were
+ * valid when it was opened.
+ */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 
 export interface Access {
   readonly client: Client
-  /** The token from which the keys for signing deployments and encrypting their secrets are derived. */
+  /**
+   * The token from which the keys for signing deployments and encrypting their secrets are derived.
+   */
   readonly adminToken: string
   /** The token with which the functions access the cluster. */
   readonly writeToken: string
@@ -17,7 +22,10 @@ export async function accessOf(client: Client): Promise<Access> {
   return { client, adminToken, writeToken: await tokenOf(client, 'write') }
 }
 
-/** Rejects if the admin token was rotated since the connection was opened, because signatures made with the old token must not be accepted. */
+/**
+ * Rejects if the admin token was rotated since the connection was opened, because signatures made
+ * with the old token must not be accepted.
+ */
 export async function confirmAccess({ client, adminToken }: Access): Promise<void> {
   if ((await tokenOf(client, 'admin')) !== adminToken)
     throw new Error(
@@ -30,7 +38,10 @@ export async function grantLease(client: Client): Promise<number> {
   return (await client.grantLease(LEASE_MS, { endsWithProcess: true })).lease
 }
 
-/** Keeps the lease alive, also through periods without a leader. Rejects when the signal aborts or the lease has ended. */
+/**
+ * Keeps the lease alive, also through periods without a leader. Rejects when the signal aborts or
+ * the lease has ended.
+ */
 export async function keepLease(
   client: Client,
   lease: number,

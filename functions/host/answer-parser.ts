@@ -1,4 +1,7 @@
-/** Parses one HTTP/1.1 answer to a GET (RFC 9112, 6.3). Its only peer is workerd, so it refuses whatever is unusual. Trailers are dropped. */
+/**
+ * Parses one HTTP/1.1 answer to a GET (RFC 9112, 6.3). Its only peer is workerd, so it refuses
+ * whatever is unusual. Trailers are dropped.
+ */
 import { MalformedError } from '../../protocol/bytes.ts'
 import { HEAD_BYTES_MAX } from '../http-server.ts'
 import type { Head } from './pass-back.ts'

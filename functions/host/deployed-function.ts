@@ -1,6 +1,7 @@
 /**
- * One function in this machine's host (`raft-p2p serve`): which version it serves, and that version's process, which starts on demand and stops when
- * idle. A record is the signed description of a version in the store. Triggers are the function's cron schedules and its watch of keys.
+ * One function in this machine's host (`raft-p2p serve`): which version it serves, and that
+ * version's process, which starts on demand and stops when idle. A record is the signed description
+ * of a version in the store. Triggers are the function's cron schedules and its watch of keys.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -36,7 +37,10 @@ export interface FunctionSettings {
 
 export interface FunctionParts extends FunctionSettings {
   readonly engine: WorkerdEngine
-  /** Takes over a caller's idle connection from a process that is retiring, that is, finishing its work before it exits. */
+  /**
+   * Takes over a caller's idle connection from a process that is retiring, that is, finishing its
+   * work before it exits.
+   */
   readonly adopt: (socket: Socket) => void
   /** Called when `record` or `failed` has changed. */
   readonly changed: () => void
@@ -53,13 +57,19 @@ export interface Deployment {
 interface Version {
   readonly record: FunctionRecord
   readonly revision: number
-  /** The source, kept compressed so that an idle function uses little memory. Null until the first start loads it. */
+  /**
+   * The source, kept compressed so that an idle function uses little memory. Null until the first
+   * start loads it.
+   */
   packed: Uint8Array | null
   hasRun?: boolean
 }
 
 const IDLE_MS_DEFAULT = 30_000
-/** The idle limit of a process that never had work. Each new version is started as a check, and twenty deploys must not leave twenty processes. */
+/**
+ * The idle limit of a process that never had work. Each new version is started as a check, and
+ * twenty deploys must not leave twenty processes.
+ */
 const UNUSED_MS_MAX = 3000
 const RESTART_MS_MIN = 500
 const RESTART_MS_MAX = 30_000
@@ -78,16 +88,28 @@ export class DeployedFunction {
   readonly #parts: FunctionParts
   #newest: Version
   #served: Version | null = null
-  /** The pending start of a process for `#served`, or for `#newest` while none is served. It never rejects. */
+  /**
+   * The pending start of a process for `#served`, or for `#newest` while none is served. It never
+   * rejects.
+   */
   #starting: Promise<void> | null = null
-  /** The live processes that have finished loading, including retired ones that are still finishing their work. */
+  /**
+   * The live processes that have finished loading, including retired ones that are still finishing
+   * their work.
+   */
   readonly #processes = new Set<Running>()
   #triggers = new AbortController()
-  /** Resolves when this host has released the lock of the function's watch, so that another host can take over. */
+  /**
+   * Resolves when this host has released the lock of the function's watch, so that another host can
+   * take over.
+   */
   #following: Promise<void> = Promise.resolve()
   #isOver = false
 
-  /** `isNew` means that the function was deployed while this host ran, and is started at once. Otherwise it starts on first use. */
+  /**
+   * `isNew` means that the function was deployed while this host ran, and is started at once.
+   * Otherwise it starts on first use.
+   */
   constructor(deployment: Deployment, isNew: boolean, parts: FunctionParts) {
     this.deployment = deployment
     this.#parts = parts
@@ -106,7 +128,10 @@ export class DeployedFunction {
     return this.#served?.record.version ?? null
   }
 
-  /** Starts a process if needed and passes it to `use` with no await in between, so that the process cannot retire first. Rejects if none starts. */
+  /**
+   * Starts a process if needed and passes it to `use` with no await in between, so that the process
+   * cannot retire first. Rejects if none starts.
+   */
   async wake<T>(use: (process: Running) => T): Promise<Awaited<T>> {
     // Try twice, because a new version may supersede the start that this call waits for.
     for (let starts = 0; this.running === null; starts++) {
@@ -123,7 +148,10 @@ export class DeployedFunction {
     return await use(this.running)
   }
 
-  /** Switches to a new deployment. The previous version keeps serving until the new one is ready, even if the new one never starts. */
+  /**
+   * Switches to a new deployment. The previous version keeps serving until the new one is ready,
+   * even if the new one never starts.
+   */
   renew(deployment: Deployment): void {
     const before = this.deployment
     this.deployment = deployment
@@ -142,7 +170,10 @@ export class DeployedFunction {
     this.#listen()
   }
 
-  /** Stops the function here. Resolves when its processes have ended, and another machine can take over its triggers. */
+  /**
+   * Stops the function here. Resolves when its processes have ended, and another machine can take
+   * over its triggers.
+   */
   async end(): Promise<void> {
     this.#isOver = true
     this.#served = null
@@ -151,7 +182,10 @@ export class DeployedFunction {
     await Promise.all([this.#following, ...[...this.#processes].map(({ ended }) => ended)])
   }
 
-  /** Kills the processes that have finished loading. One whose event loop is blocked would otherwise outlive the host. */
+  /**
+   * Kills the processes that have finished loading. One whose event loop is blocked would otherwise
+   * outlive the host.
+   */
   kill(): void {
     for (const process of this.#processes) process.kill()
   }
@@ -165,14 +199,16 @@ export class DeployedFunction {
         this.#parts.log(version.record.name, `version ${version.record.version} is ready`)
         this.failed = null
         this.#replace(process, REPLACED_MS_MAX)
-        // Switch the triggers only after the process: the old code may have no handler for the new schedule or keys.
+        // Switch the triggers only after the process: the old code may have no handler for the new
+        // schedule or keys.
         this.#serve(version)
         this.#parts.changed()
       })
       if (this.#served === null) this.#starting = this.#awaited(tried)
       await tried
       if (this.#served === version) return
-      // A version that has run before usually waits for the end of an outage, and must be back soon after it.
+      // A version that has run before usually waits for the end of an outage, and must be back soon
+      // after it.
       await pause(version.hasRun ? Math.min(waitMs, RECOVERY_MS_MAX) : waitMs, null, { ref: false })
     }
   }
@@ -195,7 +231,10 @@ export class DeployedFunction {
     return starting
   }
 
-  /** Starts a process, or returns null. Unless `end` was called, a failure is logged, and that of the newest version is also stored in `failed`. */
+  /**
+   * Starts a process, or returns null. Unless `end` was called, a failure is logged, and that of
+   * the newest version is also stored in `failed`.
+   */
   async #start(version: Version): Promise<Running | null> {
     const { name, version: number } = version.record
     try {
@@ -256,7 +295,10 @@ export class DeployedFunction {
     return new FunctionProcess({ start, unconfined, adopt, ...events })
   }
 
-  /** A stateful function always runs, because its alarms, queues and workflows do not wait for a request. */
+  /**
+   * A stateful function always runs, because its alarms, queues and workflows do not wait for a
+   * request.
+   */
   async #keepRunning(): Promise<void> {
     while (!this.#isOver) {
       if (isStateful(this.#served?.record.bindings.workerd))
@@ -265,7 +307,9 @@ export class DeployedFunction {
     }
   }
 
-  /** Retires an idle process. It may still finish work that has just arrived, without a time limit. */
+  /**
+   * Retires an idle process. It may still finish work that has just arrived, without a time limit.
+   */
   #stopIfIdle(process: Running, idleMs: number, wasUsed: boolean): void {
     const { idleMs: limitMs = IDLE_MS_DEFAULT } = this.#parts
     if (process !== this.running || limitMs === Number.POSITIVE_INFINITY) return

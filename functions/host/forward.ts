@@ -1,4 +1,7 @@
-/** Proxies requests and WebSockets from the host (`raft-p2p serve`) to a function's process over loopback. It buffers no body and has no timeout. */
+/**
+ * Proxies requests and WebSockets from the host (`raft-p2p serve`) to a function's process over
+ * loopback. It buffers no body and has no timeout.
+ */
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
@@ -8,12 +11,20 @@ import { type Gate, gated } from './gate.ts'
 import { ENDED, headersOf, passBack, refuseAfter } from './pass-back.ts'
 import { PooledGets } from './pooled-gets.ts'
 
-/** The request headers that are not forwarded. `Expect` is among them because the host's server has already answered it. */
+/**
+ * The request headers that are not forwarded. `Expect` is among them because the host's server has
+ * already answered it.
+ */
 const NOT_IN_REQUEST = ['connection', 'keep-alive', 'expect', 'content-length', PEER_HEADER]
-/** The methods that need no `Content-Length: 0`. For all others Node would announce a chunked body. */
+/**
+ * The methods that need no `Content-Length: 0`. For all others Node would announce a chunked body.
+ */
 const WITHOUT_BODY = ['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']
 
-/** workerd closes a connection that is idle for 5 s, or whose request has an unread body, without announcing it. So neither kind is reused. */
+/**
+ * workerd closes a connection that is idle for 5 s, or whose request has an unread body, without
+ * announcing it. So neither kind is reused.
+ */
 const WORKERD_IDLE_MS_MAX = 2000
 const IS_NODE = !('Deno' in globalThis || 'Bun' in globalThis)
 
@@ -79,13 +90,15 @@ export class Forwarder {
     })
     hop.on('response', (answer) => {
       isAnswered = true
-      // If the function's response is cut short, drop the caller's connection, so that the truncated body does not look complete.
+      // If the function's response is cut short, drop the caller's connection, so that the
+      // truncated body does not look complete.
       answer.on('error', () => outgoing.destroy())
       answer.pipe(passBack(answer, outgoing, gate))
     })
     hop.on('close', () => {
       done()
-      // Discard the rest of an upload that was answered early, or it would block the caller's next request.
+      // Discard the rest of an upload that was answered early, or it would block the caller's next
+      // request.
       if (hasBody) incoming.unpipe(hop).resume()
     })
     outgoing.on('close', () => {
@@ -120,14 +133,20 @@ export class Forwarder {
   }
 }
 
-/** Returns the head of a request in Latin-1. Its parts have passed the server's parser, so none holds a line end. */
+/**
+ * Returns the head of a request in Latin-1. Its parts have passed the server's parser, so none
+ * holds a line end.
+ */
 function headOf({ method, url }: IncomingMessage, headers: readonly string[]): string {
   let head = `${method} ${url} HTTP/1.1\r\n`
   for (let at = 0; at < headers.length; at += 2) head += `${headers[at]}: ${headers[at + 1]}\r\n`
   return `${head}\r\n`
 }
 
-/** workerd closes the connection when it answers before the end of an upload. A failed write would discard that answer unread, so only reads can fail. */
+/**
+ * workerd closes the connection when it answers before the end of an upload. A failed write would
+ * discard that answer unread, so only reads can fail.
+ */
 function connectForUpload(path: string): Socket {
   const socket = connect(path)
   const { _write: write } = socket

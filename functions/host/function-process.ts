@@ -1,4 +1,7 @@
-/** The process of one version of a function on the built-in engine, as its parent, the host (`raft-p2p serve`), sees it. A process that stops answering is killed. */
+/**
+ * The process of one version of a function on the built-in engine, as its parent, the host
+ * (`raft-p2p serve`), sees it. A process that stops answering is killed.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -28,7 +31,10 @@ export interface FunctionProcessParts extends RunningEvents {
   readonly adopt: (socket: Socket) => void
 }
 
-/** The limit on resident memory. The heap limit alone is not enough, because buffers are allocated outside the heap. */
+/**
+ * The limit on resident memory. The heap limit alone is not enough, because buffers are allocated
+ * outside the heap.
+ */
 const MEMORY_MB_MAX = 512
 const START_MS_MAX = 15_000
 
@@ -96,11 +102,15 @@ export class FunctionProcess implements Running {
     this.#begin()
   }
 
-  /** Hands a caller's paused connection to the process, which serves it directly. After `retire` the process gives it back. */
+  /**
+   * Hands a caller's paused connection to the process, which serves it directly. After `retire` the
+   * process gives it back.
+   */
   take(socket: Socket): void {
     const id = ++this.#lastId
     this.#offered.set(id, socket)
-    // Keep this copy of the socket open until the process confirms or ends: Node never closes one whose receiver was killed before taking it.
+    // Keep this copy of the socket open until the process confirms or ends: Node never closes one
+    // whose receiver was killed before taking it.
     const message = { type: 'connection', id } satisfies ToFunction
     this.#child.send(message, socket, { keepOpen: true }, () => {})
   }
@@ -167,7 +177,10 @@ export class FunctionProcess implements Running {
     if (--this.#open === 0 && this.#isRetired) this.#tell({ type: 'finish' })
   }
 
-  /** Handles an IPC message, which may have any shape: the module can send messages too, as some packages do for a process manager. */
+  /**
+   * Handles an IPC message, which may have any shape: the module can send messages too, as some
+   * packages do for a process manager.
+   */
   #hear(message: Exclude<FromFunction, { type: 'ready' }>, socket: Socket | undefined): void {
     switch (message?.type) {
       case 'pong':
@@ -210,7 +223,10 @@ export class FunctionProcess implements Running {
   }
 }
 
-/** Loads the module as a host would. Resolves with the names of its handlers, and rejects with the reason why it cannot be loaded. */
+/**
+ * Loads the module as a host would. Resolves with the names of its handlers, and rejects with the
+ * reason why it cannot be loaded.
+ */
 export async function exportsOf(module: string | Runnable): Promise<readonly string[]> {
   const runnable =
     typeof module === 'string'

@@ -1,6 +1,7 @@
 /**
- * The host runs the cluster's functions on this machine, each in a process of its own. A version is served until a newer one starts. The host is a
- * program beside the node and uses the client library alone, so that what functions do cannot hold up heartbeats.
+ * The host runs the cluster's functions on this machine, each in a process of its own. A version is
+ * served until a newer one starts. The host is a program beside the node and uses the client
+ * library alone, so that what functions do cannot hold up heartbeats.
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
@@ -65,7 +66,10 @@ export class FunctionHost {
     })
   }
 
-  /** Resolves with the host's URL once it listens. A null port means the default port, or any free one if that is in use. */
+  /**
+   * Resolves with the host's URL once it listens. A null port means the default port, or any free
+   * one if that is in use.
+   */
   async start({
     host,
     port,
@@ -92,7 +96,10 @@ export class FunctionHost {
     this.#client?.close()
   }
 
-  /** Updates the routes and dedicated ports, and has the functions' statuses published if they changed. */
+  /**
+   * Updates the routes and dedicated ports, and has the functions' statuses published if they
+   * changed.
+   */
   #changed(): void {
     if (this.#stop.signal.aborted) return
     this.#router.update()
@@ -115,7 +122,10 @@ export class FunctionHost {
     this.#logs.add(name, line)
   }
 
-  /** Publishes the statuses whenever they change. It makes one write at a time, each with the newest statuses. */
+  /**
+   * Publishes the statuses whenever they change. It makes one write at a time, each with the newest
+   * statuses.
+   */
   async #reportAlways(
     access: Access,
     presence: Presence,
@@ -141,7 +151,10 @@ export class FunctionHost {
     return accessOf(client)
   }
 
-  /** Follows the cluster's functions, and reconnects after each failure. The functions keep answering while it reconnects. */
+  /**
+   * Follows the cluster's functions, and reconnects after each failure. The functions keep
+   * answering while it reconnects.
+   */
   async #followAlways(presence: Presence): Promise<void> {
     while (!this.#stop.signal.aborted) {
       const round = linkedSignal(this.#stop.signal)
@@ -165,7 +178,10 @@ export class FunctionHost {
     }
   }
 
-  /** After a token rotation, signs the functions' stored records with the new admin token. It signs only those that this host accepted before. */
+  /**
+   * After a token rotation, signs the functions' stored records with the new admin token. It signs
+   * only those that this host accepted before.
+   */
   async #signAnew({ client, adminToken }: Access): Promise<void> {
     for (const { deployment } of this.#functions.values()) {
       const { record, revision, access } = deployment
@@ -209,7 +225,10 @@ export class FunctionHost {
     ])
   }
 
-  /** Reads the function's record from the store, and starts or replaces the function. Ends it if the record is missing or not validly signed. */
+  /**
+   * Reads the function's record from the store, and starts or replaces the function. Ends it if the
+   * record is missing or not validly signed.
+   */
   async #load(name: string, access: Access, signal: AbortSignal): Promise<void> {
     const item = await access.client.getItem(keyOf(name))
     await confirmAccess(access)

@@ -1,6 +1,7 @@
 /**
- * Delivers what functions print to the command `functions logs`. Each host (`raft-p2p serve`) keeps the last lines in memory. A reader puts a key
- * with a lease, and the hosts put their lines below that key, encrypted. So the Raft log carries lines only while an administrator reads them.
+ * Delivers what functions print to the command `functions logs`. Each host (`raft-p2p serve`) keeps
+ * the last lines in memory. A reader puts a key with a lease, and the hosts put their lines below
+ * that key, encrypted. So the Raft log carries lines only while an administrator reads them.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -24,19 +25,28 @@ export interface LogBatch {
 
 interface LogRequest {
   readonly name: string
-  /** The reader's lease, under which the hosts put their lines. It ends with the reader, so a later replay of this request yields no lines. */
+  /**
+   * The reader's lease, under which the hosts put their lines. It ends with the reader, so a later
+   * replay of this request yields no lines.
+   */
   readonly lease: number
 }
 
 export const READERS_PREFIX = `${FUNCTIONS_PREFIX}.readers/`
-/** LINES_MAX and LINE_CHARS_MAX keep the lines of one put within a value of 1 MiB, whatever its characters are. */
+/**
+ * LINES_MAX and LINE_CHARS_MAX keep the lines of one put within a value of 1 MiB, whatever its
+ * characters are.
+ */
 const LINES_MAX = 100
 const LINE_CHARS_MAX = 1000
 const BATCH_MS = 200
 
 /** Buffers the functions' log lines on this host, and sends them to readers. */
 export class FunctionLogs {
-  /** The last lines of each function, by its name. `count` is the number of all its lines so far, including those no longer kept. */
+  /**
+   * The last lines of each function, by its name. `count` is the number of all its lines so far,
+   * including those no longer kept.
+   */
   readonly #logs = new Map<string, { lines: LogLine[]; count: number }>()
   readonly #readers = new Map<string, AbortController>()
 
@@ -78,7 +88,10 @@ export class FunctionLogs {
     this.#readers.clear()
   }
 
-  /** Sends the new lines every BATCH_MS. The first put is made even without lines, because the reader waits for one from each host. */
+  /**
+   * Sends the new lines every BATCH_MS. The first put is made even without lines, because the
+   * reader waits for one from each host.
+   */
   async #sendAlways(
     name: string,
     send: (lines: readonly LogLine[]) => Promise<unknown>,
@@ -101,7 +114,10 @@ export class FunctionLogs {
   }
 }
 
-/** Yields the buffered lines of function `name` from each host, then new lines as they come. Ends when the signal aborts. */
+/**
+ * Yields the buffered lines of function `name` from each host, then new lines as they come. Ends
+ * when the signal aborts.
+ */
 export async function* followLogs(
   { client, adminToken }: Access,
   name: string,

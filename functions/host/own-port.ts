@@ -1,4 +1,7 @@
-/** A TCP port dedicated to one function. `raft-p2p serve` listens on it, so it stays open while versions change and while the function is idle. */
+/**
+ * A TCP port dedicated to one function. `raft-p2p serve` listens on it, so it stays open while
+ * versions change and while the function is idle.
+ */
 import { createServer, type Server, type Socket } from 'node:net'
 import { SOCKET_SETTINGS } from '../http-server.ts'
 

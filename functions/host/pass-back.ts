@@ -12,7 +12,10 @@ export interface Head {
 }
 
 export const ENDED = 'the function ended before it answered'
-/** The response headers that are not forwarded. The host's server frames the body again, to suit the caller's HTTP version. */
+/**
+ * The response headers that are not forwarded. The host's server frames the body again, to suit the
+ * caller's HTTP version.
+ */
 const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
 
 export function refuse(outgoing: ServerResponse, status: number, text: string): void {
@@ -47,7 +50,10 @@ export function passWhole(
   else if (writeHead(head, outgoing) !== null) outgoing.end(body)
 }
 
-/** Returns the headers to forward, with `Content-Length` last: Node re-encodes a `Content-Disposition` that follows it. */
+/**
+ * Returns the headers to forward, with `Content-Length` last: Node re-encodes a
+ * `Content-Disposition` that follows it.
+ */
 export function headersOf({ rawHeaders }: Head, omitted: readonly string[]): string[] {
   const kept = without(rawHeaders, omitted)
   const found = rawHeaders.findIndex(
@@ -63,7 +69,8 @@ function writeHead(head: Head, outgoing: ServerResponse): string[] | null {
   try {
     outgoing.writeHead(head.statusCode ?? 502, head.statusMessage, headers)
   } catch {
-    // Node parses some response heads that it refuses to write. Drop the connection, so that the exception does not end the host.
+    // Node parses some response heads that it refuses to write. Drop the connection, so that the
+    // exception does not end the host.
     outgoing.destroy()
     return null
   }
@@ -78,7 +85,10 @@ function beginStream(head: Head, outgoing: ServerResponse): ServerResponse {
   return outgoing
 }
 
-/** Sends the response head at once, by an empty write: on Node 20 `flushHeaders` garbles bytes beyond ASCII. On Bun only `flushHeaders` works. */
+/**
+ * Sends the response head at once, by an empty write: on Node 20 `flushHeaders` garbles bytes
+ * beyond ASCII. On Bun only `flushHeaders` works.
+ */
 function sendHead(outgoing: ServerResponse): void {
   if ('Bun' in globalThis) outgoing.flushHeaders()
   else outgoing.write('', 'latin1')

@@ -1,6 +1,6 @@
 /**
- * Forwards plain GET requests to workerd over kept-alive Unix sockets, without an HTTP client library: docs/internals/workerd.md gives the gain.
- * Bun and Deno do not use it.
+ * Forwards plain GET requests to workerd over kept-alive Unix sockets, without an HTTP client
+ * library: docs/internals/workerd.md gives the gain. Bun and Deno do not use it.
  */
 import type { ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'
@@ -28,7 +28,10 @@ export class PooledGets {
     this.#gate = gate
   }
 
-  /** Sends the head of a request that has no body. Calls `done` once, when the exchange with the process is over. */
+  /**
+   * Sends the head of a request that has no body. Calls `done` once, when the exchange with the
+   * process is over.
+   */
   get(head: string, outgoing: ServerResponse, done: () => void): void {
     const connection = this.#take()
     const { socket } = connection
@@ -58,14 +61,20 @@ export class PooledGets {
   }
 }
 
-/** The exchanges whose head has arrived in this event-loop turn. Writing them together wakes their callers less often. */
+/**
+ * The exchanges whose head has arrived in this event-loop turn. Writing them together wakes their
+ * callers less often.
+ */
 const arrived: PooledGet[] = []
 
 function flushArrived(): void {
   for (const exchange of arrived.splice(0)) exchange.flush()
 }
 
-/** Holds an answer's head and first piece until the end of the event-loop turn. Most answers are complete by then, and need no stream. */
+/**
+ * Holds an answer's head and first piece until the end of the event-loop turn. Most answers are
+ * complete by then, and need no stream.
+ */
 class PooledGet implements AnswerEvents {
   readonly #parser = new AnswerParser(this)
   readonly #socket: Socket

@@ -1,4 +1,7 @@
-/** Which machines run functions: each host (`raft-p2p serve`) publishes its status, encrypted, in a key attached to its lease. */
+/**
+ * Which machines run functions: each host (`raft-p2p serve`) publishes its status, encrypted, in a
+ * key attached to its lease.
+ */
 
 import { decrypt, encrypt } from '../store/cipher.ts'
 import { FUNCTIONS_PREFIX } from '../store/record.ts'

@@ -1,7 +1,10 @@
 /** Cleans what a function prints before it is logged. */
 import type { Variables } from '../store/record.ts'
 
-/** Shorter lines of a secret are not redacted: a secret in JSON has lines such as `}`, which other output has too. */
+/**
+ * Shorter lines of a secret are not redacted: a secret in JSON has lines such as `}`, which other
+ * output has too.
+ */
 const HIDDEN_CHARS_MIN = 4
 /** Matches ANSI colour codes, which loggers for Workers write regardless of `NO_COLOR`. */
 const COLOURS = new RegExp(`${'\x1b'}\\[[\\d;]*m`, 'g')

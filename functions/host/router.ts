@@ -1,6 +1,6 @@
 /**
- * Routes the requests of the host (`raft-p2p serve`) to functions: by a function's own, dedicated port, or on the port that all functions share, by
- * host name or by the path `/fn/NAME/`.
+ * Routes the requests of the host (`raft-p2p serve`) to functions: by a function's own, dedicated
+ * port, or on the port that all functions share, by host name or by the path `/fn/NAME/`.
  */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -17,14 +17,20 @@ import type { Running } from './running.ts'
 
 export interface RouterParts {
   readonly functions: ReadonlyMap<string, DeployedFunction>
-  /** Resolves with true once the host has loaded the functions from the store, or with false if that takes too long. */
+  /**
+   * Resolves with true once the host has loaded the functions from the store, or with false if that
+   * takes too long.
+   */
   readonly loaded: () => Promise<boolean>
   /** Called when a function's own port has opened, or failed to open. */
   readonly changed: () => void
 }
 
 const PORT_DEFAULT = 7790
-/** On Node, connections to a dedicated port are handed to the function's process. On Bun and Deno that might lose bytes, so requests are proxied. */
+/**
+ * On Node, connections to a dedicated port are handed to the function's process. On Bun and Deno
+ * that might lose bytes, so requests are proxied.
+ */
 const MOVES_SOCKETS = !('Deno' in globalThis || 'Bun' in globalThis)
 
 export class Router {
@@ -45,7 +51,10 @@ export class Router {
     })
   }
 
-  /** Resolves with the URL of the shared port. A null port means the default port, or any free one if that is in use. */
+  /**
+   * Resolves with the URL of the shared port. A null port means the default port, or any free one
+   * if that is in use.
+   */
   async listen(host: string, port: number | null): Promise<string> {
     const { server } = this.#http
     const listen = (at: number) =>
@@ -70,13 +79,19 @@ export class Router {
     this.#http.server.closeAllConnections()
   }
 
-  /** Serves a connection that was accepted elsewhere. After `close` it destroys the connection, so that the caller tries another host. */
+  /**
+   * Serves a connection that was accepted elsewhere. After `close` it destroys the connection, so
+   * that the caller tries another host.
+   */
   adopt(socket: Socket): void {
     if (this.#http.server.listening) this.#http.adopt(socket)
     else socket.destroy()
   }
 
-  /** Updates ports and host names from the functions' records. If two ask for one address, the first by name gets it, so that all hosts agree. */
+  /**
+   * Updates ports and host names from the functions' records. If two ask for one address, the first
+   * by name gets it, so that all hosts agree.
+   */
   update(): void {
     const before = new Map(this.#owners)
     this.#owners.clear()
@@ -132,7 +147,10 @@ export class Router {
     return { urls: [...urls, `${this.#urlOf(this.#port)}/fn/${name}/`], problems }
   }
 
-  /** Whether the function's new port is not open yet. Its old port stays open meanwhile, or a deploy with a taken port would take it offline. */
+  /**
+   * Whether the function's new port is not open yet. Its old port stays open meanwhile, or a deploy
+   * with a taken port would take it offline.
+   */
   #waitsForPort(name: string): boolean {
     const port = this.#parts.functions.get(name)?.record.port ?? null
     return port !== null && this.#owners.get(port) === name && !this.#ports.get(port)?.isOpen

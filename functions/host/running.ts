@@ -7,20 +7,33 @@ import type { FunctionEvent } from '../messages.ts'
 export interface Running {
   /** Rejects if the process ends or times out before it has loaded the code. */
   readonly ready: Promise<void>
-  /** Resolves with the reason why the process ended, which is empty if the host stopped it as no longer needed. */
+  /**
+   * Resolves with the reason why the process ended, which is empty if the host stopped it as no
+   * longer needed.
+   */
   readonly ended: Promise<string>
   /** Proxies a request. `entry` is given if it comes from another function's binding. */
   request(incoming: IncomingMessage, outgoing: ServerResponse, entry?: string): void
   upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, entry?: string): void
-  /** Hands a caller's paused connection to the process, which serves it directly. Only the built-in engine can do that. */
+  /**
+   * Hands a caller's paused connection to the process, which serves it directly. Only the built-in
+   * engine can do that.
+   */
   take?(socket: Socket): void
-  /** Joins another function's RPC connection to an entrypoint. This and `askDatabase` need workerd. */
+  /**
+   * Joins another function's RPC connection to an entrypoint. This and `askDatabase` need workerd.
+   */
   connect?(socket: Duplex, head: Buffer, entry: string): void
   /** Runs a DatabaseRequest in JSON. */
   askDatabase?(database: string, request: Uint8Array): Promise<Uint8Array>
-  /** Runs a `scheduled` or `changed` event. Resolves with null on success, or else with the text of the error or the reason why the process ended. */
+  /**
+   * Runs a `scheduled` or `changed` event. Resolves with null on success, or else with the text of
+   * the error or the reason why the process ended.
+   */
   run(event: FunctionEvent): Promise<string | null>
-  /** Lets the process exit once its current work is done. The caller must give it no further work. */
+  /**
+   * Lets the process exit once its current work is done. The caller must give it no further work.
+   */
   retire(): void
   /** Kills the process after `durationMs`. Returns a function that cancels the deadline. */
   limit(durationMs: number, problem: string): () => void
@@ -30,6 +43,8 @@ export interface Running {
 export interface RunningEvents {
   /** Receives each line that the function prints, with secrets redacted. */
   readonly printed: (line: string) => void
-  /** Called about once a second while the process is idle. `wasUsed` says whether it ever had work. */
+  /**
+   * Called about once a second while the process is idle. `wasUsed` says whether it ever had work.
+   */
   readonly idle: (idleMs: number, wasUsed: boolean) => void
 }

@@ -1,4 +1,7 @@
-/** Runs a function's cron schedules and its watch of keys. The host (`raft-p2p serve`) runs them, so they can wake a stopped function. */
+/**
+ * Runs a function's cron schedules and its watch of keys. The host (`raft-p2p serve`) runs them, so
+ * they can wake a stopped function.
+ */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 import type { FunctionEvent } from '../messages.ts'
@@ -21,7 +24,10 @@ export interface TriggerParts {
   readonly signal: AbortSignal
 }
 
-/** Runs schedules and watch until the signal aborts. Resolves once the watch's lock is free for another host, or at once if there is no watch. */
+/**
+ * Runs schedules and watch until the signal aborts. Resolves once the watch's lock is free for
+ * another host, or at once if there is no watch.
+ */
 export async function followTriggers(parts: TriggerParts): Promise<void> {
   const { client, record, run, failed, signal } = parts
   for (const cron of record.crons) {
@@ -37,8 +43,8 @@ export async function followTriggers(parts: TriggerParts): Promise<void> {
 }
 
 /**
- * Delivers key changes to the function. A lock keeps this on one host at a time, which resumes from the stored position: a revision, and the number
- * of its events that were handled.
+ * Delivers key changes to the function. A lock keeps this on one host at a time, which resumes from
+ * the stored position: a revision, and the number of its events that were handled.
  */
 async function followChanges(prefix: string, parts: TriggerParts): Promise<void> {
   const { client, record, run, failed, signal } = parts
@@ -59,7 +65,8 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
           for await (const event of client.watch(prefix, { from: revision, signal: until })) {
             const key = decodeRecordText(event.key)
             if (event.revision === revision && skip-- > 0) continue
-            // Stop skipping: if a deploy changed the watched prefix, the stored revision may have had fewer events than `skip` counted.
+            // Stop skipping: if a deploy changed the watched prefix, the stored revision may have
+            // had fewer events than `skip` counted.
             skip = 0
             done = event.revision === revision ? done + 1 : 1
             revision = event.revision
@@ -73,7 +80,8 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
       )
     } catch (error) {
       failed(error)
-      // The history no longer reaches back to the stored position, so resume from the current revision.
+      // The history no longer reaches back to the stored position, so resume from the current
+      // revision.
       if ((error as { code?: string }).code === 'compacted') {
         await client
           .append(positionKey, '')

@@ -1,4 +1,7 @@
-/** The time limits of a function's process. Its clock advances with each ping, so a suspension of the machine counts as one second. */
+/**
+ * The time limits of a function's process. Its clock advances with each ping, so a suspension of
+ * the machine counts as one second.
+ */
 
 const PING_MS = 1000
 /** A process that answers no ping for this long, as in an endless loop, is killed. */

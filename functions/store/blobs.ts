@@ -1,6 +1,7 @@
 /**
- * Blobs hold a function's bundle and assets, which do not fit into its record, the signed value that describes a version. A blob is stored in chunks
- * under its SHA-256. The record names the hash, so a client with a write token can destroy a blob but cannot replace it.
+ * Blobs hold a function's bundle and assets, which do not fit into its record, the signed value
+ * that describes a version. A blob is stored in chunks under its SHA-256. The record names the
+ * hash, so a client with a write token can destroy a blob but cannot replace it.
  */
 import { createHash } from 'node:crypto'
 import type { Client } from '../../client/client.ts'

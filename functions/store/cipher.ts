@@ -1,6 +1,7 @@
 /**
- * Encrypts values, such as a function's secrets, to hide them from clients that can read every key. Lists, watches, the history and comparisons in
- * transactions all see only the ciphertext. The encryption key is derived from the admin token.
+ * Encrypts values, such as a function's secrets, to hide them from clients that can read every key.
+ * Lists, watches, the history and comparisons in transactions all see only the ciphertext. The
+ * encryption key is derived from the admin token.
  */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto'
 import { decodeJson, encodeJson } from '../../base/json.ts'
@@ -11,7 +12,10 @@ const TAG_BYTES = 16
 /** Values are padded to a multiple of this size, to hide the length of a password. */
 const BLOCK_BYTES = 256
 
-/** Encrypts a value for `location`, the key under which it is stored. A copy at another location cannot be decrypted. */
+/**
+ * Encrypts a value for `location`, the key under which it is stored. A copy at another location
+ * cannot be decrypted.
+ */
 export function encrypt(value: unknown, location: string, adminToken: string): string {
   const json = encodeJson(value)
   const padded = Buffer.alloc(Math.ceil(json.length / BLOCK_BYTES) * BLOCK_BYTES, ' ')

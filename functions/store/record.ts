@@ -1,7 +1,8 @@
 /**
- * A deployed function, as it lies in the key-value store: a signature, and the record in JSON. A client with a write token can overwrite it,
- * but only an administrator can make the signature, so only an administrator can run code on the machines. A host is the program
- * `raft-p2p serve`, which reads the records and runs the functions.
+ * A deployed function, as it lies in the key-value store: a signature, and the record in JSON. A
+ * client with a write token can overwrite it, but only an administrator can make the signature, so
+ * only an administrator can run code on the machines. A host is the program `raft-p2p serve`, which
+ * reads the records and runs the functions.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
@@ -40,7 +41,10 @@ export interface Compatibility {
   readonly flags: readonly string[]
 }
 
-/** The bindings from the project's configuration. They belong to the code, so a rollback restores them. */
+/**
+ * The bindings from the project's configuration. They belong to the code, so a rollback restores
+ * them.
+ */
 export interface Bindings {
   /** JSON values. */
   readonly vars: Readonly<Record<string, unknown>>
@@ -58,9 +62,14 @@ export interface Bindings {
 export interface FunctionRecord {
   readonly name: string
   readonly version: number
-  /** The version that introduced this code. It is lower than `version` after a rollback or a change of settings. */
+  /**
+   * The version that introduced this code. It is lower than `version` after a rollback or a change
+   * of settings.
+   */
   readonly codeOf: number
-  /** One ES module; empty if the code is in the blob `bundle`. `packedSourceOf` reads either form. */
+  /**
+   * One ES module; empty if the code is in the blob `bundle`. `packedSourceOf` reads either form.
+   */
   readonly code: string
   readonly bundle: BlobId | null
   readonly bindings: Bindings
@@ -80,13 +89,16 @@ export interface FunctionRecord {
 
 /** The prefix of all keys that belong to functions. */
 export const FUNCTIONS_PREFIX = 'functions/'
-/** The most code that a record holds inline. It leaves room for the other fields in a value of 1 MiB. */
+/**
+ * The most code that a record holds inline. It leaves room for the other fields in a value of 1
+ * MiB.
+ */
 export const CODE_BYTES_MAX = 900_000
 export const NOT_ON_BUN = 'Bun cannot limit what a function may do: use Node or Deno'
 export const NO_BINDINGS: Bindings = { vars: {}, kv: {}, assets: null }
 /**
- * A host of 0.1.0 knows no bundles, bindings or multiple crons. For a function version that uses any of these, it is given this stub, which answers
- * 503.
+ * A host of 0.1.0 knows no bundles, bindings or multiple crons. For a function version that uses
+ * any of these, it is given this stub, which answers 503.
  */
 const REFUSAL = {
   code: `const text = 'this version of the function needs raft-p2p 0.2.0: upgrade this node'
@@ -119,17 +131,26 @@ export function keyOfVersion(name: string, version: number): string {
   return `${FUNCTIONS_PREFIX}${name}/versions/${version}`
 }
 
-/** The key that holds the settings and secrets of a function that is not deployed yet, as a record of version 0. No host reads it. */
+/**
+ * The key that holds the settings and secrets of a function that is not deployed yet, as a record
+ * of version 0. No host reads it.
+ */
 export function keyOfPending(name: string): string {
   return `${FUNCTIONS_PREFIX}${name}/pending`
 }
 
-/** Returns the name under which `Client.schedule` runs this cron. A function's only cron gets the same name as on a host of 0.1.0. */
+/**
+ * Returns the name under which `Client.schedule` runs this cron. A function's only cron gets the
+ * same name as on a host of 0.1.0.
+ */
 export function scheduleNameOf({ name, crons }: FunctionRecord, cron: Cron): string {
   return crons.length === 1 ? keyOf(name) : `${keyOf(name)}/${cron.expression}`
 }
 
-/** Returns the function's name if `key` holds its current record, or null. Such a key has no further slash. */
+/**
+ * Returns the function's name if `key` holds its current record, or null. Such a key has no further
+ * slash.
+ */
 export function nameIn(key: string): string | null {
   const name = key.slice(FUNCTIONS_PREFIX.length)
   return key.startsWith(FUNCTIONS_PREFIX) && isFunctionName(name) ? name : null
@@ -142,7 +163,10 @@ export function sealRecord(record: FunctionRecord, adminToken: string): string {
   return `${signatureOf(json, adminToken)}\n${json}`
 }
 
-/** Verifies and decodes a record. Returns null when no administrator signed it for this name, or the tokens were rotated since. */
+/**
+ * Verifies and decodes a record. Returns null when no administrator signed it for this name, or the
+ * tokens were rotated since.
+ */
 export function openRecord(
   name: string,
   sealed: string,
@@ -159,15 +183,19 @@ export function openRecord(
   return secrets === undefined ? null : recordFrom({ ...record, secrets } as unknown as Stored)
 }
 
-/** Whether a host of 0.1.0 can run the version. Bindings need no check, because a version with bindings always has a bundle. */
+/**
+ * Whether a host of 0.1.0 can run the version. Bindings need no check, because a version with
+ * bindings always has a bundle.
+ */
 export function runsOnFirstRelease({ bundle, crons }: FunctionRecord): boolean {
   return bundle === null && crons.length <= 1
 }
 
 type Later = Pick<FunctionRecord, 'code' | 'bundle' | 'bindings' | 'crons' | 'watch'>
 /**
- * The stored form of a record, which version 0.1.0 can read too. The fields that 0.1.0 does not know are not lost when its command line changes a
- * setting or rolls back, because it keeps unknown fields.
+ * The stored form of a record, which version 0.1.0 can read too. The fields that 0.1.0 does not
+ * know are not lost when its command line changes a setting or rolls back, because it keeps unknown
+ * fields.
  */
 type Stored = Omit<FunctionRecord, 'bundle' | 'bindings' | 'crons' | 'port' | 'hosts'> &
   Partial<Pick<FunctionRecord, 'port' | 'hosts'>> & {

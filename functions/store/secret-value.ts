@@ -1,9 +1,13 @@
 /**
- * A function's secret is text or bytes. Both are stored as strings, because version 0.1.0 can load nothing else: bytes are base64 after a marker
- * line. A text that happens to begin with the marker is stored as bytes.
+ * A function's secret is text or bytes. Both are stored as strings, because version 0.1.0 can load
+ * nothing else: bytes are base64 after a marker line. A text that happens to begin with the marker
+ * is stored as bytes.
  */
 
-/** The marker. U+FFFF is a noncharacter. The base64 has a line of its own, because secrets are redacted from a function's output line by line. */
+/**
+ * The marker. U+FFFF is a noncharacter. The base64 has a line of its own, because secrets are
+ * redacted from a function's output line by line.
+ */
 const BYTES = '\uffff\n'
 
 export function storedSecret(secret: string | Uint8Array): string {

@@ -1,4 +1,7 @@
-/** The code of a function's version: inline in the version's stored record, or compressed in a blob together with its source map. */
+/**
+ * The code of a function's version: inline in the version's stored record, or compressed in a blob
+ * together with its source map.
+ */
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 import type { Client } from '../../client/client.ts'
@@ -6,9 +9,15 @@ import { loadBlob } from './blobs.ts'
 import type { FunctionRecord } from './record.ts'
 
 export interface Source {
-  /** One ES module. In a version for workerd it is a stub that asks for an upgrade, which only a host of 0.2.0 runs. */
+  /**
+   * One ES module. In a version for workerd it is a stub that asks for an upgrade, which only a
+   * host of 0.2.0 runs.
+   */
   readonly code: string
-  /** A version 3 source map as JSON, with paths relative to the project. Null when the code is as its author wrote it. */
+  /**
+   * A version 3 source map as JSON, with paths relative to the project. Null when the code is as
+   * its author wrote it.
+   */
   readonly sourceMap: string | null
   /** The code of a version for workerd. `sourceMap` then belongs to its main module. */
   readonly workerd?: WorkerdSource
@@ -38,7 +47,10 @@ export function unpackSource(packed: Uint8Array): Source {
   return decodeJsonObject(gunzipSync(packed)) as unknown as Source
 }
 
-/** Returns the gzipped source, wherever it is stored. Rejects when the blob is missing or was changed. */
+/**
+ * Returns the gzipped source, wherever it is stored. Rejects when the blob is missing or was
+ * changed.
+ */
 export async function packedSourceOf(client: Client, record: FunctionRecord): Promise<Uint8Array> {
   if (record.bundle === null) return packSource({ code: record.code, sourceMap: null })
   return loadBlob(client, record.name, record.bundle)

@@ -1,6 +1,6 @@
 /**
- * Stores the blobs (bundle and assets) of a function's version before the record that names them, and deletes those that no version needs. The
- * caller holds the function's deploy lock.
+ * Stores the blobs (bundle and assets) of a function's version before the record that names them,
+ * and deletes those that no version needs. The caller holds the function's deploy lock.
  */
 import { RaftError } from '../../protocol/errors.ts'
 import { manifestIn } from '../bindings/asset-manifest.ts'
@@ -13,7 +13,10 @@ export interface Upload extends BlobId {
   readonly bytes: () => Uint8Array
 }
 
-/** The bytes in flight at a time: enough to share an fsync, and few enough for other clients' writes to get through. */
+/**
+ * The bytes in flight at a time: enough to share an fsync, and few enough for other clients' writes
+ * to get through.
+ */
 const BATCH_BYTES_MAX = 4 * CHUNK_BYTES
 const BATCH_WRITES_MAX = 500
 
@@ -25,7 +28,8 @@ export async function upload(
 ): Promise<void> {
   const stored = new Set<string>()
   for await (const { key, version } of client.list(blobsPrefix(name), { keysOnly: true })) {
-    // Only a chunk that was written exactly once counts as stored. One that was overwritten may be damaged, so it is uploaded again.
+    // Only a chunk that was written exactly once counts as stored. One that was overwritten may be
+    // damaged, so it is uploaded again.
     if (version === 1) stored.add(key)
   }
   let batch: { key: string; value: Uint8Array }[] = []
@@ -50,7 +54,10 @@ export async function upload(
   await flush()
 }
 
-/** Deletes the function's blobs that no record in `kept` needs, including leftovers of an interrupted deploy. */
+/**
+ * Deletes the function's blobs that no record in `kept` needs, including leftovers of an
+ * interrupted deploy.
+ */
 export async function deleteBlobsExcept(
   access: Access,
   name: string,
@@ -80,7 +87,8 @@ async function blobsOf({ client }: Access, record: FunctionRecord): Promise<Blob
     return [...own, manifest, ...Object.values(files)]
   } catch (error) {
     if (error instanceof RaftError) throw error
-    // The manifest is missing or damaged. The version then serves no file, so its assets need not be kept.
+    // The manifest is missing or damaged. The version then serves no file, so its assets need not
+    // be kept.
     return own
   }
 }

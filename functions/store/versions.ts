@@ -1,6 +1,7 @@
 /**
- * The versions of a function in the key-value store, as an administrator reads and adds them. Each version is a signed record, and its
- * bundle and assets are blobs. The hosts (`raft-p2p serve`) watch the current record and run it.
+ * The versions of a function in the key-value store, as an administrator reads and adds them. Each
+ * version is a signed record, and its bundle and assets are blobs. The hosts (`raft-p2p serve`)
+ * watch the current record and run it.
  */
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
@@ -18,7 +19,10 @@ import {
 } from './record.ts'
 import { deleteBlobsExcept, type Upload, upload } from './uploads.ts'
 
-/** A version before it is numbered and stored. `codeOf` is the version that introduced its code; without it the code counts as new. */
+/**
+ * A version before it is numbered and stored. `codeOf` is the version that introduced its code;
+ * without it the code counts as new.
+ */
 export type Draft = Omit<FunctionRecord, 'name' | 'version' | 'deployedAt' | 'codeOf'> & {
   readonly codeOf?: number
 }
@@ -43,7 +47,10 @@ const UNDEPLOYED = {
   deployedAt: '',
 }
 
-/** Runs `work` under the function's deploy lock. Example: n1 must not delete as unused the blobs that n2 has uploaded for its next version. */
+/**
+ * Runs `work` under the function's deploy lock. Example: n1 must not delete as unused the blobs
+ * that n2 has uploaded for its next version.
+ */
 export function exclusively<T>(
   { client }: Access,
   name: string,
@@ -62,8 +69,9 @@ export async function presentOf(access: Access, name: string): Promise<FunctionR
 }
 
 /**
- * Adds a version. Nothing changes for the hosts until the record is written, after all its `blobs`. A draft whose `codeOf` is 0 has no code yet, so
- * it is only stored as pending (version 0) until the first deploy.
+ * Adds a version. Nothing changes for the hosts until the record is written, after all its `blobs`.
+ * A draft whose `codeOf` is 0 has no code yet, so it is only stored as pending (version 0) until
+ * the first deploy.
  */
 export function addVersion(
   access: Access,
@@ -86,7 +94,10 @@ export function addVersion(
   })
 }
 
-/** Writes the record by compare-and-swap, and calls `change` again on a conflict: hosts, and 0.1.0's command line, write without the deploy lock. */
+/**
+ * Writes the record by compare-and-swap, and calls `change` again on a conflict: hosts, and 0.1.0's
+ * command line, write without the deploy lock.
+ */
 async function writeVersion(
   access: Access,
   name: string,
@@ -105,7 +116,8 @@ async function writeVersion(
       await client.put(keyOfPending(name), sealRecord({ ...record, version: 0 }, adminToken))
       return { ...record, version: 0 }
     }
-    // The copy for rollbacks has no settings or secrets, so that a rollback cannot bring back a secret that was replaced.
+    // The copy for rollbacks has no settings or secrets, so that a rollback cannot bring back a
+    // secret that was replaced.
     const bare = sealRecord({ ...record, settings: {}, secrets: {} }, adminToken)
     const keep: Step[] = [
       ['put', keyOfVersion(name, version), bare],
@@ -130,7 +142,8 @@ async function writeVersion(
 async function deleteUnused(access: Access, name: string, signal: AbortSignal): Promise<void> {
   try {
     const present = await recordAt(access, name)
-    // Delete nothing while the current record does not verify: after `token rotate` the hosts are about to sign it again.
+    // Delete nothing while the current record does not verify: after `token rotate` the hosts are
+    // about to sign it again.
     if (present === null && (await access.client.getItem(keyOf(name))) !== null) return
     const keys = (await keptVersions(access, name)).map((one) => keyOfVersion(name, one))
     const earlier = await Promise.all(keys.map((key) => recordAt(access, name, key)))
@@ -141,7 +154,10 @@ async function deleteUnused(access: Access, name: string, signal: AbortSignal): 
   }
 }
 
-/** Returns the newest kept record before version `codeOf`, or null. Unsigned records are skipped, because a rollback to one would sign it. */
+/**
+ * Returns the newest kept record before version `codeOf`, or null. Unsigned records are skipped,
+ * because a rollback to one would sign it.
+ */
 export async function earlierCode(
   access: Access,
   name: string,
@@ -165,7 +181,10 @@ export async function recordAt(
   return sealed === null ? null : openRecord(name, sealed, adminToken)
 }
 
-/** Lists the names of all functions. It skips over the blob keys, of which a function may have many thousands. */
+/**
+ * Lists the names of all functions. It skips over the blob keys, of which a function may have many
+ * thousands.
+ */
 export async function functionNames({ client }: Access): Promise<string[]> {
   const names: string[] = []
   for (let after: string | undefined; ; ) {

@@ -1,10 +1,16 @@
-/** What a version that runs on workerd takes from its wrangler file, beside the vars, KV namespaces and assets that both engines have. */
+/**
+ * What a version that runs on workerd takes from its wrangler file, beside the vars, KV namespaces
+ * and assets that both engines have.
+ */
 
 export type Engine = 'built-in' | 'workerd'
 
 export interface ObjectClass {
   readonly className: string
-  /** Names the class's data in the bucket, and seeds its object ids. It is one path segment, and stays the same when the class is renamed. */
+  /**
+   * Names the class's data in the bucket, and seeds its object ids. It is one path segment, and
+   * stays the same when the class is renamed.
+   */
   readonly storageKey: string
   readonly hasSql: boolean
 }
@@ -52,13 +58,19 @@ export interface WorkerdBindings {
   readonly classes: readonly ObjectClass[]
   /** The tag of the last class migration that `classes` reflects. */
   readonly migrationTag: string | null
-  /** The storage keys of deleted classes. `deploy` never gives them to a new class, even after their migrations have left the file. */
+  /**
+   * The storage keys of deleted classes. `deploy` never gives them to a new class, even after their
+   * migrations have left the file.
+   */
   readonly retiredKeys?: readonly string[]
   readonly consumers: readonly QueueConsumer[]
   readonly workflows: readonly Workflow[]
 }
 
-/** Whether the version keeps data in its bucket. Its instances then form a workerd cluster, and always run. */
+/**
+ * Whether the version keeps data in its bucket. Its instances then form a workerd cluster, and
+ * always run.
+ */
 export function isStateful(bindings: WorkerdBindings | undefined): boolean {
   if (bindings === undefined) return false
   const { env, classes, consumers, workflows } = bindings

@@ -1,4 +1,7 @@
-/** The user and the bucket of a function on workerd. They outlast the function, so a later deploy under the same name finds its data. */
+/**
+ * The user and the bucket of a function on workerd. They outlast the function, so a later deploy
+ * under the same name finds its data.
+ */
 import { hash } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
@@ -17,14 +20,20 @@ export function ownPrefixOf(name: string): string {
   return `apps/${name}/`
 }
 
-/** A name that is too long, or ends with a hyphen, gets a hash. The dot keeps that apart from all other functions' buckets. */
+/**
+ * A name that is too long, or ends with a hyphen, gets a hash. The dot keeps that apart from all
+ * other functions' buckets.
+ */
 export function bucketOf(name: string): string {
   const bucket: string = `fn-${name}`
   if (isBucketName(bucket)) return bucket
   return `fn-${name.slice(0, 40).replace(/-+$/, '')}.${hash('sha256', name).slice(0, 16)}`
 }
 
-/** Adds the user, the grants and the bucket that a version lacks. No grant is taken away, because an earlier version may still need it. */
+/**
+ * Adds the user, the grants and the bucket that a version lacks. No grant is taken away, because an
+ * earlier version may still need it.
+ */
 export async function prepareAccount(
   client: Client,
   { name, bindings }: Pick<FunctionRecord, 'name' | 'bindings'>,

@@ -1,4 +1,7 @@
-/** Finds workerd, an optional peer dependency. Its cluster mode and its stored data are experimental, so only the pinned version is used. */
+/**
+ * Finds workerd, an optional peer dependency. Its cluster mode and its stored data are
+ * experimental, so only the pinned version is used.
+ */
 import { createRequire } from 'node:module'
 
 export const WORKERD_VERSION = '1.20261211.1'

@@ -1,4 +1,7 @@
-/** One workerd process and its private folder, which holds its sockets and its working copies of assets and objects. */
+/**
+ * One workerd process and its private folder, which holds its sockets and its working copies of
+ * assets and objects.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
@@ -21,8 +24,9 @@ export interface Launch {
 }
 
 /**
- * workerd does not end with its parent. So a subshell waits until the pipe from the parent closes, even by kill -9, and then kills workerd and removes
- * its folder. The pid cannot have been reused, because it names the subshell's process group.
+ * workerd does not end with its parent. So a subshell waits until the pipe from the parent closes,
+ * even by kill -9, and then kills workerd and removes its folder. The pid cannot have been reused,
+ * because it names the subshell's process group.
  */
 const WITH_LIFELINE =
   'exec 3<&0; (read _ <&3; kill -9 $$; rm -rf "$0" || rm -rf "$0") >/dev/null 2>&1 & exec "$@" 3<&- 4>&1 </dev/null'
@@ -30,7 +34,10 @@ const START_MS_MAX = 15_000
 
 export class WorkerdChild {
   readonly folder = mkdtempSync(join(tmpdir(), 'raft-p2p-fn-'))
-  /** Resolves with the reason why the process ended, which is empty if it was stopped as no longer needed. */
+  /**
+   * Resolves with the reason why the process ended, which is empty if it was stopped as no longer
+   * needed.
+   */
   readonly ended: Promise<string>
   #end = (_reason: string): void => {}
   #child: ChildProcess | null = null

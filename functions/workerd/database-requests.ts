@@ -1,6 +1,8 @@
 /**
- * Carries the requests of `raft-p2p d1` from any machine to a host that runs the function. The request and its answer are objects in the function's
- * bucket, so they may be large. An encrypted key under the command's lease announces each step, and the host that changes it first runs the request.
+ * Carries the requests of `raft-p2p d1` from any machine to a host that runs the function. The
+ * request and its answer are objects in the function's bucket, so they may be large. An encrypted
+ * key under the command's lease announces each step, and the host that changes it first runs the
+ * request.
  */
 import { hash, randomUUID } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
@@ -41,7 +43,10 @@ type Step =
 
 export const REQUESTS_PREFIX = `${FUNCTIONS_PREFIX}.requests/`
 
-/** Runs a request at most once, and returns its answer. It fails if no host takes it within `waitMs`. */
+/**
+ * Runs a request at most once, and returns its answer. It fails if no host takes it within
+ * `waitMs`.
+ */
 export async function askDatabase(
   access: Access,
   target: Database,
@@ -102,7 +107,10 @@ async function untilAnswered(
 
 export interface Answerer {
   readonly access: Access
-  /** The host's lease. While the request runs its key is under that lease, so the command notices if the host is lost. */
+  /**
+   * The host's lease. While the request runs its key is under that lease, so the command notices if
+   * the host is lost.
+   */
   readonly lease: number
   /** Opens another connection, so that a large transfer does not delay a takeover. */
   readonly connect: () => Promise<Client>

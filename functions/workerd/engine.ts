@@ -31,7 +31,10 @@ export class WorkerdEngine {
     this.#functions = functions
   }
 
-  /** Starts the process, and returns its membership if it is stateful. After a failure the caller must kill the child, which frees all that was opened. */
+  /**
+   * Starts the process, and returns its membership if it is stateful. After a failure the caller
+   * must kill the child, which frees all that was opened.
+   */
   async start(
     child: WorkerdChild,
     record: FunctionRecord,

@@ -1,4 +1,7 @@
-/** Reads and writes whole objects over the client protocol. A connection has one transfer at a time, so those of one client take turns. */
+/**
+ * Reads and writes whole objects over the client protocol. A connection has one transfer at a time,
+ * so those of one client take turns.
+ */
 import { hash } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'

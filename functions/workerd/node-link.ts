@@ -1,4 +1,7 @@
-/** The host's connections to the node beside it, for functions on workerd (node/functions/loopback-ports.ts). */
+/**
+ * The host's connections to the node beside it, for functions on workerd
+ * (node/functions/loopback-ports.ts).
+ */
 import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
 import { Client } from '../../client/client.ts'
@@ -20,7 +23,10 @@ export class NodeLink {
     this.admin = admin
   }
 
-  /** Asks for the ports. They change when the node restarts, and their secret when the tokens are rotated. */
+  /**
+   * Asks for the ports. They change when the node restarts, and their secret when the tokens are
+   * rotated.
+   */
   async ports(): Promise<HostPorts> {
     this.#ports = (await this.admin().admin(HOST_PORTS_OPERATION)) as HostPorts
     return this.#ports

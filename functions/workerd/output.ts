@@ -1,4 +1,7 @@
-/** Turns what workerd prints into the lines of a function's log: without secrets and workerd's own chatter, and with stack traces that name source files. */
+/**
+ * Turns what workerd prints into the lines of a function's log: without secrets and workerd's own
+ * chatter, and with stack traces that name source files.
+ */
 import { decodeJsonObject } from '../../base/json.ts'
 import { SourceLookup } from '../built-in/source-lookup.ts'
 import { redactorOf } from '../host/redaction.ts'
@@ -71,7 +74,10 @@ export class Output {
   }
 }
 
-/** Returns what concerns the user in one of workerd's own messages, or null. It reports an exception three times, and only once with its stack. */
+/**
+ * Returns what concerns the user in one of workerd's own messages, or null. It reports an exception
+ * three times, and only once with its stack.
+ */
 function ownMessage(message: string, level: unknown): string | null {
   const exception = /^uncaught exception; source = (.*?); (?:stack|exception) = /.exec(message)
   if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`

@@ -1,4 +1,7 @@
-/** One version of a function on workerd, as the host sees it. workerd limits neither time nor memory, so a hung or oversized process is killed here. */
+/**
+ * One version of a function on workerd, as the host sees it. workerd limits neither time nor
+ * memory, so a hung or oversized process is killed here.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -26,11 +29,17 @@ export interface WorkerdProcessParts extends RunningEvents {
   readonly trust: Trust
 }
 
-/** It is twice the built-in engine's limit, because workerd holds a whole database in memory while it writes its snapshot. */
+/**
+ * It is twice the built-in engine's limit, because workerd holds a whole database in memory while
+ * it writes its snapshot.
+ */
 const MEMORY_MB_MAX = 1024
 /** workerd does not report `waitUntil`, so a retired process stays for as long as that may take. */
 const WAIT_UNTIL_MS = 30_000
-/** The calls inside an RPC connection cannot be counted. They get this long before their caller must connect to the new version. */
+/**
+ * The calls inside an RPC connection cannot be counted. They get this long before their caller must
+ * connect to the new version.
+ */
 const RPC_GRACE_MS = 1000
 
 export class WorkerdProcess implements Running {
@@ -46,7 +55,10 @@ export class WorkerdProcess implements Running {
   #membership: Membership | null = null
   /** While the version before hands its objects over, work waits for this. */
   #held: Promise<void> | null = null
-  /** A deploy waits for requests and events, but not for WebSockets and RPC connections, which may never end. */
+  /**
+   * A deploy waits for requests and events, but not for WebSockets and RPC connections, which may
+   * never end.
+   */
   readonly #open = { requests: 0, sockets: 0 }
   #usedMs: number | null = null
   #isRetired = false
@@ -149,7 +161,10 @@ export class WorkerdProcess implements Running {
     else void this.#held.then(() => begin(done)).catch(done)
   }
 
-  /** A request from another function keeps the caller and the scheme that this function has given it. */
+  /**
+   * A request from another function keeps the caller and the scheme that this function has given
+   * it.
+   */
   #forwarderFor(incoming: IncomingMessage, entry: string | undefined): Forwarder | null {
     if (entry === undefined) {
       markCaller(incoming, this.#trust)

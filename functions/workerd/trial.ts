@@ -1,4 +1,7 @@
-/** Loads a version on this machine's workerd, without a cluster, so that `deploy` can refuse one that cannot start. */
+/**
+ * Loads a version on this machine's workerd, without a cluster, so that `deploy` can refuse one
+ * that cannot start.
+ */
 import type { Source, WorkerdModule, WorkerdSource } from '../store/source.ts'
 import { WorkerdChild } from './child.ts'
 import { planOf } from './config/config.ts'
@@ -7,7 +10,10 @@ import { Output } from './output.ts'
 
 const MARK = 'raft-p2p handlers:'
 
-/** Resolves with the names of the default export's handlers, or with null for a service worker. Rejects with the reason why the code cannot be loaded. */
+/**
+ * Resolves with the names of the default export's handlers, or with null for a service worker.
+ * Rejects with the reason why the code cannot be loaded.
+ */
 export async function handlersOnWorkerd(
   binary: string,
   version: Version,

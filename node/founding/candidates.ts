@@ -6,7 +6,10 @@ export interface Candidate {
   readonly linkedTo: ReadonlySet<string>
 }
 
-/** Bounds the search among many badly connected candidates. Among fully connected ones it takes `size` steps. */
+/**
+ * Bounds the search among many badly connected candidates. Among fully connected ones it takes
+ * `size` steps.
+ */
 const STEPS_MAX = 20_000
 
 function linked(a: Candidate, b: Candidate): boolean {
@@ -14,8 +17,9 @@ function linked(a: Candidate, b: Candidate): boolean {
 }
 
 /**
- * Returns the first set of `size` candidates, in the order of keys, that are all linked with each other both ways, or null. `candidates` must
- * be sorted by key. The search backtracks, and gives up after STEPS_MAX steps.
+ * Returns the first set of `size` candidates, in the order of keys, that are all linked with each
+ * other both ways, or null. `candidates` must be sorted by key. The search backtracks, and gives up
+ * after STEPS_MAX steps.
  */
 export function firstClique(
   candidates: readonly Candidate[],
@@ -38,7 +42,10 @@ export function firstClique(
   return walk(0) ? taken.map((candidate) => candidate.nodeKey) : null
 }
 
-/** The pairs in which at least one reports no link to the other, at most `max`, in the order of keys. */
+/**
+ * The pairs in which at least one reports no link to the other, at most `max`, in the order of
+ * keys.
+ */
 export function unlinkedPairs(
   candidates: readonly Candidate[],
   max: number,

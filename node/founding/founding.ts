@@ -1,10 +1,11 @@
 /**
- * How blank nodes agree on the first configuration of a cluster, and how a bound node tells them about its cluster
- * (docs/internals/founding.md). Pure: links, messages and time arrive as calls; saves, messages and the outcome leave by drain(). rules.ts
- * makes the decisions. This class tells it which nodes are linked, what they said, and whether the timers allow an offer (F9, F10).
+ * How blank nodes agree on the first configuration of a cluster, and how a bound node tells them
+ * about its cluster (docs/internals/founding.md). Pure: links, messages and time arrive as calls;
+ * saves, messages and the outcome leave by drain(). rules.ts makes the decisions. This class tells
+ * it which nodes are linked, what they said, and whether the timers allow an offer (F9, F10).
  *
- * A node's record is its founding state on disk: its pledge, the offers that it refused, and its cluster. This class must never send a record that
- * is not durable, and never forget its own.
+ * A node's record is its founding state on disk: its pledge, the offers that it refused, and its
+ * cluster. This class must never send a record that is not durable, and never forget its own.
  */
 
 import { Knowledge, type Mode, type ModeOptions, type PeerHello } from './knowledge.ts'
@@ -37,16 +38,27 @@ import { boundRecord, type Decision, decide, type View } from './rules.ts'
 
 /** A blank node repeats its message at this interval, so that a lost one does no lasting harm. */
 const RESEND_MS = 500
-/** F9: an offer waits until no new node was heard of, and the set to offer stayed the same, for this long. */
+/**
+ * F9: an offer waits until no new node was heard of, and the set to offer stayed the same, for this
+ * long.
+ */
 const STABLE_MS = 2_000
 /** F9: a discovery source or a dial that hangs delays the offer by at most this long. */
 const SWEEP_MS_MAX = 10_000
-/** F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to BACK_OFF_MS_MAX; ±50% jitter comes on top. */
+/**
+ * F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to
+ * BACK_OFF_MS_MAX; ±50% jitter comes on top.
+ */
 const BACK_OFF_MS = 2_000
 const BACK_OFF_MS_MAX = 30_000
-/** If pledges are still missing this long after this node's own, a notice tells the operator whose they are. */
+/**
+ * If pledges are still missing this long after this node's own, a notice tells the operator whose
+ * they are.
+ */
 const PLEDGE_PATIENCE_MS = 10_000
-/** Caps the time that one tick counts for, because a stalled process did not observe the network. */
+/**
+ * Caps the time that one tick counts for, because a stalled process did not observe the network.
+ */
 const TICK_MS_MAX = 500
 const REVIEW_MS = 250
 
@@ -66,7 +78,9 @@ export interface FoundingOptions extends ModeOptions {
 }
 
 export type FoundingOutcome =
-  /** Write the log {entry1 at index 1, term 1; hard state term 1, commit 1}, then call logWritten(). */
+  /**
+   * Write the log {entry1 at index 1, term 1; hard state term 1, commit 1}, then call logWritten().
+   */
   | { readonly type: 'found'; readonly clusterId: string; readonly entry1: Uint8Array }
   /** The node is bound, and that is durable: ask the cluster for admission. */
   | { readonly type: 'join'; readonly clusterId: string }
@@ -85,7 +99,10 @@ export interface FoundingStatus {
   readonly have: number
   readonly need: number
   readonly missing: readonly string[]
-  /** The names of up to three node pairs that cannot connect. Absent unless a missing link blocks the founding. */
+  /**
+   * The names of up to three node pairs that cannot connect. Absent unless a missing link blocks
+   * the founding.
+   */
   readonly unlinked?: readonly (readonly string[])[]
 }
 
@@ -94,11 +111,17 @@ export class Founding {
   readonly #mode: Mode
   readonly #knowledge: Knowledge
   readonly #board = new NoticeBoard()
-  /** This node's newest durable record. Messages carry this one, never the one that is still being saved. */
+  /**
+   * This node's newest durable record. Messages carry this one, never the one that is still being
+   * saved.
+   */
   #record: FoundingRecord
   /** The one record that is being saved, if any. */
   #saving: FoundingRecord | null = null
-  /** The progress of writing the new cluster's first log entry. `asked` means that the runtime is still writing it. */
+  /**
+   * The progress of writing the new cluster's first log entry. `asked` means that the runtime is
+   * still writing it.
+   */
   #log: 'none' | 'asked' | 'written' = 'none'
   #fatal = false
   #outcome: FoundingOutcome | null = null
@@ -116,7 +139,10 @@ export class Founding {
   #backOffExponent = 0
   #known = ''
   #freePeers = ''
-  /** The founders that this node may propose once the timers allow it. Null when there is no such set, or another node in it has a lower key. */
+  /**
+   * The founders that this node may propose once the timers allow it. Null when there is no such
+   * set, or another node in it has a lower key.
+   */
   #candidates: readonly Founder[] | null = null
   /** The rules have new input since they were last asked. */
   #changed = true
@@ -137,7 +163,10 @@ export class Founding {
     return this.#record
   }
 
-  /** How many founders are present and how many are needed. `missing` names the absent ones, as far as they are known. */
+  /**
+   * How many founders are present and how many are needed. `missing` names the absent ones, as far
+   * as they are known.
+   */
   get status(): FoundingStatus {
     const { pledge, bound } = this.#record
     const { size, mayFound, founders } = this.#mode
@@ -201,11 +230,15 @@ export class Founding {
     this.#changed = true
   }
 
-  /** `from` is the key the link was authenticated with; a message that names another sender is dropped. */
+  /**
+   * `from` is the key the link was authenticated with; a message that names another sender is
+   * dropped.
+   */
   receive(from: string, message: FoundingMessage): void {
     const peer = this.#knowledge.peer(from)
     if (peer === undefined || this.#fatal || !sameDisk(message.self, peer)) return
-    // Peers repeat their message twice a second. The same decoded message again gives the rules nothing new.
+    // Peers repeat their message twice a second. The same decoded message again gives the rules
+    // nothing new.
     if (peer.message !== message) this.#changed = true
     peer.message = message
     this.#knowledge.noteSeen(from, this.#nowMs)
@@ -214,11 +247,15 @@ export class Founding {
     for (const known of message.records) {
       if (this.#knowledge.learn(known, needed)) this.#changed = true
     }
-    // A bound node does not repeat its message periodically, so it answers each message of a blank node.
+    // A bound node does not repeat its message periodically, so it answers each message of a blank
+    // node.
     if (bound !== null && message.records[0]?.record.bound === null) this.#sendTo.add(from)
   }
 
-  /** F9: every discovery source has finished its first search. `pendingDials` counts the discovered addresses that are still being dialled. */
+  /**
+   * F9: every discovery source has finished its first search. `pendingDials` counts the discovered
+   * addresses that are still being dialled.
+   */
   discoverySwept(pendingDials: number): void {
     this.#swept = pendingDials === 0
     if (this.#swept) this.#sweepMs = 0
@@ -274,7 +311,10 @@ export class Founding {
     return drained
   }
 
-  /** Asks the rules for the next step, unless an effect is under way: the rules may only see durable records. */
+  /**
+   * Asks the rules for the next step, unless an effect is under way: the rules may only see durable
+   * records.
+   */
   #next(): FoundingRecord | null {
     if (this.#fatal || this.#saving !== null || this.#log === 'asked' || !this.#changed) return null
     this.#changed = false
@@ -345,7 +385,10 @@ export class Founding {
     return level
   }
 
-  /** Whether there is a set of founders to propose, and both the waiting period (F9) and the back-off (F10) are over. */
+  /**
+   * Whether there is a set of founders to propose, and both the waiting period (F9) and the
+   * back-off (F10) are over.
+   */
   #mayPropose(): boolean {
     return (
       this.#candidates !== null &&
@@ -378,8 +421,8 @@ export class Founding {
   }
 
   /**
-   * Finds the nodes that could found with this one. When the nodes change, the waiting period (F9) restarts and the back-off (F10) is reset to
-   * its initial length for the next dropped offer.
+   * Finds the nodes that could found with this one. When the nodes change, the waiting period (F9)
+   * restarts and the back-off (F10) is reset to its initial length for the next dropped offer.
    */
   #refresh(): void {
     if (!this.#changed || this.#record.bound !== null) return
@@ -402,7 +445,10 @@ export class Founding {
     this.#notices.push({ level, kind, text })
   }
 
-  /** Reports a saved change of the record as a notice. Also emits the `join` outcome, or starts the back-off after this node's offer was dropped. */
+  /**
+   * Reports a saved change of the record as a notice. Also emits the `join` outcome, or starts the
+   * back-off after this node's offer was dropped.
+   */
   #announce(before: FoundingRecord, now: FoundingRecord): void {
     const { bound, pledge } = now
     if (bound !== null && before.bound === null) {

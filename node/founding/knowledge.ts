@@ -1,7 +1,8 @@
 /**
- * What founding knows of the other nodes: the linked peers, the cluster that each peer said it belongs to, and the newest founding record of each
- * disk. A disk is a pair of nodeKey and storageId, and its record holds its pledge and its cluster. Pure, and only in memory: after a restart the
- * other nodes send it again.
+ * What founding knows of the other nodes: the linked peers, the cluster that each peer said it
+ * belongs to, and the newest founding record of each disk. A disk is a pair of nodeKey and
+ * storageId, and its record holds its pledge and its cluster. Pure, and only in memory: after a
+ * restart the other nodes send it again.
  */
 import type { PeerIdentity } from '../raft/types.ts'
 import { type Candidate, firstClique } from './candidates.ts'
@@ -17,8 +18,9 @@ import {
 import type { MembershipClaim } from './rules.ts'
 
 /**
- * The size limit of the tables of records, cluster ids and last sightings in `Knowledge`. When full, the latter two take no new entry. The table of
- * records evicts its oldest disk without a link, which will send its record again.
+ * The size limit of the tables of records, cluster ids and last sightings in `Knowledge`. When
+ * full, the latter two take no new entry. The table of records evicts its oldest disk without a
+ * link, which will send its record again.
  */
 const DISKS_MAX = 256
 
@@ -61,7 +63,10 @@ function byKey(a: { readonly nodeKey: string }, b: { readonly nodeKey: string })
 export class Knowledge {
   readonly #mode: Mode
   readonly #peers = new Map<string, Peer>()
-  /** Each disk's newest record. Invariant: it was durable on that disk. A copy of this node's own may be among them, to detect a rollback (F8). */
+  /**
+   * Each disk's newest record. Invariant: it was durable on that disk. A copy of this node's own
+   * may be among them, to detect a rollback (F8).
+   */
   readonly #records = new Map<string, KnownRecord>()
   readonly #claims = new Map<string, MembershipClaim>()
   readonly #seen = new Map<string, { atMs: number; url: string | null }>()
@@ -74,7 +79,9 @@ export class Knowledge {
     return [...this.#peers.values()]
   }
 
-  /** Returns the highest feature level that the peer `nodeKey` supports, or 1 if it is not linked. */
+  /**
+   * Returns the highest feature level that the peer `nodeKey` supports, or 1 if it is not linked.
+   */
   levelOf(nodeKey: string): number {
     return this.#peers.get(nodeKey)?.featureLevel ?? 1
   }
@@ -119,7 +126,10 @@ export class Knowledge {
     this.#seen.set(nodeKey, { atMs: nowMs, url: this.#peers.get(nodeKey)?.urls[0] ?? null })
   }
 
-  /** Notes that the peer said it belongs to `clusterId`. Returns false when that was known, or the table is full. */
+  /**
+   * Notes that the peer said it belongs to `clusterId`. Returns false when that was known, or the
+   * table is full.
+   */
   claim(peer: PeerIdentity, clusterId: string): boolean {
     const disk = diskOf(peer)
     if (this.#claims.get(disk)?.clusterId === clusterId) return false
@@ -129,8 +139,8 @@ export class Knowledge {
   }
 
   /**
-   * Keeps the newest record of each disk. Linked and `needed` disks are never forgotten to make room. Returns false when the record is not newer
-   * than the known one, or no room can be made.
+   * Keeps the newest record of each disk. Linked and `needed` disks are never forgotten to make
+   * room. Returns false when the record is not newer than the known one, or no room can be made.
    */
   learn(known: KnownRecord, needed: readonly PeerIdentity[]): boolean {
     const disk = diskOf(known)
@@ -160,7 +170,10 @@ export class Knowledge {
       .slice(0, max)
   }
 
-  /** The node keys of all known records, of the linked peers, and of their peers. An offer waits until this set is stable (F9). */
+  /**
+   * The node keys of all known records, of the linked peers, and of their peers. An offer waits
+   * until this set is stable (F9).
+   */
   knownKeys(): readonly string[] {
     const keys = new Set(this.records.map((known) => known.nodeKey))
     for (const peer of this.#peers.values()) {
@@ -170,7 +183,10 @@ export class Knowledge {
     return [...keys].sort()
   }
 
-  /** The linked peers that are not bound and have the same founding options as this node, sorted by key. */
+  /**
+   * The linked peers that are not bound and have the same founding options as this node, sorted by
+   * key.
+   */
   agreeing(): readonly Peer[] {
     const { expect, founders, foundersHash, mayFound } = this.#mode
     if (!mayFound) return []
@@ -193,7 +209,10 @@ export class Knowledge {
     return [...candidates, me].sort(byKey)
   }
 
-  /** Returns the first N nodes, in key order, that could form a cluster together, or null. Assumes that this node holds no pledge. */
+  /**
+   * Returns the first N nodes, in key order, that could form a cluster together, or null. Assumes
+   * that this node holds no pledge.
+   */
   possibleFounders(agreeing: readonly Peer[]): readonly Founder[] | null {
     const { self, mayFound, founders, size } = this.#mode
     if (!mayFound || founders?.includes(self.nodeKey) === false) return null

@@ -1,6 +1,6 @@
 /**
- * What a node that is not bound yet tells its operator. Pure. A notice is repeated only when its content changes, so that a node can
- * wait for a week without filling the log.
+ * What a node that is not bound yet tells its operator. Pure. A notice is repeated only when its
+ * content changes, so that a node can wait for a week without filling the log.
  */
 import type { PeerIdentity } from '../raft/types.ts'
 import { firstClique, unlinkedPairs } from './candidates.ts'
@@ -88,8 +88,9 @@ export function blankConditions(facts: BlankFacts): readonly Condition[] {
 }
 
 /**
- * Returns up to PAIRS_SHOWN_MAX pairs of nodes without a link, if enough nodes are present but too few are all linked with each other. Returns none
- * until `settled`, because links may still be coming up.
+ * Returns up to PAIRS_SHOWN_MAX pairs of nodes without a link, if enough nodes are present but too
+ * few are all linked with each other. Returns none until `settled`, because links may still be
+ * coming up.
  */
 export function unlinkedFounders({
   mode,
@@ -181,8 +182,9 @@ export interface Notice {
 }
 
 /**
- * A notice that applies for as long as some state lasts. Its field `topic` is a deduplication key, not the cluster's secret. It is compared instead of
- * the text, because the text may hold something that changes by itself, such as an age.
+ * A notice that applies for as long as some state lasts. Its field `topic` is a deduplication key,
+ * not the cluster's secret. It is compared instead of the text, because the text may hold something
+ * that changes by itself, such as an age.
  */
 export interface Condition extends Notice {
   readonly topic: string

@@ -1,6 +1,7 @@
 /**
- * The durable founding record and the one founding message, and how they are read from untrusted JSON. Pure. A malformed message
- * is refused as a whole, never repaired. A founder is identified by its disk: the pair of nodeKey and storageId.
+ * The durable founding record and the one founding message, and how they are read from untrusted
+ * JSON. Pure. A malformed message is refused as a whole, never repaired. A founder is identified by
+ * its disk: the pair of nodeKey and storageId.
  */
 
 import { fromHex, isHex, toHex } from '../../base/pure/hex.ts'
@@ -41,13 +42,22 @@ const SETTING_CHARS_MAX = 256
 const isOffer = objectOf({
   /** The lowest node key among the founders. */
   proposer: hex(64),
-  /** Numbers the offer, like a Paxos ballot. It was above every founder's `floor` (see below) when the offer was made. */
+  /**
+   * Numbers the offer, like a Paxos ballot. It was above every founder's `floor` (see below) when
+   * the offer was made.
+   */
   round: integer(1, ROUND_MAX),
   clusterId: hex(32),
-  /** Hex of the encoded ConfigurationRecord. Every founder writes exactly these bytes as the entry at index 1. */
+  /**
+   * Hex of the encoded ConfigurationRecord. Every founder writes exactly these bytes as the entry
+   * at index 1.
+   */
   entry1: text(ENTRY1_BYTES_MAX * 2),
 })
-/** A proposal to found one cluster with exactly the disks in `entry1`. A node makes an offer by storing it as its own pledge. */
+/**
+ * A proposal to found one cluster with exactly the disks in `entry1`. A node makes an offer by
+ * storing it as its own pledge.
+ */
 export type Offer = Checked<typeof isOffer>
 
 const isBound = objectOf({
@@ -60,19 +70,31 @@ export type Bound = Checked<typeof isBound>
 
 const isRecord = objectOf({
   seq: integer(0),
-  /** Offers up to this round are refused permanently, except the pledged one. The floor never decreases. */
+  /**
+   * Offers up to this round are refused permanently, except the pledged one. The floor never
+   * decreases.
+   */
   floor: integer(0, ROUND_MAX),
-  /** The one offer that this node holds. It stays after the founding, so that other nodes can read which disks founded. */
+  /**
+   * The one offer that this node holds. It stays after the founding, so that other nodes can read
+   * which disks founded.
+   */
   pledge: orNull(isOffer),
   /** Set once, never changed. */
   bound: orNull(isBound),
 })
-/** The durable record, one file per data directory, replaced atomically. `seq` rises by one with every change. */
+/**
+ * The durable record, one file per data directory, replaced atomically. `seq` rises by one with
+ * every change.
+ */
 export type FoundingRecord = Checked<typeof isRecord>
 
 export const blankRecord: FoundingRecord = { seq: 0, floor: 0, pledge: null, bound: null }
 
-/** The founding record of one disk, possibly outdated. An outdated one is still valid evidence; the highest `seq` marks the newest. */
+/**
+ * The founding record of one disk, possibly outdated. An outdated one is still valid evidence; the
+ * highest `seq` marks the newest.
+ */
 export interface KnownRecord extends PeerIdentity {
   readonly record: FoundingRecord
 }
@@ -88,7 +110,10 @@ const isMessage = objectOf({
   bootId: hex(16),
   self: isFutureMember,
 })
-/** The only message of founding. `records` are durable facts; all other fields were true when it was sent, and may change. */
+/**
+ * The only message of founding. `records` are durable facts; all other fields were true when it was
+ * sent, and may change.
+ */
 export interface FoundingMessage extends Checked<typeof isMessage> {
   /** The sender's own durable record first, then the newest it knows of others. */
   readonly records: readonly KnownRecord[]
@@ -161,7 +186,8 @@ export function makeOffer(proposal: {
   }
   let encoded = entry1(proposal.founders)
   if (encoded.bytes.length > ENTRY1_BYTES_MAX) {
-    // The entry is too large, so leave out the addresses: nodes also learn those over their links, and only the set of disks matters.
+    // The entry is too large, so leave out the addresses: nodes also learn those over their links,
+    // and only the set of disks matters.
     encoded = entry1(proposal.founders.map((founder) => ({ ...founder, urls: [] })))
   }
   return {
@@ -214,7 +240,10 @@ function readFounders(offer: Offer): readonly Member[] | null {
   return exact ? members : null
 }
 
-/** Computes a 64-bit hash from two 32-bit FNV-1a-style hashes. It only groups peers; the rules compare the sets themselves. */
+/**
+ * Computes a 64-bit hash from two 32-bit FNV-1a-style hashes. It only groups peers; the rules
+ * compare the sets themselves.
+ */
 export function hashFounders(founders: readonly string[]): string {
   const text = [...founders].sort().join(',')
   let low = 0x811c9dc5
@@ -228,8 +257,8 @@ export function hashFounders(founders: readonly string[]): string {
 }
 
 /**
- * Returns true when the messages are equal and share their record objects, so that the encoded or parsed form of one can be reused for the
- * other. May return false for equal messages.
+ * Returns true when the messages are equal and share their record objects, so that the encoded or
+ * parsed form of one can be reused for the other. May return false for equal messages.
  */
 export function isSameMessage(a: FoundingMessage, b: FoundingMessage): boolean {
   return (
@@ -278,15 +307,16 @@ export function parseFoundingRecord(json: unknown): FoundingRecord | null {
   const pledge = json.pledge && isOffer.pick(json.pledge)
   const bound = json.bound && isBound.pick(json.bound)
   if (pledge !== null && !recognised(pledge)) return null
-  // Refuse what no correct node writes: a pledge above its floor, or a founded cluster that it did not pledge.
+  // Refuse what no correct node writes: a pledge above its floor, or a founded cluster that it did
+  // not pledge.
   if (pledge !== null && pledge.round > floor) return null
   if (bound?.how === 'founded' && bound.clusterId !== pledge?.clusterId) return null
   return { seq, floor, pledge, bound }
 }
 
 /**
- * The last offers that were read. During a founding every peer repeats the same few twice a second, and decoding one costs a
- * hundred times as much as comparing it.
+ * The last offers that were read. During a founding every peer repeats the same few twice a second,
+ * and decoding one costs a hundred times as much as comparing it.
  */
 const recent: Offer[] = []
 const RECENT_MAX = 8

@@ -1,10 +1,12 @@
 /**
- * The rules of founding, F2 to F8 (docs/internals/founding.md): given everything known, how the durable record may change. One pure
- * function on plain data, so that a test can try every interleaving. It must never end a pledge because of time or lost links:
- * only another disk's record can do that.
+ * The rules of founding, F2 to F8 (docs/internals/founding.md): given everything known, how the
+ * durable record may change. One pure function on plain data, so that a test can try every
+ * interleaving. It must never end a pledge because of time or lost links: only another disk's
+ * record can do that.
  *
- * A disk is a pair of nodeKey and storageId. Its record holds its pledge, the highest round of offers that it has answered, and its cluster. An
- * offer is dead once its cluster can never be founded, and live until then.
+ * A disk is a pair of nodeKey and storageId. Its record holds its pledge, the highest round of
+ * offers that it has answered, and its cluster. An offer is dead once its cluster can never be
+ * founded, and live until then.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -47,7 +49,10 @@ export interface View {
   readonly mayFound: boolean
   /** The only cluster that an invited node may join. */
   readonly inviteClusterId: string | null
-  /** The newest known record of each other disk. A copy of this node's own record may be among them, to detect a rollback (F8). */
+  /**
+   * The newest known record of each other disk. A copy of this node's own record may be among them,
+   * to detect a rollback (F8).
+   */
   readonly others: readonly KnownRecord[]
   /** The disks that this node is linked to. */
   readonly reachable: readonly PeerIdentity[]
@@ -109,7 +114,10 @@ function isFounder(offer: Offer, disk: PeerIdentity): boolean {
   return foundersOf(offer).some((founder) => sameDisk(founder, disk))
 }
 
-/** Whether the record shows that its disk pledged to the offer, or belongs to the offer's cluster. This stays true until the offer is dead. */
+/**
+ * Whether the record shows that its disk pledged to the offer, or belongs to the offer's cluster.
+ * This stays true until the offer is dead.
+ */
 function holds(record: FoundingRecord, offer: Offer): boolean {
   return record.bound?.clusterId === offer.clusterId || sameOffer(record.pledge, offer)
 }
@@ -122,7 +130,10 @@ export function hasPledged(
   return evidence.some((known) => sameDisk(known, disk) && holds(known.record, offer))
 }
 
-/** Whether the record shows that its disk does not hold the offer and never will again. Once true, it stays true. */
+/**
+ * Whether the record shows that its disk does not hold the offer and never will again. Once true,
+ * it stays true.
+ */
 function refuses(record: FoundingRecord, offer: Offer): boolean {
   if (record.bound !== null) return record.bound.clusterId !== offer.clusterId
   return record.floor >= offer.round && !sameOffer(record.pledge, offer)
@@ -152,15 +163,18 @@ function mayFoundNow(offer: Offer, evidence: readonly KnownRecord[], view: View)
   )
 }
 
-/** F5: drops a dead pledge. Only another disk's record can cause this, because this node's own record holds the offer and so does not refuse it. */
+/**
+ * F5: drops a dead pledge. Only another disk's record can cause this, because this node's own
+ * record holds the offer and so does not refuse it.
+ */
 function drop(own: FoundingRecord): Decision {
   mark('founding: a dead pledge is dropped (F5)')
   return { rule: 'F5', record: { ...own, seq: own.seq + 1, pledge: null } }
 }
 
 /**
- * F8. Returns the proof that this data directory was rolled back or cloned, or null. A copy of its own record that is newer than
- * itself is such a proof.
+ * F8. Returns the proof that this data directory was rolled back or cloned, or null. A copy of its
+ * own record that is newer than itself is such a proof.
  */
 function findContradiction(own: FoundingRecord, view: View): string | null {
   for (const known of view.others) {
@@ -190,8 +204,9 @@ export function visibleClusters(view: View): readonly string[] {
 }
 
 /**
- * The cluster that a blank node joins, or the reason to wait. Between two clusters only the operator can choose. A node whose key
- * is among the founders must first learn which disk founded: if it was this one, its directory was rolled back (F8).
+ * The cluster that a blank node joins, or the reason to wait. Between two clusters only the
+ * operator can choose. A node whose key is among the founders must first learn which disk founded:
+ * if it was this one, its directory was rolled back (F8).
  */
 export function joinable(
   view: View,
@@ -230,7 +245,10 @@ function mayPledge(offer: Offer, view: View): boolean {
   return view.mayFound && visibleClusters(view).length === 0 && matchesOptions(keys, view)
 }
 
-/** Live offers that name this node, and that it neither holds nor has refused. All nodes sort them in the same order. */
+/**
+ * Live offers that name this node, and that it neither holds nor has refused. All nodes sort them
+ * in the same order.
+ */
 function openOffers(
   own: FoundingRecord,
   evidence: readonly KnownRecord[],
@@ -256,8 +274,8 @@ function pledge(own: FoundingRecord, evidence: readonly KnownRecord[], view: Vie
 }
 
 /**
- * F4. Refuses at once, because the nodes that pledged the offer wait for this answer. Call it only when no open offer may be
- * pledged. This node's own pledge stays.
+ * F4. Refuses at once, because the nodes that pledged the offer wait for this answer. Call it only
+ * when no open offer may be pledged. This node's own pledge stays.
  */
 function refuse(own: FoundingRecord, evidence: readonly KnownRecord[], view: View): Decision {
   const open = openOffers(own, evidence, view)[0]
@@ -267,8 +285,8 @@ function refuse(own: FoundingRecord, evidence: readonly KnownRecord[], view: Vie
 }
 
 /**
- * F2: makes an offer. It makes none while any linked peer's record is unknown, or holds a pledge to a live offer (guard G in the docs): a pledged
- * peer would have to refuse.
+ * F2: makes an offer. It makes none while any linked peer's record is unknown, or holds a pledge to
+ * a live offer (guard G in the docs): a pledged peer would have to refuse.
  */
 function offer(own: FoundingRecord, evidence: readonly KnownRecord[], view: View): Decision {
   const { proposal } = view

@@ -1,4 +1,7 @@
-/** The loopback ports through which functions on workerd reach their bucket, their keys and their peers. They open when a host first asks for them. */
+/**
+ * The loopback ports through which functions on workerd reach their bucket, their keys and their
+ * peers. They open when a host first asks for them.
+ */
 import { createHmac, randomBytes } from 'node:crypto'
 import { createServer as createHttpServer, type IncomingMessage } from 'node:http'
 import { connect, createServer, type Server } from 'node:net'
@@ -84,7 +87,8 @@ export class LoopbackPorts {
     const { service } = this.#parts
     const [, secret = '', name = ''] = url.split('/')
     if (!isSameText(secret, this.#secret)) return null
-    // Each request is checked against the user's grants, so an unknown or revoked user can do nothing.
+    // Each request is checked against the user's grants, so an unknown or revoked user can do
+    // nothing.
     return new User(service, name, BY_NAME)
   }
 

@@ -1,6 +1,7 @@
 /**
- * The node's TLS certificate. It is read at the start, and again whenever its files have changed, so that a renewed one needs no restart. It must
- * never replace a working pair of certificate and key by a broken one, as it may see when a renewal has written only one of the two files.
+ * The node's TLS certificate. It is read at the start, and again whenever its files have changed,
+ * so that a renewed one needs no restart. It must never replace a working pair of certificate and
+ * key by a broken one, as it may see when a renewal has written only one of the two files.
  */
 
 import { X509Certificate } from 'node:crypto'
@@ -13,13 +14,19 @@ import type { Log } from '../../options/log.ts'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
 
 const POLL_MS = 5000
-/** Certificates are renewed weeks ahead, so one that expires within this time has probably missed its renewal. */
+/**
+ * Certificates are renewed weeks ahead, so one that expires within this time has probably missed
+ * its renewal.
+ */
 const NOTICE_MS = 7 * 24 * 3_600_000
 
 export interface CertificatePair {
   readonly cert: Buffer
   readonly key: Buffer
-  /** The CAs for client certificates. A certificate that names a user authenticates as that user; any other counts only for the etcd API and metrics. */
+  /**
+   * The CAs for client certificates. A certificate that names a user authenticates as that user;
+   * any other counts only for the etcd API and metrics.
+   */
   readonly clientCa?: Buffer
 }
 
@@ -29,7 +36,10 @@ interface CertificateFiles {
   readonly clientCa?: string | null
 }
 
-/** The certificate, the key or the client CA file cannot be used, or certificate and key do not belong together. */
+/**
+ * The certificate, the key or the client CA file cannot be used, or certificate and key do not
+ * belong together.
+ */
 class CertificateError extends Error {
   override readonly name = 'CertificateError'
   readonly code = 'certificate'
@@ -67,12 +77,18 @@ export class Certificate {
     return this.#pair
   }
 
-  /** SHA-256 in hex of the node's own certificate, the first of the chain: commands on this machine accept exactly that one. */
+  /**
+   * SHA-256 in hex of the node's own certificate, the first of the chain: commands on this machine
+   * accept exactly that one.
+   */
   get fingerprint(): string {
     return fingerprintsIn(this.#pair.cert.toString())[0] ?? ''
   }
 
-  /** Returns a warning if the certificate is not valid yet, has expired or expires soon, and otherwise null. */
+  /**
+   * Returns a warning if the certificate is not valid yet, has expired or expires soon, and
+   * otherwise null.
+   */
   problemAt(nowMs: number): string | null {
     if (this.#validity?.of !== this.#pair) {
       const { validFrom, validTo } = new X509Certificate(this.#pair.cert)
@@ -91,7 +107,10 @@ export class Certificate {
     return toMs - nowMs < NOTICE_MS ? `The certificate ${cert} expires on ${date}. ${renew}` : null
   }
 
-  /** Polls the files, and calls `renewed` when they hold a new pair that works. Returns the timer, to be cleared. */
+  /**
+   * Polls the files, and calls `renewed` when they hold a new pair that works. Returns the timer,
+   * to be cleared.
+   */
   watch(log: Log, renewed: () => void): NodeJS.Timeout {
     return setInterval(() => this.#refresh(log, renewed), POLL_MS)
   }
@@ -124,14 +143,20 @@ export class Certificate {
   }
 }
 
-/** OpenSSL reads PEM only as ASCII, so a file with a detected Unicode encoding is converted. Text around the blocks may be in any code page. */
+/**
+ * OpenSSL reads PEM only as ASCII, so a file with a detected Unicode encoding is converted. Text
+ * around the blocks may be in any code page.
+ */
 function pemIn(path: string): Buffer {
   const bytes = readFileBytes(path, INPUT_BYTES_MAX.certificate)
   const text = encodingOf(bytes) === null ? bytes.toString('latin1') : decodeSource(bytes, path)
   return Buffer.from(withLineFeeds(text))
 }
 
-/** Reads the client CA file. One without a certificate is refused, because OpenSSL would silently take it as an empty list. */
+/**
+ * Reads the client CA file. One without a certificate is refused, because OpenSSL would silently
+ * take it as an empty list.
+ */
 function readAuthorities(path: string): Buffer {
   try {
     const pem = pemIn(path)

@@ -1,10 +1,12 @@
 /**
- * Tracks every TCP connection to the node's one port from the moment it is accepted, and chooses which to close when a new one needs a slot. An
- * unauthenticated connection never keeps another one out: the new connection is accepted, and must authenticate before it is evicted in turn.
- * This file knows sockets and addresses, and nothing of HTTP, tokens or links.
+ * Tracks every TCP connection to the node's one port from the moment it is accepted, and chooses
+ * which to close when a new one needs a slot. An unauthenticated connection never keeps another one
+ * out: the new connection is accepted, and must authenticate before it is evicted in turn. This
+ * file knows sockets and addresses, and nothing of HTTP, tokens or links.
  *
- * Example: an address holds 3,000 silent connections and the node is full. A client comes from another address: the oldest silent connection is
- * closed. A client that shares its address with the flood is evicted only if it has not authenticated after 3,000 newer connections.
+ * Example: an address holds 3,000 silent connections and the node is full. A client comes from
+ * another address: the oldest silent connection is closed. A client that shares its address with
+ * the flood is evicted only if it has not authenticated after 3,000 newer connections.
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -18,15 +20,17 @@ export interface ConnectionLimits {
   /** The reserve: extra client slots beyond `clientsMax`, given out by Priority. */
   readonly reservedMax: number
   /**
-   * An eviction threshold for connections that have sent a request and were not admitted, such as links of members that have not authenticated yet.
-   * Up to this number they are evicted after silent and idle connections, and beyond it before them.
+   * An eviction threshold for connections that have sent a request and were not admitted, such as
+   * links of members that have not authenticated yet. Up to this number they are evicted after
+   * silent and idle connections, and beyond it before them.
    */
   readonly askedMax: number
 }
 
 /**
- * Which slots a client may take once `clientsMax` is reached: `ordinary` none, `admin` the first half of the reserve, `operator` all of it.
- * Programs with the admin role may stay for days, so the second half is kept for short commands such as `status` and `stop`.
+ * Which slots a client may take once `clientsMax` is reached: `ordinary` none, `admin` the first
+ * half of the reserve, `operator` all of it. Programs with the admin role may stay for days, so the
+ * second half is kept for short commands such as `status` and `stop`.
  */
 export type Priority = 'ordinary' | 'admin' | 'operator'
 
@@ -45,14 +49,24 @@ interface Connection {
   readonly raw: Socket
   /** What HTTP sees: the TLS socket once there is one. */
   socket: Duplex
-  /** The remote IPv4 address or IPv6 network (`originOf`). Eviction counts connections per origin. */
+  /**
+   * The remote IPv4 address or IPv6 network (`originOf`). Eviction counts connections per origin.
+   */
   readonly origin: string
-  /** The remote address and port, by which the connection is found again after its TLS handshake. */
+  /**
+   * The remote address and port, by which the connection is found again after its TLS handshake.
+   */
   readonly endpoint: string
   stage: Stage
-  /** Whether the connection was handed to the transport, authenticated or not. At shutdown the transport closes it, not the gateway. */
+  /**
+   * Whether the connection was handed to the transport, authenticated or not. At shutdown the
+   * transport closes it, not the gateway.
+   */
   isPeer: boolean
-  /** The connection's entry in the linked list `Waiting.#unsorted`. It is null once the connection is grouped by origin, or removed. */
+  /**
+   * The connection's entry in the linked list `Waiting.#unsorted`. It is null once the connection
+   * is grouped by origin, or removed.
+   */
   unsorted: Link<Connection> | null
 }
 
@@ -82,7 +96,10 @@ export class Connections {
     return [...this.#all].filter(({ isPeer }) => !isPeer).map(({ socket }) => socket)
   }
 
-  /** Registers a connection that TCP has accepted. A full node evicts another one, or closes the new one if none may be evicted. */
+  /**
+   * Registers a connection that TCP has accepted. A full node evicts another one, or closes the new
+   * one if none may be evicted.
+   */
   accept(raw: Socket): void {
     const { remoteAddress, remotePort } = raw
     // The socket has already closed.
@@ -135,7 +152,10 @@ export class Connections {
     return true
   }
 
-  /** Gives a client slot to a client that came over a link. Returns a function to call once when the client leaves, or null when there are too many. */
+  /**
+   * Gives a client slot to a client that came over a link. Returns a function to call once when the
+   * client leaves, or null when there are too many.
+   */
   admitLinked(priority: Priority): (() => void) | null {
     if (this.#isFull(priority)) return null
     this.#clients++
@@ -150,7 +170,10 @@ export class Connections {
     if (connection?.stage === 'client') this.#move(connection, 'rested')
   }
 
-  /** Hands the connection to the transport, which calls the returned function when the peer has proved the topic, or the key of a member. */
+  /**
+   * Hands the connection to the transport, which calls the returned function when the peer has
+   * proved the topic, or the key of a member.
+   */
   handOver(socket: Duplex): () => void {
     const connection = this.#bySocket.get(socket)
     if (connection === undefined || !this.#all.has(connection)) return () => {}
@@ -224,11 +247,14 @@ export class Connections {
 }
 
 /**
- * Connections that may be closed. The next one to close is from the origin with the most connections, and is the one that was added first.
- * Each operation takes amortized constant time.
+ * Connections that may be closed. The next one to close is from the origin with the most
+ * connections, and is the one that was added first. Each operation takes amortized constant time.
  */
 class Waiting {
-  /** A busy connection is added and removed twice per request, so connections are grouped by origin only when one must be closed. */
+  /**
+   * A busy connection is added and removed twice per request, so connections are grouped by origin
+   * only when one must be closed.
+   */
   readonly #unsorted = new Chain<Connection>()
   readonly #byOrigin = new Map<string, Set<Connection>>()
   /** Index n holds the origins that have n connections. The last set is never empty. */
@@ -282,7 +308,10 @@ class Waiting {
   }
 }
 
-/** An IPv4 address, or the /64 network of an IPv6 address: one machine can use every address of its /64. */
+/**
+ * An IPv4 address, or the /64 network of an IPv6 address: one machine can use every address of its
+ * /64.
+ */
 export function originOf(address: string): string {
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1]
   if (mapped !== undefined) return mapped

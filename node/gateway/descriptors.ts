@@ -1,15 +1,24 @@
 /**
- * How many connections a node may hold, from the number of files that the system lets this process open. A process without a free descriptor can
- * neither write its log nor find its peers, so connections must never take the last ones.
+ * How many connections a node may hold, from the number of files that the system lets this process
+ * open. A process without a free descriptor can neither write its log nor find its peers, so
+ * connections must never take the last ones.
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-/** Descriptors kept for the log, snapshots, discovery, DNS and outgoing links, but at most half of the limit. An idle node uses about 40. */
+/**
+ * Descriptors kept for the log, snapshots, discovery, DNS and outgoing links, but at most half of
+ * the limit. An idle node uses about 40.
+ */
 const RESERVED = 256
-/** Slots for links to peers and for unauthenticated connections, where the system allows that many. */
+/**
+ * Slots for links to peers and for unauthenticated connections, where the system allows that many.
+ */
 const SPARES = 1280
-/** The descriptor limit of the strictest supported system. It is assumed when the real limit cannot be read. */
+/**
+ * The descriptor limit of the strictest supported system. It is assumed when the real limit cannot
+ * be read.
+ */
 const DESCRIPTORS_MIN = 256
 
 export interface ConnectionSlots {

@@ -1,6 +1,7 @@
 /**
- * The node's one port: HTTP, the clients' WebSockets, gRPC, and the path on which peers reach the transport. It checks each caller and limits what
- * a caller may cost. The Service answers the requests. The gateway must never know Raft.
+ * The node's one port: HTTP, the clients' WebSockets, gRPC, and the path on which peers reach the
+ * transport. It checks each caller and limits what a caller may cost. The Service answers the
+ * requests. The gateway must never know Raft.
  */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -72,7 +73,10 @@ export { SessionWriter, type WriteAnswer } from './requests/session-writer.ts'
 
 export interface GatewayOptions extends TokenEpochs {
   readonly service: Service
-  /** Returns the delegate: a client inside the node that waits for locks, elections and `once` on behalf of HTTP callers. */
+  /**
+   * Returns the delegate: a client inside the node that waits for locks, elections and `once` on
+   * behalf of HTTP callers.
+   */
   readonly delegate: FindDelegate
   readonly traces?: Traces | undefined
   /** Requires a token even from local programs that run as the node's OS user. */
@@ -82,18 +86,25 @@ export interface GatewayOptions extends TokenEpochs {
   readonly isSameUser?: IsSameUser
   /** Looks up the processes that hold leases. The default asks the kernel. */
   readonly processes?: Processes
-  /** Names under which this node is addressed besides the loopback ones, such as the advertised host. */
+  /**
+   * Names under which this node is addressed besides the loopback ones, such as the advertised
+   * host.
+   */
   readonly hosts?: readonly string[]
   readonly limits?: Partial<GatewayLimits>
-  /** Set to false when the state machine is not the key-value store, and only it knows what its operations and queries mean. Default true. */
+  /**
+   * Set to false when the state machine is not the key-value store, and only it knows what its
+   * operations and queries mean. Default true.
+   */
   readonly keyValue?: boolean
   readonly etcdVersion?: string
   readonly openFiles?: OpenFiles | undefined
   /** The TLS certificate. Without one, tokens travel in clear text. */
   readonly tls?: PortTls | null
   /**
-   * Called when a peer asks for a link. The transport takes over the socket and authenticates the peer, so no token is required here. It calls
-   * `proved` after that, and from then on the connection is never evicted.
+   * Called when a peer asks for a link. The transport takes over the socket and authenticates the
+   * peer, so no token is required here. It calls `proved` after that, and from then on the
+   * connection is never evicted.
    */
   readonly onPeerUpgrade: (
     request: IncomingMessage,
@@ -114,7 +125,10 @@ type Pipeline = Exchange[]
 /** The reason in a WebSocket close frame, which may have at most 123 bytes. */
 const TOPIC_ALONE =
   'the cluster has renewed its secret, and the topic alone is not enough: `raft-p2p token` prints a token'
-/** Stands in for the remote address (`origin`) of clients that connect over a link with the topic, so they all count as one host. */
+/**
+ * Stands in for the remote address (`origin`) of clients that connect over a link with the topic,
+ * so they all count as one host.
+ */
 const LINKED = 'topic'
 /** Stands in for the remote address of clients inside this process. */
 const IN_PROCESS = 'process'
@@ -139,7 +153,10 @@ export class Gateway {
   readonly #connections: Connections
   /** Clients that came over a link. The transport owns their sockets. */
   readonly #linked = new Set<WebSocketOverChannel>()
-  /** An entry stays, even empty, until its connection closes: adding and deleting one per request would delay the garbage collection of requests. */
+  /**
+   * An entry stays, even empty, until its connection closes: adding and deleting one per request
+   * would delay the garbage collection of requests.
+   */
   readonly #pipelines = new Map<Duplex, Pipeline>()
   /** Connections that became WebSockets of clients, or speak HTTP/2. */
   readonly #upgraded = new WeakSet<Duplex>()
@@ -205,13 +222,17 @@ export class Gateway {
       perMessageDeflate: false,
       maxPayload: limits.frameBytesMax,
       clientTracking: false,
-      // Only our own subprotocol is selected. A browser that offers only others gets none, and fails the connection.
+      // Only our own subprotocol is selected. A browser that offers only others gets none, and
+      // fails the connection.
       handleProtocols: (offered) => (offered.has(SUBPROTOCOL) ? SUBPROTOCOL : false),
     })
     this.#server = this.#createServer()
   }
 
-  /** The number of open client connections. Links to peers and clients in this process are not counted. */
+  /**
+   * The number of open client connections. Links to peers and clients in this process are not
+   * counted.
+   */
   get clientCount(): number {
     return this.#connections.count + this.#linked.size
   }
@@ -220,7 +241,10 @@ export class Gateway {
     return this.#connections.clientsShare
   }
 
-  /** Listens, and returns the bound address. Rejects with the system's error, such as EADDRINUSE; another address may be tried then. */
+  /**
+   * Listens, and returns the bound address. Rejects with the system's error, such as EADDRINUSE;
+   * another address may be tried then.
+   */
   async listen(wanted: { host: string; port: number }): Promise<{ host: string; port: number }> {
     const server = this.#server
     // Without `exclusive`, the workers of node:cluster would share one port, even port 0.
@@ -245,7 +269,10 @@ export class Gateway {
     this.#endExpired()
   }
 
-  /** Ends the connections, streams and waits of callers whose token has expired, or whose user is locked out. */
+  /**
+   * Ends the connections, streams and waits of callers whose token has expired, or whose user is
+   * locked out.
+   */
   #endExpired(): void {
     this.#clients.checkUsers()
     this.#etcd?.loaded?.renewTokens(this.#accessOptions)
@@ -256,8 +283,9 @@ export class Gateway {
   }
 
   /**
-   * Accepts a client that has proved the topic over the link `channel`. After `token rotate` it must also prove a key, and `epoch` is the epoch
-   * of that key. With null it has proved no valid one, and is refused.
+   * Accepts a client that has proved the topic over the link `channel`. After `token rotate` it
+   * must also prove a key, and `epoch` is the epoch of that key. With null it has proved no valid
+   * one, and is refused.
    */
   accept(channel: Channel, { role, operator }: ClientHello, epoch?: number | null): void {
     const socket = new WebSocketOverChannel(channel, {
@@ -265,7 +293,8 @@ export class Gateway {
     })
     if (this.#closing !== null) return socket.close(1001, 'the node is stopping')
     if (epoch === null) return socket.close(4401, TOPIC_ALONE)
-    // With the topic a client may choose any role. If its key is of the previous epoch, it is no admin, and so gets no reserved slot.
+    // With the topic a client may choose any role. If its key is of the previous epoch, it is no
+    // admin, and so gets no reserved slot.
     const mayBeAdmin = epoch === undefined || epoch !== this.#accessOptions.earlier?.epoch
     const wanted = operator ? 'operator' : role === 'admin' ? 'admin' : 'ordinary'
     const leave = this.#connections.admitLinked(mayBeAdmin ? wanted : 'ordinary')
@@ -289,7 +318,10 @@ export class Gateway {
     })
   }
 
-  /** The WebSocket class of clients in this process. They need no token and may do everything, unless they act for a `user`. */
+  /**
+   * The WebSocket class of clients in this process. They need no token and may do everything,
+   * unless they act for a `user`.
+   */
   localWebSocket(user?: User): WebSocketConstructor {
     return localWebSocket((socket) => this.acceptTrusted(socket, user))
   }
@@ -301,7 +333,10 @@ export class Gateway {
     this.#acceptClient(socket, { role, user, epoch: undefined, origin: IN_PROCESS })
   }
 
-  /** Sets the certificate for new connections. The gateway must have been created with TLS. Throws on Bun, which needs a restart. */
+  /**
+   * Sets the certificate for new connections. The gateway must have been created with TLS. Throws
+   * on Bun, which needs a restart.
+   */
   renewCertificate(tls: PortTls): void {
     const server = this.#server as TlsServer
     if (typeof server.setSecureContext !== 'function') {
@@ -310,13 +345,19 @@ export class Gateway {
     server.setSecureContext(secureContextOf(tls))
   }
 
-  /** Prepares for a stop. gRPC clients do not retry a failed write, so they are told to use other nodes while their calls still succeed. */
+  /**
+   * Prepares for a stop. gRPC clients do not retry a failed write, so they are told to use other
+   * nodes while their calls still succeed.
+   */
   drain(): void {
     this.#isDraining = true
     this.#etcd?.loaded?.drain()
   }
 
-  /** Accepts no new client, answers what is pending with `closing`, and closes every client's socket. It is idempotent, and takes a bounded time. */
+  /**
+   * Accepts no new client, answers what is pending with `closing`, and closes every client's
+   * socket. It is idempotent, and takes a bounded time.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -324,7 +365,8 @@ export class Gateway {
 
   async #close(): Promise<void> {
     const { closeMsMax } = this.#limits
-    // Do not wait for the callback of `server.close`: it also waits for the peers' sockets, which the transport closes.
+    // Do not wait for the callback of `server.close`: it also waits for the peers' sockets, which
+    // the transport closes.
     this.#server.close()
     this.#leaseHolders?.close()
     this.#clients.close()
@@ -342,7 +384,10 @@ export class Gateway {
     this.#webSockets.close()
   }
 
-  /** True when the socket has an open request or unsent bytes, or is a WebSocket or HTTP/2 connection, which must send its own close first. */
+  /**
+   * True when the socket has an open request or unsent bytes, or is a WebSocket or HTTP/2
+   * connection, which must send its own close first.
+   */
   #isBusy(socket: Duplex): boolean {
     const isAnswering = (this.#pipelines.get(socket)?.length ?? 0) > 0
     return isAnswering || this.#upgraded.has(socket) || socket.writableLength > 0
@@ -357,7 +402,8 @@ export class Gateway {
       connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, limits.headerTimeoutMs),
       maxHeaderSize: headBytesMaxFor(limits.keyBytesMax),
       noDelay: true,
-      // From Node 24.12 on, this option lets a request without a body skip the events of a stream, which saves CPU time.
+      // From Node 24.12 on, this option lets a request without a body skip the events of a stream,
+      // which saves CPU time.
       optimizeEmptyRequests: true,
       ...UPGRADE_SETTINGS,
     }
@@ -365,7 +411,8 @@ export class Gateway {
       http2: (socket) => void this.#acceptGrpc(socket),
       unparsed: (error, socket) => this.#unparsed(error, socket),
     })
-    // `connection` gives the raw TCP socket even under TLS, so a connection that never finishes its handshake is counted too.
+    // `connection` gives the raw TCP socket even under TLS, so a connection that never finishes its
+    // handshake is counted too.
     server.on('connection', (socket: Socket) => this.#connected(socket))
     server.on('secureConnection', (socket: Socket) => {
       this.#connections.secured(socket)
@@ -376,7 +423,8 @@ export class Gateway {
       this.#requested(new Wire(request, response, limits.lingerMs))
     }
     http.on('request', onRequest)
-    // With this listener Node does not send `100 Continue` itself. It is sent when the handler reads the body, so a refused client sends no body.
+    // With this listener Node does not send `100 Continue` itself. It is sent when the handler
+    // reads the body, so a refused client sends no body.
     http.on('checkContinue', onRequest)
     http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
     return server
@@ -419,9 +467,11 @@ export class Gateway {
   }
 
   #unparsed(error: Error, socket: Duplex): void {
-    // The parser fails again with each further piece of the request, and the refusal was already sent.
+    // The parser fails again with each further piece of the request, and the refusal was already
+    // sent.
     if (socket.writableEnded) return
-    // Close without a refusal if the client could mistake it for the answer to an earlier request, which may be applied.
+    // Close without a refusal if the client could mistake it for the answer to an earlier request,
+    // which may be applied.
     const [first] = this.#pipelines.get(socket) ?? []
     if (!socket.writable || first?.answered || first?.request.complete) return void socket.destroy()
     first?.call.end()
@@ -464,7 +514,10 @@ export class Gateway {
     else if (pipeline.length === 1) void this.#dispatch(exchange)
   }
 
-  /** Called when an answer has left, or its client is gone. Starts the connection's next request, so that requests take effect in their order. */
+  /**
+   * Called when an answer has left, or its client is gone. Starts the connection's next request, so
+   * that requests take effect in their order.
+   */
   readonly #finished = (exchange: Exchange): void => {
     const { socket } = exchange.request
     const pipeline = this.#pipelines.get(socket)
@@ -476,7 +529,8 @@ export class Gateway {
     if (next === undefined) {
       if (socket.destroyed) this.#pipelines.delete(socket)
       this.#connections.rest(socket)
-      // A streamed response has already sent its headers, so it could not announce `Connection: close`. End the socket here instead.
+      // A streamed response has already sent its headers, so it could not announce
+      // `Connection: close`. End the socket here instead.
       if (this.#closing !== null) socket.end(() => socket.destroy())
     } else if (index === 0 && !next.answered) void this.#dispatch(next)
   }
@@ -514,7 +568,10 @@ export class Gateway {
     })
   }
 
-  /** Revokes a lease whose process has exited. If no leader accepts the write in time, the lease expires by its TTL. */
+  /**
+   * Revokes a lease whose process has exited. If no leader accepts the write in time, the lease
+   * expires by its TTL.
+   */
   async #revoke(lease: number, user: User | undefined): Promise<void> {
     const call = this.#store.begin({ cutOff: () => {}, user })
     try {

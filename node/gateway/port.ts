@@ -1,6 +1,7 @@
 /**
- * The listening port, which HTTP/1.1 shares with the HTTP/2 of gRPC clients. The first bytes of a connection decide. Under TLS the server
- * prefers HTTP/1.1, so a client that offers both, as browsers and curl do, never gets HTTP/2.
+ * The listening port, which HTTP/1.1 shares with the HTTP/2 of gRPC clients. The first bytes of a
+ * connection decide. Under TLS the server prefers HTTP/1.1, so a client that offers both, as
+ * browsers and curl do, never gets HTTP/2.
  */
 import {
   createServer as createHttpServer,
@@ -19,7 +20,10 @@ const IS_BUN = 'Bun' in globalThis
 const PREFACE = Buffer.from('PRI ')
 const TIMED_OUT = Object.assign(new Error('request timeout'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' })
 
-/** The TLS certificate and key, in PEM. Clients are asked for a certificate only when `clientCa` is given. */
+/**
+ * The TLS certificate and key, in PEM. Clients are asked for a certificate only when `clientCa` is
+ * given.
+ */
 export interface PortTls {
   readonly cert: string | Uint8Array
   readonly key: string | Uint8Array
@@ -54,7 +58,8 @@ export function createPort(settings: Settings, tls: PortTls | null, events: Port
   const sortWith = (serveHttp1: (socket: Socket) => void) => (socket: Socket) =>
     sort(socket, settings.headersTimeout, { ...events, serveHttp1 })
   if (IS_BUN) {
-    // Bun's HTTP server accepts and reads its connections natively, and has no ALPN. So a plain server listens, and hands them over.
+    // Bun's HTTP server accepts and reads its connections natively, and has no ALPN. So a plain
+    // server listens, and hands them over.
     const http = createHttpServer(settings).on('clientError', events.unparsed)
     const accept = sortWith(timedHttp1(http, settings))
     if (secure === null)
@@ -78,7 +83,10 @@ export function secureContextOf({ cert, key, clientCa }: PortTls): SecureContext
   return { cert: Buffer.from(cert), key: Buffer.from(key), ...ca }
 }
 
-/** Reads until the first bytes tell HTTP/2 from HTTP/1.1, puts them back, and passes the socket to that protocol's server. */
+/**
+ * Reads until the first bytes tell HTTP/2 from HTTP/1.1, puts them back, and passes the socket to
+ * that protocol's server.
+ */
 function sort(
   socket: Socket,
   timeoutMs: number,
@@ -107,8 +115,9 @@ function sort(
 }
 
 /**
- * Node's HTTP parser reads from the socket's handle, past the stream's buffer. If it pauses the socket while chunks are still buffered,
- * later bytes overtake them. So the parser gets all buffered bytes as one chunk, in a turn in which no read is under way.
+ * Node's HTTP parser reads from the socket's handle, past the stream's buffer. If it pauses the
+ * socket while chunks are still buffered, later bytes overtake them. So the parser gets all
+ * buffered bytes as one chunk, in a turn in which no read is under way.
  */
 function handOver(socket: Socket, serveHttp1: (socket: Socket) => void): void {
   if (socket.destroyed) return
@@ -117,7 +126,10 @@ function handOver(socket: Socket, serveHttp1: (socket: Socket) => void): void {
   socket.resume()
 }
 
-/** Hands sockets to an HTTP server of Bun, and enforces the timeouts, which Bun does not apply to such sockets. */
+/**
+ * Hands sockets to an HTTP server of Bun, and enforces the timeouts, which Bun does not apply to
+ * such sockets.
+ */
 function timedHttp1(http: Server, settings: Settings): (socket: Socket) => void {
   const states = new WeakMap<Duplex, { timer?: NodeJS.Timeout; last?: IncomingMessage }>()
   const limit = (socket: Duplex, ms: number, expire: () => void): void => {
@@ -135,7 +147,8 @@ function timedHttp1(http: Server, settings: Settings): (socket: Socket) => void 
       if (state.last !== request) return
       // The socket closes one second after the announced keep-alive timeout, as in Node.
       limit(socket, settings.keepAliveTimeout + 1000, () => socket.destroy())
-      // The parser has already seen these bytes. If they started no new request, the head of the next request is incomplete.
+      // The parser has already seen these bytes. If they started no new request, the head of the
+      // next request is incomplete.
       socket.once('data', () => {
         if (state.last === request) limit(socket, settings.headersTimeout, () => late(socket))
       })

@@ -1,4 +1,7 @@
-/** What to do about damaged data. It depends on whether another member has a copy: `rejoin` on the only member would leave an empty cluster. */
+/**
+ * What to do about damaged data. It depends on whether another member has a copy: `rejoin` on the
+ * only member would leave an empty cluster.
+ */
 
 import type { Disk } from '../../directory/disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'

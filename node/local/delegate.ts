@@ -1,11 +1,17 @@
-/** The node's own client for the HTTP routes of locks, elections and `once`. Most nodes never need it, so it is loaded lazily. */
+/**
+ * The node's own client for the HTTP routes of locks, elections and `once`. Most nodes never need
+ * it, so it is loaded lazily.
+ */
 import type { Delegate } from '../../client/coordination/delegate.ts'
 import type { LeaseClient } from '../../client/coordination/lease-client.ts'
 import type { User } from '../gateway/requests/users/user-service.ts'
 
 type Closable = LeaseClient & { close(): void }
 
-/** Returns a function that gives each named user its own delegate, created on first use. Callers that are not named users share one. */
+/**
+ * Returns a function that gives each named user its own delegate, created on first use. Callers
+ * that are not named users share one.
+ */
 export function lazyDelegate(
   connect: (user?: User) => Promise<Closable>,
 ): (user?: User) => Promise<Delegate> {

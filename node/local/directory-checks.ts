@@ -1,4 +1,7 @@
-/** A data directory serves one topic and one cluster. Each function throws StartError when a node is started with another. */
+/**
+ * A data directory serves one topic and one cluster. Each function throws StartError when a node is
+ * started with another.
+ */
 
 import { readTopic, writeTopic } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'

@@ -37,7 +37,10 @@ export function foundingOptions(
   }
 }
 
-/** Whether the node may use NAT hole punching. One that listens only on loopback must not become reachable from outside. */
+/**
+ * Whether the node may use NAT hole punching. One that listens only on loopback must not become
+ * reachable from outside.
+ */
 export function mayPunch(options: NodeOptions, log: Log): boolean {
   if (!options.punch || isLoopback(options.listen.host)) return false
   const detail = parseTopic(options.topic).isPhrase ? whyPhraseMayNotPunch(options) : null

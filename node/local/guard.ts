@@ -1,6 +1,7 @@
 /**
- * Wraps callbacks from the event loop into the node, such as those of links and of the log. An exception is a bug in the node or in its state
- * machine, and the state may be half changed, so the node halts and sends nothing more. The embedding program keeps running.
+ * Wraps callbacks from the event loop into the node, such as those of links and of the log. An
+ * exception is a bug in the node or in its state machine, and the state may be half changed, so the
+ * node halts and sends nothing more. The embedding program keeps running.
  */
 import type { storageIn } from '../storage/open-storage.ts'
 import type { TransportEvents } from '../transport/transport.ts'

@@ -6,7 +6,10 @@ import type { IdentityRecord } from '../storage/identity.ts'
 import { lastPort } from './local-endpoint.ts'
 import { StartError } from './start-error.ts'
 
-/** An explicit port must be free, or the start fails. Otherwise it tries the node's previous port, then the default, then any free port. */
+/**
+ * An explicit port must be free, or the start fails. Otherwise it tries the node's previous port,
+ * then the default, then any free port.
+ */
 export async function listenOnPort(
   gateway: Gateway,
   options: NodeOptions,

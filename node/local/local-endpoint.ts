@@ -1,6 +1,7 @@
 /**
- * Writes the files by which commands of the same user find a node. Its address and the admin token go into its data directory (0600). If
- * `--data` named that directory, its path is also recorded under `dataRoot()`. A failure here must never end the node.
+ * Writes the files by which commands of the same user find a node. Its address and the admin token
+ * go into its data directory (0600). If `--data` named that directory, its path is also recorded
+ * under `dataRoot()`. A failure here must never end the node.
  */
 
 import {
@@ -54,7 +55,10 @@ export function leaveEndpoint({ path, slot, lock }: DataDirectory, left: LocalEn
   sideFiles.write('the record of the data directory', record, { isElsewhere: true })
 }
 
-/** Returns the port of this node's address in the last known configuration, or null when it has none. */
+/**
+ * Returns the port of this node's address in the last known configuration, or null when it has
+ * none.
+ */
 export function lastPort({ members, publicKey, storageId }: IdentityRecord): number | null {
   const self = members.find(
     (member) => member.nodeKey === publicKey && member.storageId === storageId,

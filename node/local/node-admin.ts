@@ -1,4 +1,7 @@
-/** The admin operations that concern only this node. Those that change the cluster are in runtime/member-admin.ts. */
+/**
+ * The admin operations that concern only this node. Those that change the cluster are in
+ * runtime/member-admin.ts.
+ */
 import { HOST_PORTS_OPERATION } from '../../protocol/host-ports.ts'
 import type { LoopbackPorts } from '../functions/loopback-ports.ts'
 import type { clientTokens, Tokens } from '../gateway/access/client-tokens.ts'

@@ -1,4 +1,7 @@
-/** `defineMachine` makes a state machine from a user's functions. They run with a fixed locale and time zone, so that all members agree. */
+/**
+ * `defineMachine` makes a state machine from a user's functions. They run with a fixed locale and
+ * time zone, so that all members agree.
+ */
 import { ANY, checkOptions, type Rules } from '../../base/options/check.ts'
 import { DefinedMachine, type MachineDefinition } from '../state/defined/defined-machine.ts'
 import type { StateMachine } from '../state/machine.ts'
@@ -12,7 +15,10 @@ const DEFINITION: Rules<MachineDefinition<unknown>> = {
   queries: ANY,
 }
 
-/** Returns a factory that creates one state machine per node from the definition. Clients run its commands with `call`, and its queries with `ask`. */
+/**
+ * Returns a factory that creates one state machine per node from the definition. Clients run its
+ * commands with `call`, and its queries with `ask`.
+ */
 export function defineMachine<State>(definition: MachineDefinition<State>): () => StateMachine {
   checkOptions('defineMachine', definition, DEFINITION)
   return () => new DefinedMachine(definition, withFixedGlobals)
@@ -21,8 +27,9 @@ export function defineMachine<State>(definition: MachineDefinition<State>): () =
 const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as const
 
 /**
- * Turns `given` into a StateMachine. It may be a definition, a factory such as `defineMachine` returns, or a StateMachine already. For anything
- * else, returns the name of the first StateMachine method that it lacks.
+ * Turns `given` into a StateMachine. It may be a definition, a factory such as `defineMachine`
+ * returns, or a StateMachine already. For anything else, returns the name of the first StateMachine
+ * method that it lacks.
  */
 export function machineOf(given: unknown): StateMachine | string {
   const { commands, apply } = (given ?? {}) as Record<string, unknown>

@@ -1,8 +1,10 @@
 /**
- * Hides the host from a function of `defineMachine`. While it runs, the default locale is en-US and the time zone is UTC, and a command that asks
- * for a random number is refused. Functions are synchronous, so no other code sees the replaced globals.
+ * Hides the host from a function of `defineMachine`. While it runs, the default locale is en-US and
+ * the time zone is UTC, and a command that asks for a random number is refused. Functions are
+ * synchronous, so no other code sees the replaced globals.
  *
- * This catches mistakes and is not a sandbox. The replacements affect the results of commands, so any change to them needs a new feature level.
+ * This catches mistakes and is not a sandbox. The replacements affect the results of commands, so
+ * any change to them needs a new feature level.
  */
 import type { Isolate } from '../state/defined/defined-machine.ts'
 import { draftOf } from '../state/defined/draft.ts'
@@ -20,7 +22,10 @@ interface Replacement {
 
 const LOCALE = 'en-US'
 
-/** The replacements are built at the first call, because reading some of these globals loads modules. */
+/**
+ * The replacements are built at the first call, because reading some of these globals loads
+ * modules.
+ */
 let replacements: Readonly<Record<'command' | 'query', readonly Replacement[]>> | null = null
 
 export const withFixedGlobals: Isolate = (kind, run) => {
@@ -53,7 +58,8 @@ function commonReplacements(): Replacement[] {
     ...localized(String.prototype, 'toLocaleUpperCase'),
     ...localized(Number.prototype, 'toLocaleString'),
     ...localized(BigInt.prototype, 'toLocaleString'),
-    // Runtimes print built-in functions with different whitespace, and that text can reach the state: `counts["constructor"] + 1` contains it.
+    // Runtimes print built-in functions with different whitespace, and that text can reach the
+    // state: `counts["constructor"] + 1` contains it.
     ...replacing(Function.prototype, {
       toString(this: unknown): string {
         return sourceOf.call(this).replace(/\{\s+\[native code\]\s+\}$/, '{ [native code] }')
@@ -63,8 +69,9 @@ function commonReplacements(): Replacement[] {
 }
 
 /**
- * Functions see the state through proxies. The built-in `structuredClone` refuses those, and `Object.keys`, `values` and `entries` are several
- * times slower on them, so these four are replaced.
+ * Functions see the state through proxies. The built-in `structuredClone` refuses those, and
+ * `Object.keys`, `values` and `entries` are several times slower on them, so these four are
+ * replaced.
  */
 function forDrafts(): Replacement[] {
   const clone = structuredClone
@@ -83,7 +90,10 @@ function forDrafts(): Replacement[] {
   ]
 }
 
-/** Makes the global sources of randomness throw. The clock is left alone, because a correct command may read it for logging. */
+/**
+ * Makes the global sources of randomness throw. The clock is left alone, because a correct command
+ * may read it for logging.
+ */
 function randomnessGuards(): Replacement[] {
   const refuse = (): never => {
     throw new Error('a command must get random numbers as an argument: members would differ')
@@ -94,7 +104,10 @@ function randomnessGuards(): Replacement[] {
   ]
 }
 
-/** Lists the replacements for properties of `owner`. A frozen owner, as with `--frozen-intrinsics`, gets none. */
+/**
+ * Lists the replacements for properties of `owner`. A frozen owner, as with `--frozen-intrinsics`,
+ * gets none.
+ */
 function replacing(owner: object, values: Readonly<Owner>): Replacement[] {
   if (Object.isFrozen(owner)) return []
   return Object.entries(values).map(([name, value]) => ({ owner: owner as Owner, name, value }))
@@ -129,7 +142,10 @@ function fixedIntl(): object {
   return intl
 }
 
-/** Adds LOCALE as the last choice. Otherwise a locale that the runtime does not know would fall back to that of the host. */
+/**
+ * Adds LOCALE as the last choice. Otherwise a locale that the runtime does not know would fall back
+ * to that of the host.
+ */
 function inLocale(args: unknown[], at: number): unknown[] {
   args[at] = args[at] === undefined ? LOCALE : [args[at], LOCALE].flat()
   return args
@@ -140,7 +156,10 @@ function inUtc([locales, options]: unknown[]): unknown[] {
   return [locales, { ...others, timeZone }]
 }
 
-/** Deep-copies Maps, Sets, arrays and plain objects, which removes the proxies. `copies` preserves shared references and cycles. */
+/**
+ * Deep-copies Maps, Sets, arrays and plain objects, which removes the proxies. `copies` preserves
+ * shared references and cycles.
+ */
 function withoutProxies(value: unknown, copies: Map<unknown, unknown>): unknown {
   if (copies.has(value)) return copies.get(value)
   const inner = (item: unknown): unknown => withoutProxies(item, copies)

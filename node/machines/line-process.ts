@@ -1,6 +1,7 @@
 /**
- * Runs a child process that answers each request line with one line, and blocks the caller meanwhile. A state machine is synchronous, but the pipes
- * of `spawn` need the event loop. So this file uses named pipes, and polls them.
+ * Runs a child process that answers each request line with one line, and blocks the caller
+ * meanwhile. A state machine is synchronous, but the pipes of `spawn` need the event loop. So this
+ * file uses named pipes, and polls them.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
@@ -10,7 +11,10 @@ import { dataRoot } from '../../directory/directory.ts'
 
 const NEWLINE = 0x0a
 const LINE_BYTES_MAX = 256 * 1024 * 1024
-/** A write of up to this many bytes to a pipe is atomic (PIPE_BUF). That matters because Deno does not report a partial write. */
+/**
+ * A write of up to this many bytes to a pipe is atomic (PIPE_BUF). That matters because Deno does
+ * not report a partial write.
+ */
 const WRITE_BYTES_MAX = process.platform === 'linux' ? 4096 : 512
 const PAUSE_MS_MIN = 0.01
 const PAUSE_MS_MAX = 5
@@ -119,7 +123,10 @@ function makePipeFolder(): string {
   )
 }
 
-/** Opens both pipes. The child's ends are blocking, as programs expect, and the node's ends are non-blocking. */
+/**
+ * Opens both pipes. The child's ends are blocking, as programs expect, and the node's ends are
+ * non-blocking.
+ */
 function openPipes(): { readonly own: Ends; readonly theirs: Ends } {
   const { O_RDONLY, O_WRONLY, O_NONBLOCK } = constants
   const folder = makePipeFolder()

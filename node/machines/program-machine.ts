@@ -18,11 +18,14 @@ const HASH_CHARS = 16
 const NAME_CHARS_MAX = 64
 const NO_CALL = encodeAsciiJson({ error: 'this is no call of a function' })
 /**
- * A restart of the program replays the journal: the commands since its last snapshot. To keep that short, a new snapshot is taken once their
- * execution times add up to this.
+ * A restart of the program replays the journal: the commands since its last snapshot. To keep that
+ * short, a new snapshot is taken once their execution times add up to this.
  */
 const JOURNAL_MS = 100
-/** Extends JOURNAL_MS to this many times the duration of the last snapshot, if that is longer, so that a large state is written less often. */
+/**
+ * Extends JOURNAL_MS to this many times the duration of the last snapshot, if that is longer, so
+ * that a large state is written less often.
+ */
 const JOURNAL_PER_SNAPSHOT = 5
 
 export class ProgramMachine implements StateMachine {
@@ -30,7 +33,10 @@ export class ProgramMachine implements StateMachine {
   readonly #program: Program
   readonly #guard: QueryGuard
   readonly #journal: Journal
-  /** The hash of all commands and their results. Snapshots are not hashed, because two of one state may differ, for example in key order. */
+  /**
+   * The hash of all commands and their results. Snapshots are not hashed, because two of one state
+   * may differ, for example in key order.
+   */
   readonly #hash: MultisetHash
   #journalMsLeft = JOURNAL_MS
 
@@ -94,7 +100,10 @@ export class ProgramMachine implements StateMachine {
     }
   }
 
-  /** Restoring only keeps the snapshot. It is sent to the program when the restored machine first needs the program. */
+  /**
+   * Restoring only keeps the snapshot. It is sent to the program when the restored machine first
+   * needs the program.
+   */
   restorer(): Restorer {
     const pieces: Buffer[] = []
     return {
@@ -122,7 +131,9 @@ export class ProgramMachine implements StateMachine {
   }
 }
 
-/** Truncates and quotes a function name, because a client chooses it and the node's log shows it. */
+/**
+ * Truncates and quotes a function name, because a client chooses it and the node's log shows it.
+ */
 function quoted(name: string): string {
   return JSON.stringify(name.slice(0, NAME_CHARS_MAX))
 }

@@ -1,6 +1,7 @@
 /**
- * The program of `--machine-exec`, and its protocol (docs/guide/any-language.md). The node can rebuild
- * the program's state from a `Journal`, a snapshot plus the commands since, so the process may end at any time.
+ * The program of `--machine-exec`, and its protocol (docs/guide/any-language.md). The node can
+ * rebuild the program's state from a `Journal`, a snapshot plus the commands since, so the process
+ * may end at any time.
  */
 import { decodeJsonObject } from '../../base/json.ts'
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -17,7 +18,10 @@ export interface ProgramParts {
 
 /** One state of the program: its last snapshot, and the commands since. */
 export interface Journal {
-  /** The program's answer to `snapshot`, byte for byte. Parsing it would round large numbers and reorder keys. */
+  /**
+   * The program's answer to `snapshot`, byte for byte. Parsing it would round large numbers and
+   * reorder keys.
+   */
   snapshot: Buffer
   commands: { readonly request: Uint8Array; readonly result: Uint8Array }[]
 }
@@ -25,16 +29,25 @@ export interface Journal {
 interface Answer {
   /** The encoded result for the client (protocol/calls.ts). */
   readonly result: Uint8Array
-  /** The command failed and may have changed the state, so the state must be restored from the journal. */
+  /**
+   * The command failed and may have changed the state, so the state must be restored from the
+   * journal.
+   */
   readonly undo: boolean
 }
 
-/** A request gets a second attempt after a failure, because the first may have gone to a process that died long before. */
+/**
+ * A request gets a second attempt after a failure, because the first may have gone to a process
+ * that died long before.
+ */
 const ATTEMPTS = 2
 const SHOWN_BYTES_MAX = 200
 const SNAPSHOT = encodeAsciiJson({ type: 'snapshot' })
 
-/** A request whose process fails is repeated in a new process. If that fails too, the method throws MachineError. */
+/**
+ * A request whose process fails is repeated in a new process. If that fails too, the method throws
+ * MachineError.
+ */
 export class Program {
   /** The program's name with its version, such as `votes@2`. */
   readonly name: string
@@ -47,7 +60,10 @@ export class Program {
   #loaded: Journal | null = null
   #twin: Program | null = null
 
-  /** Starts the process and tests its `snapshot` and `restore` right away, so that a flaw in them shows now and not only after a crash. */
+  /**
+   * Starts the process and tests its `snapshot` and `restore` right away, so that a flaw in them
+   * shows now and not only after a crash.
+   */
   constructor(parts: ProgramParts) {
     this.#parts = parts
     this.log = parts.log
@@ -62,7 +78,10 @@ export class Program {
     }
   }
 
-  /** Runs the command, and adds it to the journal unless the program asks to undo it. `what` names the request in messages. */
+  /**
+   * Runs the command, and adds it to the journal unless the program asks to undo it. `what` names
+   * the request in messages.
+   */
   apply(journal: Journal, request: Uint8Array, what: string): Uint8Array {
     const { result, undo } = this.#attempt(journal, what, (process) => ask(process, request))
     if (undo) {
@@ -92,7 +111,10 @@ export class Program {
     return this.snapshot({ snapshot, commands: [] })
   }
 
-  /** Starts the *twin*, a second process of the program that answers queries (query-guard.ts). Returns null if it fails to start. */
+  /**
+   * Starts the *twin*, a second process of the program that answers queries (query-guard.ts).
+   * Returns null if it fails to start.
+   */
   startTwin(): Program | null {
     try {
       const twin = new Program(this.#parts)
@@ -110,8 +132,9 @@ export class Program {
   }
 
   /**
-   * Called on the twin, to keep it up to date: runs the journal's newest command, which the first process has already run. Returns false only if the
-   * two results differ. Does nothing if the twin does not have this journal loaded.
+   * Called on the twin, to keep it up to date: runs the journal's newest command, which the first
+   * process has already run. Returns false only if the two results differ. Does nothing if the twin
+   * does not have this journal loaded.
    */
   follow(journal: Journal, what: string): boolean {
     const [process, command] = [this.#process, journal.commands.at(-1)]
@@ -127,7 +150,10 @@ export class Program {
     }
   }
 
-  /** Kills the process, and the twin if there is one. Idempotent. The next request starts a new process. */
+  /**
+   * Kills the process, and the twin if there is one. Idempotent. The next request starts a new
+   * process.
+   */
   close(): void {
     this.#stop()
     this.#twin?.close()

@@ -1,10 +1,12 @@
 /**
- * Keeps the queries of a `--machine-exec` program from changing its member's state, and logs those that try. Only a snapshot shows a change.
- * The correct state is the *journal*: the program's last snapshot and the commands since.
+ * Keeps the queries of a `--machine-exec` program from changing its member's state, and logs those
+ * that try. Only a snapshot shows a change. The correct state is the *journal*: the program's last
+ * snapshot and the commands since.
  *
- * While snapshots are small, one is compared after each query. For a large state that costs too much, so queries go to a second
- * process, the *twin*, which also runs each command. The first process, which gives all results and snapshots, then never sees a query,
- * and the twin is compared with it only now and then.
+ * While snapshots are small, one is compared after each query. For a large state that costs too
+ * much, so queries go to a second process, the *twin*, which also runs each command. The first
+ * process, which gives all results and snapshots, then never sees a query, and the twin is compared
+ * with it only now and then.
  */
 import { decodeJsonObject } from '../../base/json.ts'
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -18,14 +20,18 @@ const PROBATION_CALLS = 16
 /** The most query names that are tracked. It needs a limit because clients choose the names. */
 const NAMES_MAX = 256
 /**
- * Two snapshots count as different states only if restoring and printing each one gives stable bytes this many times. Small ones need more rounds,
- * because a random key order often repeats by chance.
+ * Two snapshots count as different states only if restoring and printing each one gives stable
+ * bytes this many times. Small ones need more rounds, because a random key order often repeats by
+ * chance.
  */
 const CONFIRMATIONS = { small: 8, large: 2 }
 
 export class QueryGuard {
   readonly #program: Program
-  /** For each query, how many more calls are checked on the twin. The first call of a new query is checked. */
+  /**
+   * For each query, how many more calls are checked on the twin. The first call of a new query is
+   * checked.
+   */
   readonly #checksLeft = new Map<string, number>()
   /** The queries that the twin has run since its last check. */
   readonly #unchecked = new Set<string>()
@@ -36,7 +42,10 @@ export class QueryGuard {
     this.#program = program
   }
 
-  /** Returns the result of the query, or an error result if a check finds that it changed the state. `what` names the query. Throws MachineError. */
+  /**
+   * Returns the result of the query, or an error result if a check finds that it changed the state.
+   * `what` names the query. Throws MachineError.
+   */
   answer(journal: Journal, request: Uint8Array, what: string): Uint8Array {
     const program = this.#answerer(journal)
     const result = program.query(journal, request, what)
@@ -51,7 +60,8 @@ export class QueryGuard {
     this.#checkDueMs = startedMs + (performance.now() - startedMs) / CHECK_SHARE
     if (!hasChanged) return result
     if (earlier.length === 0) return this.#refuse(what)
-    // An earlier, unchecked query may have been the cause. Run this one again on the restored twin to find out.
+    // An earlier, unchecked query may have been the cause. Run this one again on the restored twin
+    // to find out.
     const again = program.query(journal, request, what)
     if (this.#hasChanged(program, journal)) return this.#refuse(what)
     this.#suspect(earlier)
@@ -65,8 +75,8 @@ export class QueryGuard {
   }
 
   /**
-   * Returns the process that answers a query. If that is the first process, it takes a fresh snapshot into the journal now, to compare with the
-   * one after the query.
+   * Returns the process that answers a query. If that is the first process, it takes a fresh
+   * snapshot into the journal now, to compare with the one after the query.
    */
   #answerer(journal: Journal): Program {
     if (isSmall(journal)) this.#program.compact(journal)
@@ -79,7 +89,8 @@ export class QueryGuard {
 
   #takeCheck(what: string, result: Uint8Array): boolean {
     let left = this.#checksLeft.get(what)
-    // A new query name is tracked only once the query succeeds, so that names which the program does not know cannot fill `#checksLeft`.
+    // A new query name is tracked only once the query succeeds, so that names which the program
+    // does not know cannot fill `#checksLeft`.
     if (left === undefined && this.#checksLeft.size < NAMES_MAX) {
       left = decodeJsonObject(result)?.error === undefined ? 1 : 0
     }
@@ -95,8 +106,8 @@ export class QueryGuard {
   }
 
   /**
-   * Whether the process's state differs from the journal's. After any difference between the snapshots, the process is restored before its next
-   * request.
+   * Whether the process's state differs from the journal's. After any difference between the
+   * snapshots, the process is restored before its next request.
    */
   #hasChanged(program: Program, journal: Journal): boolean {
     this.#program.compact(journal)

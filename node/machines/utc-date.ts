@@ -10,7 +10,10 @@ const ISO_TIME = /^(\d\d):(\d\d)(?::(\d\d)(?:\.(\d+))?)?(?:Z|([+-])(\d\d):?(\d\d
 /** Matches the output of `toUTCString` and `toString`. */
 const PRINTED =
   /^\w{3},? (?:(?<day>\d\d) )?(?<month>\w{3})(?: (?<laterDay>\d\d))? (?<year>\d{4}) (?<time>\S{8}) GMT(?<offset>[+-]\d{4})?(?: \(.*\))?$/
-/** `2030/1/31`, `1/31/2030`, `January 31, 2030` and `31 Jan 2030`, each with an optional time. All runtimes read these alike. */
+/**
+ * `2030/1/31`, `1/31/2030`, `January 31, 2030` and `31 Jan 2030`, each with an optional time. All
+ * runtimes read these alike.
+ */
 const WRITTEN = [
   /^(?<year>\d{4})\/(?<month>\d\d?)\/(?<day>\d\d?)/,
   /^(?<month>\d\d?)\/(?<day>\d\d?)\/(?<year>\d{4})/,
@@ -65,8 +68,9 @@ function timeOf(args: readonly unknown[]): unknown {
 }
 
 /**
- * Replaces `Date.parse`. A time without an offset is UTC, and a text without digits gives NaN. Any other format than ISO 8601, PRINTED or WRITTEN
- * throws, because runtimes would parse it differently.
+ * Replaces `Date.parse`. A time without an offset is UTC, and a text without digits gives NaN. Any
+ * other format than ISO 8601, PRINTED or WRITTEN throws, because runtimes would parse it
+ * differently.
  */
 export function parseDate(given: unknown): number {
   const text = `${given}`

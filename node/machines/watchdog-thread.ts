@@ -1,6 +1,7 @@
 /**
- * The thread that kills the process when a function of the state machine runs too long (watchdog.ts). It counts its periodic checks instead of
- * reading a clock, so that a suspended process is not mistaken for a hung one.
+ * The thread that kills the process when a function of the state machine runs too long
+ * (watchdog.ts). It counts its periodic checks instead of reading a clock, so that a suspended
+ * process is not mistaken for a hung one.
  */
 import { writeSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'

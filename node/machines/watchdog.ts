@@ -1,6 +1,6 @@
 /**
- * Ends the process when a function of `--machine` does not return. An endless loop blocks timers and signal handlers too, so a second thread
- * monitors the calls (watchdog-thread.ts).
+ * Ends the process when a function of `--machine` does not return. An endless loop blocks timers
+ * and signal handlers too, so a second thread monitors the calls (watchdog-thread.ts).
  */
 import { Worker } from 'node:worker_threads'
 import type { NodeOptions } from '../../options/config.ts'
@@ -10,13 +10,19 @@ export interface WatchdogParts extends Pick<NodeOptions, 'machineTimeoutMs' | 'l
   readonly name: string
   /** Counts each start and each end of a function, so it is odd while one runs. */
   readonly steps: Int32Array
-  /** The first bytes of the last command or query, from which the error message takes the name of the function. */
+  /**
+   * The first bytes of the last command or query, from which the error message takes the name of
+   * the function.
+   */
   readonly call: Uint8Array
 }
 
 const CALL_BYTES = 64
 
-/** Starts the watchdog, and wraps `apply` and `query` of `machine` and of each machine that is restored from it. */
+/**
+ * Starts the watchdog, and wraps `apply` and `query` of `machine` and of each machine that is
+ * restored from it.
+ */
 export function watchMachine(
   machine: StateMachine,
   { machineTimeoutMs, logFormat }: Pick<NodeOptions, 'machineTimeoutMs' | 'logFormat'>,

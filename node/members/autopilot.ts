@@ -1,8 +1,9 @@
 /**
- * Decides the membership changes that a leader proposes by itself, in the order of RULES. It keeps the number of voters odd and at most
- * `maxVoters`, admits nodes that know the topic, and replaces a failed voter with a learner. Pure: it sees the committed configuration and
- * what the leader has observed, and returns at most one change. It must never propose a change that the old or the new voters have no live
- * majority for, nor demote a voter because another member left.
+ * Decides the membership changes that a leader proposes by itself, in the order of RULES. It keeps
+ * the number of voters odd and at most `maxVoters`, admits nodes that know the topic, and replaces
+ * a failed voter with a learner. Pure: it sees the committed configuration and what the leader has
+ * observed, and returns at most one change. It must never propose a change that the old or the new
+ * voters have no live majority for, nor demote a voter because another member left.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -16,17 +17,25 @@ export interface MemberSight {
   readonly memberId: MemberId
   /** The number of entries in the leader's log that are not on the member's disk. */
   readonly lag: number
-  /** How long the member has been responding continuously. 0 if its state may have diverged, so that it is not promoted. */
+  /**
+   * How long the member has been responding continuously. 0 if its state may have diverged, so that
+   * it is not promoted.
+   */
   readonly aliveMs: number
   /** The time since the leader last heard from the member. */
   readonly silentMs: number
   /** Whether some live member has a link to this member, or has not reported whether it has one. */
   readonly reachable: boolean
-  /** Whether the member's key is in use with another storageId, which means that the member's disk is lost. */
+  /**
+   * Whether the member's key is in use with another storageId, which means that the member's disk
+   * is lost.
+   */
   readonly storageLost: boolean
 }
 
-/** An applicant: a linked node that knows the topic and the cluster, and waits to become a member. */
+/**
+ * An applicant: a linked node that knows the topic and the cluster, and waits to become a member.
+ */
 export interface Applicant extends Newcomer {
   readonly waitingMs: number
 }
@@ -48,7 +57,10 @@ export interface AutopilotInput {
   /** The newest committed configuration. */
   readonly record: ConfigurationRecord
   readonly selfId: MemberId
-  /** True while no change can begin: a configuration entry is uncommitted, or no entry of this term is committed yet. */
+  /**
+   * True while no change can begin: a configuration entry is uncommitted, or no entry of this term
+   * is committed yet.
+   */
   readonly busy: boolean
   readonly sights: readonly MemberSight[]
   readonly applicants: readonly Applicant[]
@@ -57,7 +69,9 @@ export interface AutopilotInput {
 
 export interface Decision {
   readonly changes: readonly ConfChange[]
-  /** ASCII, at most REASON_CHARS_MAX (raft/configuration.ts): it is kept in the configuration entry. */
+  /**
+   * ASCII, at most REASON_CHARS_MAX (raft/configuration.ts): it is kept in the configuration entry.
+   */
   readonly reason: string
 }
 
@@ -69,7 +83,10 @@ export const AUTOPILOT_ALARMS = [
   'not-admitted',
 ] as const
 
-/** A problem that needs an operator. There is at most one alarm per kind, and its detail changes only when the situation does. */
+/**
+ * A problem that needs an operator. There is at most one alarm per kind, and its detail changes
+ * only when the situation does.
+ */
 export interface AutopilotAlarm {
   readonly kind: (typeof AUTOPILOT_ALARMS)[number]
   readonly detail: string
@@ -149,12 +166,18 @@ class Situation {
     return silentMs >= this.input.settings.replaceAfterMs
   }
 
-  /** Whether no live member reaches this member. Silence is not enough, because the leader itself may be badly connected (rule 36). */
+  /**
+   * Whether no live member reaches this member. Silence is not enough, because the leader itself
+   * may be badly connected (rule 36).
+   */
   isUnreachable(member: Member): boolean {
     return this.#sights.get(member.memberId)?.reachable === false
   }
 
-  /** Returns the learners that are fit for promotion, lowest id first. `leaving` is the voter to be replaced, or null if all voters stay. */
+  /**
+   * Returns the learners that are fit for promotion, lowest id first. `leaving` is the voter to be
+   * replaced, or null if all voters stay.
+   */
   standBys(leaving: Member | null): readonly Member[] {
     const staying = this.voters.filter((voter) => voter !== leaving)
     return this.learners.filter((learner) => {
@@ -172,8 +195,8 @@ class Situation {
   }
 
   /**
-   * Whether the changes are safe to propose: they leave the voters as they are, or a majority of both the old and the new voters is alive. Otherwise
-   * the joint configuration would be stuck.
+   * Whether the changes are safe to propose: they leave the voters as they are, or a majority of
+   * both the old and the new voters is alive. Otherwise the joint configuration would be stuck.
    */
   carries(changes: readonly ConfChange[]): boolean {
     const before = this.voters.map((voter) => voter.memberId)
@@ -211,7 +234,10 @@ class Situation {
       : `${key} has the key of member ${twin.memberId}, which is alive`
   }
 
-  /** The applicants that may be admitted. Applicants that share a key are left out, because the leader cannot tell which is the right one. */
+  /**
+   * The applicants that may be admitted. Applicants that share a key are left out, because the
+   * leader cannot tell which is the right one.
+   */
   get admissible(): readonly Applicant[] {
     const { applicants } = this.input
     return applicants.filter(
@@ -226,11 +252,14 @@ class Situation {
   }
 }
 
-// --- the rules --------------------------------------------------------------------------------------------------
+// --- the rules -----------------------------------------------------------------------------------
 
 type Rule = (situation: Situation) => Decision | null
 
-/** The first decision that passes `Situation.carries` (enough voters are alive to commit it) wins. Repairs come before growth. */
+/**
+ * The first decision that passes `Situation.carries` (enough voters are alive to commit it) wins.
+ * Repairs come before growth.
+ */
 const RULES: readonly Rule[] = [
   swapLost,
   makeOdd,
@@ -241,7 +270,10 @@ const RULES: readonly Rule[] = [
   removeLost,
 ]
 
-/** Replaces a voter that lost its disk with a learner that is fit for promotion, preferably the same node with its new disk. */
+/**
+ * Replaces a voter that lost its disk with a learner that is fit for promotion, preferably the same
+ * node with its new disk.
+ */
 function swapLost(situation: Situation): Decision | null {
   for (const voter of situation.voters.filter((one) => situation.isLost(one))) {
     const able = situation.standBys(voter)
@@ -257,14 +289,20 @@ function swapLost(situation: Situation): Decision | null {
   return null
 }
 
-/** Promotes one learner when the number of voters is even: an even number tolerates no more failures than the odd one below it, and costs more. */
+/**
+ * Promotes one learner when the number of voters is even: an even number tolerates no more failures
+ * than the odd one below it, and costs more.
+ */
 function makeOdd(situation: Situation): Decision | null {
   const count = situation.voters.length
   if (count % 2 === 1 || count + 1 > situation.votersWanted) return null
   return promote(situation, 1)
 }
 
-/** Demotes the voters in excess of `votersWanted`. It never demotes one just to make the count odd after a member has left. */
+/**
+ * Demotes the voters in excess of `votersWanted`. It never demotes one just to make the count odd
+ * after a member has left.
+ */
 function shrink(situation: Situation): Decision | null {
   const { voters, votersWanted } = situation
   const surplus = voters.length - votersWanted
@@ -284,7 +322,10 @@ function shrink(situation: Situation): Decision | null {
   }
 }
 
-/** Replaces an unreachable voter. The voter is demoted rather than removed, so that it is a learner if it comes back. */
+/**
+ * Replaces an unreachable voter. The voter is demoted rather than removed, so that it is a learner
+ * if it comes back.
+ */
 function swapOverdue(situation: Situation): Decision | null {
   const gone = situation.voters.filter(
     (voter) => situation.isOverdue(voter) && situation.isUnreachable(voter),
@@ -302,7 +343,10 @@ function swapOverdue(situation: Situation): Decision | null {
   return null
 }
 
-/** Adds applicants as learners, unless the operator wants to approve them. That is safe at once, because learners count in no majority. */
+/**
+ * Adds applicants as learners, unless the operator wants to approve them. That is safe at once,
+ * because learners count in no majority.
+ */
 function admit(situation: Situation): Decision | null {
   if (situation.input.settings.admit !== 'auto') return null
   const chosen = situation.admissible.slice(0, Math.min(situation.room, ADMITTED_AT_ONCE))
@@ -317,14 +361,19 @@ function admit(situation: Situation): Decision | null {
   }
 }
 
-/** Promotes two learners in one joint change, so that the number of voters is never even in between. */
+/**
+ * Promotes two learners in one joint change, so that the number of voters is never even in between.
+ */
 function growByTwo(situation: Situation): Decision | null {
   const count = situation.voters.length
   if (count % 2 === 0 || count + 2 > situation.votersWanted) return null
   return promote(situation, 2)
 }
 
-/** Removes learners that lost their disk. Their node is back under a new storageId, so the old member never answers again. */
+/**
+ * Removes learners that lost their disk. Their node is back under a new storageId, so the old
+ * member never answers again.
+ */
 function removeLost(situation: Situation): Decision | null {
   const lost = situation.learners
     .filter((learner) => situation.isLost(learner))
@@ -348,9 +397,12 @@ function promote(situation: Situation, count: number): Decision | null {
   }
 }
 
-// --- alarms -----------------------------------------------------------------------------------------------------
+// --- alarms --------------------------------------------------------------------------------------
 
-/** Returns the active alarms. Voters that `changes` replaces raise none, and a promotion suppresses `even-voters`. */
+/**
+ * Returns the active alarms. Voters that `changes` replaces raise none, and a promotion suppresses
+ * `even-voters`.
+ */
 function alarmsIn(situation: Situation, changes: readonly ConfChange[]): AutopilotAlarm[] {
   const { voters, input } = situation
   const replaced = changes.flatMap((change) => (change.type === 'replace' ? change.memberId : []))
@@ -406,7 +458,7 @@ function listed(texts: readonly string[]): string {
   return texts.length > ADMITTED_AT_ONCE ? `${shown} and others` : shown
 }
 
-// --- helpers ------------------------------------------------------------------------------------------------------
+// --- helpers -------------------------------------------------------------------------------------
 
 function votersAfter(before: readonly MemberId[], changes: readonly ConfChange[]): MemberId[] {
   const after = new Set(before)

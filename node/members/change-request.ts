@@ -1,6 +1,7 @@
 /**
- * An operator's request for a change of members, and the leader's answer, as they travel between nodes: ASCII JSON, because they are
- * rare and every later version must read them. Pure; only this file checks the shapes.
+ * An operator's request for a change of members, and the leader's answer, as they travel between
+ * nodes: ASCII JSON, because they are rare and every later version must read them. Pure; only this
+ * file checks the shapes.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -22,7 +23,10 @@ import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import { settingsOf } from '../raft/configuration.ts'
 
-/** The admin operations. `transfer` changes no member: `id` names the next leader, which defaults to the most up-to-date voter. */
+/**
+ * The admin operations. `transfer` changes no member: `id` names the next leader, which defaults to
+ * the most up-to-date voter.
+ */
 export const CHANGE_OPERATIONS = [
   'add',
   'remove',
@@ -67,14 +71,20 @@ export type AccessChange = Checked<typeof isRotation> | Checked<typeof isInvitat
 
 const isRequest = objectOf({
   verb: oneOf(CHANGE_OPERATIONS),
-  /** The target member: its memberId, name or a unique prefix of its nodeId. For `add`, a node that awaits admission. Optional for `transfer`. */
+  /**
+   * The target member: its memberId, name or a unique prefix of its nodeId. For `add`, a node that
+   * awaits admission. Optional for `transfer`.
+   */
   id: optional(text(ID_CHARS_MAX)),
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
   /** For `access`: a rotation of the cluster's secret, or an invitation. */
   access: optional((value): value is AccessChange => isRotation(value) || isInvitation(value)),
-  /** For `remove`: the entry that removes the member also revokes the cluster's secret. A leader of feature level 1 would ignore this field. */
+  /**
+   * For `remove`: the entry that removes the member also revokes the cluster's secret. A leader of
+   * feature level 1 would ignore this field.
+   */
   revoke: optional(objectOf({ graceMs: period })),
   dryRun: optional(flag),
   /** Makes the change conditional: the current configuration must have this log index. */
@@ -92,7 +102,10 @@ export function decodeChangeRequest(bytes: Uint8Array): ChangeRequest | null {
   return bytes.length > BYTES_MAX ? null : parseChangeRequest(decodeAsciiJson(bytes))
 }
 
-/** Validates a request from a user or a program, and returns null when it is invalid. Ids may be given as numbers. */
+/**
+ * Validates a request from a user or a program, and returns null when it is invalid. Ids may be
+ * given as numbers.
+ */
 export function parseChangeRequest(value: unknown): ChangeRequest | null {
   if (!isObject(value)) return null
   const request: unknown = { ...value, id: idOf(value.id), with: idOf(value.with) }

@@ -1,6 +1,7 @@
 /**
- * What the members of a cluster may use with each other while versions are mixed (docs/operating/upgrades.md). Each build supports every level up
- * to its own. The replicated level says what is in use: the leader raises it once every member supports more. It never falls,
+ * What the members of a cluster may use with each other while versions are mixed
+ * (docs/operating/upgrades.md). Each build supports every level up to its own. The replicated level
+ * says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
  * Levels 1 (0.1.0), 2 (0.2.0) and 3 (0.3.0) are released, and so frozen: whatever is new needs
@@ -35,7 +36,10 @@ export function beyondThisBuild(
   )
 }
 
-/** Returns the level to raise to, or null. `supported` returns null for a member without a link, whose level is unknown. */
+/**
+ * Returns the level to raise to, or null. `supported` returns null for a member without a link,
+ * whose level is unknown.
+ */
 export function nextFeatureLevel(
   record: ConfigurationRecord,
   supported: (member: Member) => number | null,
@@ -55,10 +59,16 @@ interface RaisingCore {
   readonly raft: Pick<Raft, 'self' | 'role' | 'termCommitted' | 'changeConfiguration'>
 }
 
-/** The request id for a change whose outcome no one waits for: if it is refused, it is proposed again later. */
+/**
+ * The request id for a change whose outcome no one waits for: if it is refused, it is proposed
+ * again later.
+ */
 const NO_TICKET = -1
 
-/** Proposes a higher level once every member supports it. Call it periodically on every node. A member without a link blocks the raise. */
+/**
+ * Proposes a higher level once every member supports it. Call it periodically on every node. A
+ * member without a link blocks the raise.
+ */
 export function raiseFeatureLevel(
   { committed, raft }: RaisingCore,
   links: {
@@ -78,13 +88,19 @@ export function raiseFeatureLevel(
   raft.changeConfiguration(NO_TICKET, [{ type: 'featureLevel', level }], { ifIndex: null, reason })
 }
 
-/** The name under which a frame is listed in LEVELS: its type, or the type of the content of a `raft` or `forward` frame. */
+/**
+ * The name under which a frame is listed in LEVELS: its type, or the type of the content of a
+ * `raft` or `forward` frame.
+ */
 type FrameName =
   | Exclude<PeerFrame['type'], 'raft' | 'forward'>
   | RaftMessage['type']
   | (PeerFrame & { type: 'forward' })['request']
 
-/** The lowest feature level that can read each frame type. A new frame type gets a row with a new level. */
+/**
+ * The lowest feature level that can read each frame type. A new frame type gets a row with a new
+ * level.
+ */
 const LEVELS: Readonly<Record<FrameName, number>> = {
   founding: 1,
   forwardReply: 1,
@@ -119,7 +135,10 @@ export function levelOfFrame(frame: PeerFrame): number {
   return LEVELS[frame.type === 'forward' ? frame.request : frame.type]
 }
 
-/** The frames that a peer of this level can read. It would treat any other as malformed and drop the link. */
+/**
+ * The frames that a peer of this level can read. It would treat any other as malformed and drop the
+ * link.
+ */
 export function framesFor(level: number, frames: readonly PeerFrame[]): readonly PeerFrame[] {
   if (level >= FEATURE_LEVEL) return frames
   return frames.filter((frame) => levelOfFrame(frame) <= level)

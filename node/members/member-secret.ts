@@ -1,6 +1,6 @@
 /**
- * The secret that the members share, and how the replicated configuration changes it (docs/internals/access.md). Pure; the caller gives the
- * randomness.
+ * The secret that the members share, and how the replicated configuration changes it
+ * (docs/internals/access.md). Pure; the caller gives the randomness.
  */
 
 import { EARLIER_SECRETS_MAX, INVITES_MAX } from '../raft/configuration.ts'
@@ -8,10 +8,16 @@ import type { Raft } from '../raft/raft.ts'
 import type { AccessRecord, ConfigurationRecord } from '../raft/types.ts'
 import type { AccessChange } from './change-request.ts'
 
-/** The request id for a change whose outcome no one waits for: if it is refused, it is proposed again. */
+/**
+ * The request id for a change whose outcome no one waits for: if it is refused, it is proposed
+ * again.
+ */
 const NO_TICKET = -1
 
-/** The feature level from which one entry can both remove a member and revoke the secret that it knows. */
+/**
+ * The feature level from which one entry can both remove a member and revoke the secret that it
+ * knows.
+ */
 export const REVOKING_LEVEL = 2
 
 /** Returns a random secret of 64 hex digits. `randomId` must return 32 hex digits. */
@@ -20,8 +26,8 @@ export function newSecret(randomId: () => string): string {
 }
 
 /**
- * Makes the leader propose the secret of epoch 0 if there is none. In that epoch the topic alone still grants access. Call it periodically on every
- * node.
+ * Makes the leader propose the secret of epoch 0 if there is none. In that epoch the topic alone
+ * still grants access. Call it periodically on every node.
  */
 export function makeFirstSecret(
   raft: Pick<Raft, 'role' | 'termCommitted' | 'log' | 'changeConfiguration'>,
@@ -44,7 +50,10 @@ export function makeFirstSecret(
   raft.changeConfiguration(NO_TICKET, [{ type: 'access', access }], { ifIndex: null, reason })
 }
 
-/** Returns the record after a rotation of the secret or a new invitation, or why the change is refused. `nowMs` is log time. */
+/**
+ * Returns the record after a rotation of the secret or a new invitation, or why the change is
+ * refused. `nowMs` is log time.
+ */
 export function changedAccess(
   access: AccessRecord,
   change: AccessChange,
@@ -71,7 +80,10 @@ export function changedAccess(
   }
 }
 
-/** Completes the revocation that a removal began (`access.revoking`): returns the record of the next epoch, with `secret`. `nowMs` is log time. */
+/**
+ * Completes the revocation that a removal began (`access.revoking`): returns the record of the next
+ * epoch, with `secret`. `nowMs` is log time.
+ */
 export function revokedAccess(access: AccessRecord, secret: string, nowMs: number): AccessRecord {
   const graceMs = access.revoking?.graceMs ?? 0
   return changedAccess(
@@ -82,9 +94,11 @@ export function revokedAccess(access: AccessRecord, secret: string, nowMs: numbe
 }
 
 /**
- * Returns the log time at which the next time entry is due, or null: the earliest of `applied.dueMs` and the ends of invitations and of the
- * grace period. A time entry is also due right after a rotation or an invitation. Without it the applied log time could stay far behind. After a
- * restart of all nodes the leader would count from that old time, and the invitation or grace period would last too long.
+ * Returns the log time at which the next time entry is due, or null: the earliest of
+ * `applied.dueMs` and the ends of invitations and of the grace period. A time entry is also due
+ * right after a rotation or an invitation. Without it the applied log time could stay far behind.
+ * After a restart of all nodes the leader would count from that old time, and the invitation or
+ * grace period would last too long.
  */
 export function nextDueMs(
   record: ConfigurationRecord | null,

@@ -1,6 +1,7 @@
 /**
- * Handles membership changes on the leader: it tracks applicants (nodes that wait for admission), resolves an operator's id to a member, and
- * holds the requests that wait for a change. Pure. The rules of a change are in raft/change.ts and raft/reconfiguration.ts.
+ * Handles membership changes on the leader: it tracks applicants (nodes that wait for admission),
+ * resolves an operator's id to a member, and holds the requests that wait for a change. Pure. The
+ * rules of a change are in raft/change.ts and raft/reconfiguration.ts.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -62,7 +63,10 @@ const CODES: Record<Exclude<ChangeRefusal, 'not-leader'>, ErrorCode> = {
   'compare-failed': 'compare-failed',
   unsafe: 'unsafe',
 }
-/** The most linked nodes that are tracked, members included: twice the member limit. Further ones are ignored. */
+/**
+ * The most linked nodes that are tracked, members included: twice the member limit. Further ones
+ * are ignored.
+ */
 const APPLICANTS_MAX = 128
 const NODE_ID_PREFIX_MIN = 4
 const RENEWED = 'the secret is renewed'
@@ -82,7 +86,8 @@ export class MemberChanges<Requester> {
   get applicants(): Applicant[] {
     const { tracker, log } = this.#parts.raft
     const known = new Set(tracker.configuration.members.map(peerIdOf))
-    // Never readmit a removed storageId: the node would replay its own removal and stop at each start.
+    // Never readmit a removed storageId: the node would replay its own removal and stop at each
+    // start.
     const removed = new Set(log.configuration?.record.removed)
     return [...this.#applicants]
       .filter(([peer, one]) => !known.has(peer) && !removed.has(one.storageId))
@@ -98,7 +103,10 @@ export class MemberChanges<Requester> {
     this.#applicants.set(peer, { nodeKey, storageId, name, urls, ...invited, sinceTick })
   }
 
-  /** Whether this node has a link to the peer. It works for members as well, because `#applicants` also holds the linked members. */
+  /**
+   * Whether this node has a link to the peer. It works for members as well, because `#applicants`
+   * also holds the linked members.
+   */
   isLinked(peer: PeerId): boolean {
     return this.#applicants.has(peer)
   }
@@ -147,7 +155,10 @@ export class MemberChanges<Requester> {
     this.#change(changes, options, { requester, id: null, before })
   }
 
-  /** After a removal with `--revoke`, the leader renews the secret once it stops replicating to that member. Call it periodically on every node. */
+  /**
+   * After a removal with `--revoke`, the leader renews the secret once it stops replicating to that
+   * member. Call it periodically on every node.
+   */
   completeRevocation(randomId: () => string): void {
     const { raft, logTimeMs } = this.#parts
     const record = raft.log.configuration?.record
@@ -157,20 +168,29 @@ export class MemberChanges<Requester> {
     this.decide([{ type: 'access', access }], RENEWED)
   }
 
-  /** Whether the leader still sends entries to a removed member, or was removed itself. A new secret would then reach a removed member. */
+  /**
+   * Whether the leader still sends entries to a removed member, or was removed itself. A new secret
+   * would then reach a removed member.
+   */
   #reachesRemoved({ configuration }: ConfigurationRecord): boolean {
     const { self, tracker } = this.#parts.raft
     const members = new Set(configuration.members.map(peerIdOf))
     return [self, ...tracker.progress.keys()].some((peer) => !members.has(peer))
   }
 
-  /** Whether the changes add a node during a revocation. They must wait: a node admitted with the revoked secret would learn the next one. */
+  /**
+   * Whether the changes add a node during a revocation. They must wait: a node admitted with the
+   * revoked secret would learn the next one.
+   */
   #waitsForSecret(changes: readonly ConfChange[]): boolean {
     const isRevoking = this.#parts.raft.log.configuration?.record.access?.revoking !== undefined
     return isRevoking && changes.some(({ type }) => type === 'add')
   }
 
-  /** Starts a transfer to the most up-to-date voter that is alive and has not diverged. Returns whether it started. */
+  /**
+   * Starts a transfer to the most up-to-date voter that is alive and has not diverged. Returns
+   * whether it started.
+   */
   handOver(): boolean {
     const { raft, unfit } = this.#parts
     const best = raft.tracker.furthestVoter(unfit())
@@ -178,8 +198,9 @@ export class MemberChanges<Requester> {
   }
 
   /**
-   * Starts a leadership transfer and answers at once, while this node still leads; `status` shows the result. Within an election timeout
-   * either another node leads, or this one remains the leader (thesis 3.10).
+   * Starts a leadership transfer and answers at once, while this node still leads; `status` shows
+   * the result. Within an election timeout either another node leads, or this one remains the
+   * leader (thesis 3.10).
    */
   #transfer(requester: Requester, request: ChangeRequest): void {
     const { raft, unfit, answer, retryLater } = this.#parts
@@ -222,7 +243,10 @@ export class MemberChanges<Requester> {
     this.#change([{ type: 'access', access }], options, { requester, id: null, before })
   }
 
-  /** Requests a change that the leader decided itself; no one waits for the outcome. During a revocation, a change that adds a node is dropped. */
+  /**
+   * Requests a change that the leader decided itself; no one waits for the outcome. During a
+   * revocation, a change that adds a node is dropped.
+   */
   decide(changes: readonly ConfChange[], reason: string): void {
     if (this.#waitsForSecret(changes)) return
     this.#parts.raft.changeConfiguration(this.#nextTicket++, changes, { ifIndex: null, reason })
@@ -235,7 +259,8 @@ export class MemberChanges<Requester> {
     if (result.ok) {
       waiting.id = result.id
       const { role, log } = this.#parts.raft
-      // The entry was appended in the turn in which the leadership ended. No later call would answer the request, so report a timeout here.
+      // The entry was appended in the turn in which the leadership ended. No later call would
+      // answer the request, so report a timeout here.
       if (role !== 'leader' && result.id.index > log.commitIndex) this.#inDoubt(ticket, waiting)
       return
     }
@@ -244,7 +269,10 @@ export class MemberChanges<Requester> {
     this.#refuse(waiting.requester, CODES[result.code], result.message)
   }
 
-  /** Call it after every turn in which a configuration may have been applied. It answers the requests that waited for it. */
+  /**
+   * Call it after every turn in which a configuration may have been applied. It answers the
+   * requests that waited for it.
+   */
   applied(): void {
     if (this.#waiting.size === 0) return
     const at = this.#parts.committed()
@@ -255,8 +283,9 @@ export class MemberChanges<Requester> {
   }
 
   /**
-   * Answers the requests whose change is in the log when this node stops leading. A committed change succeeds even if it is not applied here yet,
-   * because a leader that removes itself steps down at the commit. Any other gets `timeout`: the next leader may commit it, or not.
+   * Answers the requests whose change is in the log when this node stops leading. A committed
+   * change succeeds even if it is not applied here yet, because a leader that removes itself steps
+   * down at the commit. Any other gets `timeout`: the next leader may commit it, or not.
    */
   leadershipEnded(): void {
     const { log } = this.#parts.raft
@@ -353,7 +382,10 @@ export class MemberChanges<Requester> {
   }
 }
 
-/** Finds a member by memberId, name or unique prefix of its nodeId. Returns an error message when none or several match. */
+/**
+ * Finds a member by memberId, name or unique prefix of its nodeId. Returns an error message when
+ * none or several match.
+ */
 export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: number }>(
   members: readonly M[],
   id: string,
@@ -361,8 +393,9 @@ export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: 
   const byId = members.find((member) => String(member.memberId ?? '') === id)
   if (byId !== undefined) return byId
   const isPrefix = id.length >= NODE_ID_PREFIX_MIN && /^[0-9a-f]+$/.test(id)
-  // A node chooses its own name, and could pose as another node's key. So an `id` that is a whole key never matches a name, and one that matches one
-  // node's name and another's key prefix is ambiguous.
+  // A node chooses its own name, and could pose as another node's key. So an `id` that is a whole
+  // key never matches a name, and one that matches one node's name and another's key prefix is
+  // ambiguous.
   const meant = members.filter(({ name, nodeKey }) => {
     const isWholeKey = isPrefix && id.length === nodeKey.length
     return (isPrefix && nodeKey.startsWith(id)) || (!isWholeKey && name === id)

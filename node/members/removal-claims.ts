@@ -1,14 +1,19 @@
 /**
- * Collects notices from other nodes that this node was removed. Anyone who knows the topic can send such a notice, so this node believes only a
- * majority of the voters that it knows; in a joint configuration, both majorities (rule 56). Pure.
+ * Collects notices from other nodes that this node was removed. Anyone who knows the topic can send
+ * such a notice, so this node believes only a majority of the voters that it knows; in a joint
+ * configuration, both majorities (rule 56). Pure.
  *
- * Example: n3 was away, and its newest configuration has the voters n1, n2 and n3. It stops when n1 and n2 both say that it was removed. If n1
- * was replaced while n3 was away, n3 does not stop by itself, and an alarm says what to do.
+ * Example: n3 was away, and its newest configuration has the voters n1, n2 and n3. It stops when n1
+ * and n2 both say that it was removed. If n1 was replaced while n3 was away, n3 does not stop by
+ * itself, and an alarm says what to do.
  */
 import { majority, type Quorum } from '../raft/quorum.ts'
 import type { PeerId } from '../raft/types.ts'
 
-/** Every member repeats its notice every 40 ticks (admission.ts); a notice expires after ten times that. */
+/**
+ * Every member repeats its notice every 40 ticks (admission.ts); a notice expires after ten times
+ * that.
+ */
 const VALID_TICKS = 400
 /** After the first notice, a majority has this long to confirm it before an alarm is raised. */
 const ALARM_TICKS = 100
@@ -50,7 +55,10 @@ export class RemovalClaims {
   }
 }
 
-/** Whether `confirms` holds for enough voters (see `needed`), and for at least one. In a joint configuration, both voter sets need enough. */
+/**
+ * Whether `confirms` holds for enough voters (see `needed`), and for at least one. In a joint
+ * configuration, both voter sets need enough.
+ */
 export function isConfirmed(
   { incoming, outgoing }: Quorum,
   self: PeerId,
@@ -63,7 +71,10 @@ export function isConfirmed(
   )
 }
 
-/** Returns how many confirmations are needed: a majority, but at most all other voters. With two voters, the other one is enough. */
+/**
+ * Returns how many confirmations are needed: a majority, but at most all other voters. With two
+ * voters, the other one is enough.
+ */
 function needed(voters: readonly PeerId[], self: PeerId): number {
   return Math.min(majority(voters.length), voters.filter((voter) => voter !== self).length)
 }

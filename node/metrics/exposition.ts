@@ -25,7 +25,10 @@ export class Exposition {
     this.#samples(name, samples)
   }
 
-  /** Writes a gauge whose name ends in `_total`. It gets no type, because promtool allows that suffix only for counters. */
+  /**
+   * Writes a gauge whose name ends in `_total`. It gets no type, because promtool allows that
+   * suffix only for counters.
+   */
   untyped(name: string, help: string, samples: Samples): void {
     this.#head(name, 'untyped', help)
     this.#samples(name, samples)
@@ -61,7 +64,10 @@ export class Exposition {
   }
 }
 
-/** Escapes a label value. Members choose their own names, and a name must not be able to inject samples. */
+/**
+ * Escapes a label value. Members choose their own names, and a name must not be able to inject
+ * samples.
+ */
 function escaped(text: string): string {
   return text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n')
 }

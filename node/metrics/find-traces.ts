@@ -7,7 +7,10 @@ export type MakeTraces = (meter: Meter, nodeName: string) => Traces
 /** Every copy of @opentelemetry/api 1.x keeps its registered providers under this global symbol. */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1')
 
-/** Resolves with null when tracing is off. Calls `failed` when a provider is registered but the API cannot be loaded. */
+/**
+ * Resolves with null when tracing is off. Calls `failed` when a provider is registered but the API
+ * cannot be loaded.
+ */
 export async function findTraces(failed: (reason: string) => void): Promise<MakeTraces | null> {
   if (Reflect.get(globalThis, REGISTRY)?.trace === undefined) return null
   try {

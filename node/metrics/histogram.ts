@@ -4,7 +4,10 @@
 export const BOUNDS_MS: readonly number[] = Array.from({ length: 17 }, (_, at) => 2 ** (at - 3))
 
 export class Histogram {
-  /** The count of each bucket, not cumulative. The last bucket counts the durations above the highest bound. */
+  /**
+   * The count of each bucket, not cumulative. The last bucket counts the durations above the
+   * highest bound.
+   */
   readonly counts = new Float64Array(BOUNDS_MS.length + 1)
   sumMs = 0
 

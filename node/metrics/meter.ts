@@ -1,6 +1,6 @@
 /**
- * Counts and times what one node does. The clock is read a few times per event-loop turn, never for each request. The meter must never influence
- * the node: a simulated node runs without one.
+ * Counts and times what one node does. The clock is read a few times per event-loop turn, never for
+ * each request. The meter must never influence the node: a simulated node runs without one.
  */
 import type { Save } from '../raft/ready.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
@@ -45,7 +45,10 @@ export class Meter {
     this.#nowMs = nowMs
   }
 
-  /** Called for a request, or for the first write of a batch. Returns the arrival time, or null when the request is not a write. */
+  /**
+   * Called for a request, or for the first write of a batch. Returns the arrival time, or null when
+   * the request is not a write.
+   */
   asked(request: ServiceRequest | undefined): Arrival | null {
     if (request?.type !== 'command') return null
     this.#arrival ??= { atMs: this.#nowMs() }
@@ -72,7 +75,10 @@ export class Meter {
     })
   }
 
-  /** Counts an answered write, and its latency if it succeeded. Call it after `drained`, which notes the time of this turn's answers. */
+  /**
+   * Counts an answered write, and its latency if it succeeded. Call it after `drained`, which notes
+   * the time of this turn's answers.
+   */
   answered({ atMs }: Arrival, answer: ServiceAnswer): void {
     if (answer.ok) {
       this.writes++
@@ -99,7 +105,9 @@ export class Meter {
     this.onStep?.({ name: 'fsync', firstIndex, lastIndex, beganMs: this.#saveBeganMs, endedMs })
   }
 
-  /** Counts log events by name. Called for each log event of the runtime, whatever the log level. */
+  /**
+   * Counts log events by name. Called for each log event of the runtime, whatever the log level.
+   */
   logged(event: string, fields: Readonly<Record<string, unknown>>): void {
     this.#events.set(event, this.countOf(event) + 1)
     if (event === 'leader.changed' && fields.leaderId !== null) this.leaderChanges++

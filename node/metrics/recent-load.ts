@@ -3,7 +3,10 @@ import type { Durations, Load } from '../../protocol/status.ts'
 import { BOUNDS_MS, type Histogram } from './histogram.ts'
 import type { Meter } from './meter.ts'
 
-/** Durations are summarised over this window, so that a cluster with few writes still has some to show. */
+/**
+ * Durations are summarised over this window, so that a cluster with few writes still has some to
+ * show.
+ */
 const WINDOW_MS = 10_000
 
 type Counted = Pick<Histogram, 'counts' | 'sumMs'>
@@ -25,7 +28,10 @@ export class RecentLoad {
     this.#meter = meter
   }
 
-  /** Returns the throughput since the last call, and the latencies of about the last WINDOW_MS. `nowMs` is from the monotonic clock. */
+  /**
+   * Returns the throughput since the last call, and the latencies of about the last WINDOW_MS.
+   * `nowMs` is from the monotonic clock.
+   */
   sample(nowMs: number): Load {
     const { writes, reads, fsync, commit } = this.#meter
     const now: Totals = {
@@ -58,7 +64,8 @@ function durationsBetween(before: Counted, after: Counted): Durations | null {
     return covered >= 0.99 * count
   })
   const sumMs = after.sumMs - before.sumMs
-  // The p99 is the upper bound of its bucket. The last bucket is unbounded, so use the sum of all durations, which no single one exceeds.
+  // The p99 is the upper bound of its bucket. The last bucket is unbounded, so use the sum of all
+  // durations, which no single one exceeds.
   const p99Ms = BOUNDS_MS[bucket] ?? Math.ceil(sumMs)
   return { count, meanMs: Math.round((100 * sumMs) / count) / 100, p99Ms }
 }

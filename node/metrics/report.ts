@@ -1,6 +1,6 @@
 /**
- * The answer to `GET /metrics` (docs/operating/metrics.md). A metric that etcd has too keeps its name, with
- * `raft_p2p_` in place of `etcd_`. No key, value, topic or token may appear here.
+ * The answer to `GET /metrics` (docs/operating/metrics.md). A metric that etcd has too keeps its
+ * name, with `raft_p2p_` in place of `etcd_`. No key, value, topic or token may appear here.
  */
 import { CARRIERS, type Carrier } from '../../protocol/carriers.ts'
 import type { MemberStatus, NodeStatus } from '../service.ts'
@@ -176,7 +176,10 @@ function addNetwork(
   )
 }
 
-/** Repeats the metrics that mean the same in etcd under etcd's names and labels, for its alerts and dashboards. */
+/**
+ * Repeats the metrics that mean the same in etcd under etcd's names and labels, for its alerts and
+ * dashboards.
+ */
 function reportAsEtcd(meter: Meter, readings: Readings, version: string): string {
   const { status, revision, counts } = readings
   const id = status.memberId?.toString(16) ?? ''

@@ -1,15 +1,21 @@
 /**
- * Creates OpenTelemetry spans for requests (docs/operating/metrics.md). Only find-traces.ts loads this file. A span must never hold a key, a value
- * or the text of an error, which may quote them.
+ * Creates OpenTelemetry spans for requests (docs/operating/metrics.md). Only find-traces.ts loads
+ * this file. A span must never hold a key, a value or the text of an error, which may quote them.
  */
 import type { Attributes, Context, Span, Tracer } from '@opentelemetry/api'
 import type { Ask, Effect, Service, ServiceAnswer, Traces } from '../service.ts'
 import type { Meter, Step } from './meter.ts'
 
-/** The API is injected, not imported, so that a program that bundles the node need not have the package. */
+/**
+ * The API is injected, not imported, so that a program that bundles the node need not have the
+ * package.
+ */
 type Api = typeof import('@opentelemetry/api')
 
-/** How many recent fsync and apply steps are kept. A write whose steps are older than these gets no child spans. */
+/**
+ * How many recent fsync and apply steps are kept. A write whose steps are older than these gets no
+ * child spans.
+ */
 const STEPS_KEPT = 256
 
 export class OpenTelemetryTraces implements Traces {
@@ -60,7 +66,10 @@ export class OpenTelemetryTraces implements Traces {
     })
   }
 
-  /** Wraps a request in a span. The parent is never the active span, because one event-loop turn serves many callers. */
+  /**
+   * Wraps a request in a span. The parent is never the active span, because one event-loop turn
+   * serves many callers.
+   */
   #traced(effect: Effect, parent: Context, count: number, ask: Ask): Ask {
     return (answer) => {
       const attributes: Attributes = { 'raft_p2p.node': this.#nodeName, 'raft_p2p.requests': count }

@@ -1,6 +1,7 @@
 /**
- * The S3 keys of named users. SigV4 needs the secret itself, and the state holds only hashes. So the secret is derived from the topic and the hashes
- * of the user's credentials: a backup alone does not reveal it, nor does the topic, and it ends with the user's token.
+ * The S3 keys of named users. SigV4 needs the secret itself, and the state holds only hashes. So
+ * the secret is derived from the topic and the hashes of the user's credentials: a backup alone
+ * does not reveal it, nor does the topic, and it ends with the user's token.
  */
 import { createHmac } from 'node:crypto'
 import querystring from 'node:querystring'
@@ -31,7 +32,10 @@ export class AccessKeys {
     this.#topicKey = topicKey
   }
 
-  /** An access key is the percent-encoded name of its user. Returns null unless that user has a token or a password. */
+  /**
+   * An access key is the percent-encoded name of its user. Returns null unless that user has a
+   * token or a password.
+   */
   find(accessKey: string): AccessKey | null {
     const account = this.#service.users?.()?.find('user', querystring.unescape(accessKey))
     if (account?.state !== 'active' || (account.tokenHash ?? account.passwordHash) === null)

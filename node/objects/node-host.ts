@@ -80,7 +80,8 @@ export class NodeHost implements Host {
   read<T>(look: (catalog: Catalog) => T): Promise<T> {
     const { runtime } = this.#parts
     return new Promise((resolve, reject) => {
-      // `look` runs inside the runtime's callback, because the next entry may have begun by the time that a promise continues.
+      // `look` runs inside the runtime's callback, because the next entry may have begun by the
+      // time that a promise continues.
       const attempt = (): void => {
         if (!this.#isClosed && !runtime.isReadable(attempt)) return void this.#waits.add(attempt)
         this.#waits.delete(attempt)

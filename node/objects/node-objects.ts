@@ -1,4 +1,7 @@
-/** The object store inside a node. Every member with the key-value store keeps chunks; `--s3` only opens the port. It is idle until the first bucket. */
+/**
+ * The object store inside a node. Every member with the key-value store keeps chunks; `--s3` only
+ * opens the port. It is idle until the first bucket.
+ */
 import { join } from 'node:path'
 import { isObject } from '../../base/pure/shapes.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
@@ -58,7 +61,10 @@ export class NodeObjects {
     this.#calls.handle(ENDPOINT_PROTOCOL, () => this.#url ?? '')
   }
 
-  /** Opens the port of `--s3`, if that is given. Without an address, several nodes of one machine take consecutive ports. */
+  /**
+   * Opens the port of `--s3`, if that is given. Without an address, several nodes of one machine
+   * take consecutive ports.
+   */
   async listen(tls: PortTls | null): Promise<void> {
     const { s3, listen, advertise } = this.#parts.options
     if (!s3) return
@@ -130,7 +136,10 @@ export class NodeObjects {
     }
   }
 
-  /** Runs an admin operation. One that removes a member runs only if no last copy goes with it, or with `loseData`. */
+  /**
+   * Runs an admin operation. One that removes a member runs only if no last copy goes with it, or
+   * with `loseData`.
+   */
   guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const { id, dryRun, loseData } = isObject(args) ? args : ({} as Record<string, unknown>)
     if (!REMOVALS.includes(name) || loseData === true || !this.#catalog?.store) return run()

@@ -1,4 +1,7 @@
-/** The port of `--s3`. It is never the node's own port, so a stored page cannot act in the dashboard's origin. */
+/**
+ * The port of `--s3`. It is never the node's own port, so a stored page cannot act in the
+ * dashboard's origin.
+ */
 import { once } from 'node:events'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Server as TlsServer } from 'node:tls'

@@ -1,6 +1,7 @@
 /**
- * Decides which commands ran in a log of the preview, the version before the first release: a retried write is in the log twice, and must be
- * applied once. These are the preview's rules for sessions and idempotency keys, with its limits, and without the replies. They must never follow
+ * Decides which commands ran in a log of the preview, the version before the first release: a
+ * retried write is in the log twice, and must be applied once. These are the preview's rules for
+ * sessions and idempotency keys, with its limits, and without the replies. They must never follow
  * changes of node/state/. The module does no I/O.
  */
 
@@ -50,8 +51,9 @@ export class Deduplication {
   #restoring: Session | null = null
 
   /**
-   * Replays one command, and calls `run` if its operation took effect in the preview. Throws MalformedError.
-   * Payload: u8 version, u8 kind, u64 session, u64 sequence, u64 first outstanding sequence, operation.
+   * Replays one command, and calls `run` if its operation took effect in the preview. Throws
+   * MalformedError. Payload: u8 version, u8 kind, u64 session, u64 sequence, u64 first outstanding
+   * sequence, operation.
    */
   command(payload: Uint8Array, index: number, run: RunOperation): void {
     const reader = new ByteReader(payload)
@@ -94,7 +96,10 @@ export class Deduplication {
     this.#sessions.set(id, { floor: 0, lastUsedMs: null, ran: new Set() })
   }
 
-  /** Records the write in its session, and returns whether it runs. It does not if it ran before, is below the floor, or has no session. */
+  /**
+   * Records the write in its session, and returns whether it runs. It does not if it ran before, is
+   * below the floor, or has no session.
+   */
   #admit(
     id: number,
     { sequence, firstOutstanding }: Readonly<Record<'sequence' | 'firstOutstanding', number>>,
@@ -112,8 +117,9 @@ export class Deduplication {
   }
 
   /**
-   * Applies a write with an idempotency key. The hashes of key and request precede the operation. `moves` is how often log time had advanced on the
-   * node that accepted the write. The write is skipped if its key is known, if log time has advanced twice since, or if the key table is full.
+   * Applies a write with an idempotency key. The hashes of key and request precede the operation.
+   * `moves` is how often log time had advanced on the node that accepted the write. The write is
+   * skipped if its key is known, if log time has advanced twice since, or if the key table is full.
    */
   #keyed(reader: ByteReader, moves: number, run: RunOperation): void {
     const name = toHex(reader.raw(HASH_BYTES))
@@ -129,7 +135,7 @@ export class Deduplication {
     this.#keyBytes += key.replyBytes
   }
 
-  // --- from a snapshot; each method throws MalformedError ---------------------------------------------------------
+  // --- from a snapshot; each method throws MalformedError ----------------------------------------
 
   restoreTime({ logTimeMs, moves }: Readonly<Record<'logTimeMs' | 'moves', number>>): void {
     this.#logTimeMs = logTimeMs
@@ -137,8 +143,9 @@ export class Deduplication {
   }
 
   /**
-   * Reads a record of sessions. A session is the type byte 1, u64 id, u64 floor, u64 `lastUsedMs`, and a u8 flag that is set if it was used again
-   * after that time. Each of its replies follows as the type byte 2, u64 sequence, and the reply as bytes.
+   * Reads a record of sessions. A session is the type byte 1, u64 id, u64 floor, u64 `lastUsedMs`,
+   * and a u8 flag that is set if it was used again after that time. Each of its replies follows as
+   * the type byte 2, u64 sequence, and the reply as bytes.
    */
   restoreSessions(record: Uint8Array): void {
     const reader = new ByteReader(record)
@@ -159,8 +166,9 @@ export class Deduplication {
   }
 
   /**
-   * Reads a record of idempotency keys that share one `lastUsedMs`. It begins with a u8 flag: 1 if that time follows as a u64, 0 if it is null.
-   * Then for each key come the hashes of its name and of its request, and the reply as bytes.
+   * Reads a record of idempotency keys that share one `lastUsedMs`. It begins with a u8 flag: 1 if
+   * that time follows as a u64, 0 if it is null. Then for each key come the hashes of its name and
+   * of its request, and the reply as bytes.
    */
   restoreKeys(record: Uint8Array): void {
     const reader = new ByteReader(record)
@@ -182,8 +190,8 @@ function first([number]: Iterable<number>): number {
 }
 
 /**
- * Drops the sequence numbers below `floor`. Like the preview, it stops at the first one that is still needed, so one that a retry put out of order
- * stays a little longer.
+ * Drops the sequence numbers below `floor`. Like the preview, it stops at the first one that is
+ * still needed, so one that a retry put out of order stays a little longer.
  */
 function raiseFloor(session: Session, floor: number): void {
   if (floor <= session.floor) return

@@ -1,4 +1,7 @@
-/** Recognises a data directory of the preview, the version before the first release, and says what to do with it. Changes nothing. */
+/**
+ * Recognises a data directory of the preview, the version before the first release, and says what
+ * to do with it. Changes nothing.
+ */
 
 import { hasLeft } from '../../directory/directory.ts'
 import type { Disk, HostDisk } from '../../directory/disk.ts'
@@ -9,7 +12,10 @@ import { dataFlag } from '../../options/data-flag.ts'
 import { readIdentity } from '../storage/identity.ts'
 import { isPreviewLog } from './log.ts'
 
-/** Whether the directory holds data of the preview. False for a node that never belonged to a cluster: this version uses its identity as it is. */
+/**
+ * Whether the directory holds data of the preview. False for a node that never belonged to a
+ * cluster: this version uses its identity as it is.
+ */
 export function isPreviewDirectory(disk: Disk, path: string): boolean {
   if (!isPreviewLog(disk, `${path}/${LOG_FOLDER}`)) return false
   try {
@@ -26,8 +32,9 @@ export function importCommand(path: string): string {
 }
 
 /**
- * Returns the message that refuses a start on data of the preview, or null for other data. It is also null when the directory is locked or its
- * node has left the cluster: `takeDirectory` handles both.
+ * Returns the message that refuses a start on data of the preview, or null for other data. It is
+ * also null when the directory is locked or its node has left the cluster: `takeDirectory` handles
+ * both.
  */
 export async function previewRefusal(disk: HostDisk, path: string): Promise<string | null> {
   if (!isPreviewDirectory(disk, path) || hasLeft(disk, path)) return null

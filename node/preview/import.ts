@@ -1,7 +1,8 @@
 /**
- * Imports a backup or a data directory of the preview, the version before the first release (commit d75d589), whose formats no release reads.
- * The result is the state from which reseed.ts makes a new cluster. Keys, values, revisions and settings are kept. Sessions and idempotency keys
- * only decide which entries of the log apply. It must never drop data that it cannot read.
+ * Imports a backup or a data directory of the preview, the version before the first release (commit
+ * d75d589), whose formats no release reads. The result is the state from which reseed.ts makes a
+ * new cluster. Keys, values, revisions and settings are kept. Sessions and idempotency keys only
+ * decide which entries of the log apply. It must never drop data that it cannot read.
  */
 
 import { UsageError } from '../../base/command-error.ts'
@@ -36,8 +37,8 @@ interface Source {
 }
 
 /**
- * Imports a backup. `options.machine` is the state machine that the user named. Rejects with StorageError, or with UsageError when the data belongs
- * to another state machine.
+ * Imports a backup. `options.machine` is the state machine that the user named. Rejects with
+ * StorageError, or with UsageError when the data belongs to another state machine.
  */
 export function importBackup(
   snapshots: SnapshotStorage,
@@ -48,8 +49,9 @@ export function importBackup(
 }
 
 /**
- * Imports a data directory, and rejects like `importBackup`. Applies every entry, committed or not, as the recovery of released data does. If a
- * snapshot is damaged, an older one or the whole log is used instead.
+ * Imports a data directory, and rejects like `importBackup`. Applies every entry, committed or not,
+ * as the recovery of released data does. If a snapshot is damaged, an older one or the whole log is
+ * used instead.
  */
 export async function importDirectory(
   disk: Disk,
@@ -90,8 +92,8 @@ async function importSource(source: Source, options: AppliedStateOptions): Promi
 }
 
 /**
- * Converts the preview's configuration. It drops the feature level, because all of the preview's features are level 1 in the releases, and it
- * adds the settings `historyBytes` and `machine`.
+ * Converts the preview's configuration. It drops the feature level, because all of the preview's
+ * features are level 1 in the releases, and it adds the settings `historyBytes` and `machine`.
  */
 function translated(record: ConfigurationRecord, own: StateMachine | null): ConfigurationRecord {
   const { featureLevel: _ofPreview, ...kept } = record

@@ -1,7 +1,8 @@
 /**
- * Reads the write-ahead log of the preview, the version before the first release (commit d75d589). Its records have the released layout. Its
- * segments have version 2, which no release writes, are never reused, and seed every checksum from the storageId alone.
- * This file only reads: a torn last batch is skipped, not repaired.
+ * Reads the write-ahead log of the preview, the version before the first release (commit d75d589).
+ * Its records have the released layout. Its segments have version 2, which no release writes, are
+ * never reused, and seed every checksum from the storageId alone. This file only reads: a torn last
+ * batch is skipped, not repaired.
  */
 import { crc32 } from 'node:zlib'
 import { toHex } from '../../base/pure/hex.ts'
@@ -61,7 +62,10 @@ export function readPreviewLog(
   return replay.result(segments.at(-1)?.path ?? folder)
 }
 
-/** Returns the header, or a sentence fragment that says why the bytes are not a header of the preview. */
+/**
+ * Returns the header, or a sentence fragment that says why the bytes are not a header of the
+ * preview.
+ */
 function decodeHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < SEGMENT_HEADER_BYTES) return 'it ends in its header'
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)

@@ -1,6 +1,7 @@
 /**
- * Feeds snapshot records and operations of the preview, the version before the first release, to a state machine of this version. The preview did
- * not record which machine a cluster ran, so data counts as the key-value store's when all of it can be read as such. The module does no I/O.
+ * Feeds snapshot records and operations of the preview, the version before the first release, to a
+ * state machine of this version. The preview did not record which machine a cluster ran, so data
+ * counts as the key-value store's when all of it can be read as such. The module does no I/O.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {
@@ -14,16 +15,24 @@ import { KvMachine } from '../state/kv/kv.ts'
 import { Leases } from '../state/kv/leases.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 
-/** Imports into one kind of state machine. A method throws when that machine cannot read the data. */
+/**
+ * Imports into one kind of state machine. A method throws when that machine cannot read the data.
+ */
 export interface MachineImport {
   readonly empty: StateMachine
   /** Returns a Restorer that accepts the records of the preview's snapshot. */
   restorer(): Restorer
-  /** Applies an operation of the preview. Returns the length that its result had there, which counts against a limit on stored replies. */
+  /**
+   * Applies an operation of the preview. Returns the length that its result had there, which counts
+   * against a limit on stored replies.
+   */
   apply(machine: StateMachine, operation: Uint8Array, index: number): number
 }
 
-/** Imports into an application's own machine, which gets records and operations untranslated. As in the preview, `apply` also gets the log index. */
+/**
+ * Imports into an application's own machine, which gets records and operations untranslated. As in
+ * the preview, `apply` also gets the log index.
+ */
 export function importOwn(empty: StateMachine): MachineImport {
   type WithIndex = { apply(operation: Uint8Array, meta: { readonly index: number }): Uint8Array }
   return {
@@ -36,11 +45,16 @@ export function importOwn(empty: StateMachine): MachineImport {
 const RESULT_BYTES = 1 + 8 + 1
 const OPERATION = { put: 1, delete: 2 } as const
 const CONDITIONS = ['none', 'value', 'revision', 'absent', 'exists'] as const
-/** The first byte of a snapshot record: OLD in the preview, NEW in this version (KvMachine.pieces). */
+/**
+ * The first byte of a snapshot record: OLD in the preview, NEW in this version (KvMachine.pieces).
+ */
 const OLD = { items: 0, end: 1 } as const
 const NEW = { leases: 0, items: 2, end: 3 } as const
 
-/** Imports into the key-value store. Every key keeps its revision, which in the preview is the log index of its last write. */
+/**
+ * Imports into the key-value store. Every key keeps its revision, which in the preview is the log
+ * index of its last write.
+ */
 export function importKeys(): MachineImport {
   return {
     empty: new KvMachine(),
@@ -54,7 +68,10 @@ export function importKeys(): MachineImport {
   }
 }
 
-/** Decodes a put or a delete, the only operations in the preview's log: u8 type, u8 condition and its operand, key as bytes, and a put's value. */
+/**
+ * Decodes a put or a delete, the only operations in the preview's log: u8 type, u8 condition and
+ * its operand, key as bytes, and a put's value.
+ */
 function decodeOperation(bytes: Uint8Array): KvOperation {
   const reader = new ByteReader(bytes)
   const type = reader.u8()
@@ -81,7 +98,8 @@ function readCondition(reader: ByteReader): Condition {
 }
 
 /**
- * Translates a snapshot record by record, so that the state is in memory once. KvMachine's restorer checks order and count. The preview's records:
+ * Translates a snapshot record by record, so that the state is in memory once. KvMachine's restorer
+ * checks order and count. The preview's records:
  *   u8 0, then items: u64 revision, key as bytes, value as bytes
  *   u8 1, u64 number of items
  */

@@ -1,6 +1,7 @@
 /**
- * Reads snapshots and backups of the preview, the version before the first release. They have the released file format and version number, but
- * different pieces. The fields of the first piece tell them apart: every release writes `movedMs` and `maxStateBytes` there.
+ * Reads snapshots and backups of the preview, the version before the first release. They have the
+ * released file format and version number, but different pieces. The fields of the first piece tell
+ * them apart: every release writes `movedMs` and `maxStateBytes` there.
  */
 
 import { decodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -47,7 +48,10 @@ export function inMachine<T>(run: () => T): T {
   }
 }
 
-/** Whether the file is a snapshot of the preview. Reads only as far as its first piece, and returns false if it is damaged up to there. */
+/**
+ * Whether the file is a snapshot of the preview. Reads only as far as its first piece, and returns
+ * false if it is damaged up to there.
+ */
 export function isPreviewSnapshot(disk: Disk, path: string): boolean {
   const sizeBytes = disk.stat(path)?.sizeBytes ?? 0
   const reading = new SnapshotReading(sizeBytes)
@@ -64,7 +68,10 @@ function metaIn(piece: Uint8Array): Meta | null {
   return isMeta(meta) && Object.keys(meta).sort().join(' ') === META_FIELDS ? meta : null
 }
 
-/** Rejects with StorageError when the file is damaged, else with OtherMachineError when `restorer` refuses the records. */
+/**
+ * Rejects with StorageError when the file is damaged, else with OtherMachineError when `restorer`
+ * refuses the records.
+ */
 export async function loadPreviewSnapshot(
   snapshots: SnapshotStorage,
   info: SnapshotInfo,

@@ -1,6 +1,7 @@
 /**
- * Elections: the election timer, and pre-votes and votes, asked for and granted (paper 5.2 and 5.4.1; thesis 3.10, 4.2.3 and
- * 9.6). Decides when to ask for a role change. raft.ts makes the change.
+ * Elections: the election timer, and pre-votes and votes, asked for and granted (paper 5.2 and
+ * 5.4.1; thesis 3.10, 4.2.3 and 9.6). Decides when to ask for a role change. raft.ts makes the
+ * change.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -42,7 +43,10 @@ export interface Transitions {
 }
 
 export interface CampaignOptions extends FastFailoverOptions {
-  /** Always uses a random election timeout, instead of staggering by id after a silent leader. For tests that choose each timeout. */
+  /**
+   * Always uses a random election timeout, instead of staggering by id after a silent leader. For
+   * tests that choose each timeout.
+   */
   readonly drawsEveryWait?: boolean
 }
 
@@ -54,9 +58,11 @@ export class Campaign {
   readonly #timer: ElectionTimer
   readonly #fast: FastFailover
   /**
-   * Whether this node refused a pre-vote because the candidate's log was behind. It may then campaign even as a learner. Example: n1 is a learner
-   * in the newest log, which only n1 has. In n2's older log n1 is still a voter, and n2 needs its vote, so only n1 can win. n1 needs the votes of
-   * the voters in its own configuration, does not count itself, and hands over once its log is committed.
+   * Whether this node refused a pre-vote because the candidate's log was behind. It may then
+   * campaign even as a learner. Example: n1 is a learner in the newest log, which only n1 has. In
+   * n2's older log n1 is still a voter, and n2 needs its vote, so only n1 can win. n1 needs the
+   * votes of the voters in its own configuration, does not count itself, and hands over once its
+   * log is committed.
    */
   #refusedStaleCandidate = false
   /** In this round another node answered that it still hears the leader. */
@@ -80,7 +86,8 @@ export class Campaign {
     const { tracker } = this.#core
     this.#votes.clear()
     const alone = tracker.selfIsVoter && tracker.voters.length === 1
-    // A lone voter campaigns at the next tick, unless its vote is still being saved: another election would restart that save.
+    // A lone voter campaigns at the next tick, unless its vote is still being saved: another
+    // election would restart that save.
     this.#timer.reset(alone && this.#transitions.isDurable())
   }
 
@@ -96,7 +103,10 @@ export class Campaign {
     this.leaderHeard(this.#core.self)
   }
 
-  /** The cluster was founded a moment ago, so campaign after a short delay instead of an election timeout. */
+  /**
+   * The cluster was founded a moment ago, so campaign after a short delay instead of an election
+   * timeout.
+   */
   founded(): void {
     if (this.#mayCampaign) this.#fast.noLeader()
   }
@@ -109,7 +119,10 @@ export class Campaign {
     return this.#fast.takeWake()
   }
 
-  /** Advances the timers. On a leader, only the tick count of fast-failover.ts advances: the election timer stands still. */
+  /**
+   * Advances the timers. On a leader, only the tick count of fast-failover.ts advances: the
+   * election timer stands still.
+   */
   tick(): void {
     const isDue = this.#fast.tick()
     if (this.#core.role === 'leader') return
@@ -120,9 +133,11 @@ export class Campaign {
   }
 
   /**
-   * When the leader is silent, sets this node's timeout by its position among the voters, so that they campaign one after another. The order is by
-   * peer id and starts after the leader's, so that two nodes that often stall cannot keep passing the leadership to each other. It ignores the logs:
-   * a node that refuses a candidate with a worse log campaigns without waiting for its turn (rule 21).
+   * When the leader is silent, sets this node's timeout by its position among the voters, so that
+   * they campaign one after another. The order is by peer id and starts after the leader's, so that
+   * two nodes that often stall cannot keep passing the leadership to each other. It ignores the
+   * logs: a node that refuses a candidate with a worse log campaigns without waiting for its turn
+   * (rule 21).
    */
   #staggerTimeout(): void {
     const { leader, self, tracker } = this.#core
@@ -138,26 +153,35 @@ export class Campaign {
     else if (ended === 'waiting' || this.#fast.hasEvidence) this.#campaignEarly()
   }
 
-  /** The leader resigned. This counts as a closed link, except that the old leader can still vote (rule 22). */
+  /**
+   * The leader resigned. This counts as a closed link, except that the old leader can still vote
+   * (rule 22).
+   */
   onResigned(from: PeerId): void {
     if (this.#core.leader !== from) return
     mark('raft: the leader resigned')
     this.#leaderLost(from, false)
   }
 
-  /** The last link to `peer` closed, and this node did not close it. If `peer` was the leader, this node may campaign early (rule 17). */
+  /**
+   * The last link to `peer` closed, and this node did not close it. If `peer` was the leader, this
+   * node may campaign early (rule 17).
+   */
   linkLost(peer: PeerId): void {
     if (this.#core.leader !== peer || this.#core.role === 'leader') return
     mark('raft: the last link to the leader is lost')
     this.#leaderLost(peer, true)
   }
 
-  /** Forgets the leader, and plans an early campaign if possible. It must forget even without a campaign, to be free to vote for another node. */
+  /**
+   * Forgets the leader, and plans an early campaign if possible. It must forget even without a
+   * campaign, to be free to vote for another node.
+   */
   #leaderLost(leader: PeerId, isDisconnected: boolean): void {
     this.#transitions.forgetLeader()
     if (!this.#mayCampaign) return
-    // Example: n1 and n2 are the only voters, and n1 is gone. n2 cannot win until n1 returns, so let the election timer decide
-    // when to try.
+    // Example: n1 and n2 are the only voters, and n1 is gone. n2 cannot win until n1 returns, so
+    // let the election timer decide when to try.
     const cannotWin =
       isDisconnected && this.#core.tracker.votes(new Map([[leader, false]])) === 'lost'
     if (cannotWin) return mark('failover: no majority without the disconnected leader')
@@ -170,8 +194,8 @@ export class Campaign {
   }
 
   /**
-   * A round of votes or pre-votes ended without a winner. With evidence that the leader is gone, such as its closed link, the next round follows
-   * soon. Otherwise the election timer starts it.
+   * A round of votes or pre-votes ended without a winner. With evidence that the leader is gone,
+   * such as its closed link, the next round follows soon. Otherwise the election timer starts it.
    */
   #endRound(): void {
     const { role, self, term } = this.#core
@@ -184,8 +208,9 @@ export class Campaign {
   }
 
   /**
-   * Stops campaigning early, because another node still hears the leader. No retry is needed: if the leader is really gone, each voter campaigns when
-   * it notices, and by the time the last one does, no voter refuses on account of that leader.
+   * Stops campaigning early, because another node still hears the leader. No retry is needed: if
+   * the leader is really gone, each voter campaigns when it notices, and by the time the last one
+   * does, no voter refuses on account of that leader.
    */
   #abandonRound(): void {
     mark('raft: other voters still hear the leader that this node lost')
@@ -212,9 +237,10 @@ export class Campaign {
   }
 
   /**
-   * Whether this node may campaign although it is not a voter. Example (thesis 4.2.2): n1 led, appended the entry that removes n1, and
-   * crashed. Only n1 has that entry, so that n1 refuses its vote to n2, whose log is shorter. n1 must lead until the entry is committed. It
-   * does not count its own vote.
+   * Whether this node may campaign although it is not a voter. Example (thesis 4.2.2): n1 led,
+   * appended the entry that removes n1, and crashed. Only n1 has that entry, so that n1 refuses its
+   * vote to n2, whose log is shorter. n1 must lead until the entry is committed. It does not count
+   * its own vote.
    */
   get #mayLeadWithoutVote(): boolean {
     const { log, self, tracker } = this.#core
@@ -231,7 +257,7 @@ export class Campaign {
     return before !== null && isVoter(before.record.configuration, self)
   }
 
-  // --- asking -------------------------------------------------------------------------------------------------
+  // --- asking ------------------------------------------------------------------------------------
 
   requestPreVotes(): void {
     const { self, term, log } = this.#core
@@ -253,7 +279,8 @@ export class Campaign {
     this.#countDisconnectedLeader()
     this.#transitions.note({ type: 'election.started', term, preVote: false })
     const { lastIndex, lastTerm } = log
-    // RequestVote leaves while the own vote is being saved. The own vote counts only after its fsync (rule 44).
+    // RequestVote leaves while the own vote is being saved. The own vote counts only after its
+    // fsync (rule 44).
     this.#sendToVoters({ type: 'requestVote', term, lastIndex, lastTerm, transfer })
     this.#transitions.promise(self, { type: 'voteResponse', term, granted: true })
   }
@@ -286,8 +313,8 @@ export class Campaign {
     const { self, role, term, tracker } = this.#core
     const result = tracker.votes(this.#votes)
     if (result === 'pending') return
-    // Without its own vote on disk it must not lead, even with a majority of the others: after a crash it could win the same term
-    // again with another log (rule 46).
+    // Without its own vote on disk it must not lead, even with a majority of the others: after a
+    // crash it could win the same term again with another log (rule 46).
     if (result === 'won' && this.#votes.get(self) !== true) {
       return mark('raft: a candidate wins before its own vote is saved')
     }
@@ -301,16 +328,20 @@ export class Campaign {
   }
 
   onTimeoutNow(from: PeerId, message: TimeoutNow): void {
-    // Obey only the leader that this node follows now: a TimeoutNow of an aborted transfer may arrive late (rule 25).
+    // Obey only the leader that this node follows now: a TimeoutNow of an aborted transfer may
+    // arrive late (rule 25).
     if (message.term !== this.#core.term || this.#core.leader !== from) {
       return mark('raft: a late TimeoutNow is ignored')
     }
     if (this.#core.role === 'follower' && this.#mayCampaign) this.#transitions.becomeCandidate(true)
   }
 
-  // --- granting -----------------------------------------------------------------------------------------------
+  // --- granting ----------------------------------------------------------------------------------
 
-  /** Whether this node leads, or heard its leader within an election timeout. It then refuses votes, except for a transfer (thesis 4.2.3 and 9.6). */
+  /**
+   * Whether this node leads, or heard its leader within an election timeout. It then refuses votes,
+   * except for a transfer (thesis 4.2.3 and 9.6).
+   */
   get #leaderAlive(): boolean {
     const { role, leader } = this.#core
     if (role === 'leader') return true
@@ -348,7 +379,8 @@ export class Campaign {
 
   onRequestVote(from: PeerId, message: RequestVote): void {
     if (message.term > this.#core.term) {
-      // Ignore the request without an answer: a refusal with this node's lower term would tell the candidate nothing.
+      // Ignore the request without an answer: a refusal with this node's lower term would tell the
+      // candidate nothing.
       if (this.#leaderAlive && !message.transfer) {
         mark('raft: a candidate asks for a vote while a leader is alive')
         return this.#noteRefusal(from, message.term, 'leader-alive')
@@ -390,7 +422,10 @@ export class Campaign {
   }
 }
 
-/** The election timeout (paper 5.2). Each `reset` draws a new random timeout, so that split votes are rare; `stagger` can replace it. */
+/**
+ * The election timeout (paper 5.2). Each `reset` draws a new random timeout, so that split votes
+ * are rare; `stagger` can replace it.
+ */
 class ElectionTimer {
   readonly #electionTicks: number
   readonly #random: Random
@@ -407,15 +442,19 @@ class ElectionTimer {
     return this.elapsed >= this.#timeout
   }
 
-  /** Restarts the timer. `alone`: this node is the only voter, so the timer expires at the next tick. */
+  /**
+   * Restarts the timer. `alone`: this node is the only voter, so the timer expires at the next
+   * tick.
+   */
   reset(alone: boolean): void {
     this.elapsed = 0
     this.#timeout = alone ? 1 : this.#electionTicks + this.#random.below(this.#electionTicks)
   }
 
   /**
-   * Staggers the timeouts by position. The first follower waits an extra tenth of an election timeout, because the others tick at other
-   * moments and must have given up on the leader too. Each later one waits two tenths more, up to twice the timeout in all.
+   * Staggers the timeouts by position. The first follower waits an extra tenth of an election
+   * timeout, because the others tick at other moments and must have given up on the leader too.
+   * Each later one waits two tenths more, up to twice the timeout in all.
    */
   stagger(position: number): void {
     const ticks = this.#electionTicks

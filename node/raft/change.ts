@@ -1,7 +1,8 @@
 /**
- * Computes the next configuration when members are added, removed, promoted or demoted (paper, section 6; thesis 4.3).
- * reconfiguration.ts decides whether the change may be made now. Every change of the voters passes through a joint configuration,
- * whatever its size, so that there is one rule and no special case (docs/internals/membership.md).
+ * Computes the next configuration when members are added, removed, promoted or demoted (paper,
+ * section 6; thesis 4.3). reconfiguration.ts decides whether the change may be made now. Every
+ * change of the voters passes through a joint configuration, whatever its size, so that there is
+ * one rule and no special case (docs/internals/membership.md).
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -30,9 +31,15 @@ export type ConfChange =
   | { readonly type: 'promote'; readonly memberId: MemberId }
   /** A voter becomes a learner. */
   | { readonly type: 'demote'; readonly memberId: MemberId }
-  /** Removes a voter or learner. Its storageId is remembered, so that the node is told when it comes back. */
+  /**
+   * Removes a voter or learner. Its storageId is remembered, so that the node is told when it comes
+   * back.
+   */
   | { readonly type: 'remove'; readonly memberId: MemberId }
-  /** The learner `with` replaces the voter `memberId` in one change. With `keep` the old voter becomes a learner; otherwise it is removed. */
+  /**
+   * The learner `with` replaces the voter `memberId` in one change. With `keep` the old voter
+   * becomes a learner; otherwise it is removed.
+   */
   | {
       readonly type: 'replace'
       readonly memberId: MemberId
@@ -42,7 +49,10 @@ export type ConfChange =
   | { readonly type: 'settings'; readonly settings: ConfigurationRecord['settings'] }
   /** Raises the feature level, which never decreases (docs/operating/upgrades.md). */
   | { readonly type: 'featureLevel'; readonly level: number }
-  /** Replaces the access record: the secret of the cluster and the invitations. Its epoch must not decrease. */
+  /**
+   * Replaces the access record: the secret of the cluster and the invitations. Its epoch must not
+   * decrease.
+   */
   | { readonly type: 'access'; readonly access: AccessRecord }
 
 export type NextRecord =
@@ -62,8 +72,8 @@ interface Draft {
 type Fault = Exclude<NextRecord, { readonly ok: true }>
 
 /**
- * `record` must not be joint. The result is joint exactly when the set of voters changes; `leaveJoint` gives its successor. The
- * record keeps `reason` as printable ASCII, cut to its limit.
+ * `record` must not be joint. The result is joint exactly when the set of voters changes;
+ * `leaveJoint` gives its successor. The record keeps `reason` as printable ASCII, cut to its limit.
  */
 export function nextRecord(
   record: ConfigurationRecord,
@@ -104,7 +114,8 @@ export function nextRecord(
     ...(featureLevel > 1 ? { featureLevel } : {}),
     ...(access === undefined ? {} : { access }),
   }
-  // A configuration that cannot be decoded, or does not fit into a snapshot header, would crash the nodes. Refuse it before it is appended.
+  // A configuration that cannot be decoded, or does not fit into a snapshot header, would crash the
+  // nodes. Refuse it before it is appended.
   const payload = encodeConfigurationRecord(made)
   if (payload.length > RECORD_BYTES_MAX) {
     mark('change: the new configuration is too large')
@@ -120,7 +131,10 @@ export function nextRecord(
   return { ok: true, record: made }
 }
 
-/** The configuration after a joint one: without `votersOutgoing`, and without members that are in no list any more. */
+/**
+ * The configuration after a joint one: without `votersOutgoing`, and without members that are in no
+ * list any more.
+ */
 export function leaveJoint(record: ConfigurationRecord): ConfigurationRecord {
   const next = { ...record.configuration, votersOutgoing: [] }
   return withConfiguration(record, next, record.settings, record.reason ?? '')
@@ -216,7 +230,8 @@ function add(draft: Draft, member: Newcomer): Fault | null {
         'bad-request',
         `the invitation of ${member.name} has expired or was used: create a new one with raft-p2p invite`,
       )
-    // The same entry adds the member and uses up a single-use invitation, so that a second node cannot use it.
+    // The same entry adds the member and uses up a single-use invitation, so that a second node
+    // cannot use it.
     if (known.once)
       draft.access = { ...draft.access, invites: invites.filter((one) => one !== known) }
   }

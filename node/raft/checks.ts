@@ -1,6 +1,7 @@
 /**
- * The invariants of one consensus core: of a state, and from one state to the next. Production asserts the cheap ones once per event-loop
- * turn; the simulator asserts all. Only a test can check several nodes against each other (one leader a term, log matching).
+ * The invariants of one consensus core: of a state, and from one state to the next. Production
+ * asserts the cheap ones once per event-loop turn; the simulator asserts all. Only a test can check
+ * several nodes against each other (one leader a term, log matching).
  */
 import { invariant } from '../../base/pure/assert.ts'
 import type { RaftLog } from './log.ts'
@@ -64,7 +65,10 @@ export function checkState(core: CoreView): void {
   )
 }
 
-/** Checks the change from `before` to `core`, and throws InvariantError. Any number of steps may lie between them. */
+/**
+ * Checks the change from `before` to `core`, and throws InvariantError. Any number of steps may lie
+ * between them.
+ */
 export function checkTransition(before: RecordedState, core: CoreView): void {
   const { term, vote, leader, role, log } = core
   invariant(term >= before.term, 'terms never fall')

@@ -1,6 +1,7 @@
 /**
- * The configuration entry: the members, and which of them vote. It is ASCII JSON, because it is rare and every later version must
- * read it. The core decodes it as soon as it is appended (paper, section 6).
+ * The configuration entry: the members, and which of them vote. It is ASCII JSON, because it is
+ * rare and every later version must read it. The core decodes it as soon as it is appended (paper,
+ * section 6).
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -19,21 +20,30 @@ import {
 } from '../../base/pure/shapes.ts'
 
 export const MEMBERS_MAX = 64
-/** How many removed members are remembered: enough for years. One that was forgotten comes back as a new member, which is harmless. */
+/**
+ * How many removed members are remembered: enough for years. One that was forgotten comes back as a
+ * new member, which is harmless.
+ */
 export const REMOVED_MAX = 256
 export const REASON_CHARS_MAX = 200
 export const EARLIER_SECRETS_MAX = 32
 export const INVITES_MAX = 64
-/** The size limit of an encoded record, which must fit into a snapshot header (snapshot-format.ts). 64 members with all their addresses take half. */
+/**
+ * The size limit of an encoded record, which must fit into a snapshot header (snapshot-format.ts).
+ * 64 members with all their addresses take half.
+ */
 export const RECORD_BYTES_MAX = 1_000_000
 const FEATURE_LEVEL_MAX = 1000
-/** The limits of a member's name and addresses: in the log, in hellos, founding messages and the identity file. */
+/**
+ * The limits of a member's name and addresses: in the log, in hellos, founding messages and the
+ * identity file.
+ */
 export const NAME_CHARS_MAX = 64
 export const URLS_MAX = 16
 
 /**
- * Encodes the record, with its feature level as the `format` field. Version 0.1.0 accepts only format 1, so no entry of a higher level can enter its
- * log.
+ * Encodes the record, with its feature level as the `format` field. Version 0.1.0 accepts only
+ * format 1, so no entry of a higher level can enter its log.
  */
 export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Array {
   // A decoded record still has its old `format` field, which must be overwritten.
@@ -41,7 +51,10 @@ export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Arr
   return encodeAsciiJson(Object.assign({ format }, record, { format }))
 }
 
-/** Returns the record of the last configuration in these entries, or else of the snapshot before them. It need not be committed. */
+/**
+ * Returns the record of the last configuration in these entries, or else of the snapshot before
+ * them. It need not be committed.
+ */
 export function newestRecord(
   entries: readonly { readonly kind: string; readonly payload: Uint8Array }[],
   snapshot: { readonly configuration: { readonly payload: Uint8Array } } | null,
@@ -51,10 +64,16 @@ export function newestRecord(
   return newest === undefined ? null : decodeConfigurationRecord(newest.payload)
 }
 
-/** Caches decoded records: message validation, the log, the state and its snapshots all decode the same payload. */
+/**
+ * Caches decoded records: message validation, the log, the state and its snapshots all decode the
+ * same payload.
+ */
 const known = new WeakMap<Uint8Array, ConfigurationRecord>()
 
-/** Returns null when the bytes are not a valid record. The result is cached, so the bytes must not change afterwards. */
+/**
+ * Returns null when the bytes are not a valid record. The result is cached, so the bytes must not
+ * change afterwards.
+ */
 export function decodeConfigurationRecord(bytes: Uint8Array): ConfigurationRecord | null {
   const before = known.get(bytes)
   if (before !== undefined) return before
@@ -93,8 +112,8 @@ const isConfigurationLike = objectOf({
   nextMemberId: memberId,
 })
 /**
- * The members and their roles. `votersOutgoing` is empty except in a joint configuration, which needs both majorities for votes, commits and
- * reads (paper, section 6).
+ * The members and their roles. `votersOutgoing` is empty except in a joint configuration, which
+ * needs both majorities for votes, commits and reads (paper, section 6).
  */
 export type Configuration = Checked<typeof isConfigurationLike>
 
@@ -136,48 +155,68 @@ const isInvite = objectOf({
 })
 
 const isAccess = objectOf({
-  /** Counts the rotations of the secret, and only grows. In epoch 0 the topic alone grants access. */
+  /**
+   * Counts the rotations of the secret, and only grows. In epoch 0 the topic alone grants access.
+   */
   epoch: integer(0),
   /** The current secret, chosen at random. */
   secret: hex(64),
-  /** The secrets of earlier epochs, newest last. A member that was away recognises the others by them. */
+  /**
+   * The secrets of earlier epochs, newest last. A member that was away recognises the others by
+   * them.
+   */
   earlier: listOf(hex(64), EARLIER_SECRETS_MAX),
   /** Log time, ms, of the last rotation or new invitation, or 0. */
   changedAtMs: integer(0),
   /** Log time, ms, until which clients may still use the previous epoch, or 0 if they may not. */
   earlierUntilMs: integer(0),
-  /** Whether the last rotation was meant to lock out the holders of the old secret. If so, clients are not told the new one. */
+  /**
+   * Whether the last rotation was meant to lock out the holders of the old secret. If so, clients
+   * are not told the new one.
+   */
   revoked: flag,
   invites: listOf(isInvite, INVITES_MAX),
   /**
-   * From feature level 2. A member was removed with `--revoke`: the secret admits nothing any more, and the leader renews it once it
-   * sends that member no more entries.
+   * From feature level 2. A member was removed with `--revoke`: the secret admits nothing any more,
+   * and the leader renews it once it sends that member no more entries.
    */
   revoking: optional(objectOf({ graceMs: integer(0) })),
 })
-/** The secret by which members recognise each other, and the invitations (docs/internals/access.md). Consensus does not depend on it. */
+/**
+ * The secret by which members recognise each other, and the invitations (docs/internals/access.md).
+ * Consensus does not depend on it.
+ */
 export type AccessRecord = Checked<typeof isAccess>
 
 const isRecord = objectOf({
   /** Random, made at founding. */
   clusterId: hex(32),
-  /** The node keys that founded the cluster, ascending. Never changed: other founding offers are compared with it (F5). */
+  /**
+   * The node keys that founded the cluster, ascending. Never changed: other founding offers are
+   * compared with it (F5).
+   */
   foundingSet: listOf(hex(64), MEMBERS_MAX),
   /** The replicated settings; names and units as in config.ts. */
   settings: settingsOf({ charsMax: Number.POSITIVE_INFINITY }),
   configuration: isConfiguration,
-  /** The storageIds of removed members, newest last: a removed node that comes back is told. Absent when there are none. */
+  /**
+   * The storageIds of removed members, newest last: a removed node that comes back is told. Absent
+   * when there are none.
+   */
   removed: optional(listOf(hex(32), REMOVED_MAX)),
   /** Why this configuration was made; printable ASCII. */
   reason: optional(text(REASON_CHARS_MAX)),
-  /** The feature level that all members support (docs/operating/upgrades.md). Defaults to 1, and never decreases. */
+  /**
+   * The feature level that all members support (docs/operating/upgrades.md). Defaults to 1, and
+   * never decreases.
+   */
   featureLevel: optional(isFeatureLevel),
   /** Absent until the first leader creates it. Never shown, logged or dumped. */
   access: optional(isAccess),
 })
 /**
- * The payload of a configuration entry. Each one repeats the facts of the founding, so that the newest is enough to know the
- * cluster.
+ * The payload of a configuration entry. Each one repeats the facts of the founding, so that the
+ * newest is enough to know the cluster.
  */
 export type ConfigurationRecord = Checked<typeof isRecord>
 

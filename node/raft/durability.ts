@@ -1,6 +1,7 @@
 /**
- * The state of this node's disk: the hard state, the one save in flight, and the promises (votes and acknowledgements, see save-gate.ts) that
- * wait for it. Only this class knows whether a {term, vote} or an index is durable.
+ * The state of this node's disk: the hard state, the one save in flight, and the promises (votes
+ * and acknowledgements, see save-gate.ts) that wait for it. Only this class knows whether a {term,
+ * vote} or an index is durable.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -22,9 +23,14 @@ export class Durability {
   #durableVersion = 0
   #durableCommit: Index
   #saving: { readonly batch: Save; readonly version: number } | null = null
-  /** Ticks since the save in flight was handed out, or since the disk last finished a step of it. */
+  /**
+   * Ticks since the save in flight was handed out, or since the disk last finished a step of it.
+   */
   #savingTicks = 0
-  /** Above 0 from a save that failed on a full disk until one succeeds. Counts down to 1 in ticks, and then the save is retried. */
+  /**
+   * Above 0 from a save that failed on a full disk until one succeeds. Counts down to 1 in ticks,
+   * and then the save is retried.
+   */
   #fullTicks = 0
 
   constructor(parts: {
@@ -73,7 +79,8 @@ export class Durability {
   change(term: Term, vote: PeerId | null): void {
     invariant(term >= this.#term, 'terms never fall')
     invariant(term > this.#term || this.#vote === null, 'one vote a term')
-    // Drop the promises of an older term: the entries that they acknowledge may be rewritten before they are saved.
+    // Drop the promises of an older term: the entries that they acknowledge may be rewritten before
+    // they are saved.
     if (term > this.#term) {
       if (this.#gate.size > 0) mark('durability: promises of an older term are dropped')
       this.#gate.clear()
@@ -83,7 +90,10 @@ export class Durability {
     this.#version++
   }
 
-  /** Holds a vote or acknowledgement until the current {term, vote} and the log up to `index` are durable; `release` then returns it. */
+  /**
+   * Holds a vote or acknowledgement until the current {term, vote} and the log up to `index` are
+   * durable; `release` then returns it.
+   */
   hold(outgoing: Outgoing, index: Index): void {
     this.#gate.hold(outgoing, { hardVersion: this.#version, index })
   }
@@ -92,7 +102,10 @@ export class Durability {
     return this.#gate.release({ hardVersion: this.#durableVersion, index: this.#log.stableIndex })
   }
 
-  /** Returns the next save, or null when there is nothing to save, a save is in flight, or the disk was full a moment ago. */
+  /**
+   * Returns the next save, or null when there is nothing to save, a save is in flight, or the disk
+   * was full a moment ago.
+   */
   take(): Save | null {
     if (this.#saving !== null || this.#fullTicks > 1) return null
     const base = this.#log.unsavedBase
@@ -121,7 +134,10 @@ export class Durability {
     this.#log.stabilise(batch.entries, batch.base)
   }
 
-  /** Notes progress of the save in flight. Creating a log segment takes many steps, which together can take seconds on a busy disk. */
+  /**
+   * Notes progress of the save in flight. Creating a log segment takes many steps, which together
+   * can take seconds on a busy disk.
+   */
   progressed(): void {
     if (this.#saving !== null) this.#savingTicks = 0
   }

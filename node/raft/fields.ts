@@ -1,6 +1,7 @@
 /**
- * Codecs for the fields of a frame: each gives its size, and writes and reads its value. A frame is a list of fields, so that its layout is
- * defined only once. Reading checks every length before it slices, and throws only MalformedFrame, because a peer's bytes are untrusted.
+ * Codecs for the fields of a frame: each gives its size, and writes and reads its value. A frame is
+ * a list of fields, so that its layout is defined only once. Reading checks every length before it
+ * slices, and throws only MalformedFrame, because a peer's bytes are untrusted.
  */
 
 import { toHex, writeHex } from '../../base/pure/hex.ts'
@@ -105,7 +106,10 @@ export const rest: Field<Uint8Array> = {
   read: (body) => body.raw(body.end - body.at),
 }
 
-/** Wraps a field so that reading throws `problem` for a value that fails `isRight`. `before` holds the fields that were already read. */
+/**
+ * Wraps a field so that reading throws `problem` for a value that fails `isRight`. `before` holds
+ * the fields that were already read.
+ */
 export function checked<T>(
   field: Field<T>,
   isRight: (value: T, before: object) => boolean,

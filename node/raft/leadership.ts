@@ -1,6 +1,7 @@
 /**
- * A node's work as leader, for exactly one term. The object is made when the election is won and dropped when the leadership
- * ends, so that its progress, read rounds and transfer never outlive the term.
+ * A node's work as leader, for exactly one term. The object is made when the election is won and
+ * dropped when the leadership ends, so that its progress, read rounds and transfer never outlive
+ * the term.
  */
 
 import { invariant } from '../../base/pure/assert.ts'
@@ -47,11 +48,15 @@ export const NOT_LEADER = {
   message: 'this node is not the leader',
 } as const
 
-/** After this many consecutive rejections of an entry that it had acknowledged, a follower counts as having lost entries. */
+/**
+ * After this many consecutive rejections of an entry that it had acknowledged, a follower counts as
+ * having lost entries.
+ */
 const REGRESSED_DENIALS = 3
 /**
- * A probe is an Append that looks for the index at which the logs match. If its entries would exceed this size, it is sent without them. A probe
- * is repeated after heartbeat responses, and heartbeats overtake a large Append: on a slow line the copies would pile up.
+ * A probe is an Append that looks for the index at which the logs match. If its entries would
+ * exceed this size, it is sent without them. A probe is repeated after heartbeat responses, and
+ * heartbeats overtake a large Append: on a slow line the copies would pile up.
  */
 const PROBE_BYTES_MAX = 16 * 1024
 const NO_PAYLOAD = new Uint8Array(0)
@@ -66,7 +71,10 @@ export class Leadership {
   readonly #snapshot: () => SnapshotAt | null
   readonly #reads = new ReadRounds()
   readonly #changes: Reconfiguration
-  /** The first index of this term. Earlier entries commit only with it, and reads wait for that (paper 5.4.2, thesis 6.4). */
+  /**
+   * The first index of this term. Earlier entries commit only with it, and reads wait for that
+   * (paper 5.4.2, thesis 6.4).
+   */
   readonly #noopIndex: Index
   #readsReady: ReadReady[] = []
   #heartbeatElapsed = 0
@@ -116,8 +124,8 @@ export class Leadership {
   }
 
   /**
-   * Whether this leader must step down, because a configuration in which it is not a voter is committed. Until then it leads without counting itself
-   * in quorums (paper, section 6).
+   * Whether this leader must step down, because a configuration in which it is not a voter is
+   * committed. Until then it leads without counting itself in quorums (paper, section 6).
    */
   get mustStepDown(): boolean {
     const present = this.#log.configuration
@@ -145,8 +153,9 @@ export class Leadership {
   }
 
   /**
-   * The heartbeat interval. It doubles after an election timeout without a new entry, if four doubled intervals still fit into the shortest election
-   * timeout: idle hosts wake up less often, and no follower times out. Reads send their own heartbeats.
+   * The heartbeat interval. It doubles after an election timeout without a new entry, if four
+   * doubled intervals still fit into the shortest election timeout: idle hosts wake up less often,
+   * and no follower times out. Reads send their own heartbeats.
    */
   get #heartbeatTicks(): number {
     const { electionTicks, heartbeatTicks } = this.#options
@@ -154,14 +163,20 @@ export class Leadership {
     return isQuiet ? 2 * heartbeatTicks : heartbeatTicks
   }
 
-  /** Appends an entry. Configurations go through `changeConfiguration`, which decides when one may be appended. */
+  /**
+   * Appends an entry. Configurations go through `changeConfiguration`, which decides when one may
+   * be appended.
+   */
   propose(kind: Exclude<EntryKind, 'configuration'>, payload: Uint8Array): ProposeResult {
     if (payload.length > PAYLOAD_BYTES_MAX) return { ok: false, reason: 'too-large' }
     const reason = this.proposalRefusal(0)
     return reason === null ? { ok: true, id: this.#append(kind, payload) } : { ok: false, reason }
   }
 
-  /** Returns why a proposal would be refused if `bytesBefore` more bytes were appended first, or null. */
+  /**
+   * Returns why a proposal would be refused if `bytesBefore` more bytes were appended first, or
+   * null.
+   */
   proposalRefusal(bytesBefore: number): 'transferring' | 'overloaded' | null {
     if (this.#transfer !== null) {
       mark('leadership: a proposal during a transfer')
@@ -177,12 +192,16 @@ export class Leadership {
   /** The configuration that the change would lead to. Nothing is changed. */
   planChange(changes: readonly ConfChange[], options: ChangeOptions): PlannedChange {
     if (this.#transfer !== null) return busy('the leadership is being transferred')
-    // Until an entry of this term is committed, a change by an earlier leader may still be unresolved (rule 5).
+    // Until an entry of this term is committed, a change by an earlier leader may still be
+    // unresolved (rule 5).
     if (!this.termCommitted) return busy('this leader has not committed an entry of its term yet')
     return this.#changes.plan(changes, options)
   }
 
-  /** Returns the refusal, or null if the change has started. Its result then comes from `takeOutcomes` within an election timeout. */
+  /**
+   * Returns the refusal, or null if the change has started. Its result then comes from
+   * `takeOutcomes` within an election timeout.
+   */
   changeConfiguration(
     ticket: number,
     changes: readonly ConfChange[],
@@ -244,21 +263,27 @@ export class Leadership {
   }
 
   /**
-   * The follower denies entries that it had acknowledged: an older copy of its disk was restored. It may also have forgotten a
-   * vote (rule 39).
+   * The follower denies entries that it had acknowledged: an older copy of its disk was restored.
+   * It may also have forgotten a vote (rule 39).
    */
   #noteRegressed(peer: PeerId): void {
     mark('leadership: a follower has lost what it acknowledged')
     this.#note({ type: 'member.regressed', term: this.#term, member: peer })
   }
 
-  /** The link to a follower closed, and messages in flight are lost. The next Append asks where the follower's log ends. */
+  /**
+   * The link to a follower closed, and messages in flight are lost. The next Append asks where the
+   * follower's log ends.
+   */
   linkClosed(peer: PeerId): void {
     const progress = this.#tracker.progress.get(peer)
     progress?.becomeProbe(progress.state === 'probe' ? progress.nextIndex : progress.matchIndex + 1)
   }
 
-  /** Commits what a quorum has on disk, but only up to an entry of the current term. Earlier entries commit with it (paper 5.4.2). */
+  /**
+   * Commits what a quorum has on disk, but only up to an entry of the current term. Earlier entries
+   * commit with it (paper 5.4.2).
+   */
   advanceCommit(): void {
     const agreed = this.#tracker.agreed(this.#log.stableIndex)
     if (agreed <= this.#log.commitIndex || this.#log.termAt(agreed) !== this.#term) return
@@ -268,14 +293,20 @@ export class Leadership {
     }
   }
 
-  /** Call it once a turn. Starts a round of heartbeats for waiting reads, and sends each follower what its in-flight window allows. */
+  /**
+   * Call it once a turn. Starts a round of heartbeats for waiting reads, and sends each follower
+   * what its in-flight window allows.
+   */
   sendDue(): void {
     this.#startReadRound()
     this.#changes.leaveCommittedJoint(this.termCommitted && this.#transfer === null)
     for (const [peer, progress] of this.#tracker.progress) this.#replicate(peer, progress)
   }
 
-  /** The next index of each follower whose window has room but whose next entry must be loaded from disk. */
+  /**
+   * The next index of each follower whose window has room but whose next entry must be loaded from
+   * disk.
+   */
   get loads(): Index[] {
     const loads: Index[] = []
     for (const progress of this.#tracker.progress.values()) {
@@ -315,7 +346,10 @@ export class Leadership {
     return ready
   }
 
-  /** Ends the leadership. Returns the reads that got no answer, and the outcomes of changes (rule 28). */
+  /**
+   * Ends the leadership. Returns the reads that got no answer, and the outcomes of changes
+   * (rule 28).
+   */
   end(): { readonly reads: number[]; readonly outcomes: ChangeOutcome[] } {
     this.#tracker.progress.clear()
     const outcomes = this.#changes.end()
@@ -345,7 +379,8 @@ export class Leadership {
       const { lastIndex } = this.#log
       this.#tracker.track({ lastIndex, window: this.#options.window, keep: true })
       this.#changes.configurationAppended(before, index)
-      // The heartbeat responses that have arrived may be a quorum of the new configuration. They are not repeated, so check the reads here.
+      // The heartbeat responses that have arrived may be a quorum of the new configuration. They
+      // are not repeated, so check the reads here.
       this.#confirmReads()
     }
     return { term, index }
@@ -409,7 +444,10 @@ export class Leadership {
     progress.sent({ lastIndex, count: entries.length, bytes, commit: Math.min(commit, lastIndex) })
   }
 
-  /** Tells the most up-to-date voter to campaign at once. Returns false when no other live voter has the whole log. */
+  /**
+   * Tells the most up-to-date voter to campaign at once. Returns false when no other live voter has
+   * the whole log.
+   */
   handOver(): boolean {
     const best = this.#tracker.furthestVoter()
     if (best === null) return false
@@ -418,7 +456,10 @@ export class Leadership {
     return true
   }
 
-  /** Offers the newest snapshot. Repeated after each heartbeat response until the follower answers: an offer may be lost or outdated. */
+  /**
+   * Offers the newest snapshot. Repeated after each heartbeat response until the follower answers:
+   * an offer may be lost or outdated.
+   */
   #offerSnapshot(peer: PeerId, progress: Progress): void {
     const snapshot = this.#snapshot()
     invariant(snapshot !== null, 'the log was compacted without a snapshot')

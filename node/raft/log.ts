@@ -1,7 +1,8 @@
 /**
- * The log of one node: the entries after its base. One prefix is stable (durable on this disk), another is committed;
- * a follower may hear of a commit before its own save ends. A snapshot holds everything up to the base. The log keeps some
- * entries that the snapshot covers as well, so that a follower that is a little behind needs no snapshot.
+ * The log of one node: the entries after its base. One prefix is stable (durable on this disk),
+ * another is committed; a follower may hear of a commit before its own save ends. A snapshot holds
+ * everything up to the base. The log keeps some entries that the snapshot covers as well, so that a
+ * follower that is a little behind needs no snapshot.
  *
  *   base | firstIndex .. snapshotIndex | .. lastIndex    in the newest snapshot | not
  *   firstIndex .. stableIndex | .. lastIndex             stable | unstable
@@ -26,15 +27,27 @@ export class RaftLog {
   #unloadedBytes = 0
   /** #entries[i] has index unloadedIndex + 1 + i. */
   #entries: Entry[]
-  /** The last entry that was compacted away, or {0, 0}. Its term is kept, so that an Append can follow it. */
+  /**
+   * The last entry that was compacted away, or {0, 0}. Its term is kept, so that an Append can
+   * follow it.
+   */
   #base: EntryId
-  /** The new base after a leader's snapshot was installed, until it is saved: the disk still holds the old log. Otherwise null. */
+  /**
+   * The new base after a leader's snapshot was installed, until it is saved: the disk still holds
+   * the old log. Otherwise null.
+   */
   #unsavedBase: EntryId | null = null
-  /** The last index that the newest snapshot on this disk covers. Never below the base, which would leave a gap (rule 8). */
+  /**
+   * The last index that the newest snapshot on this disk covers. Never below the base, which would
+   * leave a gap (rule 8).
+   */
   #snapshotIndex: Index
   #payloadBytes = 0
   #unappliedBytes = 0
-  /** The newest configuration at or before the base, then those in the log, ascending; the last one is in force. */
+  /**
+   * The newest configuration at or before the base, then those in the log, ascending; the last one
+   * is in force.
+   */
   #configurations: ConfigurationAt[] = []
   #stableIndex: Index
   #commitIndex: Index
@@ -44,7 +57,10 @@ export class RaftLog {
     base: EntryId
     entries: readonly Entry[]
     commitIndex: Index
-    /** The snapshot that the state was restored from. Null when the state is empty and the log reaches back to the first entry. */
+    /**
+     * The snapshot that the state was restored from. Null when the state is empty and the log
+     * reaches back to the first entry.
+     */
     snapshot?: { readonly id: EntryId; readonly configuration: ConfigurationAt } | null
   }) {
     const { base, snapshot = null } = recovered
@@ -61,7 +77,8 @@ export class RaftLog {
     })
     this.#stableIndex = this.lastIndex
     this.#snapshotIndex = snapshot?.id.index ?? 0
-    // A snapshot covers only committed entries, so its index overrides a lower commit hint from disk.
+    // A snapshot covers only committed entries, so its index overrides a lower commit hint from
+    // disk.
     this.#commitIndex = Math.max(recovered.commitIndex, this.#snapshotIndex)
     this.#appliedIndex = this.#snapshotIndex
     for (const { index, payload } of this.#entries) {
@@ -117,7 +134,10 @@ export class RaftLog {
     return this.termAt(this.lastIndex) as Term
   }
 
-  /** Everything up to here is durable on this node's disk. Below the base only while the base is not durable. */
+  /**
+   * Everything up to here is durable on this node's disk. Below the base only while the base is not
+   * durable.
+   */
   get stableIndex(): Index {
     return this.#stableIndex
   }
@@ -145,7 +165,10 @@ export class RaftLog {
     return null
   }
 
-  /** Returns undefined outside the log. The base's term is known too, so that an Append can follow it. */
+  /**
+   * Returns undefined outside the log. The base's term is known too, so that an Append can follow
+   * it.
+   */
   termAt(index: Index): Term | undefined {
     if (index === this.#base.index) return this.#base.term
     if (index > this.unloadedIndex) return this.entryAt(index)?.term
@@ -167,7 +190,10 @@ export class RaftLog {
     return this.termAt(id.index) === id.term
   }
 
-  /** Whether a log with this last entry is at least as up to date as this one: compares the terms, then the lengths (paper 5.4.1). */
+  /**
+   * Whether a log with this last entry is at least as up to date as this one: compares the terms,
+   * then the lengths (paper 5.4.1).
+   */
   isUpToDate(lastTerm: Term, lastIndex: Index): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)
   }
@@ -189,8 +215,9 @@ export class RaftLog {
   }
 
   /**
-   * Merges a leader's entries into a follower's log, which matches at `prevIndex`: skips known entries, removes a conflicting
-   * suffix (paper 5.3), appends the rest. Returns the index up to which the two logs now agree.
+   * Merges a leader's entries into a follower's log, which matches at `prevIndex`: skips known
+   * entries, removes a conflicting suffix (paper 5.3), appends the rest. Returns the index up to
+   * which the two logs now agree.
    */
   merge(entries: readonly Entry[], prevIndex: Index): Index {
     const last = entries.at(-1)?.index ?? prevIndex
@@ -214,7 +241,10 @@ export class RaftLog {
     while ((this.#configurations.at(-1)?.index ?? 0) >= from) this.#configurations.pop()
   }
 
-  /** When the applied entries in memory exceed `bytesMax`, evicts the oldest durable ones until at most `bytesMax / 2` bytes of them remain. */
+  /**
+   * When the applied entries in memory exceed `bytesMax`, evicts the oldest durable ones until at
+   * most `bytesMax / 2` bytes of them remain.
+   */
   unload(bytesMax: number): void {
     const appliedBytes = this.#payloadBytes - this.#unappliedBytes
     if (appliedBytes - this.#unloadedBytes <= bytesMax) return
@@ -233,8 +263,8 @@ export class RaftLog {
   noteSnapshot(index: Index): void {
     invariant(index >= this.#snapshotIndex, 'a snapshot older than the one before')
     invariant(index <= this.#appliedIndex, 'a snapshot beyond the applied index')
-    // Entries can be applied before they are durable here. A snapshot that covers such entries would, after a crash, leave a gap between the end of
-    // the log and the snapshot (rule 45).
+    // Entries can be applied before they are durable here. A snapshot that covers such entries
+    // would, after a crash, leave a gap between the end of the log and the snapshot (rule 45).
     invariant(index <= this.#stableIndex, 'a snapshot past the durable log')
     this.#snapshotIndex = index
   }
@@ -257,13 +287,15 @@ export class RaftLog {
   }
 
   /**
-   * Empties the log, which then starts after a leader's snapshot. This log must not hold the snapshot's last entry, so every entry here is covered by
-   * the snapshot or conflicts with committed ones (paper, section 7).
+   * Empties the log, which then starts after a leader's snapshot. This log must not hold the
+   * snapshot's last entry, so every entry here is covered by the snapshot or conflicts with
+   * committed ones (paper, section 7).
    */
   reset(id: EntryId, configuration: ConfigurationAt): void {
     invariant(id.index > this.#commitIndex, 'the snapshot is behind the commit index')
     invariant(configuration.index <= id.index, 'a snapshot carries a later configuration')
-    // Keep `stableIndex` below the snapshot, so that its acknowledgement waits until the new base is durable.
+    // Keep `stableIndex` below the snapshot, so that its acknowledgement waits until the new base
+    // is durable.
     this.#stableIndex = Math.min(this.#stableIndex, id.index - 1)
     this.#unloadedTerms = []
     this.#unloadedSizes = []
@@ -280,8 +312,8 @@ export class RaftLog {
   }
 
   /**
-   * A save of `entries`, after `base` if it carried one, is durable. Only entries that still have the same (index, term) count:
-   * the log may have been rewritten during the save (rule 43).
+   * A save of `entries`, after `base` if it carried one, is durable. Only entries that still have
+   * the same (index, term) count: the log may have been rewritten during the save (rule 43).
    */
   stabilise(entries: readonly Entry[], base: EntryId | null = null): void {
     if (this.#unsavedBase !== null) {
@@ -307,7 +339,10 @@ export class RaftLog {
     if (index > this.#commitIndex) this.#commitIndex = index
   }
 
-  /** Returns up to `countMax` committed entries that were not applied yet, and counts them as applied. */
+  /**
+   * Returns up to `countMax` committed entries that were not applied yet, and counts them as
+   * applied.
+   */
   takeCommitted(countMax: number): Entry[] {
     if (this.#appliedIndex === this.#commitIndex) return []
     const to = Math.min(this.#commitIndex, this.#appliedIndex + countMax)
@@ -318,8 +353,9 @@ export class RaftLog {
   }
 
   /**
-   * Log backtracking (paper 5.3, last paragraphs): returns the largest index up to `index` whose term is at most `term`. Entries with a later term
-   * cannot match, so one rejected Append skips whole terms.
+   * Log backtracking (paper 5.3, last paragraphs): returns the largest index up to `index` whose
+   * term is at most `term`. Entries with a later term cannot match, so one rejected Append skips
+   * whole terms.
    */
   lastIndexNotAfter(index: Index, term: Term): Index {
     let found = Math.min(index, this.lastIndex)
@@ -335,7 +371,10 @@ export class RaftLog {
   }
 }
 
-/** Returns the entries from..to inclusive, as many as fit into `bytesMax`, and at least one. `entries` must be consecutive. */
+/**
+ * Returns the entries from..to inclusive, as many as fit into `bytesMax`, and at least one.
+ * `entries` must be consecutive.
+ */
 export function sliceOf(
   entries: readonly Entry[],
   { from, to, bytesMax }: { readonly from: Index; readonly to: Index; readonly bytesMax: number },

@@ -1,6 +1,7 @@
 /**
- * The messages between consensus cores. Each carries the sender's term and no time. None names its sender: the receiver knows it from the
- * link. RAFT_FRAMES lists the fields of each message in wire order, and the types are derived from it.
+ * The messages between consensus cores. Each carries the sender's term and no time. None names its
+ * sender: the receiver knows it from the link. RAFT_FRAMES lists the fields of each message in wire
+ * order, and the types are derived from it.
  */
 import { decodeConfigurationRecord } from './configuration.ts'
 import { ENTRY_HEADER_BYTES, entryBytes, readEntry, writeEntry } from './entry-codec.ts'
@@ -24,7 +25,10 @@ const snapshotTerm: Field<Term> = checked(
   "a snapshot's term must not exceed the term of its message",
 )
 
-/** `granted` and `leaderAlive` share one byte of a pre-vote response: 1 granted, 2 refused because a leader is alive, 0 refused otherwise. */
+/**
+ * `granted` and `leaderAlive` share one byte of a pre-vote response: 1 granted, 2 refused because a
+ * leader is alive, 0 refused otherwise.
+ */
 const granted: Field<boolean> = {
   bytes: () => 0,
   write: ({ view, at }, value) => view.setUint8(at, value ? 1 : 0),
@@ -52,7 +56,10 @@ const entries: Field<readonly Entry[]> = {
     u32.write(body, all.length)
     for (const entry of all) body.at = writeEntry(body.view, body.bytes, body.at, entry)
   },
-  /** Checks what the core relies on: the entries follow prevIndex without gaps, and their terms never decrease or exceed the leader's. */
+  /**
+   * Checks what the core relies on: the entries follow prevIndex without gaps, and their terms
+   * never decrease or exceed the leader's.
+   */
   read: (body, append) => {
     const { term, prevIndex, prevTerm } = append as Pick<Append, 'term' | 'prevIndex' | 'prevTerm'>
     const count = u32.read(body, append)
@@ -73,7 +80,8 @@ const entries: Field<readonly Entry[]> = {
           `entry ${entry.index} of term ${entry.term} in a peer's Append is out of order`,
         )
       }
-      // Validate it here: a configuration takes effect when it is appended, so a malformed one would crash the core.
+      // Validate it here: a configuration takes effect when it is appended, so a malformed one
+      // would crash the core.
       if (entry.kind === 'configuration' && decodeConfigurationRecord(entry.payload) === null) {
         throw new MalformedFrame(
           `the configuration in entry ${entry.index} of a peer's Append is malformed`,
@@ -88,7 +96,10 @@ const entries: Field<readonly Entry[]> = {
 }
 
 export const RAFT_FRAMES = {
-  /** Asks whether an election could be won, without raising any term (thesis 9.6). The election would start in `term + 1`. */
+  /**
+   * Asks whether an election could be won, without raising any term (thesis 9.6). The election
+   * would start in `term + 1`.
+   */
   preVote: { code: 32, fields: { term, lastIndex: u64, lastTerm: u64 } },
   preVoteResponse: {
     code: 33,
@@ -98,11 +109,17 @@ export const RAFT_FRAMES = {
       /** The term of the PreVote this answers. */
       askedTerm: u64,
       granted,
-      /** Refused because the responder hears a leader, so that asking again soon is useless. Never set with `granted`. */
+      /**
+       * Refused because the responder hears a leader, so that asking again soon is useless. Never
+       * set with `granted`.
+       */
       leaderAlive,
     },
   },
-  /** `transfer` is set by a leadership transfer. Voters then consider the request even if they still hear a leader (thesis 4.2.3). */
+  /**
+   * `transfer` is set by a leadership transfer. Voters then consider the request even if they still
+   * hear a leader (thesis 4.2.3).
+   */
   requestVote: { code: 34, fields: { term, lastIndex: u64, lastTerm: u64, transfer: flag } },
   voteResponse: { code: 35, fields: { term, granted: flag } },
   append: { code: 36, fields: { term, prevIndex: u64, prevTerm: u64, commit: u64, entries } },
@@ -118,26 +135,40 @@ export const RAFT_FRAMES = {
     fields: {
       term,
       accepted: always(false),
-      /** The prevIndex that did not match. The leader uses it to recognise and ignore a stale rejection. */
+      /**
+       * The prevIndex that did not match. The leader uses it to recognise and ignore a stale
+       * rejection.
+       */
       rejectedIndex: u64,
-      /** For log backtracking (paper 5.3): the last index at which the follower's log could match, and its term there. */
+      /**
+       * For log backtracking (paper 5.3): the last index at which the follower's log could match,
+       * and its term there.
+       */
       hintIndex: u64,
       hintTerm: u64,
     },
   },
   /**
-   * `commit` never exceeds the receiver's matchIndex. `readRound` numbers the leader's newest round of heartbeats for linearizable reads, or
-   * is 0 before the first. The response confirms leadership for every round up to it (thesis 6.4).
+   * `commit` never exceeds the receiver's matchIndex. `readRound` numbers the leader's newest round
+   * of heartbeats for linearizable reads, or is 0 before the first. The response confirms
+   * leadership for every round up to it (thesis 6.4).
    */
   heartbeat: { code: 39, fields: { term, commit: u64, readRound: u64 } },
   heartbeatResponse: { code: 40, fields: { term, readRound: u64 } },
-  /** Leadership transfer (thesis 3.10): campaign now. Ignored unless the receiver still follows the sender in `term`. */
+  /**
+   * Leadership transfer (thesis 3.10): campaign now. Ignored unless the receiver still follows the
+   * sender in `term`.
+   */
   timeoutNow: { code: 41, fields: { term } },
-  /** A leader stepped down, and tells the members that it still reaches. They react as to its closed link, and campaign early. */
+  /**
+   * A leader stepped down, and tells the members that it still reaches. They react as to its closed
+   * link, and campaign early.
+   */
   resigned: { code: 42, fields: { term } },
   /**
-   * Offers a snapshot to a follower that needs entries from before the leader's log (paper, section 7). It carries no bytes: the
-   * follower pulls them at its own pace, and can resume after a broken link. Size and checksum are of the file.
+   * Offers a snapshot to a follower that needs entries from before the leader's log (paper, section
+   * 7). It carries no bytes: the follower pulls them at its own pace, and can resume after a broken
+   * link. Size and checksum are of the file.
    */
   installSnapshot: {
     code: 43,

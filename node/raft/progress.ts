@@ -1,9 +1,10 @@
 /**
  * A leader's view of one follower (thesis 10.2; the states are those of etcd).
  *
- * `probe`: the leader does not know where the logs match, and sends one Append at a time. `replicate`: an Append was accepted,
- * and more follow without waiting, within a window. `snapshot`: the follower needs entries that were compacted away; it is
- * offered a snapshot, and gets no Append until it answers.
+ * `probe`: the leader does not know where the logs match, and sends one Append at a time.
+ * `replicate`: an Append was accepted, and more follow without waiting, within a window.
+ * `snapshot`: the follower needs entries that were compacted away; it is offered a snapshot, and
+ * gets no Append until it answers.
  *
  * Invariant: matchIndex < nextIndex. Entries up to matchIndex are durable on the follower.
  */
@@ -25,7 +26,10 @@ interface Sent {
   readonly bytes: number
 }
 
-/** A probe that is unanswered for this long may be lost, and is repeated after the next heartbeat response. */
+/**
+ * A probe that is unanswered for this long may be lost, and is repeated after the next heartbeat
+ * response.
+ */
 const PROBE_TICKS = 2
 
 export class Progress {
@@ -36,23 +40,38 @@ export class Progress {
   active: boolean
   /** Ticks since the follower was last heard in this term. */
   silentTicks = 0
-  /** While probing or offering: a message is under way, and the next waits for an answer or a heartbeat response. */
+  /**
+   * While probing or offering: a message is under way, and the next waits for an answer or a
+   * heartbeat response.
+   */
   probeSent = false
   /** Ticks since the last probe left. */
   probeTicks = 0
   /** The highest commit index this follower was told of. */
   commitSent: Index = 0
-  /** Whether the last commit was reached without this follower. It affects only how promptly Appends are sent to it. */
+  /**
+   * Whether the last commit was reached without this follower. It affects only how promptly Appends
+   * are sent to it.
+   */
   isSpare = false
-  /** Whether the last linearizable reads were confirmed without this follower. It affects only how promptly heartbeats are sent to it. */
+  /**
+   * Whether the last linearizable reads were confirmed without this follower. It affects only how
+   * promptly heartbeats are sent to it.
+   */
   isSpareForReads = false
   /** How often in a row the follower denied an entry that it had acknowledged in this term. */
   denials = 0
-  /** Forces an Append, an empty one if there are no new entries or the window is full, so that the follower answers with its position. */
+  /**
+   * Forces an Append, an empty one if there are no new entries or the window is full, so that the
+   * follower answers with its position.
+   */
   askAgain = false
   /** matchIndex at the last heartbeat response, if the follower was behind then. */
   #matchAtLastAnswer: Index | null = null
-  /** The newest round of heartbeats for linearizable reads that this follower has answered in this term. */
+  /**
+   * The newest round of heartbeats for linearizable reads that this follower has answered in this
+   * term.
+   */
   readRound = 0
   readonly #window: WindowLimits
   #inflight: Sent[] = []
@@ -68,7 +87,10 @@ export class Progress {
     return this.#inflight.length
   }
 
-  /** Whether sending must wait, because the window is full or a probe or snapshot offer is unanswered. */
+  /**
+   * Whether sending must wait, because the window is full or a probe or snapshot offer is
+   * unanswered.
+   */
   get paused(): boolean {
     return this.state === 'replicate' ? this.#windowFull : this.probeSent
   }
@@ -112,8 +134,9 @@ export class Progress {
   }
 
   /**
-   * The follower did not match at `rejectedIndex`. `retryIndex`: the last index at which the logs may match. Returns whether a new
-   * probe starts. None does for a late answer, or when the follower denies an entry that it had acknowledged.
+   * The follower did not match at `rejectedIndex`. `retryIndex`: the last index at which the logs
+   * may match. Returns whether a new probe starts. None does for a late answer, or when the
+   * follower denies an entry that it had acknowledged.
    */
   rejected(rejectedIndex: Index, retryIndex: Index): boolean {
     if (this.state === 'replicate') {
@@ -131,8 +154,8 @@ export class Progress {
     }
     if (this.nextIndex - 1 !== rejectedIndex) return false
     if (rejectedIndex === this.matchIndex && retryIndex < this.matchIndex) {
-      // A single denial may be an old message that was repeated on the way. A follower that lost entries denies each time. Probe
-      // again after the next heartbeat, not at once.
+      // A single denial may be an old message that was repeated on the way. A follower that lost
+      // entries denies each time. Probe again after the next heartbeat, not at once.
       this.denials++
       return false
     }
@@ -141,9 +164,10 @@ export class Progress {
   }
 
   /**
-   * The follower answered a heartbeat. If it was behind at the last answer too, and has not moved since, a message was lost or
-   * its disk is slow: ask where its log ends, which costs one small message. An answer that arrives right after a probe belongs
-   * to an earlier heartbeat, and says nothing about the probe.
+   * The follower answered a heartbeat. If it was behind at the last answer too, and has not moved
+   * since, a message was lost or its disk is slow: ask where its log ends, which costs one small
+   * message. An answer that arrives right after a probe belongs to an earlier heartbeat, and says
+   * nothing about the probe.
    */
   heartbeatAnswered(lastIndex: Index): void {
     const isBehind = this.state === 'replicate' && this.matchIndex < lastIndex

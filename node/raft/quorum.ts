@@ -1,10 +1,14 @@
 /**
- * Quorum arithmetic over a joint configuration: both majorities are needed for votes, commits and reads (paper, section 6).
- * Its two *halves* are the new (incoming) and the old (outgoing) voters. Outside a change the outgoing half is empty and is ignored.
+ * Quorum arithmetic over a joint configuration: both majorities are needed for votes, commits and
+ * reads (paper, section 6). Its two *halves* are the new (incoming) and the old (outgoing) voters.
+ * Outside a change the outgoing half is empty and is ignored.
  */
 import type { Index, PeerId } from './types.ts'
 
-/** The voters of the new and the old configuration, as peer ids. `outgoing` is empty except in a joint configuration. Learners never count. */
+/**
+ * The voters of the new and the old configuration, as peer ids. `outgoing` is empty except in a
+ * joint configuration. Learners never count.
+ */
 export interface Quorum {
   readonly incoming: readonly PeerId[]
   readonly outgoing: readonly PeerId[]

@@ -1,7 +1,8 @@
 /**
- * The consensus core (Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm", extended version; Ongaro's
- * thesis). All inputs arrive as calls, such as step, tick and propose. Effects leave in `ready` and `urgent`. It must never read
- * a clock, draw real randomness, do I/O or know its *driver*, the code that calls it and performs the effects.
+ * The consensus core (Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm",
+ * extended version; Ongaro's thesis). All inputs arrive as calls, such as step, tick and propose.
+ * Effects leave in `ready` and `urgent`. It must never read a clock, draw real randomness, do I/O
+ * or know its *driver*, the code that calls it and performs the effects.
  *
  * Only becomeFollower, becomePreCandidate, becomeCandidate and becomeLeader change the role.
  */
@@ -40,14 +41,17 @@ export interface RaftOptions extends LeadershipOptions, CampaignOptions {
   /** The consecutive entries that follow `base`. */
   readonly entries: readonly Entry[]
   /**
-   * The snapshot that the state machine was restored from. The log must hold its last entry, or begin right after it. Default:
-   * the state is empty.
+   * The snapshot that the state machine was restored from. The log must hold its last entry, or
+   * begin right after it. Default: the state is empty.
    */
   readonly snapshot?: SnapshotAt | null
   readonly random: Random
   /** The limit on the payload bytes of one save. A larger entry is saved alone. */
   readonly saveBytesMax: number
-  /** Payload bytes of applied entries that stay in memory. Default: all, so that Ready.loads stays empty. */
+  /**
+   * Payload bytes of applied entries that stay in memory. Default: all, so that Ready.loads stays
+   * empty.
+   */
   readonly appliedBytesMax?: number
   /** The most entries handed out for applying in one Ready, or by one `takeCommitted`. */
   readonly applyCountMax: number
@@ -70,7 +74,10 @@ export class Raft {
   #leadership: Leadership | null = null
   #leader: PeerId | null = null
   #leaderCommit: Index = 0
-  /** The last term whose leader resigned. A term never gets a second leader, so later Appends and heartbeats of it are ignored. */
+  /**
+   * The last term whose leader resigned. A term never gets a second leader, so later Appends and
+   * heartbeats of it are ignored.
+   */
   #resignedTerm: Term = 0
 
   readonly #campaign: Campaign
@@ -128,22 +135,32 @@ export class Raft {
     return this.#disk.full
   }
 
-  /** Whether a save has made no progress for an election timeout. While that lasts, this node neither votes nor leads. */
+  /**
+   * Whether a save has made no progress for an election timeout. While that lasts, this node
+   * neither votes nor leads.
+   */
   get saveStuck(): boolean {
     return this.#disk.stuck
   }
 
-  /** As leader: an entry of this term is committed, so that reads and membership changes may start. */
+  /**
+   * As leader: an entry of this term is committed, so that reads and membership changes may start.
+   */
   get termCommitted(): boolean {
     return this.#leadership?.termCommitted ?? false
   }
 
-  /** As leader: a change of the members waits for the voters to answer. It is not in the log yet. */
+  /**
+   * As leader: a change of the members waits for the voters to answer. It is not in the log yet.
+   */
   get hasPendingChange(): boolean {
     return this.#leadership?.hasPendingChange ?? false
   }
 
-  /** As follower: the highest commit index that the present leader has named in an Append. It may lie beyond this log. */
+  /**
+   * As follower: the highest commit index that the present leader has named in an Append. It may
+   * lie beyond this log.
+   */
   get leaderCommit(): Index {
     return this.#leaderCommit
   }
@@ -153,18 +170,21 @@ export class Raft {
     return this.#role === 'leader' ? 0 : this.#campaign.elapsed
   }
 
-  /** As leader: whether the last commit, or the last confirmation of reads, did not need this follower. Messages to it may then be delayed. */
+  /**
+   * As leader: whether the last commit, or the last confirmation of reads, did not need this
+   * follower. Messages to it may then be delayed.
+   */
   isSpare(peer: PeerId, what: 'commit' | 'read'): boolean {
     const progress = this.#tracker.progress.get(peer)
     if (progress?.state !== 'replicate') return false
     return what === 'commit' ? progress.isSpare : progress.isSpareForReads
   }
 
-  // --- inputs -------------------------------------------------------------------------------------------------
+  // --- inputs ------------------------------------------------------------------------------------
 
   /**
-   * One unit of time. Call it at most once a turn of the event loop: after a stall, messages must be read before the election
-   * timer runs out (rule 47).
+   * One unit of time. Call it at most once a turn of the event loop: after a stall, messages must
+   * be read before the election timer runs out (rule 47).
    */
   tick(): void {
     this.#disk.tick()
@@ -175,7 +195,10 @@ export class Raft {
     if (reason !== null) this.#resign(reason)
   }
 
-  /** A message from another replica. The caller has authenticated `from`; messages do not name their sender. */
+  /**
+   * A message from another replica. The caller has authenticated `from`; messages do not name their
+   * sender.
+   */
   step(from: PeerId, message: RaftMessage): void {
     invariant(from !== this.self, 'a message to oneself')
     if (isTermTooHigh(this.term, message.term)) return mark('raft: a term is impossibly high')
@@ -200,11 +223,13 @@ export class Raft {
       case 'heartbeat':
       case 'installSnapshot':
         if (message.term < this.term) {
-          // The sender led an older term. Tell it the present term, so that it steps down (rule 24).
+          // The sender led an older term. Tell it the present term, so that it steps down
+          // (rule 24).
           mark('raft: an old leader learns the present term')
           return this.#send(from, appendRejected(this.term, 0, { index: 0, term: 0 }))
         }
-        // `resigned` can overtake Appends sent before it. Following this leader again would cost an election timeout.
+        // `resigned` can overtake Appends sent before it. Following this leader again would cost an
+        // election timeout.
         if (message.term === this.#resignedTerm) return mark('raft: a resigned leader still sends')
         this.#follow(from, message.term)
         return this.#onLeader(from, message)
@@ -219,13 +244,19 @@ export class Raft {
     }
   }
 
-  /** Appends to the leader's log. The entry is committed when it comes back in a Ready with this index *and* term. */
+  /**
+   * Appends to the leader's log. The entry is committed when it comes back in a Ready with this
+   * index *and* term.
+   */
   propose(kind: Exclude<EntryKind, 'configuration'>, payload: Uint8Array): ProposeResult {
     if (this.#leadership === null) return { ok: false, reason: 'not-leader' }
     return this.#leadership.propose(kind, payload)
   }
 
-  /** Returns why `propose` would refuse an entry if `bytesBefore` more bytes were appended first, or null. */
+  /**
+   * Returns why `propose` would refuse an entry if `bytesBefore` more bytes were appended first, or
+   * null.
+   */
   proposalRefusal(bytesBefore: number): 'not-leader' | 'transferring' | 'overloaded' | null {
     return this.#leadership === null ? 'not-leader' : this.#leadership.proposalRefusal(bytesBefore)
   }
@@ -237,8 +268,9 @@ export class Raft {
   }
 
   /**
-   * Changes the members (thesis 4.3). The result arrives in Ready.changes within an election timeout, under the caller's id `ticket`:
-   * the id of the new entry, or the reason for refusing. The leader leaves a joint configuration by itself.
+   * Changes the members (thesis 4.3). The result arrives in Ready.changes within an election
+   * timeout, under the caller's id `ticket`: the id of the new entry, or the reason for refusing.
+   * The leader leaves a joint configuration by itself.
    */
   changeConfiguration(
     ticket: number,
@@ -251,8 +283,9 @@ export class Raft {
   }
 
   /**
-   * Asks for an index at which a read is linearizable. Returns false when this node is not the leader. The answer arrives in
-   * Ready.reads, or in Ready.readsLost when the leadership ends first.
+   * Asks for an index at which a read is linearizable. Returns false when this node is not the
+   * leader. The answer arrives in Ready.reads, or in Ready.readsLost when the leadership ends
+   * first.
    */
   readIndex(requestId: number): boolean {
     if (this.#leadership === null) return false
@@ -260,12 +293,18 @@ export class Raft {
     return true
   }
 
-  /** Begins a transfer (thesis 3.10). Proposals are refused until it ends or an election timeout has passed. */
+  /**
+   * Begins a transfer (thesis 3.10). Proposals are refused until it ends or an election timeout has
+   * passed.
+   */
   transferLeadership(target: PeerId): boolean {
     return this.#leadership?.transferTo(target) ?? false
   }
 
-  /** The last link to `peer` closed, and messages on it are lost. `byUs`: this node closed it, which is no evidence that the peer is down. */
+  /**
+   * The last link to `peer` closed, and messages on it are lost. `byUs`: this node closed it, which
+   * is no evidence that the peer is down.
+   */
   linkClosed(peer: PeerId, byUs = false): void {
     this.#leadership?.linkClosed(peer)
     if (!byUs) this.#campaign.linkLost(peer)
@@ -276,12 +315,18 @@ export class Raft {
     this.#campaign.wake()
   }
 
-  /** The cluster was founded a moment ago. It never had a leader, so the first election need not wait for a timeout. */
+  /**
+   * The cluster was founded a moment ago. It never had a leader, so the first election need not
+   * wait for a timeout.
+   */
   founded(): void {
     this.#campaign.founded()
   }
 
-  /** The slowest round trip to another voter in ms, or 0 if unknown. It only scales the delays and rounds of an early election. */
+  /**
+   * The slowest round trip to another voter in ms, or 0 if unknown. It only scales the delays and
+   * rounds of an early election.
+   */
   roundTrip(rttMs: number): void {
     this.#campaign.roundTrip(rttMs)
   }
@@ -293,18 +338,27 @@ export class Raft {
     this.#leadership?.advanceCommit()
   }
 
-  /** Reports that the disk had no room for the save in flight, and none of it is durable. A leader resigns. A later Ready retries the save. */
+  /**
+   * Reports that the disk had no room for the save in flight, and none of it is durable. A leader
+   * resigns. A later Ready retries the save.
+   */
   saveFailed(): void {
     this.#disk.failed()
     this.resign('disk-full')
   }
 
-  /** Reports that the save in flight is making progress, so that it does not count as stuck (rule 40). */
+  /**
+   * Reports that the save in flight is making progress, so that it does not count as stuck
+   * (rule 40).
+   */
   saveProgressed(): void {
     this.#disk.progressed()
   }
 
-  /** Takes the consecutive entries, at least one, that Ready.loads asked for. They are sent to followers and not kept in memory. */
+  /**
+   * Takes the consecutive entries, at least one, that Ready.loads asked for. They are sent to
+   * followers and not kept in memory.
+   */
   loaded(entries: readonly Entry[]): void {
     const isSame = entries.every((entry) => this.#log.matches(entry))
     invariant(isSame, 'the disk holds other entries than the log')
@@ -316,7 +370,9 @@ export class Raft {
     if (this.#role === 'leader') this.#resign(reason)
   }
 
-  /** A snapshot of this node's own state is complete and durable. The log may be compacted up to it. */
+  /**
+   * A snapshot of this node's own state is complete and durable. The log may be compacted up to it.
+   */
   snapshotSaved(snapshot: SnapshotAt): void {
     this.#snapshots.saved(snapshot)
   }
@@ -327,8 +383,9 @@ export class Raft {
   }
 
   /**
-   * Installs a snapshot fetched from the leader. If it returns true, the caller must replace its state with the snapshot's; the next save
-   * carries the new base, and the answer to the leader waits for it. Returns false when the log has caught up and needs no snapshot.
+   * Installs a snapshot fetched from the leader. If it returns true, the caller must replace its
+   * state with the snapshot's; the next save carries the new base, and the answer to the leader
+   * waits for it. Returns false when the log has caught up and needs no snapshot.
    */
   installed(snapshot: SnapshotAt): boolean {
     if (!this.#snapshots.install(snapshot)) return false
@@ -339,8 +396,9 @@ export class Raft {
   }
 
   /**
-   * As follower: takes the messages and the save out of the next Ready, because the leader waits for them. A driver may call it before `ready`, so
-   * that disk and network work while entries are applied. Returns null in any other role, or when no message waits and all entries are durable.
+   * As follower: takes the messages and the save out of the next Ready, because the leader waits
+   * for them. A driver may call it before `ready`, so that disk and network work while entries are
+   * applied. Returns null in any other role, or when no message waits and all entries are durable.
    */
   urgent(): Pick<Ready, 'messages' | 'save'> | null {
     const isIdle = this.#messages.length === 0 && this.#log.stableIndex === this.#log.lastIndex
@@ -349,7 +407,10 @@ export class Raft {
     return { messages: this.#messages.splice(0), save: this.#disk.take() }
   }
 
-  /** Returns the effects to perform, and forgets them. Without `takesCommitted`, the driver gets committed entries by `takeCommitted` alone. */
+  /**
+   * Returns the effects to perform, and forgets them. Without `takesCommitted`, the driver gets
+   * committed entries by `takeCommitted` alone.
+   */
   ready(takesCommitted = true): Ready {
     this.#leadership?.sendDue()
     if (this.#leadership?.mustStepDown) this.#stepDownAfterRemoval(this.#leadership)
@@ -376,16 +437,22 @@ export class Raft {
     return ready
   }
 
-  /** The next committed entries, for a driver that has applied those of the last Ready and has time for more. */
+  /**
+   * The next committed entries, for a driver that has applied those of the last Ready and has time
+   * for more.
+   */
   takeCommitted(): Entry[] {
     const committed = this.#log.takeCommitted(this.#options.applyCountMax)
     this.#leadership?.noteCommitted(committed)
     return committed
   }
 
-  // --- changes of role ----------------------------------------------------------------------------------------
+  // --- changes of role ---------------------------------------------------------------------------
 
-  /** Returns whether the answer has a later term than this node. If so, this node becomes a follower in that term. */
+  /**
+   * Returns whether the answer has a later term than this node. If so, this node becomes a follower
+   * in that term.
+   */
   #adoptsLaterTerm(term: Term): boolean {
     if (term <= this.term) return false
     this.#becomeFollower(term, null)
@@ -442,8 +509,8 @@ export class Raft {
   }
 
   /**
-   * This leader's removal or demotion is committed: hand over to an up-to-date voter, or else send `resigned` to all members, and step down (paper,
-   * section 6; rule 6).
+   * This leader's removal or demotion is committed: hand over to an up-to-date voter, or else send
+   * `resigned` to all members, and step down (paper, section 6; rule 6).
    */
   #stepDownAfterRemoval(leadership: Leadership): void {
     mark('raft: a removed leader steps down')
@@ -461,7 +528,7 @@ export class Raft {
     this.#becomeFollower(this.term, null)
   }
 
-  // --- following ----------------------------------------------------------------------------------------------
+  // --- following ---------------------------------------------------------------------------------
 
   #follow(leader: PeerId, term: Term): void {
     if (term > this.term || this.#role !== 'follower' || this.#leader !== leader) {
@@ -493,7 +560,8 @@ export class Raft {
     this.#leaderCommit = Math.max(this.#leaderCommit, message.commit)
     if (message.prevIndex < this.#log.commitIndex) {
       mark('raft: an Append begins below the commit index')
-      // Every leader's log holds the entries that are committed here, so that there is nothing to compare.
+      // Every leader's log holds the entries that are committed here, so that there is nothing to
+      // compare.
       const known = message.entries.filter((entry) => entry.index > this.#log.commitIndex)
       const prevIndex = this.#log.commitIndex
       if (known.length === 0 || known[0]?.index !== prevIndex + 1) {
@@ -514,8 +582,8 @@ export class Raft {
     const matchIndex = this.#log.merge(message.entries, message.prevIndex)
     const after = this.#log.configuration
     if (after !== before) this.#tracker.useConfiguration(after?.record.configuration ?? null)
-    // Only up to the last entry that this message proved equal. Entries after it may conflict with the leader's (paper, figure
-    // 2).
+    // Only up to the last entry that this message proved equal. Entries after it may conflict with
+    // the leader's (paper, figure 2).
     this.#log.commitTo(Math.min(message.commit, matchIndex))
     this.#accept(from, message.term, matchIndex)
   }
@@ -529,18 +597,21 @@ export class Raft {
     this.#log.commitTo(Math.min(message.commit, this.#log.lastIndex))
     const { readRound } = message
     if (!this.#heartbeatReplies.shouldReply(readRound)) return
-    // This answer needs no save. It says that this node has voted in no later term, which stays true after a crash. The majority
-    // that elected this leader has the term on disk, so that a leader of an older term cannot collect answers from a majority.
+    // This answer needs no save. It says that this node has voted in no later term, which stays
+    // true after a crash. The majority that elected this leader has the term on disk, so that a
+    // leader of an older term cannot collect answers from a majority.
     this.#send(from, { type: 'heartbeatResponse', term: this.term, readRound })
   }
 
-  // --- effects ------------------------------------------------------------------------------------------------
+  // --- effects -----------------------------------------------------------------------------------
 
   #send(to: PeerId, message: RaftMessage): void {
     this.#messages.push({ to, message })
   }
 
-  /** Sends a message once the present {term, vote} and the log up to `index` are durable (rule 1). */
+  /**
+   * Sends a message once the present {term, vote} and the log up to `index` are durable (rule 1).
+   */
   #promise(to: PeerId, message: RaftMessage, index: Index): void {
     this.#disk.hold({ to, message }, index)
     this.#releaseHeld()
@@ -573,9 +644,10 @@ export class Raft {
 }
 
 /**
- * Decides which heartbeats a follower answers. One that starts a new round for linearizable reads is answered at once. Otherwise three
- * answers per election timeout are enough for the leader to see its quorum and lost Appends, and two idle machines sleep longer.
- * The pause is counted in ticks, not in heartbeats: when most heartbeats are lost, each one that arrives is answered.
+ * Decides which heartbeats a follower answers. One that starts a new round for linearizable reads
+ * is answered at once. Otherwise three answers per election timeout are enough for the leader to
+ * see its quorum and lost Appends, and two idle machines sleep longer. The pause is counted in
+ * ticks, not in heartbeats: when most heartbeats are lost, each one that arrives is answered.
  */
 export class HeartbeatReplies {
   readonly #pauseTicks: number

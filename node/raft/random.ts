@@ -1,6 +1,6 @@
 /**
- * A seeded generator of integers (xorshift128, Marsaglia 2003). The same seed gives the same elections, so that the simulator can
- * repeat them; nothing here needs to be unpredictable.
+ * A seeded generator of integers (xorshift128, Marsaglia 2003). The same seed gives the same
+ * elections, so that the simulator can repeat them; nothing here needs to be unpredictable.
  */
 export class Random {
   #a: number
@@ -29,12 +29,18 @@ export class Random {
     return this.#step() >>> 0
   }
 
-  /** An integer in [0, bound), bound at least 1. The bias of the modulo is below 2^-20 for bounds under 4,096. */
+  /**
+   * An integer in [0, bound), bound at least 1. The bias of the modulo is below 2^-20 for bounds
+   * under 4,096.
+   */
   below(bound: number): number {
     return (this.#step() >>> 0) % bound
   }
 
-  /** Returns the next 32 bits as a signed integer, because the engine stores an unsigned 32-bit number as a float, which is slower. */
+  /**
+   * Returns the next 32 bits as a signed integer, because the engine stores an unsigned 32-bit
+   * number as a float, which is slower.
+   */
   #step(): number {
     const t = this.#d ^ (this.#d << 11)
     this.#d = this.#c

@@ -1,7 +1,8 @@
 /**
- * ReadIndex on the leader (thesis 6.4). Note the commit index, send one round of heartbeats *after* the reads arrived, and answer
- * when a quorum has answered the round. One round is under way at a time. Reads that arrive during a round share the next one, so that
- * a late answer to an old round never confirms a newer read (rule 26).
+ * ReadIndex on the leader (thesis 6.4). Note the commit index, send one round of heartbeats *after*
+ * the reads arrived, and answer when a quorum has answered the round. One round is under way at a
+ * time. Reads that arrive during a round share the next one, so that a late answer to an old round
+ * never confirms a newer read (rule 26).
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -40,7 +41,10 @@ export class ReadRounds {
     this.#waiting.push(requestId)
   }
 
-  /** Starts a round for all waiting reads. `commitIndex`: the leader's present one, after an entry of its term was committed. */
+  /**
+   * Starts a round for all waiting reads. `commitIndex`: the leader's present one, after an entry
+   * of its term was committed.
+   */
   start(commitIndex: Index): number {
     invariant(this.#current === null, 'a read round is already under way')
     this.#round++

@@ -1,6 +1,7 @@
 /**
- * The effects that the core asks for. Once a turn its caller, the *driver*, takes one Ready: it sends `messages`, starts `save`,
- * applies `committed` and answers `reads`. The core offers no second save while one is in flight.
+ * The effects that the core asks for. Once a turn its caller, the *driver*, takes one Ready: it
+ * sends `messages`, starts `save`, applies `committed` and answers `reads`. The core offers no
+ * second save while one is in flight.
  */
 import type { Outgoing } from './messages.ts'
 import type { ReadReady } from './read-rounds.ts'
@@ -19,7 +20,10 @@ export interface Save {
 export interface Ready {
   readonly messages: readonly Outgoing[]
   readonly save: Save | null
-  /** Followers wait for the entries from these indexes on, which are on disk only. The driver reads some and calls `loaded`. */
+  /**
+   * Followers wait for the entries from these indexes on, which are on disk only. The driver reads
+   * some and calls `loaded`.
+   */
   readonly loads: readonly Index[]
   readonly committed: readonly Entry[]
   readonly reads: readonly ReadReady[]
@@ -30,11 +34,16 @@ export interface Ready {
   /** Snapshots for the driver to fetch. It then calls `installed`. */
   readonly offers: readonly SnapshotOffer[]
   readonly events: readonly RaftEvent[]
-  /** Call `wake` after this many ms, instead of any earlier request. Null leaves the earlier request in effect. */
+  /**
+   * Call `wake` after this many ms, instead of any earlier request. Null leaves the earlier request
+   * in effect.
+   */
   readonly wakeInMs: number | null
 }
 
-/** Events for logging. `member.regressed` also raises an alarm. Consensus does not depend on them. */
+/**
+ * Events for logging. `member.regressed` also raises an alarm. Consensus does not depend on them.
+ */
 export type RaftEvent =
   | { readonly type: 'election.started'; readonly term: Term; readonly preVote: boolean }
   | { readonly type: 'vote.granted'; readonly term: Term; readonly candidate: PeerId }

@@ -1,7 +1,8 @@
 /**
- * Changes the members while this node leads (paper, section 6; thesis 4.3). One change at a time, and none before an entry of
- * this term is committed (rule 5). A joint configuration is appended only after both majorities have answered (rule 34), and is
- * left automatically. change.ts computes the next configuration.
+ * Changes the members while this node leads (paper, section 6; thesis 4.3). One change at a time,
+ * and none before an entry of this term is committed (rule 5). A joint configuration is appended
+ * only after both majorities have answered (rule 34), and is left automatically. change.ts computes
+ * the next configuration.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -21,18 +22,26 @@ import {
   peerIdOf,
 } from './types.ts'
 
-/** A learner that is more than this many entries behind the commit index cannot become a voter: commits would wait for it. */
+/**
+ * A learner that is more than this many entries behind the commit index cannot become a voter:
+ * commits would wait for it.
+ */
 export const CAUGHT_UP_ENTRIES = 1000
 
 export type ChangeRefusal =
   | 'not-leader'
-  /** Another change or a transfer is under way, or this leader is new: the caller may retry soon. */
+  /**
+   * Another change or a transfer is under way, or this leader is new: the caller may retry soon.
+   */
   | 'busy'
   | 'bad-request'
   | 'not-found'
   /** The configuration in force is not the one in `ifIndex`. */
   | 'compare-failed'
-  /** The change could cost the cluster its quorum: too few voters answer, or a learner that would become a voter has not caught up. */
+  /**
+   * The change could cost the cluster its quorum: too few voters answer, or a learner that would
+   * become a voter has not caught up.
+   */
   | 'unsafe'
 
 export interface ChangeOptions {
@@ -71,17 +80,26 @@ export interface ReconfigurationParts {
 
 export class Reconfiguration {
   readonly #parts: ReconfigurationParts
-  /** The change that waits until both majorities have acknowledged an Append, which shows that their disks work. */
+  /**
+   * The change that waits until both majorities have acknowledged an Append, which shows that their
+   * disks work.
+   */
   #pending: PendingChange | null = null
   #outcomes: ChangeOutcome[] = []
-  /** Members that the entry at `index` removed. They are still sent entries for an election timeout after its commit, so that they learn of it. */
+  /**
+   * Members that the entry at `index` removed. They are still sent entries for an election timeout
+   * after its commit, so that they learn of it.
+   */
   readonly #departing = new Map<PeerId, { readonly index: Index; ticks: number }>()
 
   constructor(parts: ReconfigurationParts) {
     this.#parts = parts
   }
 
-  /** Whether a change is pending, uncommitted or in its joint phase. No other change may start until it is over. */
+  /**
+   * Whether a change is pending, uncommitted or in its joint phase. No other change may start until
+   * it is over.
+   */
   get underWay(): boolean {
     const { log } = this.#parts
     const present = log.configuration
@@ -93,12 +111,17 @@ export class Reconfiguration {
     )
   }
 
-  /** A change waits for answers. It is not in the log, so that the next leader would not know of it. */
+  /**
+   * A change waits for answers. It is not in the log, so that the next leader would not know of it.
+   */
   get hasPending(): boolean {
     return this.#pending !== null
   }
 
-  /** The configuration that the change would lead to. Nothing is changed. The leader must have committed an entry of its term. */
+  /**
+   * The configuration that the change would lead to. Nothing is changed. The leader must have
+   * committed an entry of its term.
+   */
   plan(changes: readonly ConfChange[], options: ChangeOptions): PlannedChange {
     const present = this.#parts.log.configuration
     if (this.underWay || present === null) return busy('another change is under way')
@@ -115,7 +138,10 @@ export class Reconfiguration {
     return refusal ?? next
   }
 
-  /** Starts a change that `plan` allowed. The result comes from `takeOutcomes`, at once or within an election timeout. */
+  /**
+   * Starts a change that `plan` allowed. The result comes from `takeOutcomes`, at once or within an
+   * election timeout.
+   */
   start(ticket: number, record: ConfigurationRecord): void {
     if (!isJoint(record.configuration)) return this.#appendChange(ticket, record)
     this.#pending = {
@@ -154,8 +180,9 @@ export class Reconfiguration {
   }
 
   /**
-   * Call it once a turn. Leaves a joint configuration once it is committed. `mayAppend`: an entry of this term is committed,
-   * which an inherited joint configuration needs too (rule 33), and no transfer is under way.
+   * Call it once a turn. Leaves a joint configuration once it is committed. `mayAppend`: an entry
+   * of this term is committed, which an inherited joint configuration needs too (rule 33), and no
+   * transfer is under way.
    */
   leaveCommittedJoint(mayAppend: boolean): void {
     const { log } = this.#parts
@@ -167,8 +194,9 @@ export class Reconfiguration {
   }
 
   /**
-   * Keeps replicating for a while to the members that the configuration entry at `index` removed, so that they hear of their removal (rule 32).
-   * `before` holds the Progress of each peer from before that entry.
+   * Keeps replicating for a while to the members that the configuration entry at `index` removed,
+   * so that they hear of their removal (rule 32). `before` holds the Progress of each peer from
+   * before that entry.
    */
   configurationAppended(before: ReadonlyMap<PeerId, Progress>, index: Index): void {
     const { progress: present } = this.#parts.tracker
@@ -188,7 +216,10 @@ export class Reconfiguration {
     return outcomes
   }
 
-  /** The leadership is over: refuses the pending change, and returns all outcomes that were not taken yet. */
+  /**
+   * The leadership is over: refuses the pending change, and returns all outcomes that were not
+   * taken yet.
+   */
   end(): ChangeOutcome[] {
     if (this.#pending !== null) {
       const { ticket } = this.#pending
@@ -200,8 +231,8 @@ export class Reconfiguration {
   }
 
   /**
-   * Appends the pending change once majorities of the old and of the new voters have answered. If the new voters were dead, the joint
-   * configuration could never be left (rule 34).
+   * Appends the pending change once majorities of the old and of the new voters have answered. If
+   * the new voters were dead, the joint configuration could never be left (rule 34).
    */
   #appendIfAnswered(): void {
     const pending = this.#pending

@@ -1,7 +1,8 @@
 /**
- * The one place that enforces "save before you answer" (paper, figure 2; rules 1 and 42). A promise is a vote, an
- * acknowledgement, or a candidate's vote for itself. It waits here until the state that it depends on is durable. When the term
- * rises, promises of older terms are dropped: losing a message is safe, sending a false one is not.
+ * The one place that enforces "save before you answer" (paper, figure 2; rules 1 and 42). A promise
+ * is a vote, an acknowledgement, or a candidate's vote for itself. It waits here until the state
+ * that it depends on is durable. When the term rises, promises of older terms are dropped: losing a
+ * message is safe, sending a false one is not.
  */
 import type { Outgoing, RaftMessage } from './messages.ts'
 import type { Index } from './types.ts'
@@ -32,7 +33,10 @@ export class SaveGate {
     return this.#held.length
   }
 
-  /** Holds a promise, but each acknowledgement only once: while a disk hangs, the leader repeats Appends, and each would add the same one. */
+  /**
+   * Holds a promise, but each acknowledgement only once: while a disk hangs, the leader repeats
+   * Appends, and each would add the same one.
+   */
   hold(outgoing: Outgoing, needs: Needs): void {
     const waits = this.#held.some(
       (other) =>

@@ -1,6 +1,7 @@
 /**
- * The snapshots that the core knows of (paper, section 7; thesis 5): the newest one on this node's disk, which a leader offers to
- * followers that are behind its log, and the leader's offer that the runtime should fetch. The bytes never pass through here.
+ * The snapshots that the core knows of (paper, section 7; thesis 5): the newest one on this node's
+ * disk, which a leader offers to followers that are behind its log, and the leader's offer that the
+ * runtime should fetch. The bytes never pass through here.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -20,7 +21,9 @@ export interface SnapshotAt {
   readonly checksum: string
 }
 
-/** A leader's offer of a snapshot, made because it has compacted entries that this node still needs. */
+/**
+ * A leader's offer of a snapshot, made because it has compacted entries that this node still needs.
+ */
 export interface SnapshotOffer {
   readonly from: PeerId
   readonly id: EntryId
@@ -49,8 +52,9 @@ export class Snapshots {
   }
 
   /**
-   * Handles a leader's offer. Returns the index up to which this log agrees with the leader's if no snapshot is needed. Otherwise returns null
-   * and keeps the offer for the runtime to fetch, replacing any earlier one.
+   * Handles a leader's offer. Returns the index up to which this log agrees with the leader's if no
+   * snapshot is needed. Otherwise returns null and keeps the offer for the runtime to fetch,
+   * replacing any earlier one.
    */
   consider(from: PeerId, message: InstallSnapshot): Index | null {
     const { lastIncludedIndex, lastIncludedTerm, sizeBytes, checksum } = message
@@ -68,7 +72,10 @@ export class Snapshots {
     return null
   }
 
-  /** Resets the log to start after the snapshot. Returns false, and keeps the log, when it has caught up and does not need the snapshot. */
+  /**
+   * Resets the log to start after the snapshot. Returns false, and keeps the log, when it has
+   * caught up and does not need the snapshot.
+   */
   install(snapshot: SnapshotAt): boolean {
     const { id } = snapshot
     this.#offer = null
@@ -82,8 +89,8 @@ export class Snapshots {
   }
 
   /**
-   * The log holds the snapshot's last entry, and agrees with the leader's up to there. The entries after it must stay: this node
-   * may have acknowledged them (paper, figure 13, step 6).
+   * The log holds the snapshot's last entry, and agrees with the leader's up to there. The entries
+   * after it must stay: this node may have acknowledged them (paper, figure 13, step 6).
    */
   #isHeld(id: EntryId): boolean {
     return this.#log.matches(id)

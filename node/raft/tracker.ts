@@ -1,4 +1,7 @@
-/** The configuration in force, in terms of peer ids: which peers vote, and, while this node leads, the progress of each peer. */
+/**
+ * The configuration in force, in terms of peer ids: which peers vote, and, while this node leads,
+ * the progress of each peer.
+ */
 import { Progress, type WindowLimits } from './progress.ts'
 import { agreedIndex, majority, type Quorum, voteResult } from './quorum.ts'
 import { type Configuration, type Index, type MemberId, type PeerId, peerIdOf } from './types.ts'
@@ -50,7 +53,10 @@ export class Tracker {
     return this.#selfIsVoter
   }
 
-  /** The size of a majority of the voters (of the new ones in a joint configuration); `status` shows it as quorum.needed. */
+  /**
+   * The size of a majority of the voters (of the new ones in a joint configuration); `status` shows
+   * it as quorum.needed.
+   */
   get needed(): number {
     return majority(this.#quorum.incoming.length)
   }
@@ -68,7 +74,10 @@ export class Tracker {
     this.#selfIsVoter = this.voters.includes(this.self)
   }
 
-  /** Creates a Progress for every peer. With `keep`, as after a membership change, peers keep the one that they have. */
+  /**
+   * Creates a Progress for every peer. With `keep`, as after a membership change, peers keep the
+   * one that they have.
+   */
   track(options: { lastIndex: Index; window: WindowLimits; keep: boolean }): void {
     const known = new Map(this.progress)
     this.progress.clear()
@@ -82,14 +91,19 @@ export class Tracker {
     }
   }
 
-  /** The highest index that a quorum has on disk. `selfStableIndex`: what this node has on its own disk. */
+  /**
+   * The highest index that a quorum has on disk. `selfStableIndex`: what this node has on its own
+   * disk.
+   */
   agreed(selfStableIndex: Index): Index {
     return agreedIndex(this.#quorum, (voter) =>
       voter === this.self ? selfStableIndex : (this.progress.get(voter)?.matchIndex ?? 0),
     )
   }
 
-  /** Whether a quorum has answered since the last check. This node counts itself if it is a voter. */
+  /**
+   * Whether a quorum has answered since the last check. This node counts itself if it is a voter.
+   */
   quorumActive(): boolean {
     return this.#holds((peer) => this.progress.get(peer)?.active === true)
   }
@@ -98,11 +112,15 @@ export class Tracker {
     return this.#holds((peer) => (this.progress.get(peer)?.readRound ?? 0) >= readRound)
   }
 
-  /** The voter with the longest matching log, among the other voters that were heard lately and are not in `excluded`. */
+  /**
+   * The voter with the longest matching log, among the other voters that were heard lately and are
+   * not in `excluded`.
+   */
   furthestVoter(excluded: ReadonlySet<PeerId> = NONE): PeerId | null {
     const [best] = [...this.progress]
       .filter(([peer, { silentTicks }]) => {
-        // Do not use `Progress.active` here: it is false for all peers right after a check of the quorum.
+        // Do not use `Progress.active` here: it is false for all peers right after a check of the
+        // quorum.
         const isAlive = silentTicks < this.#silentTicksMax
         return isAlive && this.voters.includes(peer) && !excluded.has(peer)
       })

@@ -1,6 +1,6 @@
 /**
- * The types of the consensus core, so that storage, transport and founding can speak of entries and members without knowing how
- * consensus works.
+ * The types of the consensus core, so that storage, transport and founding can speak of entries and
+ * members without knowing how consensus works.
  */
 import type { Member } from './configuration.ts'
 
@@ -14,9 +14,15 @@ export type {
 /** A voting term; starts at 0 before the first election. Integer, at most 2^53 - 1. */
 export type Term = number
 
-/** The highest term that a message may carry. It is far below 2^53, so a node that adopts it can still increment its term exactly. */
+/**
+ * The highest term that a message may carry. It is far below 2^53, so a node that adopts it can
+ * still increment its term exactly.
+ */
 export const TERM_MAX = 2 ** 52
-/** The most by which a message's term may exceed this node's. At ten elections a second, such a gap would take thirteen years to arise. */
+/**
+ * The most by which a message's term may exceed this node's. At ten elections a second, such a gap
+ * would take thirteen years to arise.
+ */
 export const TERM_LEAP_MAX = 2 ** 32
 
 /** The position of an entry in the log. The first entry has index 1; 0 means "before the log". */
@@ -31,9 +37,11 @@ export interface EntryId {
 }
 
 /**
- * `command`: a batch of client commands (state/command-batch.ts). `configuration`: an encoded ConfigurationRecord, in force from the moment it is
- * appended. `noop`: the first entry of each leader. `time`: log time, ms as a u64, by which sessions, keys and leases expire; a
- * leader appends it when something is due, as a checkpoint while a deadline is pending, or in front of a command that needs the present time.
+ * `command`: a batch of client commands (state/command-batch.ts). `configuration`: an encoded
+ * ConfigurationRecord, in force from the moment it is appended. `noop`: the first entry of each
+ * leader. `time`: log time, ms as a u64, by which sessions, keys and leases expire; a leader
+ * appends it when something is due, as a checkpoint while a deadline is pending, or in front of a
+ * command that needs the present time.
  */
 export type EntryKind = 'command' | 'configuration' | 'noop' | 'time'
 
@@ -45,15 +53,20 @@ export interface Entry {
   readonly payload: Uint8Array
 }
 
-/** Must be durable before a vote or an acknowledgement leaves (paper, figure 2: persistent state). */
+/**
+ * Must be durable before a vote or an acknowledgement leaves (paper, figure 2: persistent state).
+ */
 export interface HardState {
   readonly term: Term
   /**
-   * The candidate that got this node's vote in `term`. A PeerId, not a memberId: during a membership change two nodes may both
-   * believe that they are member 4 (rule 30). At most 255 ASCII characters.
+   * The candidate that got this node's vote in `term`. A PeerId, not a memberId: during a
+   * membership change two nodes may both believe that they are member 4 (rule 30). At most 255
+   * ASCII characters.
    */
   readonly vote: PeerId | null
-  /** A hint that only grows: the log is committed at least up to here. Never beyond the last index. */
+  /**
+   * A hint that only grows: the log is committed at least up to here. Never beyond the last index.
+   */
   readonly commit: Index
 }
 

@@ -12,7 +12,10 @@ export interface Voter {
   /** This node leads, or heard its leader within an election timeout. */
   readonly leaderAlive: boolean
   readonly log: RaftLog
-  /** The candidate that this node backs in the present election, which may be itself, or null. Lower-ranked ones get no pre-vote. */
+  /**
+   * The candidate that this node backs in the present election, which may be itself, or null.
+   * Lower-ranked ones get no pre-vote.
+   */
   readonly preferred: CandidateRank | null
   /** While a save is stuck or the disk is full, a vote could not be made durable. */
   readonly saveStuck: boolean
@@ -20,14 +23,17 @@ export interface Voter {
 }
 
 /**
- * The term is too high to come from elections. Adopting it would use up the numbers for later terms: one damaged message must not
- * do that.
+ * The term is too high to come from elections. Adopting it would use up the numbers for later
+ * terms: one damaged message must not do that.
  */
 export function isTermTooHigh(own: Term, heard: Term): boolean {
   return heard > own + TERM_LEAP_MAX
 }
 
-/** Returns the reason to refuse the pre-vote, or null to grant it. A pre-vote promises nothing; it predicts the vote. */
+/**
+ * Returns the reason to refuse the pre-vote, or null to grant it. A pre-vote promises nothing; it
+ * predicts the vote.
+ */
 export function preVoteRefusal(
   voter: Voter,
   candidate: CandidateRank,
@@ -41,7 +47,10 @@ export function preVoteRefusal(
   return unableToSave(voter)
 }
 
-/** Returns the reason to refuse the vote, or null to grant it. The voter's term is already at least the candidate's. */
+/**
+ * Returns the reason to refuse the vote, or null to grant it. The voter's term is already at least
+ * the candidate's.
+ */
 export function voteRefusal(
   voter: Voter,
   candidate: PeerId,

@@ -61,7 +61,10 @@ export class Answers {
     this.#out = out
   }
 
-  /** Answers the request and closes it. Does nothing if it is closed already, because its client has stopped waiting. */
+  /**
+   * Answers the request and closes it. Does nothing if it is closed already, because its client has
+   * stopped waiting.
+   */
   finish(pending: Pending, answer: ServiceAnswer): void {
     if (!pending.isOpen) return
     this.#requests.close(pending)
@@ -73,9 +76,13 @@ export class Answers {
     this.finish(pending, { ok: false, error: errorBody(code, message, maybeApplied && !isQuery) })
   }
 
-  /** Fails a forwarded request that the leader refused, and tells the client whether it may have been applied anyway. */
+  /**
+   * Fails a forwarded request that the leader refused, and tells the client whether it may have
+   * been applied anyway.
+   */
   refused(pending: Pending, outcome: ForwardRefusal): void {
-    // Every leader refuses a malformed or oversized command, so no copy of it can have been applied.
+    // Every leader refuses a malformed or oversized command, so no copy of it can have been
+    // applied.
     const isUnfit = outcome === 'bad-request' || outcome === 'too-large'
     // After `quota` the write is certainly not applied, unless it was sent more than once.
     const isCertain = outcome === 'quota' && !pending.hasCopies
@@ -87,7 +94,10 @@ export class Answers {
     else this.fail(pending, 'no-leader', 'no node leads the cluster')
   }
 
-  /** With no leader known, fails the request if the quorum is lost, or if it is a write and this node's disk is full. Returns whether it did. */
+  /**
+   * With no leader known, fails the request if the quorum is lost, or if it is a write and this
+   * node's disk is full. Returns whether it did.
+   */
   withoutLeader(
     pending: Pending,
     why: { readonly diskFull: boolean; readonly quorumLost: string | null },

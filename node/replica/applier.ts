@@ -1,6 +1,7 @@
 /**
- * Applies committed entries for as long as a turn has time. A large entry, such as a delete of a million keys, takes several turns, between which
- * the node goes on sending and answering heartbeats. The applied index rises only with the entry's last slice (rule 13). Pure.
+ * Applies committed entries for as long as a turn has time. A large entry, such as a delete of a
+ * million keys, takes several turns, between which the node goes on sending and answering
+ * heartbeats. The applied index rises only with the entry's last slice (rule 13). Pure.
  */
 import { mark } from '../../base/pure/marks.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
@@ -20,7 +21,9 @@ interface ApplierParts {
 
 export class Applier {
   readonly #parts: ApplierParts
-  /** The remaining slices of the partly applied entry (appliedIndex + 1), or null between entries. */
+  /**
+   * The remaining slices of the partly applied entry (appliedIndex + 1), or null between entries.
+   */
   #work: Sliced<Outcomes> | null = null
 
   constructor(parts: ApplierParts) {
@@ -49,7 +52,8 @@ export class Applier {
       if (step.done) {
         this.#work = null
         applied(raft.takeCommitted()[0] as Entry, step.value)
-        // This entry took several turns, and reads have waited for it. Stop so that they can run, or a series of large entries would starve them.
+        // This entry took several turns, and reads have waited for it. Stop so that they can run,
+        // or a series of large entries would starve them.
         if (isResumed) return
       }
       if (--left <= 0 || log.appliedIndex === log.commitIndex || !hasTime()) return

@@ -1,7 +1,8 @@
 /**
- * Runs the autopilot, which admits, promotes and replaces members, while this node leads. About once a second it gives the rules of
- * autopilot.ts what it knows of the members, and requests the change that they return. It also collects which members reach a silent voter,
- * because a badly connected leader must not replace a healthy one. Pure. All decisions belong to autopilot.ts.
+ * Runs the autopilot, which admits, promotes and replaces members, while this node leads. About
+ * once a second it gives the rules of autopilot.ts what it knows of the members, and requests the
+ * change that they return. It also collects which members reach a silent voter, because a badly
+ * connected leader must not replace a healthy one. Pure. All decisions belong to autopilot.ts.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -60,7 +61,10 @@ const REACH_BYTES_MAX = 4096
 
 export class Autopilot {
   readonly #parts: AutopilotParts
-  /** The term in which this node leads, or null while it does not. A change of it resets the fields below. */
+  /**
+   * The term in which this node leads, or null while it does not. A change of it resets the fields
+   * below.
+   */
   #term: Term | null = null
   #dueTick = 0
   readonly #aliveSince = new Map<PeerId, number>()
@@ -74,7 +78,10 @@ export class Autopilot {
     this.#parts = parts
   }
 
-  /** The *missing* voters: those silent for `replaceAfterMs`. The followers are asked to report whether they reach them. */
+  /**
+   * The *missing* voters: those silent for `replaceAfterMs`. The followers are asked to report
+   * whether they reach them.
+   */
   get missing(): readonly MemberId[] {
     return this.#missing
   }
@@ -178,7 +185,8 @@ export class Autopilot {
       admit: admit === 'auto' || admit === 'approve' ? admit : defaults.admit,
       patienceMs,
       stableMs: STABLE_TIMEOUTS * patienceMs,
-      // Half of the lag that the Raft core allows a new voter, so that the core rarely refuses the autopilot's promotion.
+      // Half of the lag that the Raft core allows a new voter, so that the core rarely refuses the
+      // autopilot's promotion.
       lagMax: CAUGHT_UP_ENTRIES / 2,
     }
   }
@@ -207,7 +215,8 @@ export class Autopilot {
     const matchIndex = raft.tracker.progress.get(peer)?.matchIndex ?? 0
     const isAlive = aliveSince !== undefined
     const isTrusted = isAlive && !this.#parts.changes.unfit.has(peer)
-    // Whether the same node key has returned with a new storageId, either waiting for admission or as a newer, live member.
+    // Whether the same node key has returned with a new storageId, either waiting for admission or
+    // as a newer, live member.
     const isSucceeded =
       applicants.some(({ nodeKey }) => nodeKey === member.nodeKey) ||
       others.some(
@@ -226,7 +235,10 @@ export class Autopilot {
     }
   }
 
-  /** Whether any live member reaches this member. A live member without a recent report counts as reaching it, because silence is no evidence. */
+  /**
+   * Whether any live member reaches this member. A live member without a recent report counts as
+   * reaching it, because silence is no evidence.
+   */
   #isReachable(member: Member, others: readonly Member[], tick: number): boolean {
     if (this.#parts.changes.isLinked(peerIdOf(member))) return true
     const { everyTicks } = this.#parts.options

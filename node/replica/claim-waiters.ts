@@ -1,13 +1,15 @@
 /**
- * The callers that wait at this node for their claim in a lock or semaphore queue to be granted. A change to a queue wakes only the callers
- * whose claim is granted or gone. Pure.
+ * The callers that wait at this node for their claim in a lock or semaphore queue to be granted. A
+ * change to a queue wakes only the callers whose claim is granted or gone. Pure.
  */
 import { type ClaimRequest, queueLengthOf } from '../../protocol/protocol.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { packBytes, unpackBytes } from '../state/sessions/kept-reply.ts'
 import { matchedChangesMax } from './watch-history.ts'
 
-/** After this time a caller is told that it is still waiting, which shows it that the node is alive. */
+/**
+ * After this time a caller is told that it is still waiting, which shows it that the node is alive.
+ */
 const WAIT_MS = 20_000
 const SWEEP_MS = 1000
 /** The limit on waiting callers, across all clients. */
@@ -38,8 +40,9 @@ export class ClaimWaiters {
   }
 
   /**
-   * Calls `wake` once, when the caller should check its claim again: it is granted or gone, WAIT_MS has passed, or `wakeAll` was called. Returns a
-   * function that cancels the wait, or null when too many callers wait.
+   * Calls `wake` once, when the caller should check its claim again: it is granted or gone, WAIT_MS
+   * has passed, or `wakeAll` was called. Returns a function that cancels the wait, or null when too
+   * many callers wait.
    */
   wait(request: ClaimRequest, wake: () => void): (() => void) | null {
     if (this.#count >= WAITS_MAX) return null
@@ -53,14 +56,18 @@ export class ClaimWaiters {
     return () => void this.#remove(waiting)
   }
 
-  /** Wakes the callers whose claim is granted or gone. Call it after each turn in which something may have been applied. */
+  /**
+   * Wakes the callers whose claim is granted or gone. Call it after each turn in which something
+   * may have been applied.
+   */
   applied(history: ChangeHistory): void {
     const first = this.#revision + 1
     this.#revision = history.revision
     if (history.revision < first || this.#count === 0) return
     const isDue = ({ request }: Waiting): boolean => history.claimStatusOf?.(request) !== 'waiting'
     const changes = history.changesFrom(first)
-    // A snapshot has replaced the state, or the history does not reach back to the previous call, so check every waiter.
+    // A snapshot has replaced the state, or the history does not reach back to the previous call,
+    // so check every waiter.
     if (changes === null) return this.#wake(this.#all().filter(isDue))
     /** For each queue with waiters, the leases whose claims were added or removed. */
     const changed = new Map<string, number[]>()

@@ -1,11 +1,12 @@
 /**
- * Checks that the members' states are equal (rule 13). Every node reports its hashes to the leader. The leader compares those of
- * one index and one HASH_VERSION, and sends the majority's hash to each node that has another. That node compares it with its own
- * and is then in quarantine until it restarts. Its log is still good, so it votes and stores entries, but it serves no reads, and
+ * Checks that the members' states are equal (rule 13). Every node reports its hashes to the leader.
+ * The leader compares those of one index and one HASH_VERSION, and sends the majority's hash to
+ * each node that has another. That node compares it with its own and is then in quarantine until it
+ * restarts. Its log is still good, so it votes and stores entries, but it serves no reads, and
  * hands over the leadership if it has it. Pure.
  *
- * Only a minority can be in quarantine, because a majority of the voters must agree on the other hash. Without such a majority
- * there is only an alarm.
+ * Only a minority can be in quarantine, because a majority of the voters must agree on the other
+ * hash. Without such a majority there is only an alarm.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -33,7 +34,10 @@ export type Verdict =
   /** Hashes differ, and no quorum agrees on one so far. */
   | { readonly type: 'disputed' }
 
-/** Compares the hashes that members reported for one index. Hashes of different versions are not compared (rule 52). */
+/**
+ * Compares the hashes that members reported for one index. Hashes of different versions are not
+ * compared (rule 52).
+ */
 export function judge(reports: ReadonlyMap<PeerId, HashReport>, quorum: Quorum): Verdict {
   const camps = new Map<string, HashReport>()
   for (const report of reports.values()) camps.set(campOf(report), report)
@@ -81,19 +85,28 @@ export interface ComparisonParts {
   /** Defaults to this build's HASH_VERSION. */
   readonly hashVersion?: number
   readonly options: {
-    /** The leader keeps the reports of this many of the newest indexes. Each node keeps as many of its own hashes. */
+    /**
+     * The leader keeps the reports of this many of the newest indexes. Each node keeps as many of
+     * its own hashes.
+     */
     readonly kept: number
     /** How long to wait for a leadership transfer before trying again. */
     readonly transferTicks: number
   }
-  /** A follower sends the leader its hash. The leader sends the quorum's hash to a member that differs. */
+  /**
+   * A follower sends the leader its hash. The leader sends the quorum's hash to a member that
+   * differs.
+   */
   readonly say: (to: PeerId, report: HashReport) => void
 }
 
 export class StateComparison {
   readonly #parts: ComparisonParts
   readonly #hashVersion: number
-  /** The leader and term to which this node has reported its hashes. A new leader needs every report again. */
+  /**
+   * The leader and term to which this node has reported its hashes. A new leader needs every report
+   * again.
+   */
   #reportedTo: { leader: PeerId | null; term: Term } = { leader: null, term: 0 }
   #reportedIndex: Index = 0
   #quarantine: { readonly index: Index; readonly own: string; readonly agreed: string } | null =
@@ -113,18 +126,27 @@ export class StateComparison {
     this.#hashVersion = parts.hashVersion ?? HASH_VERSION
   }
 
-  /** True until the process restarts: a later hash that matches does not prove that the state is correct. */
+  /**
+   * True until the process restarts: a later hash that matches does not prove that the state is
+   * correct.
+   */
   get quarantined(): boolean {
     return this.#quarantine !== null
   }
 
-  /** The leader that may serve requests. Null when this node leads in quarantine, until it has transferred leadership. */
+  /**
+   * The leader that may serve requests. Null when this node leads in quarantine, until it has
+   * transferred leadership.
+   */
   get leader(): PeerId | null {
     const { leader, self } = this.#parts.raft
     return leader === self && this.quarantined ? null : leader
   }
 
-  /** As leader: members whose state differs from the quorum's. They are not chosen automatically for promotion or as the next leader. */
+  /**
+   * As leader: members whose state differs from the quorum's. They are not chosen automatically for
+   * promotion or as the next leader.
+   */
   get odd(): ReadonlySet<PeerId> {
     return new Set(this.#odd.keys())
   }
@@ -134,7 +156,10 @@ export class StateComparison {
     return this.#alarm
   }
 
-  /** Reports new hashes and, as leader, compares them. Call it once a turn, after applying. Returns the alarm if it is new. */
+  /**
+   * Reports new hashes and, as leader, compares them. Call it once a turn, after applying. Returns
+   * the alarm if it is new.
+   */
   turn(): string | null {
     const { raft, hashes, say } = this.#parts
     const hashVersion = this.#hashVersion
@@ -164,7 +189,8 @@ export class StateComparison {
       if (from === leader) this.#compareWithOwn(report)
       return
     }
-    // Ignore reports for an uncommitted index, which no member can have applied, and reports from nodes that are not members.
+    // Ignore reports for an uncommitted index, which no member can have applied, and reports from
+    // nodes that are not members.
     if (report.index <= log.commitIndex && tracker.peers.includes(from))
       this.#addReport(from, report)
   }
@@ -173,7 +199,10 @@ export class StateComparison {
     if (this.#transferTicksLeft > 0) this.#transferTicksLeft--
   }
 
-  /** A leader in quarantine transfers leadership to a voter that has not diverged. It retries, because a transfer may fail. */
+  /**
+   * A leader in quarantine transfers leadership to a voter that has not diverged. It retries,
+   * because a transfer may fail.
+   */
   #transferIfQuarantined(): void {
     const { raft, options } = this.#parts
     if (!this.quarantined || raft.role !== 'leader' || this.#transferTicksLeft > 0) return
@@ -182,7 +211,10 @@ export class StateComparison {
       this.#transferTicksLeft = options.transferTicks
   }
 
-  /** After a change of leader or term, drops the collected reports and verdicts, and makes `turn` report this node's hashes again. */
+  /**
+   * After a change of leader or term, drops the collected reports and verdicts, and makes `turn`
+   * report this node's hashes again.
+   */
   #resetForNewLeader(): void {
     const { leader, term } = this.#parts.raft
     if (leader === this.#reportedTo.leader && term === this.#reportedTo.term) return
@@ -236,7 +268,10 @@ export class StateComparison {
     }
   }
 
-  /** Enters quarantine if the majority's hash, as the leader sent it, differs from this node's own for the same index and hash version. */
+  /**
+   * Enters quarantine if the majority's hash, as the leader sent it, differs from this node's own
+   * for the same index and hash version.
+   */
   #compareWithOwn({ index, hashVersion, hash }: HashReport): void {
     const own = this.#parts.hashes().find((noted) => noted.index === index)
     if (own === undefined || own.hash === hash || hashVersion !== this.#hashVersion) return

@@ -1,7 +1,8 @@
 /**
- * Requests of this node's own clients that it forwarded to the leader and that have no answer yet. A *forward* is one frame of such
- * requests. Pure; time is ticks.
- * Each process starts its ids at a random number, so that an answer from before a restart matches no newer request (rule 27).
+ * Requests of this node's own clients that it forwarded to the leader and that have no answer yet.
+ * A *forward* is one frame of such requests. Pure; time is ticks.
+ * Each process starts its ids at a random number, so that an answer from before a restart matches
+ * no newer request (rule 27).
  */
 import type { PeerId } from '../raft/types.ts'
 import type { Pending } from './request-table.ts'
@@ -14,17 +15,23 @@ export interface Forward {
   left: number
   /** The total size of the writes in this forward. */
   readonly bytes: number
-  /** The tick at which the forward counts as lost. Its reads and writes are then retried, and a membership change fails. */
+  /**
+   * The tick at which the forward counts as lost. Its reads and writes are then retried, and a
+   * membership change fails.
+   */
   readonly againTick: number
 }
 
-/** Each process starts its ids at a random multiple of this. Far fewer forwards ever wait at once. */
+/**
+ * Each process starts its ids at a random multiple of this. Far fewer forwards ever wait at once.
+ */
 const IDS_PER_LIFE = 2 ** 20
 /** The retry timeout doubles at most this many times. */
 const DOUBLINGS_MAX = 5
 /**
- * The retry timeout grows by its base value, `patienceTicks`, for each this many bytes of unanswered writes. Those bytes may all be queued ahead
- * of the new forward, and cross a slow link twice: to the leader, and from there to a majority.
+ * The retry timeout grows by its base value, `patienceTicks`, for each this many bytes of
+ * unanswered writes. Those bytes may all be queued ahead of the new forward, and cross a slow link
+ * twice: to the leader, and from there to a majority.
  */
 const BYTES_PER_PATIENCE = 16 * 1024
 
@@ -53,7 +60,8 @@ export class Forwards {
     for (const pending of requests) {
       repeats = Math.max(repeats, pending.repeats)
       if (pending.request.type === 'command') bytes += pending.request.command.length
-      // A change of the members is never sent twice, and may take long: it waits until its deadline.
+      // A change of the members is never sent twice, and may take long: it waits until its
+      // deadline.
       if (pending.request.type === 'change') deadline = Math.max(deadline, pending.deadline)
     }
     // Wait longer before each repeat: the same work again and again makes a slow leader slower.
@@ -66,8 +74,9 @@ export class Forwards {
   }
 
   /**
-   * Removes and returns the requests that a reply answers: one write or membership change, or all reads that shared a ReadIndex request. Returns
-   * none if they no longer wait for this reply, or if the forward was not sent to `from`.
+   * Removes and returns the requests that a reply answers: one write or membership change, or all
+   * reads that shared a ReadIndex request. Returns none if they no longer wait for this reply, or
+   * if the forward was not sent to `from`.
    */
   take(id: number, position: number, from: PeerId): readonly Pending[] {
     const forward = this.#byId.get(id)
@@ -99,19 +108,29 @@ export class Forwards {
   }
 }
 
-/** How many processes of one peer are remembered. After a restart, a link of the earlier process may briefly deliver alongside the new one. */
+/**
+ * How many processes of one peer are remembered. After a restart, a link of the earlier process may
+ * briefly deliver alongside the new one.
+ */
 const LIVES_KEPT = 4
 
 /**
- * The receiving side: a node processes each forward of writes or of a membership change at most once (rule 29). Example: n1 refuses a write from
- * n2 because the state is full, and n2 tells its client that nothing changed. Then there is room again. A second copy of the frame must not enter
+ * The receiving side: a node processes each forward of writes or of a membership change at most
+ * once (rule 29). Example: n1 refuses a write from n2 because the state is full, and n2 tells its
+ * client that nothing changed. Then there is room again. A second copy of the frame must not enter
  * the log now.
  */
 export class HeardForwards {
-  /** For each peer, the highest forward id received from each of its last LIVES_KEPT processes. A restart begins a new range of ids. */
+  /**
+   * For each peer, the highest forward id received from each of its last LIVES_KEPT processes. A
+   * restart begins a new range of ids.
+   */
   readonly #highest = new Map<PeerId, number[]>()
 
-  /** Records the id. Returns false for a duplicate, or a forward that a later one overtook. To the sender, an ignored forward is a lost frame. */
+  /**
+   * Records the id. Returns false for a duplicate, or a forward that a later one overtook. To the
+   * sender, an ignored forward is a lost frame.
+   */
   isNew(from: PeerId, id: number): boolean {
     const lives = this.#highest.get(from) ?? []
     const at = lives.findIndex((highest) => lifeOf(highest) === lifeOf(id))
@@ -121,7 +140,10 @@ export class HeardForwards {
     return true
   }
 
-  /** Forgets the peer's forward ids. Call it when the last link to the peer has closed, after which no duplicate can arrive. */
+  /**
+   * Forgets the peer's forward ids. Call it when the last link to the peer has closed, after which
+   * no duplicate can arrive.
+   */
   forget(peer: PeerId): void {
     this.#highest.delete(peer)
   }

@@ -1,6 +1,7 @@
 /**
- * The *view* that the leader sends its followers periodically: its commit index, and each member's progress and liveness. `status` and the readiness
- * check use it. It also asks each follower which silent voters it can reach. Consensus does not depend on it. Pure.
+ * The *view* that the leader sends its followers periodically: its commit index, and each member's
+ * progress and liveness. `status` and the readiness check use it. It also asks each follower which
+ * silent voters it can reach. Consensus does not depend on it. Pure.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -19,7 +20,10 @@ import { MEMBERS_MAX } from '../raft/configuration.ts'
 import type { Raft } from '../raft/raft.ts'
 import { type MemberId, type PeerId, peerIdOf, type Term } from '../raft/types.ts'
 
-/** A follower lags when it has not applied a view's commitIndex before the next view comes, this many times in a row. */
+/**
+ * A follower lags when it has not applied a view's commitIndex before the next view comes, this
+ * many times in a row.
+ */
 const BEHIND_VIEWS = 3
 const ALARMS_MAX = 16
 const ALARM_CHARS_MAX = 1000
@@ -34,9 +38,15 @@ export const isLeaderView = objectOf({
   commitIndex: anyInteger,
   lastIndex: anyInteger,
   members: listOf(isSight, Number.POSITIVE_INFINITY),
-  /** Voters silent for too long: the leader asks whether the receiver reaches them. Absent when there are none. */
+  /**
+   * Voters silent for too long: the leader asks whether the receiver reaches them. Absent when
+   * there are none.
+   */
   missing: optional(isMemberIds),
-  /** The autopilot's alarms, so that every node can show them. Absent when there are none. A later version may send other kinds. */
+  /**
+   * The autopilot's alarms, so that every node can show them. Absent when there are none. A later
+   * version may send other kinds.
+   */
   alarms: optional(listOf(isAlarm, ALARMS_MAX)),
 })
 export type LeaderView = Checked<typeof isLeaderView>
@@ -79,9 +89,14 @@ export class LeaderViews {
     readonly tick: number
   } | null = null
   #tick = 0
-  /** This node has applied the commitIndex of a view of the present leader, and has kept up since. */
+  /**
+   * This node has applied the commitIndex of a view of the present leader, and has kept up since.
+   */
   #caughtUp = false
-  /** The number of consecutive views that arrived before the previous view's commitIndex was applied. */
+  /**
+   * The number of consecutive views that arrived before the previous view's commitIndex was
+   * applied.
+   */
   #behind = 0
   #nextTick = 0
   /** The tick at which this node noticed the current leader or term. */
@@ -135,8 +150,9 @@ export class LeaderViews {
   share(tick: number): void {
     this.#tick = tick
     if (this.#raft.role !== 'leader' || tick < this.#nextTick) return
-    // A new leader knows its commitIndex only after an entry of its term commits (thesis 6.4). Readiness relies on that index, so hold
-    // the view back until then, for at most `patienceTicks`.
+    // A new leader knows its commitIndex only after an entry of its term commits (thesis 6.4).
+    // Readiness relies on that index, so hold the view back until then, for at most
+    // `patienceTicks`.
     const mayKnowSoon = tick < this.#sinceTick + this.#patienceTicks
     if (!this.#raft.termCommitted && mayKnowSoon) return
     this.#nextTick = tick + this.#everyTicks
@@ -173,8 +189,9 @@ export class LeaderViews {
   }
 
   /**
-   * Clears `caughtUp` when this node lags. It compares with the view's commitIndex, because this node's own would hide the lag: a follower with a
-   * full or slow disk acknowledges little, so the leader stops sending it entries.
+   * Clears `caughtUp` when this node lags. It compares with the view's commitIndex, because this
+   * node's own would hide the lag: a follower with a full or slow disk acknowledges little, so the
+   * leader stops sending it entries.
    */
   #noteLag({ commitIndex }: LeaderView): void {
     this.#behind = this.#raft.log.appliedIndex < commitIndex ? this.#behind + 1 : 0
@@ -183,7 +200,10 @@ export class LeaderViews {
     this.#caughtUp = false
   }
 
-  /** Sets `caughtUp` once the view's commitIndex is applied. Call it after applying: under load, a view comes in the same turn as those entries. */
+  /**
+   * Sets `caughtUp` once the view's commitIndex is applied. Call it after applying: under load, a
+   * view comes in the same turn as those entries.
+   */
   noteApplied(): void {
     const known = this.#heard?.commitIndex ?? Number.POSITIVE_INFINITY
     if (this.#raft.log.appliedIndex >= known) this.#caughtUp = true

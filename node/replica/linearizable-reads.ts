@@ -1,6 +1,7 @@
 /**
- * Linearizable reads (ReadIndex, thesis 6.4). A read gets an index from the core, then waits until this node has applied it. Pure.
- * It knows no state machine: it calls `serve` for each read that is ready.
+ * Linearizable reads (ReadIndex, thesis 6.4). A read gets an index from the core, then waits until
+ * this node has applied it. Pure. It knows no state machine: it calls `serve` for each read that is
+ * ready.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -15,20 +16,35 @@ export interface ReadParts {
   }
   /** Sends the index to the peer that asked for it. */
   readonly tell: (requester: ForwardedRequest, index: Index) => void
-  /** This node cannot confirm the read, because it does not lead or too many reads wait. The read must be retried. */
+  /**
+   * This node cannot confirm the read, because it does not lead or too many reads wait. The read
+   * must be retried.
+   */
   readonly refuse: (requester: Requester) => void
   readonly serve: (read: Pending) => void
-  /** Hints that these queries are about to run, so that the state machine can load their data into the CPU cache. */
+  /**
+   * Hints that these queries are about to run, so that the state machine can load their data into
+   * the CPU cache.
+   */
   readonly prefetch?: (queries: readonly Uint8Array[]) => void
 }
 
-/** Limits the ReadIndex requests that pile up on a leader that cannot commit. A healthy leader never has this many. */
+/**
+ * Limits the ReadIndex requests that pile up on a leader that cannot commit. A healthy leader never
+ * has this many.
+ */
 export const ROUNDS_MAX = 16_384
-/** Reads whose client has given up are dropped when the waiting list has doubled since the last sweep and is at least this long. */
+/**
+ * Reads whose client has given up are dropped when the waiting list has doubled since the last
+ * sweep and is at least this long.
+ */
 export const SWEEP_MIN = 1024
 /** The state machine prefetches at most this many queries in one call. */
 const PREFETCHED_GROUP = 32
-/** All queries are prefetched before the first one runs, so their data must fit into the CPU cache together. */
+/**
+ * All queries are prefetched before the first one runs, so their data must fit into the CPU cache
+ * together.
+ */
 const PREFETCHED_MAX = 256
 
 export class LinearizableReads {
@@ -94,7 +110,10 @@ export class LinearizableReads {
     })
   }
 
-  /** Prefetches for the requests with a single query. The gateway does so itself for a batch of queries, which only it can split. */
+  /**
+   * Prefetches for the requests with a single query. The gateway does so itself for a batch of
+   * queries, which only it can split.
+   */
   #prefetch(reads: readonly Pending[]): void {
     const queries: Uint8Array[] = []
     for (const { request } of reads) {
@@ -105,7 +124,10 @@ export class LinearizableReads {
       this.#parts.prefetch?.(queries.slice(at, at + PREFETCHED_GROUP))
   }
 
-  /** Drops abandoned reads. A node that is far behind may apply nothing for minutes, while its clients time out and ask again. */
+  /**
+   * Drops abandoned reads. A node that is far behind may apply nothing for minutes, while its
+   * clients time out and ask again.
+   */
   #sweep(): void {
     mark('reads: reads without a client are dropped')
     this.#waiting = this.#waiting.filter(({ reads }) => reads.some(({ isOpen }) => isOpen))

@@ -1,9 +1,10 @@
 /**
- * The commands that this leader gathers and then proposes as one entry, each with the requesters that wait for it. They get their answer when
- * the entry of that index *and term* is applied: its outcomes have the order of its commands. Pure.
+ * The commands that this leader gathers and then proposes as one entry, each with the requesters
+ * that wait for it. They get their answer when the entry of that index *and term* is applied: its
+ * outcomes have the order of its commands. Pure.
  *
- * A request that is repeated before its entry is applied joins its first copy instead of entering the log twice. Otherwise a slow
- * cluster would get more work for being slow.
+ * A request that is repeated before its entry is applied joins its first copy instead of entering
+ * the log twice. Otherwise a slow cluster would get more work for being slow.
  */
 
 import { ChurnMap } from '../../base/churn-map.ts'
@@ -17,7 +18,10 @@ export interface Proposal<Requester> {
   readonly bytes: Uint8Array
   readonly command: Command
   readonly key: number
-  /** How many keys the command touches besides those that it names, as a delete by prefix does (StateMachine.extraWork). */
+  /**
+   * How many keys the command touches besides those that it names, as a delete by prefix does
+   * (StateMachine.extraWork).
+   */
   readonly extraWork: number
   readonly requesters: Requester[]
 }
@@ -54,14 +58,19 @@ export class Proposals<Requester> {
     return this.#gathered.map(({ bytes }) => bytes)
   }
 
-  /** Returns true when the same request is already gathered or in the log. The requester then waits for that copy. */
+  /**
+   * Returns true when the same request is already gathered or in the log. The requester then waits
+   * for that copy.
+   */
   join(bytes: Uint8Array, command: Command, requester: Requester): boolean {
     const known = this.#byKey.get(keyOf(command))
-    // A retry is byte-identical. Different bytes with the same hash (`keyOf`) are another request, which must not get this one's answer.
+    // A retry is byte-identical. Different bytes with the same hash (`keyOf`) are another request,
+    // which must not get this one's answer.
     if (known === undefined || !equalBytes(known.bytes, bytes)) return false
     mark('proposals: a repeated request waits for its first entry')
     known.requesters.push(requester)
-    // Bound the list by dropping the oldest requester. It needs no answer, because a peer that retries has abandoned its earlier attempt.
+    // Bound the list by dropping the oldest requester. It needs no answer, because a peer that
+    // retries has abandoned its earlier attempt.
     if (known.requesters.length > REQUESTERS_MAX) known.requesters.shift()
     return true
   }
@@ -95,7 +104,10 @@ export class Proposals<Requester> {
     return proposed?.term === term ? proposed.proposals.map(({ command }) => command) : undefined
   }
 
-  /** Removes and returns what this leader proposed at this index, or null. `same` is false when another leader's entry replaced it. */
+  /**
+   * Removes and returns what this leader proposed at this index, or null. `same` is false when
+   * another leader's entry replaced it.
+   */
   applied({ index, term }: EntryId): {
     readonly proposals: readonly Proposal<Requester>[]
     readonly same: boolean
@@ -133,8 +145,9 @@ export class Proposals<Requester> {
 }
 
 /**
- * Returns a hash that is equal for all copies of one request. After a rare collision, a retry of the first request may enter the log again,
- * where its session recognizes it. Returns 0 for a command without a sequence number or idempotency key, which is never deduplicated.
+ * Returns a hash that is equal for all copies of one request. After a rare collision, a retry of
+ * the first request may enter the log again, where its session recognizes it. Returns 0 for a
+ * command without a sequence number or idempotency key, which is never deduplicated.
  */
 function keyOf({ kind, session, sequence, operation }: Command): number {
   if (kind === 'operation') return (Math.imul(session | 0, 0x9e3779b1) + sequence) | 0 || 1

@@ -10,16 +10,25 @@ import type { Pending, ServiceAnswer } from './request-table.ts'
 export interface ReplicaEffects {
   /** The frames to send to each peer, in order. All of one peer's frames leave in one write. */
   readonly frames: ReadonlyMap<PeerId, readonly PeerFrame[]>
-  /** What to write to the log. At most one save is in flight: none is offered before `saved` or `saveFailed`. */
+  /**
+   * What to write to the log. At most one save is in flight: none is offered before `saved` or
+   * `saveFailed`.
+   */
   readonly save: Save | null
   readonly loads: Ready['loads']
   /** Snapshots that this node may fetch from a leader. Pass a loaded one to `installed`. */
   readonly offers: readonly SnapshotOffer[]
   readonly answers: readonly GivenAnswer[]
   readonly events: readonly ReplicaEvent[]
-  /** Call `raft.wake` after this many ms, instead of the time given before. Null leaves the earlier time in effect. */
+  /**
+   * Call `raft.wake` after this many ms, instead of the time given before. Null leaves the earlier
+   * time in effect.
+   */
   readonly wakeInMs: number | null
-  /** All active alarms of the autopilot, which changes the members automatically, or null if they did not change. */
+  /**
+   * All active alarms of the autopilot, which changes the members automatically, or null if they
+   * did not change.
+   */
   readonly alarms: readonly AutopilotAlarm[] | null
   /** There is more to apply: drain again soon, after yielding to the event loop. */
   readonly more: boolean
@@ -64,7 +73,10 @@ const NO_FRAMES: ReplicaEffects['frames'] = new Map()
 /** What one turn has collected so far. */
 export class EffectQueue {
   #frames = new Map<PeerId, PeerFrame[]>()
-  /** For each peer, the reply list of the frame that is being filled. That frame is already in `#frames`. */
+  /**
+   * For each peer, the reply list of the frame that is being filled. That frame is already in
+   * `#frames`.
+   */
   #replies = new Map<PeerId, { readonly replies: ForwardReply[]; bytes: number }>()
   #answers: GivenAnswer[] = []
   #events: ReplicaEvent[] = []
@@ -75,7 +87,10 @@ export class EffectQueue {
     else frames.push(frame)
   }
 
-  /** Queues a reply to a forwarded request. A turn's replies to one peer share a frame, up to REPLIES_BYTES_MAX. */
+  /**
+   * Queues a reply to a forwarded request. A turn's replies to one peer share a frame, up to
+   * REPLIES_BYTES_MAX.
+   */
   reply(to: PeerId, reply: ForwardReply): void {
     let frame = this.#replies.get(to)
     if (frame === undefined || frame.bytes >= REPLIES_BYTES_MAX) {

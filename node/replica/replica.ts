@@ -1,6 +1,7 @@
 /**
- * One member of the replicated state machine: consensus core, state machine, sessions, and the requests that wait. Pure: input in, effects
- * out. It must never know the runtime that drives it, the wall clock, or how frames travel.
+ * One member of the replicated state machine: consensus core, state machine, sessions, and the
+ * requests that wait. Pure: input in, effects out. It must never know the runtime that drives it,
+ * the wall clock, or how frames travel.
  */
 
 import { invariant } from '../../base/pure/assert.ts'
@@ -55,9 +56,15 @@ import { WriteIntake } from './write-intake.ts'
 /** The applied state at one index, for a snapshot: captured in one turn, written slowly. */
 export interface Captured {
   readonly id: EntryId
-  /** The configuration in force at `id`. A later configuration must not be used, because it may still be rolled back (rule 35). */
+  /**
+   * The configuration in force at `id`. A later configuration must not be used, because it may
+   * still be rolled back (rule 35).
+   */
   readonly configuration: ConfigurationAt
-  /** Returns the encoded state in chunks, so that other work can run between them. Call it only once. */
+  /**
+   * Returns the encoded state in chunks, so that other work can run between them. Call it only
+   * once.
+   */
   pieces(): Iterable<Uint8Array>
 }
 
@@ -66,7 +73,10 @@ export interface ReplicaOptions extends AppliedStateOptions {
   /** The state restored from `raft.snapshot`, or null if nothing is applied yet. */
   readonly applied?: AppliedState | null
   readonly tickMs: number
-  /** The monotonic clock, used only to estimate log time. If it is omitted, each tick counts as exactly `tickMs`. */
+  /**
+   * The monotonic clock, used only to estimate log time. If it is omitted, each tick counts as
+   * exactly `tickMs`.
+   */
   readonly nowMs?: () => number
   readonly pendingRequestsMax: number
   readonly pendingRequestBytesMax: number
@@ -77,7 +87,10 @@ export interface ReplicaOptions extends AppliedStateOptions {
 
 const NOTHING = new Uint8Array(0)
 const NOT_PROPOSED = { proposals: [], same: false }
-/** The delay before a request that got `not-leader` or `closing` is retried, so that two nodes do not exchange it in a busy loop. */
+/**
+ * The delay before a request that got `not-leader` or `closing` is retried, so that two nodes do
+ * not exchange it in a busy loop.
+ */
 const RETRY_TICKS = 2
 
 export class Replica {
@@ -101,8 +114,8 @@ export class Replica {
   readonly #out = new EffectQueue()
   readonly #answers = new Answers(this.#requests, this.#out)
   /**
-   * Why no leader can be elected, judged by the runtime from its links, or null if one can be. While it is set, requests without a leader fail
-   * at once.
+   * Why no leader can be elected, judged by the runtime from its links, or null if one can be.
+   * While it is set, requests without a leader fail at once.
    */
   quorumLost: string | null = null
 
@@ -117,7 +130,8 @@ export class Replica {
       nowMs: options.nowMs ?? (() => this.#tick * options.tickMs),
       logTimeMs: () => this.#applied.logTimeMs,
       dueMs: () => nextDueMs(this.committed, this.#applied),
-      // Periodic time entries keep a restart from delaying deadlines. Leases, invitations and grace periods need them; a session may expire late.
+      // Periodic time entries keep a restart from delaying deadlines. Leases, invitations and grace
+      // periods need them; a session may expire late.
       wantsCheckpoints: () => {
         const { logTimeMs, leaseDueMs } = this.#applied
         return nextDueMs(this.committed, { logTimeMs, dueMs: leaseDueMs }) !== null
@@ -183,14 +197,15 @@ export class Replica {
       leaderChanged: () => {
         this.#views.forget(this.#tick)
         this.#requests.retryNow()
-        // Retry the forwarded requests, except changes of the members: those are never sent twice, and a leader that removes itself still answers.
+        // Retry the forwarded requests, except changes of the members: those are never sent twice,
+        // and a leader that removes itself still answers.
         for (const forward of this.#forwards.takeWhere((one) => !carriesChange(one)))
           this.#retryOrFail(forward)
       },
     })
   }
 
-  // --- state --------------------------------------------------------------------------------------------------
+  // --- state -------------------------------------------------------------------------------------
 
   get raft(): Raft {
     return this.#raft
@@ -200,7 +215,10 @@ export class Replica {
     return this.committedAt?.record ?? null
   }
 
-  /** The newest configuration that is committed and applied; a node adopts its member id from here only (rule 30). */
+  /**
+   * The newest configuration that is committed and applied; a node adopts its member id from here
+   * only (rule 30).
+   */
   get committedAt(): ConfigurationAt | null {
     return this.#raft.log.configurationAt(this.#raft.log.appliedIndex)
   }
@@ -210,7 +228,10 @@ export class Replica {
     return members.find((member) => peerIdOf(member) === peer) ?? null
   }
 
-  /** This node knows a leader, has applied all that the leader said was committed, and keeps up with it. */
+  /**
+   * This node knows a leader, has applied all that the leader said was committed, and keeps up with
+   * it.
+   */
   get caughtUp(): boolean {
     const { role, termCommitted, leader, log } = this.#raft
     if (this.#comparison.quarantined) return false
@@ -223,7 +244,10 @@ export class Replica {
     return this.#staleness.lagTicks(this.#tick)
   }
 
-  /** What watches read: the last changes of the key-value machine. Null for a machine without a history. */
+  /**
+   * What watches read: the last changes of the key-value machine. Null for a machine without a
+   * history.
+   */
   get keyHistory(): AppliedState['changes'] {
     return this.#applied.changes
   }
@@ -236,12 +260,18 @@ export class Replica {
     return this.#applied.usedShares
   }
 
-  /** Whether a large entry is applied in part. Until it is complete, no deferred query, `keyHistory` or `stateHash` may be read. */
+  /**
+   * Whether a large entry is applied in part. Until it is complete, no deferred query, `keyHistory`
+   * or `stateHash` may be read.
+   */
   get isMidEntry(): boolean {
     return this.#applier.isMidEntry
   }
 
-  /** The hash of the whole applied state: the machine, the sessions, the idempotency keys and log time. */
+  /**
+   * The hash of the whole applied state: the machine, the sessions, the idempotency keys and log
+   * time.
+   */
   get stateHash(): StateHash {
     invariant(!this.isMidEntry, 'a state is hashed only between two entries')
     return { index: this.#raft.log.appliedIndex, hash: this.#applied.hash() }
@@ -273,7 +303,9 @@ export class Replica {
     return this.#writes.quota
   }
 
-  /** The leader's view of the members: this node's own as leader, the last one heard as follower. */
+  /**
+   * The leader's view of the members: this node's own as leader, the last one heard as follower.
+   */
   get view(): LeaderView | null {
     return this.#views.view
   }
@@ -283,7 +315,7 @@ export class Replica {
     return this.#memberChanges.applicants
   }
 
-  // --- inputs -------------------------------------------------------------------------------------------------
+  // --- inputs ------------------------------------------------------------------------------------
 
   tick(): void {
     this.#tick++
@@ -319,12 +351,18 @@ export class Replica {
     }
   }
 
-  /** A node of this cluster has linked. If it is not a member, it becomes an applicant: it waits for admission. */
+  /**
+   * A node of this cluster has linked. If it is not a member, it becomes an applicant: it waits for
+   * admission.
+   */
   applicantUp(member: Omit<Applicant, 'sinceTick'>): void {
     this.#memberChanges.applicantUp(member, this.#tick)
   }
 
-  /** The last link to `peer` closed; `byUs`: this node closed it itself, which says nothing about the peer. */
+  /**
+   * The last link to `peer` closed; `byUs`: this node closed it itself, which says nothing about
+   * the peer.
+   */
   linkClosed(peer: PeerId, byUs = false): void {
     this.#memberChanges.applicantDown(peer)
     this.#heardForwards.forget(peer)
@@ -332,7 +370,10 @@ export class Replica {
     for (const lost of this.#forwards.takeWhere(({ to }) => to === peer)) this.#retryOrFail(lost)
   }
 
-  /** Accepts a request of this node's own clients. The answer carries the same `requestId` and `position`. */
+  /**
+   * Accepts a request of this node's own clients. The answer carries the same `requestId` and
+   * `position`.
+   */
   request(requestId: number, request: ServiceRequest, position = 0): Pending {
     const { pendingRequestsMax, pendingRequestBytesMax, tickMs } = this.#options
     const { count, bytes } = this.#requests
@@ -356,7 +397,8 @@ export class Replica {
     else if (count >= pendingRequestsMax || bytes >= pendingRequestBytesMax)
       this.#answers.fail(pending, 'overloaded', 'too many requests wait at this node: retry later')
     else if (read !== null && 'code' in read) {
-      // A node that is behind may not have applied the cluster's feature level yet, so it answers with a retriable error.
+      // A node that is behind may not have applied the cluster's feature level yet, so it answers
+      // with a retriable error.
       const isUnsure = read.code === 'unsupported' && !this.caughtUp
       this.#answers.fail(pending, isUnsure ? 'overloaded' : read.code, read.message)
     }
@@ -381,13 +423,19 @@ export class Replica {
     this.#raft.saveProgressed()
   }
 
-  /** Captures the state for a snapshot. Returns null in the middle of an entry, and in quarantine: a wrong state must not reach other nodes or replace the log. */
+  /**
+   * Captures the state for a snapshot. Returns null in the middle of an entry, and in quarantine: a
+   * wrong state must not reach other nodes or replace the log.
+   */
   capture(): Captured | null {
     if (this.isMidEntry) return null
     return this.#comparison.quarantined ? null : capture(this.#raft.log, this.#applied)
   }
 
-  /** Replaces index and state in one step by a leader's snapshot. Returns false when the snapshot is outdated. */
+  /**
+   * Replaces index and state in one step by a leader's snapshot. Returns false when the snapshot is
+   * outdated.
+   */
   installed(snapshot: SnapshotAt, applied: AppliedState): boolean {
     invariant(applied.index === snapshot.id.index, 'state and snapshot differ in index')
     if (!this.#raft.installed(snapshot)) return false
@@ -397,12 +445,18 @@ export class Replica {
     return true
   }
 
-  /** Starts a leadership transfer to the healthy voter with the longest log. Returns whether it started. */
+  /**
+   * Starts a leadership transfer to the healthy voter with the longest log. Returns whether it
+   * started.
+   */
   handOver(): boolean {
     return this.#memberChanges.handOver()
   }
 
-  /** As leader, renews the cluster's secret after a member was removed with `--revoke`. Call it periodically. */
+  /**
+   * As leader, renews the cluster's secret after a member was removed with `--revoke`. Call it
+   * periodically.
+   */
   completeRevocation(randomId: () => string): void {
     this.#memberChanges.completeRevocation(randomId)
   }
@@ -412,7 +466,10 @@ export class Replica {
     this.#answers.close()
   }
 
-  /** On a follower, returns the messages and the save that the leader is waiting for, or null. Perform them before `drain` spends time applying. */
+  /**
+   * On a follower, returns the messages and the save that the leader is waiting for, or null.
+   * Perform them before `drain` spends time applying.
+   */
   drainUrgent(): UrgentEffects | null {
     const urgent = this.#raft.urgent()
     if (urgent === null) return null
@@ -421,8 +478,9 @@ export class Replica {
   }
 
   /**
-   * Ends a turn: dispatches requests, applies committed entries, and returns the effects. `hasTime` says whether another slice of an entry may be
-   * applied; the first one always is. The state never depends on how many a turn applies.
+   * Ends a turn: dispatches requests, applies committed entries, and returns the effects. `hasTime`
+   * says whether another slice of an entry may be applied; the first one always is. The state never
+   * depends on how many a turn applies.
    */
   drain(hasTime: () => boolean = () => true): ReplicaEffects {
     this.#roles.note()
@@ -433,7 +491,8 @@ export class Replica {
     this.#applier.run(hasTime)
     for (const { requestId, index } of ready.reads) this.#reads.confirmed(requestId, index)
     for (const id of ready.readsLost) this.#reads.lost(id)
-    // Answer the changes even if this node no longer leads: a leader that removed itself has stepped down, but its change is done.
+    // Answer the changes even if this node no longer leads: a leader that removed itself has
+    // stepped down, but its change is done.
     for (const outcome of ready.changes) this.#memberChanges.outcome(outcome)
     this.#memberChanges.applied()
     this.#roles.note()
@@ -448,12 +507,13 @@ export class Replica {
     return this.#out.take(ready, this.#autopilot.takeAlarms(), more)
   }
 
-  // --- sending requests where they can be answered --------------------------------------------------------------
+  // --- sending requests where they can be answered -----------------------------------------------
 
   #dispatch(): void {
     let due = this.#requests.takeDue(this.#tick)
     if (due.some(({ request }) => isStaleRead(request))) {
-      // Stale reads get here only if they arrived while an entry was partly applied. They need no leader, and wait only for that entry to finish.
+      // Stale reads get here only if they arrived while an entry was partly applied. They need no
+      // leader, and wait only for that entry to finish.
       this.#reads.wait(
         0,
         due.filter(({ request }) => isStaleRead(request)),
@@ -533,7 +593,10 @@ export class Replica {
     this.#out.send(to, { type: 'forward', requestId, request, body })
   }
 
-  /** A forwarded request that stays without an answer is sent again: frames may be dropped without a closed link. */
+  /**
+   * A forwarded request that stays without an answer is sent again: frames may be dropped without a
+   * closed link.
+   */
   #resendForwards(): void {
     for (const lost of this.#forwards.takeWhere(({ againTick }) => againTick <= this.#tick)) {
       mark('replica: a request is forwarded again')
@@ -543,8 +606,8 @@ export class Replica {
   }
 
   /**
-   * Handles a lost forward, which the leader may have applied or may still apply. Retries reads and writes, which are safe to repeat, and
-   * fails membership changes.
+   * Handles a lost forward, which the leader may have applied or may still apply. Retries reads and
+   * writes, which are safe to repeat, and fails membership changes.
    */
   #retryOrFail(forward: Forward): void {
     for (const pending of requestsOf(forward)) {
@@ -553,13 +616,16 @@ export class Replica {
     }
   }
 
-  /** This node cannot serve the request as leader: own requests go back into the queue, and a peer is told to ask another node. */
+  /**
+   * This node cannot serve the request as leader: own requests go back into the queue, and a peer
+   * is told to ask another node.
+   */
   #redirect(requester: Requester): void {
     if (requester.type === 'peer') this.#answers.reply(requester, 'not-leader')
     else this.#requests.requeue(requester, this.#tick)
   }
 
-  // --- requests of peers ----------------------------------------------------------------------------------------
+  // --- requests of peers -------------------------------------------------------------------------
 
   #onForward(from: PeerId, frame: PeerFrame & { type: 'forward' }): void {
     const { requestId, request, body } = frame
@@ -585,7 +651,8 @@ export class Replica {
   #appendForwarded(bytes: Uint8Array, requester: Requester): ForwardReply['outcome'] | null {
     const command = this.#writes.read(bytes)
     if (!('code' in command)) return this.#writes.gather(bytes, command, requester)
-    // The peer has already applied the required feature level and this new leader soon will, so answer with a retriable error.
+    // The peer has already applied the required feature level and this new leader soon will, so
+    // answer with a retriable error.
     return command.code === 'unsupported' ? 'overloaded' : command.code
   }
 
@@ -611,15 +678,16 @@ export class Replica {
     else this.#reads.wait(index, [pending])
   }
 
-  // --- applying -------------------------------------------------------------------------------------------------
+  // --- applying ----------------------------------------------------------------------------------
 
   #answerWrites(entry: Entry, outcomes: readonly Uint8Array[]): void {
     const { proposals, same } = this.#writes.applied(entry) ?? NOT_PROPOSED
     this.#clock.applied(entry)
     proposals.forEach(({ requesters }, position) => {
       const outcome = outcomes[position]
-      // The request must be retried if applying gave no outcome for its command, or if another leader's entry took this index. In the second case
-      // the request is not in the log, or is at another index.
+      // The request must be retried if applying gave no outcome for its command, or if another
+      // leader's entry took this index. In the second case the request is not in the log, or is at
+      // another index.
       const isLost = !same || outcome === undefined || outcome.length === 0
       for (const requester of requesters) {
         if (isLost || this.#comparison.quarantined) this.#redirect(requester)
@@ -655,9 +723,12 @@ export class Replica {
     return answerOf(this.#applied, query, this.#clock.estimateMs)
   }
 
-  // --- leadership -----------------------------------------------------------------------------------------------
+  // --- leadership --------------------------------------------------------------------------------
 
-  /** Retries the writes that this node proposed. The next leader may still commit them, but sessions make a retry safe. */
+  /**
+   * Retries the writes that this node proposed. The next leader may still commit them, but sessions
+   * make a retry safe.
+   */
   #leadershipEnded(): void {
     for (const requester of this.#writes.abandon()) this.#redirect(requester)
     this.#memberChanges.leadershipEnded()

@@ -1,13 +1,16 @@
 /**
- * The open requests of this node's own clients, each with its progress and deadline. Pure; time is ticks. A request may be sent
- * more than once (to a new leader, after a lost link): a write is safe to repeat because its session recognizes it, a read
- * because it changes nothing.
+ * The open requests of this node's own clients, each with its progress and deadline. Pure; time is
+ * ticks. A request may be sent more than once (to a new leader, after a lost link): a write is safe
+ * to repeat because its session recognizes it, a read because it changes nothing.
  */
 import type { Command, Consistency, ErrorBody } from '../../protocol/protocol.ts'
 import type { Index } from '../raft/types.ts'
 
 export type ServiceRequest =
-  /** An encoded Command (protocol/protocol.ts). The bytes are kept: hand over a copy that never changes. */
+  /**
+   * An encoded Command (protocol/protocol.ts). The bytes are kept: hand over a copy that never
+   * changes.
+   */
   | {
       readonly type: 'command'
       readonly command: Uint8Array
@@ -19,7 +22,10 @@ export type ServiceRequest =
       readonly query: Uint8Array
       readonly consistency: Consistency
       readonly timeoutMs: number
-      /** If true, the answer carries a `read` function instead of a body. The caller runs it once it has room for the result. */
+      /**
+       * If true, the answer carries a `read` function instead of a body. The caller runs it once it
+       * has room for the result.
+       */
       readonly isDeferred?: boolean
       /** How many reads share this request; `query` holds the bytes of them all. */
       readonly reads?: number
@@ -28,22 +34,34 @@ export type ServiceRequest =
   | { readonly type: 'change'; readonly body: Uint8Array; readonly timeoutMs: number }
 
 export type ServiceAnswer =
-  /** `body`: an encoded Outcome for a command, the machine's answer for a query, a ChangeResult in JSON for a change. `index`: the log index it reflects. */
+  /**
+   * `body`: an encoded Outcome for a command, the machine's answer for a query, a ChangeResult in
+   * JSON for a change. `index`: the log index it reflects.
+   */
   | {
       readonly ok: true
       readonly index: Index
       readonly body: Uint8Array
-      /** Only for a deferred query: asks the state machine as it is at the time of the call. `query` overrides the request's query. */
+      /**
+       * Only for a deferred query: asks the state machine as it is at the time of the call. `query`
+       * overrides the request's query.
+       */
       readonly read?: (query?: Uint8Array) => ServiceAnswer
       /** Set together with `read`. Hints that these queries may be asked next. */
       readonly prefetch?: (queries: readonly Uint8Array[]) => void
     }
   | { readonly ok: false; readonly error: ErrorBody }
 
-/** One request from its arrival to its answer. The send queue, the forwarded requests and the leader's proposals all share this object. */
+/**
+ * One request from its arrival to its answer. The send queue, the forwarded requests and the
+ * leader's proposals all share this object.
+ */
 export interface Pending {
   readonly type: 'own'
-  /** The id that the caller gave the request. Several requests that came together may share one, and differ in `position`. */
+  /**
+   * The id that the caller gave the request. Several requests that came together may share one, and
+   * differ in `position`.
+   */
   readonly requestId: number
   readonly position: number
   readonly request: ServiceRequest
@@ -53,9 +71,15 @@ export interface Pending {
   readonly deadline: number
   /** Whether the request has no answer yet and the client still waits. */
   isOpen: boolean
-  /** Whether the request was sent or entered the log at least once, so that it may have been applied. */
+  /**
+   * Whether the request was sent or entered the log at least once, so that it may have been
+   * applied.
+   */
   dispatched: boolean
-  /** Whether the request was sent more than once. An earlier copy may then be applied even if the last one is refused. */
+  /**
+   * Whether the request was sent more than once. An earlier copy may then be applied even if the
+   * last one is refused.
+   */
   hasCopies: boolean
   /** It is not sent before this tick. */
   notBefore: number
@@ -68,13 +92,19 @@ export function noteSent(pending: Pending): void {
   pending.dispatched = true
 }
 
-/** Closed requests are swept from the list once there are at least this many, and at least as many as open ones. */
+/**
+ * Closed requests are swept from the list once there are at least this many, and at least as many
+ * as open ones.
+ */
 const CLOSED_MIN = 64
 
 export class RequestTable {
   /** All requests in order of arrival, including closed ones that were not swept yet. */
   #all: Pending[] = []
-  /** The requests that wait to be sent, in the order in which they were queued. A retry goes to the end. */
+  /**
+   * The requests that wait to be sent, in the order in which they were queued. A retry goes to the
+   * end.
+   */
   #queue: Pending[] = []
   #open = 0
   #count = 0
@@ -114,7 +144,10 @@ export class RequestTable {
     if (closed >= CLOSED_MIN && closed >= this.#open) this.#sweep()
   }
 
-  /** Queues the request to be sent again, no earlier than the tick `notBefore`. Does nothing if the request is closed. */
+  /**
+   * Queues the request to be sent again, no earlier than the tick `notBefore`. Does nothing if the
+   * request is closed.
+   */
   requeue(pending: Pending, notBefore: number): void {
     if (!pending.isOpen) return
     pending.notBefore = notBefore

@@ -50,7 +50,8 @@ export class RoleMonitor {
         index: configurationIndex,
         voters: at?.record.configuration.voters.length ?? 0,
         standBys: at?.record.configuration.learners.length ?? 0,
-        // Include the reason, so that a joining node's own log output shows why it was admitted or promoted.
+        // Include the reason, so that a joining node's own log output shows why it was admitted or
+        // promoted.
         ...(at?.record.reason === undefined ? {} : { reason: at.record.reason }),
       })
     }

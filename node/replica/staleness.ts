@@ -1,6 +1,7 @@
 /**
- * How stale local reads are, in ticks. On a follower it is the time since this node last heard a leader and had applied all that the leader had
- * committed. Pure. Heartbeats alone do not make a follower fresh: one that is behind hears them too.
+ * How stale local reads are, in ticks. On a follower it is the time since this node last heard a
+ * leader and had applied all that the leader had committed. Pure. Heartbeats alone do not make a
+ * follower fresh: one that is behind hears them too.
  */
 
 import type { Raft } from '../raft/raft.ts'

@@ -1,10 +1,12 @@
 /**
- * Watches of this node's clients. A watch is a cursor into the replicated history of changes (protocol/watch-protocol.ts), never a queue:
- * what a client has not asked for takes no memory here. This file finds the changes from a cursor on, and wakes the watches that wait for a
- * change. Pure.
+ * Watches of this node's clients. A watch is a cursor into the replicated history of changes
+ * (protocol/watch-protocol.ts), never a queue: what a client has not asked for takes no memory
+ * here. This file finds the changes from a cursor on, and wakes the watches that wait for a change.
+ * Pure.
  *
- * Example: the store is at revision 4. Watch A is on the prefix "a/" and watch B on the key "b". A cursor is (from, skip): the next
- * revision to read, and how many of the watch's events in that revision were already delivered. `applied` runs after each write.
+ * Example: the store is at revision 4. Watch A is on the prefix "a/" and watch B on the key "b". A
+ * cursor is (from, skip): the next revision to read, and how many of the watch's events in that
+ * revision were already delivered. `applied` runs after each write.
  *
  *   operation                revision  waiting  cursor A  cursor B  result
  *   wait(A), wait(B)         4         A, B     (5, 0)    (5, 0)
@@ -14,7 +16,8 @@
  *   read(A)                  6         B        (7, 0)    (5, 0)    returns a/2; A is up to date
  *   tick(WAIT_MS)            6         none     (7, 0)    (7, 0)    B wakes without events, and its cursor advances
  *
- * Once the history has dropped revision 6, a read from (5, 0) returns null for A. It still succeeds for B, which has lost no change of its own.
+ * Once the history has dropped revision 6, a read from (5, 0) returns null for A. It still succeeds
+ * for B, which has lost no change of its own.
  */
 import { ByteWriter } from '../../protocol/bytes.ts'
 import {
@@ -31,17 +34,32 @@ import { packBytes } from '../state/sessions/kept-reply.ts'
 
 /** An answer ends with the event that brings it to this size. */
 const ANSWER_BYTES = 256 * 1024
-/** A read for an etcd watch also ends after this many events, because the node decodes and encodes each of them again. */
+/**
+ * A read for an etcd watch also ends after this many events, because the node decodes and encodes
+ * each of them again.
+ */
 const SCOPED_EVENTS_MAX = 512
-/** A read stops at the next revision boundary once it has scanned this many bytes of events. Those that `changesIn` skips are not counted. */
+/**
+ * A read stops at the next revision boundary once it has scanned this many bytes of events. Those
+ * that `changesIn` skips are not counted.
+ */
 const SCAN_BYTES = 1024 * 1024
-/** An idle watch is woken after this time, so that its cursor stays recent and the client sees that the node is alive. */
+/**
+ * An idle watch is woken after this time, so that its cursor stays recent and the client sees that
+ * the node is alive.
+ */
 const WAIT_MS = 5000
 const SWEEP_MS = 1000
-/** The limit on waiting watches, across all clients. Each takes the size of its key plus a few hundred bytes. */
+/**
+ * The limit on waiting watches, across all clients. Each takes the size of its key plus a few
+ * hundred bytes.
+ */
 const WATCHES_MAX = 100_000
 const NO_CHANGES: AppliedChanges = { first: 1, revision: 0, byName: new Map() }
-/** The suffix that tells a watch of one key from a watch of a prefix. No key contains it, because keys are stored with one character per byte. */
+/**
+ * The suffix that tells a watch of one key from a watch of a prefix. No key contains it, because
+ * keys are stored with one character per byte.
+ */
 const WHOLE_KEY = '\u0100'
 
 export interface WatchRead {
@@ -59,7 +77,10 @@ export interface WatchRead {
 
 /** What an etcd watch needs beyond its cursor. */
 export interface WatchScope {
-  /** The watched keys, a subset of the cursor's target (its key or prefix). The cursor's `skip` counts only events in this range. */
+  /**
+   * The watched keys, a subset of the cursor's target (its key or prefix). The cursor's `skip`
+   * counts only events in this range.
+   */
   readonly range: KeyRange
   /** Whether the watch goes on waiting while this node has no leader. */
   readonly isPatient: boolean
@@ -70,21 +91,31 @@ interface Waiting {
   readonly from: number
   readonly sinceMs: number
   readonly isPatient: boolean
-  /** Called once. The cursor may advance to `from`, because the watch has no events before that revision. */
+  /**
+   * Called once. The cursor may advance to `from`, because the watch has no events before that
+   * revision.
+   */
   readonly wake: (from: number) => void
 }
 
-/** The latest changes, grouped by target (the watched key or prefix), so that a woken watch finds its own without scanning the others. */
+/**
+ * The latest changes, grouped by target (the watched key or prefix), so that a woken watch finds
+ * its own without scanning the others.
+ */
 interface AppliedChanges {
   readonly first: number
-  /** The last revision included. Once the store is at a higher revision, `byName` is incomplete and must not be used. */
+  /**
+   * The last revision included. Once the store is at a higher revision, `byName` is incomplete and
+   * must not be used.
+   */
   readonly revision: number
   readonly byName: ReadonlyMap<string, readonly Change[]>
 }
 
 /**
- * Beyond this many changes in one turn, every waiter is woken to look for its own, instead of each change being matched against the waiters.
- * The fewer the waiters, the sooner that is the cheaper way.
+ * Beyond this many changes in one turn, every waiter is woken to look for its own, instead of each
+ * change being matched against the waiters. The fewer the waiters, the sooner that is the cheaper
+ * way.
  */
 export function matchedChangesMax(waiters: number): number {
   return Math.min(20_000, 2000 + 200 * waiters)
@@ -112,7 +143,10 @@ export class Watches {
     return this.#latest.revision
   }
 
-  /** Returns the events from the cursor on, up to the limits of one read, or null when the history has dropped one of them. */
+  /**
+   * Returns the events from the cursor on, up to the limits of one read, or null when the history
+   * has dropped one of them.
+   */
   read(history: ChangeHistory, cursor: WatchCursor, scope?: WatchScope): WatchRead | null {
     const { revision } = history
     const target = nameOf(cursor)
@@ -131,8 +165,8 @@ export class Watches {
   }
 
   /**
-   * Calls `wake` once, when there may be events from the cursor on. Returns a function that cancels the wait, or null when there are too many
-   * watches.
+   * Calls `wake` once, when there may be events from the cursor on. Returns a function that cancels
+   * the wait, or null when there are too many watches.
    */
   wait(cursor: WatchCursor, wake: (from: number) => void, isPatient = false): (() => void) | null {
     if (this.#count >= WATCHES_MAX) return null
@@ -147,7 +181,10 @@ export class Watches {
     return () => this.#remove(name, waiting)
   }
 
-  /** Wakes the watches that the new changes match. Call it after each turn in which something may have been applied. */
+  /**
+   * Wakes the watches that the new changes match. Call it after each turn in which something may
+   * have been applied.
+   */
   applied(history: ChangeHistory): void {
     const first = this.#latest.revision + 1
     const { revision } = history
@@ -156,7 +193,8 @@ export class Watches {
     this.#latest = { first, revision, byName }
     if (this.#count === 0) return
     const changes = history.changesFrom(first)
-    // The history does not reach back to the previous call, as after a snapshot has replaced the state, so wake every watch.
+    // The history does not reach back to the previous call, as after a snapshot has replaced the
+    // state, so wake every watch.
     if (changes === null) return this.#wakeWhere(() => true, first)
     let left = matchedChangesMax(this.#count)
     for (const change of changes) {
@@ -173,7 +211,9 @@ export class Watches {
     for (const [name, of] of byName) this.#wake(name, of)
   }
 
-  /** Yields the names of the watched targets that match this key: the key itself and its prefixes. */
+  /**
+   * Yields the names of the watched targets that match this key: the key itself and its prefixes.
+   */
   *#namesOf(key: Uint8Array): Generator<string> {
     const text = packBytes(key)
     if (this.#waiting.has(text + WHOLE_KEY)) yield text + WHOLE_KEY

@@ -1,6 +1,7 @@
 /**
- * Every client's write enters the leader's log here. Decides whether it may enter, gathers writes into batches of one entry each, and
- * remembers which requests wait for them. A refused write is not in the log. Pure.
+ * Every client's write enters the leader's log here. Decides whether it may enter, gathers writes
+ * into batches of one entry each, and remembers which requests wait for them. A refused write is
+ * not in the log. Pure.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -20,7 +21,10 @@ import { StateQuota } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'
 import { Proposals } from './proposals.ts'
 
-/** Why a write was refused. After `not-leader` the request is retried, here or on another node; the other reasons go to the client. */
+/**
+ * Why a write was refused. After `not-leader` the request is retried, here or on another node; the
+ * other reasons go to the client.
+ */
 export type WriteRefusal = 'not-leader' | 'overloaded' | 'too-large' | 'quota'
 
 interface UnfitCommand {
@@ -29,13 +33,20 @@ interface UnfitCommand {
 }
 
 /**
- * Backpressure for commands that touch keys which they do not name, such as a delete by prefix. Such a command is refused while those that
- * are not applied yet touch this many keys in total. A member takes about 0.1 s to apply that backlog, including the last command admitted.
+ * Backpressure for commands that touch keys which they do not name, such as a delete by prefix.
+ * Such a command is refused while those that are not applied yet touch this many keys in total. A
+ * member takes about 0.1 s to apply that backlog, including the last command admitted.
  */
 const EXTRA_WORK_MAX = 20_000
-/** A command whose extra work is at most this many keys, such as the release of a lock, is exempt from EXTRA_WORK_MAX. */
+/**
+ * A command whose extra work is at most this many keys, such as the release of a lock, is exempt
+ * from EXTRA_WORK_MAX.
+ */
 const SMALL_WORK_MAX = 16
-/** Reads wait while an entry is applied, so a batch ends once its extra work reaches this many keys, which take about 10 ms. */
+/**
+ * Reads wait while an entry is applied, so a batch ends once its extra work reaches this many keys,
+ * which take about 10 ms.
+ */
 const BATCH_WORK_MAX = 2000
 
 interface WriteIntakeParts {
@@ -46,14 +57,19 @@ interface WriteIntakeParts {
     'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf'
   >
   readonly clock: Pick<LogClock, 'stamp' | 'estimateMs'>
-  /** Called for a write that was accepted but did not enter the log, because this node is transferring its leadership. */
+  /**
+   * Called for a write that was accepted but did not enter the log, because this node is
+   * transferring its leadership.
+   */
   readonly retryLater: (requester: Requester) => void
 }
 
 export class WriteIntake {
   readonly #parts: WriteIntakeParts
   readonly #proposals = new Proposals<Requester>()
-  /** Until this log time, further writes can share the time entry that precedes the gathered ones. */
+  /**
+   * Until this log time, further writes can share the time entry that precedes the gathered ones.
+   */
   #stampedUntilMs = 0
   /** The index of the last entry that `endTurn` proposed. */
   #proposedIndex = 0
@@ -65,9 +81,11 @@ export class WriteIntake {
   }
 
   /**
-   * Decodes the command, or says why no leader may append it. The node that takes the request from a client asks this, and the leader again
-   * for what its peers forward. Example: n1 runs a new version and n2, the leader, an old one. n2 would append an operation that it does
-   * not know, and the states of n1 and n2 would differ from then on. So n1 refuses it until the cluster uses the level of the operation.
+   * Decodes the command, or says why no leader may append it. The node that takes the request from
+   * a client asks this, and the leader again for what its peers forward. Example: n1 runs a new
+   * version and n2, the leader, an old one. n2 would append an operation that it does not know, and
+   * the states of n1 and n2 would differ from then on. So n1 refuses it until the cluster uses the
+   * level of the operation.
    */
   read(bytes: Uint8Array, decoded?: Command): Command | UnfitCommand {
     if (bytes.length > COMMAND_BYTES_MAX) return { code: 'too-large', message: tooLarge(bytes) }
@@ -83,8 +101,8 @@ export class WriteIntake {
   }
 
   /**
-   * Returns the refusal, or null if the command is accepted. It then enters the log with its batch (see `endTurn`), and the requester is
-   * answered when it is applied.
+   * Returns the refusal, or null if the command is accepted. It then enters the log with its batch
+   * (see `endTurn`), and the requester is answered when it is applied.
    */
   gather(bytes: Uint8Array, command: Command, requester: Requester): WriteRefusal | null {
     const proposals = this.#proposals
@@ -104,8 +122,9 @@ export class WriteIntake {
   }
 
   /**
-   * Ensures that a recent time entry precedes the gathered writes, and returns false if none can be proposed. A batch reuses its time entry for at
-   * most STAMP_AGE_MS_MAX, because a lease's TTL counts from that entry, and must not start long before the lease was requested.
+   * Ensures that a recent time entry precedes the gathered writes, and returns false if none can be
+   * proposed. A batch reuses its time entry for at most STAMP_AGE_MS_MAX, because a lease's TTL
+   * counts from that entry, and must not start long before the lease was requested.
    */
   #stamp(): boolean {
     const { clock } = this.#parts
@@ -117,8 +136,9 @@ export class WriteIntake {
   }
 
   /**
-   * Proposes the gathered writes, or holds them until the previous batch of writes is saved or committed. The disks are busy with that batch, so
-   * waiting costs little, and more writes share one Append. They are held only while that batch is the last entry of the log.
+   * Proposes the gathered writes, or holds them until the previous batch of writes is saved or
+   * committed. The disks are busy with that batch, so waiting costs little, and more writes share
+   * one Append. They are held only while that batch is the last entry of the log.
    */
   endTurn(): void {
     const { log } = this.#parts.raft
@@ -146,7 +166,10 @@ export class WriteIntake {
     return this.#proposals.commandsOf(id)
   }
 
-  /** Removes and returns what this leader proposed at this index, or null. `same` is false when another leader's entry replaced it. */
+  /**
+   * Removes and returns what this leader proposed at this index, or null. `same` is false when
+   * another leader's entry replaced it.
+   */
   applied(id: EntryId): ReturnType<Proposals<Requester>['applied']> {
     return this.#proposals.applied(id)
   }

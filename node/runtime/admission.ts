@@ -1,9 +1,11 @@
 /**
- * Compares each linked peer with the committed configuration: a member, a node that asks to enter (an *applicant*), or a removed node,
- * which must be told of its removal. Part of the runtime. It reports applicants to the replica, which alone decides on members, and it ends
- * this node when this node was removed.
+ * Compares each linked peer with the committed configuration: a member, a node that asks to enter
+ * (an *applicant*), or a removed node, which must be told of its removal. Part of the runtime. It
+ * reports applicants to the replica, which alone decides on members, and it ends this node when
+ * this node was removed.
  *
- * The *members' secret* is stored in the configuration (member-secret.ts). An *invitation* is a random key that lets a new node enter without it.
+ * The *members' secret* is stored in the configuration (member-secret.ts). An *invitation* is a
+ * random key that lets a new node enter without it.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -42,7 +44,10 @@ export interface AdmissionParts {
   readonly ownRemoval: Pick<OwnRemoval, 'committed'>
 }
 
-/** Whether a node may ask to enter. If it may because of an invitation, `invite` is the hash of that invitation. */
+/**
+ * Whether a node may ask to enter. If it may because of an invitation, `invite` is the hash of that
+ * invitation.
+ */
 type Permission =
   | { readonly may: true; readonly invite?: string }
   | { readonly may: false; readonly why: 'not-invited' | 'invitation-ended' }
@@ -54,7 +59,10 @@ export const REMOVED =
 
 /** A frame may be lost, so a removed node is told again after this many ticks. */
 const REMIND_TICKS = 40
-/** A new node resends its invitation at this interval, and a peer that needs one is disconnected if it shows no valid one within this time. */
+/**
+ * A new node resends its invitation at this interval, and a peer that needs one is disconnected if
+ * it shows no valid one within this time.
+ */
 const INVITATION_TICKS = 20
 
 export class Admission {
@@ -66,7 +74,10 @@ export class Admission {
   readonly #known: KnownPeers
   /** The hash of the invitation that each linked peer has presented, in order of arrival. */
   readonly #invitations = new Map<PeerId, string>()
-  /** Linked peers that may not enter, each with the tick at which it arrived. Their invitation may still be on its way. */
+  /**
+   * Linked peers that may not enter, each with the tick at which it arrived. Their invitation may
+   * still be on its way.
+   */
   readonly #uninvited = new Map<PeerId, number>()
   #access = ''
   #recovered: AccessRecord | undefined
@@ -103,9 +114,10 @@ export class Admission {
   }
 
   /**
-   * Decides whether a node may ask to enter. Until the members' secret is first renewed, knowing the topic is enough. After that a node needs
-   * the present secret, the key of a member (it may have lost its disk), or an invitation. While a revoked secret awaits its renewal, only the
-   * key of a member counts. Returns null while this node has no committed configuration.
+   * Decides whether a node may ask to enter. Until the members' secret is first renewed, knowing
+   * the topic is enough. After that a node needs the present secret, the key of a member (it may
+   * have lost its disk), or an invitation. While a revoked secret awaits its renewal, only the key
+   * of a member counts. Returns null while this node has no committed configuration.
    */
   #permissionOf({ nodeKey, storageId }: Hello, { committed, logTime }: Replica): Permission | null {
     if (committed === null) return null
@@ -118,14 +130,18 @@ export class Admission {
     const shown = this.#invitations.get(peer)
     if (shown === undefined) return { may: false, why: 'not-invited' }
     const invite = access.invites.find(({ hash }) => hash === shown)
-    // Two nodes may show the same invitation at once: if it is for a single use, the one that showed it first enters.
+    // Two nodes may show the same invitation at once: if it is for a single use, the one that
+    // showed it first enters.
     const isFirst = [...this.#invitations].find(([, hash]) => hash === shown)?.[0] === peer
     const counts =
       invite !== undefined && invite.untilMs > logTime.logTimeMs && (isFirst || !invite.once)
     return counts ? { may: true, invite: shown } : { may: false, why: 'invitation-ended' }
   }
 
-  /** Keeps the secrets of the newest configuration found on disk at startup. `clientAccess` uses them while the log is replayed. */
+  /**
+   * Keeps the secrets of the newest configuration found on disk at startup. `clientAccess` uses
+   * them while the log is replayed.
+   */
   recovered(record: ConfigurationRecord | null): void {
     this.#recovered = record?.access
   }
@@ -136,9 +152,10 @@ export class Admission {
     const applied = replica?.committed?.access
     const inForce = replica?.raft.log.configuration?.record.access
     const recovered = epochOf(this.#recovered)
-    // Startup replays old configurations, and secrets that were revoked since must not be accepted during the replay. So the newest
-    // configuration on disk decides until the replay reaches it, or until it is truncated as uncommitted. Meanwhile the log time is unknown,
-    // so clients get no grace period for the previous secret.
+    // Startup replays old configurations, and secrets that were revoked since must not be accepted
+    // during the replay. So the newest configuration on disk decides until the replay reaches it,
+    // or until it is truncated as uncommitted. Meanwhile the log time is unknown, so clients get no
+    // grace period for the previous secret.
     if (replica === null || (epochOf(applied) < recovered && recovered <= epochOf(inForce))) {
       return this.#accessAt(this.#recovered, Number.POSITIVE_INFINITY)
     }
@@ -146,7 +163,10 @@ export class Admission {
     return this.#accessAt(applied, replica.logTime.logTimeMs)
   }
 
-  /** Until a revoked secret is renewed, substitutes an interim one that only this process knows, so that local commands still work. */
+  /**
+   * Until a revoked secret is renewed, substitutes an interim one that only this process knows, so
+   * that local commands still work.
+   */
   #accessAt(access: AccessRecord | undefined, logTimeMs: number): ClientAccess {
     if (access?.revoking === undefined) return clientAccess(access, logTimeMs)
     this.#interimSecret ??= newSecret(this.#parts.node.founding.randomId)
@@ -169,8 +189,8 @@ export class Admission {
   }
 
   /**
-   * Returns whether the caller should process the frame. It should not when the frame was handled here (a removal notice, proof or invitation), or
-   * when KnownPeers rejects its sender.
+   * Returns whether the caller should process the frame. It should not when the frame was handled
+   * here (a removal notice, proof or invitation), or when KnownPeers rejects its sender.
    */
   admits(peer: PeerId, frame: PeerFrame): boolean {
     if (frame.type === 'removed') this.#hearRemoval(peer)
@@ -221,8 +241,9 @@ export class Admission {
   }
 
   /**
-   * Sends this node's invitation. A member starts to wait for it when a link names its cluster, so it is sent at that moment. It repeats until
-   * this node has a committed configuration: frames get lost, and leaders change.
+   * Sends this node's invitation. A member starts to wait for it when a link names its cluster, so
+   * it is sent at that moment. It repeats until this node has a committed configuration: frames get
+   * lost, and leaders change.
    */
   showInvitation(links?: readonly Link[]): void {
     const { node, clusterId, send, replica } = this.#parts
@@ -234,7 +255,10 @@ export class Admission {
     }
   }
 
-  /** A peer says that a committed configuration has removed this node. It is believed once enough voters say so (RemovalClaims). */
+  /**
+   * A peer says that a committed configuration has removed this node. It is believed once enough
+   * voters say so (RemovalClaims).
+   */
   #hearRemoval(peer: PeerId): void {
     this.#claims.hear(peer, this.#ticks)
     this.#judgeClaims()
@@ -250,7 +274,10 @@ export class Admission {
     } else alarms.show('removal-unconfirmed', this.#claims.alarm(quorum, self, this.#ticks))
   }
 
-  /** A committed configuration has removed this node. It stops, and refuses to start until `raft-p2p rejoin`. */
+  /**
+   * A committed configuration has removed this node. It stops, and refuses to start until
+   * `raft-p2p rejoin`.
+   */
   #removed(): void {
     if (this.#isRemoved) return
     this.#isRemoved = true
@@ -258,7 +285,8 @@ export class Admission {
     try {
       identity.update({ removed: true })
     } catch (error) {
-      // Losing this record is harmless: the members tell this node of its removal again after its next start.
+      // Losing this record is harmless: the members tell this node of its removal again after its
+      // next start.
       log('warn', 'identity.not-updated', { reason: (error as Error).message })
     }
     const newest = this.#parts.replica()?.raft.log.configuration
@@ -278,7 +306,10 @@ export class Admission {
   }
 }
 
-/** Returns the epoch as clients see it: a revocation ends an epoch even before the next secret exists. */
+/**
+ * Returns the epoch as clients see it: a revocation ends an epoch even before the next secret
+ * exists.
+ */
 function epochOf(access: AccessRecord | undefined): number {
   return (access?.epoch ?? 0) + (access?.revoking === undefined ? 0 : 1)
 }

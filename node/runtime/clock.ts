@@ -1,12 +1,15 @@
 /**
- * The clock of a node: calls `tick` about every `tickMs`, at most once per event-loop turn. A stall of the event loop counts as one tick,
- * however long it was, and that tick waits until the sockets were read (rule 47). The caller passes the timers, so that
- * the simulator runs the same clock.
+ * The clock of a node: calls `tick` about every `tickMs`, at most once per event-loop turn. A stall
+ * of the event loop counts as one tick, however long it was, and that tick waits until the sockets
+ * were read (rule 47). The caller passes the timers, so that the simulator runs the same clock.
  */
 import { mark } from '../../base/pure/marks.ts'
 
 export interface Clock {
-  /** Runs a tick that is nearly due, and then restarts the timer. Call it once in every event-loop turn that has work. */
+  /**
+   * Runs a tick that is nearly due, and then restarts the timer. Call it once in every event-loop
+   * turn that has work.
+   */
   turn(): void
   stop(): void
 }
@@ -33,16 +36,21 @@ export const systemTimers: Timers = {
     return () => clearTimeout(timer)
   },
   afterInputs(run) {
-    // The first event-loop turn reads the sockets, so the second one runs after their input has been handled.
+    // The first event-loop turn reads the sockets, so the second one runs after their input has
+    // been handled.
     setImmediate(() => setImmediate(run))
   },
 }
 
-/** Once this fraction of a tick has passed, `turn` runs the tick early. Each heartbeat wakes a follower anyway, so this saves a wake-up. */
+/**
+ * Once this fraction of a tick has passed, `turn` runs the tick early. Each heartbeat wakes a
+ * follower anyway, so this saves a wake-up.
+ */
 const EARLY = 0.9
 /**
- * The timer's period, in ticks. It is slightly above 1, so a follower's timer drifts against the leader's heartbeats until they arrive just before
- * it fires. From then on `turn` runs the tick when a heartbeat arrives (see EARLY).
+ * The timer's period, in ticks. It is slightly above 1, so a follower's timer drifts against the
+ * leader's heartbeats until they arrive just before it fires. From then on `turn` runs the tick
+ * when a heartbeat arrives (see EARLY).
  */
 const DRIFT = 1.05
 /** A gap of this many ticks counts as a stall of the event loop. */
@@ -70,13 +78,15 @@ export function startClock(
     tick(elapsedMs)
   }
   const timer = timers.every(tickMs * DRIFT, () => {
-    // Without a stall, tick at once. After one, first read what arrived meanwhile, so that no timeout expires while its input is waiting.
+    // Without a stall, tick at once. After one, first read what arrived meanwhile, so that no
+    // timeout expires while its input is waiting.
     if (timers.nowMs() - last < STALL * tickMs) return run()
     if (late) return
     mark('clock: a stall counts as one tick')
     late = true
     timers.afterInputs(() => {
-      // Reading the sockets may have taken long. Restart the timer, or the next tick would come too early and shorten the timeouts.
+      // Reading the sockets may have taken long. Restart the timer, or the next tick would come too
+      // early and shorten the timeouts.
       if (!stopped) timer.refresh()
       run()
     })
@@ -98,7 +108,10 @@ export function startClock(
 /** A wake-up that is this late was delayed by a stall. */
 const LATE_MS = 20
 
-/** Calls `run` once, in about `delayMs`. After a stall the sockets are read first. The returned function cancels. */
+/**
+ * Calls `run` once, in about `delayMs`. After a stall the sockets are read first. The returned
+ * function cancels.
+ */
 export function wakeIn(
   delayMs: number,
   run: () => void,

@@ -1,6 +1,7 @@
 /**
- * Performs the effects of the founding protocol: saves this node's *record* (its founding state, such as its pledge), sends it to peers, and
- * writes the first log. It must never send a record before that record is durable. Part of the runtime: callbacks, no promises.
+ * Performs the effects of the founding protocol: saves this node's *record* (its founding state,
+ * such as its pledge), sends it to peers, and writes the first log. It must never send a record
+ * before that record is durable. Part of the runtime: callbacks, no promises.
  */
 
 import { decodeJson } from '../../base/json.ts'
@@ -20,7 +21,10 @@ import type { Hello, Link, Transport } from '../transport/transport.ts'
 import type { Alarms } from './monitors/alarms.ts'
 import type { PeerBook } from './peer-book.ts'
 
-/** The content of the log at the start of a replica: what was recovered from disk, or the first save of a new log. */
+/**
+ * The content of the log at the start of a replica: what was recovered from disk, or the first save
+ * of a new log.
+ */
 export type LogStart = Pick<Save, 'hardState' | 'entries' | 'base'>
 
 export interface FoundingDriverParts {
@@ -38,7 +42,10 @@ export interface FoundingDriverParts {
   readonly bound: () => void
   /** This node is one of the founders of a cluster, whose first entry is durable in `storage`. */
   readonly founded: (storage: LogStorage, first: LogStart) => void
-  /** This node belongs to a cluster that others have founded; its log is empty and waits for what the leader sends. */
+  /**
+   * This node belongs to a cluster that others have founded; its log is empty and waits for what
+   * the leader sends.
+   */
   readonly joined: (storage: LogStorage, first: LogStart) => void
 }
 
@@ -55,7 +62,10 @@ export class FoundingDriver {
   readonly #parts: FoundingDriverParts
   readonly #founding: Founding
   #first: { readonly storage: LogStorage; readonly batch: Save } | null = null
-  /** Caches the last message sent, and the last one received from each peer. Messages mostly repeat, and parsing one is slow. */
+  /**
+   * Caches the last message sent, and the last one received from each peer. Messages mostly repeat,
+   * and parsing one is slow.
+   */
   #lastSent: KnownMessage | null = null
   readonly #lastReceived = new Map<string, KnownMessage>()
   /** The kinds of the alarms that founding has raised. They end when the node is bound. */
@@ -151,7 +161,10 @@ export class FoundingDriver {
     return this.#lastSent.body
   }
 
-  /** Saves the record by replacing the identity file atomically and durably. Only then may a message contain it. */
+  /**
+   * Saves the record by replacing the identity file atomically and durably. Only then may a message
+   * contain it.
+   */
   #save(record: NonNullable<FoundingDrain['save']>): void {
     const { identity, transport, log, founded } = this.#parts
     const clusterId = record.bound?.clusterId ?? null
@@ -173,9 +186,10 @@ export class FoundingDriver {
   }
 
   /**
-   * Creates the empty log of a joining node. This happens before the identity file records `logCreated` and before anything is promised to a
-   * peer. So a crash in between repeats this step, and a log that is missing later must have been lost. Throws StorageError, which at startup
-   * makes the node refuse to start.
+   * Creates the empty log of a joining node. This happens before the identity file records
+   * `logCreated` and before anything is promised to a peer. So a crash in between repeats this
+   * step, and a log that is missing later must have been lost. Throws StorageError, which at
+   * startup makes the node refuse to start.
    */
   createJoinersLog(): void {
     const { identity, openLog, fatal, joined, wake } = this.#parts
@@ -191,7 +205,10 @@ export class FoundingDriver {
     })
   }
 
-  /** Runs `use`, and ends the process on a StorageError, since it is too late to refuse the start. Returns false in that case. */
+  /**
+   * Runs `use`, and ends the process on a StorageError, since it is too late to refuse the start.
+   * Returns false in that case.
+   */
   #orFatal(use: () => void): boolean {
     try {
       use()
@@ -204,7 +221,10 @@ export class FoundingDriver {
     }
   }
 
-  /** Rule F6: write the log first, then record the binding to the cluster, and only then send Raft frames. After a crash the log is written anew. */
+  /**
+   * Rule F6: write the log first, then record the binding to the cluster, and only then send Raft
+   * frames. After a crash the log is written anew.
+   */
   #writeFirstLog(payload: Uint8Array): void {
     const { identity, openLog, fatal, wake } = this.#parts
     const entry: Entry = { term: 1, index: 1, kind: 'configuration', payload }
@@ -230,7 +250,10 @@ export class FoundingDriver {
   }
 }
 
-/** Encodes a message as JSON. The records are large and change rarely, so the JSON of each is cached. */
+/**
+ * Encodes a message as JSON. The records are large and change rarely, so the JSON of each is
+ * cached.
+ */
 function encodeMessage({ records, ...soft }: FoundingMessage): string {
   const shown = records.map(({ nodeKey, storageId, record }) => {
     const text = recordTexts.get(record) ?? JSON.stringify(record)

@@ -1,29 +1,43 @@
 /**
- * Briefly delays those Appends to one follower that no write is waiting for, and merges them with the next ones. Each Append costs both ends
- * a wake-up, and the follower an fsync. To Raft this is a network that delays a message. Three kinds of message are held:
+ * Briefly delays those Appends to one follower that no write is waiting for, and merges them with
+ * the next ones. Each Append costs both ends a wake-up, and the follower an fsync. To Raft this is
+ * a network that delays a message. Three kinds of message are held:
  *
- * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append tells the same a moment later. If a
- * client reads after each of its writes, as workerd does, the notice leaves with the heartbeat of that read.
+ * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append
+ * tells the same a moment later. If a client reads after each of its writes, as workerd does, the
+ * notice leaves with the heartbeat of that read.
  *
- * Entries are held for a *spare* follower (one that the last commit did not need) while they arrive in quick succession. Example: n1 leads,
- * and committed entry 7 with n2 before n3 answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append. If n2 stops, entry 8 is
- * committed with n3 a few ms later, and from then on n2 is the spare one.
+ * Entries are held for a *spare* follower (one that the last commit did not need) while they arrive
+ * in quick succession. Example: n1 leads, and committed entry 7 with n2 before n3 answered. n2 gets
+ * entry 8 at once, and n3 gets 8 to 12 in one Append. If n2 stops, entry 8 is committed with n3 a
+ * few ms later, and from then on n2 is the spare one.
  *
- * Heartbeats are held too, for a follower that the last *read round* (the heartbeats that confirm linearizable reads) did not need, while rounds
- * come in quick succession. Only the newest heartbeat is sent: its answer confirms all earlier rounds.
+ * Heartbeats are held too, for a follower that the last *read round* (the heartbeats that confirm
+ * linearizable reads) did not need, while rounds come in quick succession. Only the newest
+ * heartbeat is sent: its answer confirms all earlier rounds.
  *
- * Before any other frame is sent, the held ones are sent: that frame may answer a read which needs the held Append.
+ * Before any other frame is sent, the held ones are sent: that frame may answer a read which needs
+ * the held Append.
  */
 
 import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { Append, Heartbeat } from '../raft/messages.ts'
 
-/** The length of one wait (see WAITS_MAX). A link counts as busy when an Append with entries follows a commit notice within this time. */
+/**
+ * The length of one wait (see WAITS_MAX). A link counts as busy when an Append with entries follows
+ * a commit notice within this time.
+ */
 export const HOLD_MS = 4
-/** If a heartbeat followed the last notice within HOLD_MS, the next entries may come this late, and the link still counts as busy. */
+/**
+ * If a heartbeat followed the last notice within HOLD_MS, the next entries may come this late, and
+ * the link still counts as busy.
+ */
 const READ_BACK_MS_MAX = 40
-/** An Append is held for at most this many waits. Another wait follows if the commit index still rose in the second half of the last one. */
+/**
+ * An Append is held for at most this many waits. Another wait follows if the commit index still
+ * rose in the second half of the last one.
+ */
 const WAITS_MAX = 3
 /** A larger Append gains nothing from being merged, and is sent at once. */
 export const HELD_BYTES_MAX = 128 * 1024
@@ -41,7 +55,10 @@ export class HeldAppends {
   #waits = 0
   #heartbeat: Heartbeat | null = null
   #heartbeatMs = Number.NEGATIVE_INFINITY
-  /** The timer keeps running when an Append is sent early: setting a new one for each write would cost more. */
+  /**
+   * The timer keeps running when an Append is sent early: setting a new one for each write would
+   * cost more.
+   */
   #hasTimer = false
   #noticeMs = Number.NEGATIVE_INFINITY
   #entriesMs = Number.NEGATIVE_INFINITY
@@ -56,7 +73,10 @@ export class HeldAppends {
     this.#send = send
   }
 
-  /** Sends or holds the frames of one turn, in order. `isSpare`: the last commit (for a heartbeat, the last read round) did not need this peer. */
+  /**
+   * Sends or holds the frames of one turn, in order. `isSpare`: the last commit (for a heartbeat,
+   * the last read round) did not need this peer.
+   */
   send(frames: readonly PeerFrame[], isSpare: boolean): void {
     const heartbeat = heartbeatIn(frames)
     if (heartbeat !== null) return this.#sendHeartbeat(heartbeat, isSpare)

@@ -1,10 +1,13 @@
 /**
- * Decides which peers' frames are accepted. Every link proves its node key and the topic, but a stranger or a removed member may know
- * the topic too. So a frame counts only when its sender is in a configuration that this node holds, or has sent a *proof* that it
- * knows the members' secret (member-proof.ts). Until this node has a committed secret, only peers known to be removed are rejected.
+ * Decides which peers' frames are accepted. Every link proves its node key and the topic, but a
+ * stranger or a removed member may know the topic too. So a frame counts only when its sender is in
+ * a configuration that this node holds, or has sent a *proof* that it knows the members' secret
+ * (member-proof.ts). Until this node has a committed secret, only peers known to be removed are
+ * rejected.
  *
- * Example: n4 replaced n1 while n2 was away, and leads now. n2 has never heard of n4, and must accept its entries to learn of it. n4 proves
- * the secret, which n2 has in its own log. Part of the runtime; it never decides which node becomes a member.
+ * Example: n4 replaced n1 while n2 was away, and leads now. n2 has never heard of n4, and must
+ * accept its entries to learn of it. n4 proves the secret, which n2 has in its own log. Part of the
+ * runtime; it never decides which node becomes a member.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -30,13 +33,22 @@ export interface KnownPeersParts {
     }
   } | null
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
-  /** A removed leader still has to transfer leadership, so a removed member's frames are accepted for this many ticks. */
+  /**
+   * A removed leader still has to transfer leadership, so a removed member's frames are accepted
+   * for this many ticks.
+   */
   readonly departingTicks: number
 }
 
-/** A proof may be lost, so this node asks a peer again after this many ticks. It sends its own proofs at least ASK_TICKS / 2 ticks apart. */
+/**
+ * A proof may be lost, so this node asks a peer again after this many ticks. It sends its own
+ * proofs at least ASK_TICKS / 2 ticks apart.
+ */
 const ASK_TICKS = 10
-/** Raise an alarm after this time without a leader, while peers without a proof send frames of this cluster. */
+/**
+ * Raise an alarm after this time without a leader, while peers without a proof send frames of this
+ * cluster.
+ */
 const ALARM_TICKS = 200
 const NO_PROOF = new Uint8Array(0)
 
@@ -44,7 +56,9 @@ export class KnownPeers {
   readonly #parts: KnownPeersParts
   #tick = 0
   readonly #proofs = new Map<PeerId, Uint8Array>()
-  /** Caches whether each peer's frames are accepted. It is cleared when the configuration changes. */
+  /**
+   * Caches whether each peer's frames are accepted. It is cleared when the configuration changes.
+   */
   readonly #judged = new Map<PeerId, boolean>()
   #judgedBy: Configuration | null = null
   #members: ReadonlySet<PeerId> = new Set()
@@ -93,7 +107,10 @@ export class KnownPeers {
     this.#members = members
   }
 
-  /** Stores the peer's proofs, unless there are too many. An empty `proofs` is a request, and is answered with this node's proofs. */
+  /**
+   * Stores the peer's proofs, unless there are too many. An empty `proofs` is a request, and is
+   * answered with this node's proofs.
+   */
   hear(peer: PeerId, proofs: Uint8Array): void {
     if (proofs.length === 0) return this.tell(peer)
     if (proofs.length > (EARLIER_SECRETS_MAX + 1) * PROOF_BYTES) return
@@ -102,7 +119,10 @@ export class KnownPeers {
     this.#judged.delete(peer)
   }
 
-  /** Returns false when the peer's frame must be dropped. The peer is then asked for its proofs, at most every ASK_TICKS. */
+  /**
+   * Returns false when the peer's frame must be dropped. The peer is then asked for its proofs, at
+   * most every ASK_TICKS.
+   */
   admits(peer: PeerId): boolean {
     const core = this.#parts.core()
     if (core === null) return true

@@ -1,4 +1,6 @@
-/** Tells clients and the embedding program who leads and at which address, whenever that changes. */
+/**
+ * Tells clients and the embedding program who leads and at which address, whenever that changes.
+ */
 import type { PeerId, Term } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { LeaderInfo } from '../service.ts'
@@ -10,7 +12,10 @@ export class LeaderNews {
   readonly #urls: () => readonly string[]
   /** The leader that clients were last told about. */
   #leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
-  /** The core's leader and term when `#leader` was last checked; null when an address may have changed since. */
+  /**
+   * The core's leader and term when `#leader` was last checked; null when an address may have
+   * changed since.
+   */
   #leaderSeen: { readonly peer: PeerId | null; readonly term: Term } | null = null
   readonly #leaderListeners = new Set<(leader: LeaderInfo) => void>()
 
@@ -35,7 +40,10 @@ export class LeaderNews {
     this.#leaderSeen = null
   }
 
-  /** Notifies the listeners if the leader, its URL or the term has changed. It runs in every turn, so the unchanged case is cheap. */
+  /**
+   * Notifies the listeners if the leader, its URL or the term has changed. It runs in every turn,
+   * so the unchanged case is cheap.
+   */
   tell(replica: Replica): void {
     const { leader: peer, term } = replica.raft
     if (this.#leaderSeen?.peer === peer && this.#leaderSeen.term === term) return

@@ -1,6 +1,7 @@
 /**
- * Reads entries back from the disk for a leader whose follower needs them. Example: n3 was away for a minute. n1 has applied the entries
- * of that minute and dropped them from memory, and no snapshot covers them yet.
+ * Reads entries back from the disk for a leader whose follower needs them. Example: n3 was away for
+ * a minute. n1 has applied the entries of that minute and dropped them from memory, and no snapshot
+ * covers them yet.
  */
 import { mark } from '../../base/pure/marks.ts'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -13,8 +14,8 @@ const READS_MAX = 2
 /** How long to pause after a failed read. */
 const PAUSE_TICKS = 10
 /**
- * After more consecutive transient failures than this, such as a lack of file descriptors, the entry is reported as unreadable. A wrong checksum is
- * reported at once.
+ * After more consecutive transient failures than this, such as a lack of file descriptors, the
+ * entry is reported as unreadable. A wrong checksum is reported at once.
  */
 const FAILURES_MAX = 3
 
@@ -42,17 +43,22 @@ export class LogLoader {
     if (this.#pauseTicks > 0) this.#pauseTicks--
   }
 
-  /** Starts a read at `from`, unless paused, at READS_MAX or already reading it. Skipping is safe: the core asks again in every turn. */
+  /**
+   * Starts a read at `from`, unless paused, at READS_MAX or already reading it. Skipping is safe:
+   * the core asks again in every turn.
+   */
   load(from: Index): void {
     if (this.#pauseTicks > 0 || this.#reading.size >= READS_MAX || this.#reading.has(from)) return
     const { raft, storage, unreadable, wake } = this.#parts
     this.#reading.add(from)
-    // The range includes applied entries that are still in memory, because they may be dropped from it during the read.
+    // The range includes applied entries that are still in memory, because they may be dropped from
+    // it during the read.
     const to = Math.min(raft.log.appliedIndex, raft.log.stableIndex)
     storage.read({ from, to }, (result) => {
       this.#reading.delete(from)
       wake()
-      // If the entries were compacted during the read, their log file may have been reused for other entries, so the result is dropped.
+      // If the entries were compacted during the read, their log file may have been reused for
+      // other entries, so the result is dropped.
       if (from < raft.log.firstIndex) return mark('loader: entries are compacted during their read')
       this.#failures = result instanceof StorageError ? this.#failures + 1 : 0
       if (!(result instanceof StorageError)) return raft.loaded(result)

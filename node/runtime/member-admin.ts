@@ -1,8 +1,9 @@
 /**
- * The operations of Service.admin on members, leadership, settings and access. Each change becomes an ordinary request, which is forwarded to
- * the leader. Part of the runtime.
+ * The operations of Service.admin on members, leadership, settings and access. Each change becomes
+ * an ordinary request, which is forwarded to the leader. Part of the runtime.
  *
- * To *revoke* the members' secret is to declare it invalid, because a removed member knows it. To *renew* it is to replace it by a new one.
+ * To *revoke* the members' secret is to declare it invalid, because a removed member knows it. To
+ * *renew* it is to replace it by a new one.
  */
 import { decodeJson } from '../../base/json.ts'
 import { UsageError } from '../../options/config.ts'
@@ -33,7 +34,10 @@ const CHANGE_OF_OPERATION: Readonly<Record<string, ChangeRequest['verb']>> = {
 const MEMBER = 'a member id, a name or a key prefix'
 const PERIOD = `an integer from 0 to ${ACCESS_MS_MAX}`
 const COMMON = '"dryRun" must be a boolean, "ifConfig" an integer and "reason" a short string'
-/** What an operation requires of its arguments, for the error message. An operation that is not listed takes a member as "id". */
+/**
+ * What an operation requires of its arguments, for the error message. An operation that is not
+ * listed takes a member as "id".
+ */
 const REQUIREMENTS: Readonly<Record<string, string>> = {
   'members.remove': `"id" must be ${MEMBER}; if given, "graceMs" must be ${PERIOD}, ${COMMON}`,
   'members.replace': `"id" and the optional "with" must each be ${MEMBER}; if given, ${COMMON}`,
@@ -44,18 +48,27 @@ const REQUIREMENTS: Readonly<Record<string, string>> = {
 }
 /** A change may have to wait for a leader, and for both majorities of a joint configuration. */
 const TIMEOUT_MS = 10_000
-/** The defaults for how long clients may keep using the previous secret, and for how long an invitation is valid. */
+/**
+ * The defaults for how long clients may keep using the previous secret, and for how long an
+ * invitation is valid.
+ */
 const GRACE_MS = 10 * 60_000
 const INVITATION_MS = 24 * 3_600_000
 const RETRY_MS = 250
 const ATTEMPTS_MAX = 30
-/** How long to wait for the renewal of a revoked secret, which the leader makes one election timeout after the removal. */
+/**
+ * How long to wait for the renewal of a revoked secret, which the leader makes one election timeout
+ * after the removal.
+ */
 const RENEWAL_MS_MAX = 5000
 const POLL_MS = 20
 
 export interface MemberAdminParts extends OwnRemovalParts {
   readonly request: (request: ServiceRequest, answer: (answer: ServiceAnswer) => void) => void
-  /** Durably records whether this node has asked for its own removal. It is called with false when that request was refused. */
+  /**
+   * Durably records whether this node has asked for its own removal. It is called with false when
+   * that request was refused.
+   */
   readonly noteLeaving: (leaving: boolean) => void
   /** Returns 32 random hex digits. */
   readonly randomId: () => string
@@ -70,7 +83,10 @@ export class MemberAdmin {
     this.ownRemoval = new OwnRemoval(parts)
   }
 
-  /** Runs an admin operation. Returns null when this class does not implement it. Rejects with errors shaped as an ErrorBody. */
+  /**
+   * Runs an admin operation. Returns null when this class does not implement it. Rejects with
+   * errors shaped as an ErrorBody.
+   */
   run(name: string, args: unknown): Promise<unknown> | null {
     if (name === 'leave') return this.#leave()
     if (name === 'config.get') return this.#config()
@@ -101,7 +117,10 @@ export class MemberAdmin {
     return this.ownRemoval.follow(request, asked)
   }
 
-  /** From REVOKING_LEVEL on, one entry removes the member and revokes the secret, and the leader renews it. So this node may remove itself. */
+  /**
+   * From REVOKING_LEVEL on, one entry removes the member and revokes the secret, and the leader
+   * renews it. So this node may remove itself.
+   */
   async #removeAndRevoke(args: Readonly<Record<string, unknown>>): Promise<unknown> {
     const { revoke: _revoke, graceMs, ...removal } = args
     const revoke = { graceMs: graceMs ?? 0 }
@@ -113,12 +132,16 @@ export class MemberAdmin {
     }
     const report = (await this.#change('members.remove', request)) as ChangeResult
     const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
-    // The request succeeds even if this wait for the new secret times out, because the revocation is already committed.
+    // The request succeeds even if this wait for the new secret times out, because the revocation
+    // is already committed.
     if (stays && !report.dryRun) await this.#isRenewed(report.configIndex)
     return report
   }
 
-  /** Below REVOKING_LEVEL, removal and revocation are two changes. This node must stay a member to request the second, so it cannot remove itself. */
+  /**
+   * Below REVOKING_LEVEL, removal and revocation are two changes. This node must stay a member to
+   * request the second, so it cannot remove itself.
+   */
   async #removeThenRevoke(
     { revoke, ...removal }: ChangeRequest,
     { configuration }: ConfigurationRecord,
@@ -138,7 +161,10 @@ export class MemberAdmin {
     return report
   }
 
-  /** If the secret is revoked, waits for its renewal: a token issued before that would be invalid a moment later. Rejects with `timeout`. */
+  /**
+   * If the secret is revoked, waits for its renewal: a token issued before that would be invalid a
+   * moment later. Rejects with `timeout`.
+   */
   async untilRenewed(): Promise<void> {
     if (await this.#isRenewed(0)) return
     throw asError(
@@ -149,7 +175,10 @@ export class MemberAdmin {
     )
   }
 
-  /** Waits until this node has applied `index`, and no revocation is under way. Returns false on timeout. */
+  /**
+   * Waits until this node has applied `index`, and no revocation is under way. Returns false on
+   * timeout.
+   */
   async #isRenewed(index: Index): Promise<boolean> {
     for (let waitedMs = 0; waitedMs < RENEWAL_MS_MAX; waitedMs += POLL_MS) {
       const at = this.#parts.config()
@@ -159,7 +188,9 @@ export class MemberAdmin {
     return false
   }
 
-  /** Renews the members' secret. Clients may connect with the previous one for another `graceMs`. */
+  /**
+   * Renews the members' secret. Clients may connect with the previous one for another `graceMs`.
+   */
   #rotate(args: unknown): Promise<unknown> {
     const { revoke = false, graceMs } = (args ?? {}) as Record<string, unknown>
     const secret = newSecret(this.#parts.randomId)
@@ -182,7 +213,10 @@ export class MemberAdmin {
     return { clusterId, key }
   }
 
-  /** Changes the secret or the invitations. Retries on `overloaded`: another change may be under way, such as the removal that led to this one. */
+  /**
+   * Changes the secret or the invitations. Retries on `overloaded`: another change may be under
+   * way, such as the removal that led to this one.
+   */
   async #changeAccess(name: string, access: unknown): Promise<unknown> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -207,7 +241,10 @@ export class MemberAdmin {
     )
   }
 
-  /** Validates the settings by the same rules as the flags, so that the leader gets values that are in range and in one unit. */
+  /**
+   * Validates the settings by the same rules as the flags, so that the leader gets values that are
+   * in range and in one unit.
+   */
   #set(args: Readonly<Record<string, unknown>>): Promise<unknown> {
     try {
       const settings = readSettings(args.settings, this.#parts.config()?.record.settings ?? {})
@@ -218,7 +255,10 @@ export class MemberAdmin {
     }
   }
 
-  /** Asks to be removed. The process ends when that is committed, after the answer is sent (own-removal.ts). */
+  /**
+   * Asks to be removed. The process ends when that is committed, after the answer is sent
+   * (own-removal.ts).
+   */
   #leave(): Promise<unknown> {
     const memberId = this.#parts.memberId()
     if (memberId === null)

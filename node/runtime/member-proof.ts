@@ -1,13 +1,17 @@
 /**
- * Proves to a peer that this node knows the members' secret, on a link that has authenticated both node keys. A proof is an HMAC of the ids of
- * both ends under the secret, so that another node cannot use it.
+ * Proves to a peer that this node knows the members' secret, on a link that has authenticated both
+ * node keys. A proof is an HMAC of the ids of both ends under the secret, so that another node
+ * cannot use it.
  */
 import { createHash, createHmac } from 'node:crypto'
 import type { AccessRecord, PeerId } from '../raft/types.ts'
 
 export const PROOF_BYTES = 32
 
-/** Returns one proof for the current secret and each earlier one in `access`, because a receiver that was away knows only an earlier one. */
+/**
+ * Returns one proof for the current secret and each earlier one in `access`, because a receiver
+ * that was away knows only an earlier one.
+ */
 export function memberProofs(access: AccessRecord, from: PeerId, to: PeerId): Uint8Array {
   const secrets = [access.secret, ...access.earlier]
   const proofs = new Uint8Array(secrets.length * PROOF_BYTES)

@@ -1,4 +1,7 @@
-/** The requests that were handed to the replica and are not answered yet: who waits for each answer, and since when. */
+/**
+ * The requests that were handed to the replica and are not answered yet: who waits for each answer,
+ * and since when.
+ */
 
 import { ChurnMap } from '../../base/churn-map.ts'
 import type { Arrival, Meter } from '../metrics/meter.ts'
@@ -11,7 +14,10 @@ interface Asked {
   readonly answer: (position: number, answer: ServiceAnswer) => void
   /** How many of them are still unanswered. */
   left: number
-  /** When the requests arrived, for the metrics. Null when they are not writes, or there is no meter. */
+  /**
+   * When the requests arrived, for the metrics. Null when they are not writes, or there is no
+   * meter.
+   */
   readonly arrival: Arrival | null
 }
 
@@ -31,7 +37,10 @@ export class OpenRequests {
     return writes.reduce((sum, { left }) => sum + left, 0)
   }
 
-  /** Hands the requests to the replica. `answer` gets each one's position and answer. The returned function cancels them. */
+  /**
+   * Hands the requests to the replica. `answer` gets each one's position and answer. The returned
+   * function cancels them.
+   */
   open(replica: Replica, requests: readonly ServiceRequest[], answer: Asked['answer']): () => void {
     const requestId = this.#nextRequestId++
     const arrival = this.#meter?.asked(requests[0]) ?? null

@@ -1,7 +1,10 @@
 /** A node must run the state machine that the settings of its cluster name. */
 import type { ConfigurationRecord } from '../raft/types.ts'
 
-/** Returns an error message if the cluster runs another state machine, so that applying its log would diverge. Returns null otherwise. */
+/**
+ * Returns an error message if the cluster runs another state machine, so that applying its log
+ * would diverge. Returns null otherwise.
+ */
 export function otherMachineIn(
   record: ConfigurationRecord | null,
   own: string | null = null,

@@ -1,8 +1,10 @@
 /**
- * Requests that remove the very node which received them: `leave`, and `members remove` or `replace` of itself. The node stops as soon as it
- * learns that its removal is committed, and the leader's answer may come later or never. So this node answers them itself at that moment.
+ * Requests that remove the very node which received them: `leave`, and `members remove` or
+ * `replace` of itself. The node stops as soon as it learns that its removal is committed, and the
+ * leader's answer may come later or never. So this node answers them itself at that moment.
  *
- * Example: n2 forwards its `leave` to n1, which appends the change and dies. n3 commits it and tells n2, and the request succeeds.
+ * Example: n2 forwards its `leave` to n1, which appends the change and dies. n3 commits it and
+ * tells n2, and the request succeeds.
  */
 import type { ErrorBody } from '../../protocol/protocol.ts'
 import type { ChangeRequest } from '../members/change-request.ts'
@@ -10,13 +12,19 @@ import { pick, reportOf } from '../members/membership.ts'
 import type { ConfigurationAt } from '../raft/log.ts'
 import type { ConfigurationRecord, Index, MemberId } from '../raft/types.ts'
 
-/** How long to keep waiting after a `timeout`: enough for an election, and for the next leader to finish the change. */
+/**
+ * How long to keep waiting after a `timeout`: enough for an election, and for the next leader to
+ * finish the change.
+ */
 const DOUBT_MS = 5000
 
 export interface OwnRemovalParts {
   readonly memberId: () => MemberId | null
   readonly wakeIn: (delayMs: number, run: () => void) => () => void
-  /** Returns the configuration that is committed and applied here, with its index, or null before there is one. */
+  /**
+   * Returns the configuration that is committed and applied here, with its index, or null before
+   * there is one.
+   */
   readonly config: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
 }
 
@@ -29,8 +37,9 @@ export class OwnRemoval {
   }
 
   /**
-   * Returns a promise that settles like `asked`, the leader's answer. If the request removes this node, the promise also resolves as soon as the
-   * removal is committed, and a `timeout` error is held back for DOUBT_MS in case that still happens.
+   * Returns a promise that settles like `asked`, the leader's answer. If the request removes this
+   * node, the promise also resolves as soon as the removal is committed, and a `timeout` error is
+   * held back for DOUBT_MS in case that still happens.
    */
   follow(request: ChangeRequest, asked: Promise<unknown>): Promise<unknown> {
     const memberId = this.#parts.memberId()
@@ -40,7 +49,8 @@ export class OwnRemoval {
     return new Promise((resolve, reject) => {
       let cancelDoubt = (): void => {}
       const removed = ({ index, record }: ConfigurationAt): void => {
-        // A request that also revokes the members' secret has not succeeded if another request removed this node without revoking it.
+        // A request that also revokes the members' secret has not succeeded if another request
+        // removed this node without revoking it.
         if (request.revoke !== undefined && record.access?.revoking === undefined) return
         cancelDoubt()
         resolve(reportOf(index, before, without(record, memberId), false))
@@ -58,7 +68,10 @@ export class OwnRemoval {
     })
   }
 
-  /** Reports that this node's removal is committed. `newest` is the newest configuration in its own log, which may predate the removal. */
+  /**
+   * Reports that this node's removal is committed. `newest` is the newest configuration in its own
+   * log, which may predate the removal.
+   */
   committed(newest: ConfigurationAt): void {
     for (const removed of this.#waiting) removed(newest)
     this.#waiting.clear()

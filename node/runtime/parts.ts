@@ -1,4 +1,7 @@
-/** What a Runtime gets from its environment: from local-node.ts in production, from the simulator in tests. */
+/**
+ * What a Runtime gets from its environment: from local-node.ts in production, from the simulator in
+ * tests.
+ */
 
 import type { LIMITS } from '../../options/config.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
@@ -18,14 +21,20 @@ import type { StatusParts } from './status.ts'
 export interface RuntimeParts {
   readonly identity: Identity
   readonly transport: Transport
-  /** Opens the log. `create` makes an empty one, discarding whatever an unfinished founding left. Throws StorageError. */
+  /**
+   * Opens the log. `create` makes an empty one, discarding whatever an unfinished founding left.
+   * Throws StorageError.
+   */
   readonly openLog: (how: 'create' | 'open') => LogStorage
   /** Opens the folder of snapshot files. Throws StorageError. */
   readonly openSnapshots: () => SnapshotStorage
   /** The byte streams between members, which the embedding program uses. */
   readonly streams?: Pick<MemberStreams, 'receive' | 'linkDown'>
   readonly machine: StateMachine
-  /** The name of the state machine in the cluster's settings. It is absent for the key-value store, which has none. */
+  /**
+   * The name of the state machine in the cluster's settings. It is absent for the key-value store,
+   * which has none.
+   */
   readonly machineName?: string | null
   /** The values of `--network-user`, which the status shows. */
   readonly networkUsers?: readonly string[]
@@ -36,13 +45,22 @@ export interface RuntimeParts {
   /** The simulator passes small limits, so that batches split and windows fill. */
   readonly limits?: Partial<RuntimeLimits>
   readonly seed: number
-  /** The defaults for automatic membership changes, where the cluster's settings name no value. With null, members change only on request. */
+  /**
+   * The defaults for automatic membership changes, where the cluster's settings name no value. With
+   * null, members change only on request.
+   */
   readonly autopilot: AutopilotDefaults | null
   /** Calls `run` after all inputs of this event-loop turn have been handled. */
   readonly defer: (run: () => void) => void
-  /** Calls `run` in about `delayMs`, after all input that has arrived by then; the returned function cancels. */
+  /**
+   * Calls `run` in about `delayMs`, after all input that has arrived by then; the returned function
+   * cancels.
+   */
   readonly wakeIn: (delayMs: number, run: () => void) => () => void
-  /** Called once per turn before the effects are drained, so that a tick that is nearly due can run in the same turn. */
+  /**
+   * Called once per turn before the effects are drained, so that a tick that is nearly due can run
+   * in the same turn.
+   */
   readonly turn: () => void
   /** Reads the monotonic clock, in ms. No rule of consensus depends on it. */
   readonly nowMs: () => number
@@ -59,23 +77,37 @@ export interface RuntimeParts {
   /** Called when `Runtime.clientAccess` has changed. */
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
-  /** Returns the node's object store, which adds to the status and may refuse the removal of a member. */
+  /**
+   * Returns the node's object store, which adds to the status and may refuse the removal of a
+   * member.
+   */
   readonly objects?: () => {
     status(): object
     guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
   } | null
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
-  /** `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which measures nothing. */
+  /**
+   * `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which
+   * measures nothing.
+   */
   readonly meter?: Meter
   readonly report?: (readings: Readings) => string
   /** Returns the free space on the data directory's disk. Null or absent means unknown. */
   readonly freeBytes?: () => number | null
-  /** The source of this node's health reports. When absent, it neither sends nor keeps such reports. */
+  /**
+   * The source of this node's health reports. When absent, it neither sends nor keeps such reports.
+   */
   readonly gauges?: Gauges
-  /** What discovery knows about NAT and other nodes. When absent, this node reports nothing about NAT. */
+  /**
+   * What discovery knows about NAT and other nodes. When absent, this node reports nothing about
+   * NAT.
+   */
   readonly surroundings?: Surroundings
 }
 
-/** The limits of options/limits.ts, and optional overrides for the TTLs of sessions and idempotency keys. */
+/**
+ * The limits of options/limits.ts, and optional overrides for the TTLs of sessions and idempotency
+ * keys.
+ */
 export type RuntimeLimits = Record<keyof typeof LIMITS, number> &
   Partial<Record<'sessionTtlMs' | 'keyTtlMs', number>>

@@ -1,6 +1,6 @@
 /**
- * The links that are up, and the newest addresses of each member. The configuration holds the addresses that a member had when it
- * entered; its links tell newer ones.
+ * The links that are up, and the newest addresses of each member. The configuration holds the
+ * addresses that a member had when it entered; its links tell newer ones.
  */
 import { URLS_MAX } from '../raft/configuration.ts'
 import {
@@ -14,7 +14,10 @@ import type { Identity } from '../storage/identity.ts'
 import type { Link, Transport } from '../transport/transport.ts'
 import type { SideFiles } from './side-files.ts'
 
-/** The close reasons that do not suggest a dead peer. A missing pong does suggest one, so it is not listed, though this node closes that link. */
+/**
+ * The close reasons that do not suggest a dead peer. A missing pong does suggest one, so it is not
+ * listed, though this node closes that link.
+ */
 export const CLOSED_BY_US: ReadonlySet<string> = new Set([
   'closed-by-us',
   'protocol-error',
@@ -108,8 +111,9 @@ export interface MemberMemoryParts {
 }
 
 /**
- * Keeps the committed members and their addresses in the identity file, so that a formed cluster restarts without any discovery,
- * and has the transport keep links to them. A failed write of the file is retried and does no harm: the log knows the members.
+ * Keeps the committed members and their addresses in the identity file, so that a formed cluster
+ * restarts without any discovery, and has the transport keep links to them. A failed write of the
+ * file is retried and does no harm: the log knows the members.
  */
 export class MemberMemory {
   readonly #parts: MemberMemoryParts

@@ -1,4 +1,7 @@
-/** Sends frames over a peer's current link, leaving out those that its feature level cannot read. Without a link they are dropped. */
+/**
+ * Sends frames over a peer's current link, leaving out those that its feature level cannot read.
+ * Without a link they are dropped.
+ */
 
 import { framesFor } from '../members/feature-level.ts'
 import type { PeerId } from '../raft/types.ts'
@@ -25,7 +28,10 @@ export class PeerSender {
     this.#parts.transport.send(link.hello, framesFor(link.hello.featureLevel, frames))
   }
 
-  /** Returns the sender for the replica's frames to this peer, which may delay Appends to merge them. */
+  /**
+   * Returns the sender for the replica's frames to this peer, which may delay Appends to merge
+   * them.
+   */
   heldFor(peer: PeerId): HeldAppends {
     let held = this.#held.get(peer)
     if (held === undefined) {

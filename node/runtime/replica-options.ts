@@ -1,4 +1,7 @@
-/** What a replica is made from: the flags of this node, the settings of the cluster, and what was recovered from disk. */
+/**
+ * What a replica is made from: the flags of this node, the settings of the cluster, and what was
+ * recovered from disk.
+ */
 
 import { tickMsFor } from '../../options/config.ts'
 import { newestRecord } from '../raft/configuration.ts'
@@ -11,7 +14,10 @@ import type { StateMachine } from '../state/machine.ts'
 import type { LogStart } from './founding-driver.ts'
 import type { RuntimeLimits, RuntimeParts } from './parts.ts'
 
-/** The election timeout has at least this many heartbeats, as config.ts demands. Rounding to ticks could leave fewer. */
+/**
+ * The election timeout has at least this many heartbeats, as config.ts demands. Rounding to ticks
+ * could leave fewer.
+ */
 const HEARTBEATS_MIN = 3
 
 export interface ReplicaSettings
@@ -25,9 +31,11 @@ export function replicaOptions(
   { hardState, base, entries }: LogStart,
   { snapshot, applied }: Restored,
 ): ReplicaOptions {
-  // The length of a tick follows this node's flag. The number of ticks follows the settings of the cluster.
+  // The length of a tick follows this node's flag. The number of ticks follows the settings of the
+  // cluster.
   const tickMs = tickMsFor(flags.heartbeatMs)
-  // The newest configuration may be uncommitted. If it never commits, its timeouts apply until the next start, which is harmless.
+  // The newest configuration may be uncommitted. If it never commits, its timeouts apply until the
+  // next start, which is harmless.
   const settings =
     newestRecord(entries, null)?.settings ?? snapshot?.configuration.record.settings ?? {}
   const heartbeatMs = positive(settings.heartbeatMs) ?? flags.heartbeatMs

@@ -1,9 +1,11 @@
 /**
- * The only driver of the pure logic: performs the effects that founding and the replica ask for and feeds the results back. Callbacks, no
- * promises: the simulator drives it too. It must never decide anything about consensus, and never report a save that is not durable.
+ * The only driver of the pure logic: performs the effects that founding and the replica ask for and
+ * feeds the results back. Callbacks, no promises: the simulator drives it too. It must never decide
+ * anything about consensus, and never report a save that is not durable.
  *
- * All inputs of one turn of the event loop are taken in first; then, once, the effects are drained: that is the group commit.
- * A follower does not wait for the end of the turn when its save completes: it answers the leader and starts the next save at once (`Raft.urgent`).
+ * All inputs of one turn of the event loop are taken in first; then, once, the effects are drained:
+ * that is the group commit. A follower does not wait for the end of the turn when its save
+ * completes: it answers the leader and starts the next save at once (`Raft.urgent`).
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -84,7 +86,10 @@ export class Runtime implements Service, TransportEvents {
   readonly #founding: FoundingDriver
   readonly #peers: PeerBook
   readonly #alarms: Alarms
-  /** While another node leads, the alarms of its autopilot, which makes the automatic membership changes. */
+  /**
+   * While another node leads, the alarms of its autopilot, which makes the automatic membership
+   * changes.
+   */
   readonly #leaderAlarms: Alarms
   #leaderView: LeaderView | null = null
   readonly #admission: Admission
@@ -110,7 +115,10 @@ export class Runtime implements Service, TransportEvents {
   readonly #claimWaiters = new ClaimWaiters()
   /** The callbacks of `isReadable` that wait for the end of a large entry. */
   readonly #pausedReaders = new Set<() => void>()
-  /** The read round of the last heartbeat received. The leader begins a new round to confirm its leadership for linearizable reads. */
+  /**
+   * The read round of the last heartbeat received. The leader begins a new round to confirm its
+   * leadership for linearizable reads.
+   */
   #readRound = 0
   #usersSerial = 0
   #usersChanged = (): void => {}
@@ -170,7 +178,8 @@ export class Runtime implements Service, TransportEvents {
       bound: () => this.#admission.showInvitation(),
       founded: (storage, first) => {
         this.#becomeMember(storage, first)
-        // The core needs the round-trip time here, because the first election begins before the first tick would pass it on.
+        // The core needs the round-trip time here, because the first election begins before the
+        // first tick would pass it on.
         this.#replica?.raft.roundTrip(this.#peers.rttMsMax)
         this.#replica?.raft.founded()
       },
@@ -210,7 +219,10 @@ export class Runtime implements Service, TransportEvents {
     this.#members.keep()
   }
 
-  /** The replica, or null while this node is blank or still opens its log and snapshot. The simulator's checks read it. */
+  /**
+   * The replica, or null while this node is blank or still opens its log and snapshot. The
+   * simulator's checks read it.
+   */
   get replica(): Replica | null {
     return this.#replica
   }
@@ -243,7 +255,7 @@ export class Runtime implements Service, TransportEvents {
     return this.#replica.raft.tracker.peers.every((peer) => this.#peers.linkTo(peer) !== null)
   }
 
-  // --- inputs from the world --------------------------------------------------------------------------------------
+  // --- inputs from the world ---------------------------------------------------------------------
 
   /** How often `tick` wants to be called, ms. */
   get tickMs(): number {
@@ -272,7 +284,8 @@ export class Runtime implements Service, TransportEvents {
     this.#watches.tick(elapsedMs)
     this.#claimWaiters.tick(elapsedMs)
     this.#contact?.tick(this.#watches.count + this.#claimWaiters.count > 0)
-    // If this node is cut off from the leader, end the long polls and let the clients move to another node.
+    // If this node is cut off from the leader, end the long polls and let the clients move to
+    // another node.
     if (this.#contact?.refusal) {
       this.#watches.wakeImpatient()
       this.#claimWaiters.wakeAll()
@@ -280,7 +293,10 @@ export class Runtime implements Service, TransportEvents {
     this.#wake()
   }
 
-  /** Calls `connect` once the raised boot counter is on disk, since no peer may see it before (rule 39). That is at once, unless the write fails. */
+  /**
+   * Calls `connect` once the raised boot counter is on disk, since no peer may see it before
+   * (rule 39). That is at once, unless the write fails.
+   */
   whenStartCounted(connect: () => void): void {
     const { identity } = this.#parts
     this.sideFiles.write('the count of starts', () => {
@@ -289,7 +305,10 @@ export class Runtime implements Service, TransportEvents {
     })
   }
 
-  /** Called once every discovery source has searched. `pendingDials` counts the found addresses still being dialled (founding rule F9). */
+  /**
+   * Called once every discovery source has searched. `pendingDials` counts the found addresses
+   * still being dialled (founding rule F9).
+   */
   discoverySwept(pendingDials: number): void {
     this.#founding.discoverySwept(pendingDials)
   }
@@ -324,7 +343,8 @@ export class Runtime implements Service, TransportEvents {
     this.#parts.streams?.linkDown(link.hello)
     if (last) this.#founding.linkDown(nodeKey)
     const peer = peerIdOf(link.hello)
-    // A peer is a node key with a storageId. If only links with the same key and another storageId remain, this peer is gone.
+    // A peer is a node key with a storageId. If only links with the same key and another storageId
+    // remain, this peer is gone.
     if (!last && this.#peers.linkTo(peer) !== null) return
     this.#sender.linkDown(peer)
     this.#admission.linkDown(peer)
@@ -353,8 +373,9 @@ export class Runtime implements Service, TransportEvents {
   }
 
   /**
-   * Passes a frame to the replica. A heartbeat of a new read round is answered at once, because a read waits for it. Returns true only for
-   * such a heartbeat, if term and leader are unchanged and no entry waits to be applied. Then no drain is needed.
+   * Passes a frame to the replica. A heartbeat of a new read round is answered at once, because a
+   * read waits for it. Returns true only for such a heartbeat, if term and leader are unchanged and
+   * no entry waits to be applied. Then no drain is needed.
    */
   #receive(replica: Replica, peer: PeerId, frame: PeerFrame): boolean {
     const { raft } = replica
@@ -385,12 +406,13 @@ export class Runtime implements Service, TransportEvents {
   oversized({ frame, bytes }: Parameters<TransportEvents['oversized']>[0]): void {
     const detail = `a ${frame} frame of ${bytes} bytes is larger than a link carries`
     this.#alarms.raise('frame-too-large', `${detail}; if this node led, it stepped down`)
-    // A leader steps down, because its followers would get neither the oversized Append nor the heartbeats sent with it.
+    // A leader steps down, because its followers would get neither the oversized Append nor the
+    // heartbeats sent with it.
     if (frame === 'raft') this.#replica?.raft.resign('frame-too-large')
     this.#wake()
   }
 
-  // --- Service ------------------------------------------------------------------------------------------------------
+  // --- Service -----------------------------------------------------------------------------------
 
   request(request: ServiceRequest, answer: (answer: ServiceAnswer) => void): () => void {
     return this.#ask([request], (_position, given) => answer(given))
@@ -482,7 +504,8 @@ export class Runtime implements Service, TransportEvents {
   }
 
   awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null {
-    // In the middle of an entry the claim's status is unknown, so the caller asks again right after that entry.
+    // In the middle of an entry the claim's status is unknown, so the caller asks again right after
+    // that entry.
     let isWanted = true
     if (this.isReadable(() => isWanted && wake())) return this.#claimWaiters.wait(request, wake)
     return () => {
@@ -526,7 +549,9 @@ export class Runtime implements Service, TransportEvents {
     this.#usersChanged = changed
   }
 
-  /** After a change of users, wakes every watch and lock waiter, so that its grant is checked again. */
+  /**
+   * After a change of users, wakes every watch and lock waiter, so that its grant is checked again.
+   */
   #noteUsers(): void {
     const serial = this.users()?.serial ?? 0
     if (serial === this.#usersSerial) return
@@ -611,9 +636,12 @@ export class Runtime implements Service, TransportEvents {
     return backupAfterRead((request, given) => this.request(request, given), begin, answer)
   }
 
-  // --- stopping -----------------------------------------------------------------------------------------------------
+  // --- stopping ----------------------------------------------------------------------------------
 
-  /** Asks the voter with the longest log to take over. Returns false when no transfer has begun, as on a node that does not lead. */
+  /**
+   * Asks the voter with the longest log to take over. Returns false when no transfer has begun, as
+   * on a node that does not lead.
+   */
   handOver(): boolean {
     if (this.#closed) return false
     const begun = this.#replica?.handOver() ?? false
@@ -621,7 +649,10 @@ export class Runtime implements Service, TransportEvents {
     return begun
   }
 
-  /** Stops all output after an exception, which may have left the state half changed. Only `close` may follow. */
+  /**
+   * Stops all output after an exception, which may have left the state half changed. Only `close`
+   * may follow.
+   */
   halt(): void {
     this.#closed = true
     this.#cancelWake()
@@ -643,7 +674,7 @@ export class Runtime implements Service, TransportEvents {
     else this.#logStorage.close(done)
   }
 
-  // --- driving ------------------------------------------------------------------------------------------------------
+  // --- driving -----------------------------------------------------------------------------------
 
   #wake(): void {
     if (this.#draining || this.#closed) return
@@ -661,7 +692,8 @@ export class Runtime implements Service, TransportEvents {
     this.#founding.drain()
     const replica = this.#replica
     if (replica === null) return
-    // The feature level is raised before the writes of this turn, so that even the first writes after an upgrade get the new level's behaviour.
+    // The feature level is raised before the writes of this turn, so that even the first writes
+    // after an upgrade get the new level's behaviour.
     raiseFeatureLevel(replica, this.#peers)
     const { appliedIndex, commitIndex } = replica.raft.log
     if (appliedIndex < commitIndex) this.#drainUrgent(replica)
@@ -760,9 +792,12 @@ export class Runtime implements Service, TransportEvents {
     this.#alarms.show('disk-full', isLogFull ? ofLog : this.sideFiles.alarm)
   }
 
-  // --- membership -----------------------------------------------------------------------------------------------------
+  // --- membership --------------------------------------------------------------------------------
 
-  /** The core starts when the snapshot of its log is loaded. Raft messages that arrive before are dropped. */
+  /**
+   * The core starts when the snapshot of its log is loaded. Raft messages that arrive before are
+   * dropped.
+   */
   #becomeMember(storage: LogStorage, start: LogStart): void {
     const { machine, log } = this.#parts
     this.#logStorage = storage

@@ -1,6 +1,7 @@
 /**
- * Writes the small files beside the log, such as `endpoint.json`. A write that fails with a StorageError is retried every second and does
- * not end the node. So a file may still be unwritten when `write` returns, and a step that needs it must run inside the write's callback.
+ * Writes the small files beside the log, such as `endpoint.json`. A write that fails with a
+ * StorageError is retried every second and does not end the node. So a file may still be unwritten
+ * when `write` returns, and a step that needs it must run inside the write's callback.
  */
 import { StorageError } from '../../directory/storage-error.ts'
 
@@ -36,8 +37,9 @@ export class SideFiles {
   }
 
   /**
-   * Runs `write`, which throws StorageError when it fails. It replaces an earlier write of this name that still awaits a retry. `isElsewhere`
-   * means that the file may be on another disk than the log, so a failure raises no alarm.
+   * Runs `write`, which throws StorageError when it fails. It replaces an earlier write of this
+   * name that still awaits a retry. `isElsewhere` means that the file may be on another disk than
+   * the log, so a failure raises no alarm.
    */
   write(name: string, write: () => void, { isElsewhere = false } = {}): void {
     const hasFailed = this.#unwritten.has(name)

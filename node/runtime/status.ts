@@ -34,7 +34,10 @@ const BLANK = {
 
 type OfReplica = Pick<NodeStatus, keyof typeof BLANK | 'keys' | 'logTimeMs'>
 
-/** The status fields that the runtime supplies directly, and the objects from which the others are computed. */
+/**
+ * The status fields that the runtime supplies directly, and the objects from which the others are
+ * computed.
+ */
 export interface StatusParts extends Omit<NodeStatus, keyof OfReplica> {
   readonly ownUrl: string | null
   readonly peers: PeerBook
@@ -43,7 +46,8 @@ export interface StatusParts extends Omit<NodeStatus, keyof OfReplica> {
 
 export function buildStatus(parts: StatusParts): NodeStatus {
   const { ownUrl: _, peers: __, replica, ...shown } = parts
-  // Object.assign is used because `{ ...a, ...b }` gives every status object a V8 hidden class of its own.
+  // Object.assign is used because `{ ...a, ...b }` gives every status object a V8 hidden class of
+  // its own.
   if (replica !== null) return Object.assign(shown, replicaStatus(parts, replica))
   const quorum = { needed: parts.founding?.need ?? 0, alive: 0 }
   return Object.assign(shown, BLANK, {
@@ -102,8 +106,8 @@ interface Blank extends Pick<StatusParts, 'clusterId'> {
 }
 
 /**
- * Returns why this node cannot serve clients, or null when it can. `lost` is a lost quorum that a member reported while this node awaits
- * admission.
+ * Returns why this node cannot serve clients, or null when it can. `lost` is a lost quorum that a
+ * member reported while this node awaits admission.
  */
 export function whyNotReady(
   replica: Replica | Blank,
@@ -136,8 +140,9 @@ export function leaderInfo(
 }
 
 /**
- * Counts the voters that are alive, as the leader reports them. Without its report, it counts the voters among this node and its linked peers.
- * An operator looks at the status when the quorum is lost, and "0 alive" would be wrong then.
+ * Counts the voters that are alive, as the leader reports them. Without its report, it counts the
+ * voters among this node and its linked peers. An operator looks at the status when the quorum is
+ * lost, and "0 alive" would be wrong then.
  */
 function aliveVoters(parts: StatusParts, replica: Replica, view: LeaderView | null): number {
   const { members = [], voters = [] } = replica.committed?.configuration ?? {}

@@ -1,6 +1,7 @@
 /**
- * Puts a new cluster (reseed.ts) into a data directory, in steps that a crash may interrupt: write the new files beside the old ones,
- * archive the old ones, move the new ones in, the identity last. The caller holds the directory's lock.
+ * Puts a new cluster (reseed.ts) into a data directory, in steps that a crash may interrupt: write
+ * the new files beside the old ones, archive the old ones, move the new ones in, the identity last.
+ * The caller holds the directory's lock.
  */
 
 import { archive } from '../../directory/directory.ts'
@@ -36,7 +37,10 @@ export interface ReseedParts {
   readonly floor?: number
 }
 
-/** Replaces the directory's cluster by a new one made from `old`. Rejects with StorageError. Finish an earlier attempt first (`finishReseed`). */
+/**
+ * Replaces the directory's cluster by a new one made from `old`. Rejects with StorageError. Finish
+ * an earlier attempt first (`finishReseed`).
+ */
 export async function reseed(parts: ReseedParts, old: OldState): Promise<NewCluster> {
   const { disk, directory, identity, clusterId, urls, reason, floor } = parts
   if (isReseedOpen(disk, directory))
@@ -60,7 +64,8 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
     old,
   )
   const { members } = made.record.configuration
-  // The founding pledge is kept, because a pledge is never withdrawn. It has no effect: a bound node never forms a cluster again.
+  // The founding pledge is kept, because a pledge is never withdrawn. It has no effect: a bound
+  // node never forms a cluster again.
   const bound = { clusterId, foundingSet: [nodeKey], how: 'joined' } as const
   const { isCopy: _, ...kept } = identity
   writeIdentity(disk, work, {
@@ -79,8 +84,9 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
 }
 
 /**
- * Whether an earlier attempt was interrupted after all new files were written; `finishReseed` completes it. False when the node has
- * run on its old files since then: the new files lack what it has acknowledged meanwhile.
+ * Whether an earlier attempt was interrupted after all new files were written; `finishReseed`
+ * completes it. False when the node has run on its old files since then: the new files lack what it
+ * has acknowledged meanwhile.
  */
 export function isReseedOpen(disk: Disk, directory: string): boolean {
   // The identity file moves last, so nothing is left to move once it has left the folder.
@@ -89,11 +95,15 @@ export function isReseedOpen(disk: Disk, directory: string): boolean {
   if (written === null) return false
   const present = readIdentity(disk, directory)
   if (present === null || present.bootCounter === written.bootCounter) return true
-  // The node was started after the attempt. If the old log was already archived, that start failed, so the node has not run on its old files.
+  // The node was started after the attempt. If the old log was already archived, that start failed,
+  // so the node has not run on its old files.
   return disk.stat(`${directory}/${LOG_FOLDER}`) === null
 }
 
-/** Archives the old files and moves the new ones in, continuing where an earlier attempt ended. Throws StorageError. */
+/**
+ * Archives the old files and moves the new ones in, continuing where an earlier attempt ended.
+ * Throws StorageError.
+ */
 export function finishReseed(disk: Disk, directory: string): void {
   const moving = `${directory}/${MOVING}`
   if (disk.stat(moving) === null) {

@@ -1,8 +1,10 @@
 /**
- * Makes a new cluster from an old state, on one machine while no node runs there: after a lost quorum (`recover`), or from a backup
- * (`snapshot restore`). The result is a data directory whose node is the only voter; other nodes can join it. It must never touch the
- * old data before the new directory is whole, and it makes indexes, revisions and ids jump ahead of those that the old cluster may have issued.
- * Revisions and ids jump to the *floor*, a number that grows with the wall clock (revision-floor.ts).
+ * Makes a new cluster from an old state, on one machine while no node runs there: after a lost
+ * quorum (`recover`), or from a backup (`snapshot restore`). The result is a data directory whose
+ * node is the only voter; other nodes can join it. It must never touch the old data before the new
+ * directory is whole, and it makes indexes, revisions and ids jump ahead of those that the old
+ * cluster may have issued. Revisions and ids jump to the *floor*, a number that grows with the wall
+ * clock (revision-floor.ts).
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -24,13 +26,14 @@ import { type LogStorage, promised } from '../storage/storage.ts'
 import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
 
 /**
- * How far above the last known index the new log starts. Other members may have had later entries than this disk, and a backup may be
- * old (rule 14).
+ * How far above the last known index the new log starts. Other members may have had later entries
+ * than this disk, and a backup may be old (rule 14).
  */
 export const INDEX_GAP = 1_000_000
 /**
- * How far revisions and ids jump if they have already reached the floor, or there is no floor. It is larger than INDEX_GAP because one entry may
- * hold thousands of writes. A cluster needs months for this many writes.
+ * How far revisions and ids jump if they have already reached the floor, or there is no floor. It
+ * is larger than INDEX_GAP because one entry may hold thousands of writes. A cluster needs months
+ * for this many writes.
  */
 export const REVISION_GAP = 1_000_000_000_000
 
@@ -43,8 +46,9 @@ export interface OldState {
 }
 
 /**
- * Loads the snapshot and applies every later entry, because this disk may not know that an entry was committed. So the result may include
- * entries that were never committed. Rejects with StorageError.
+ * Loads the snapshot and applies every later entry, because this disk may not know that an entry
+ * was committed. So the result may include entries that were never committed. Rejects with
+ * StorageError.
  */
 export async function readState(
   log: Pick<LogStorage, 'recovered'>,
@@ -87,7 +91,9 @@ export function replayOnto(
   return { applied, last, record }
 }
 
-/** Restores the state from a snapshot file. Rejects with StorageError `corrupt-snapshot` or `io`. */
+/**
+ * Restores the state from a snapshot file. Rejects with StorageError `corrupt-snapshot` or `io`.
+ */
 export function loadSnapshot(
   snapshots: SnapshotStorage,
   info: SnapshotInfo,
@@ -109,7 +115,9 @@ export interface NewClusterParts {
   readonly clusterId: string
   readonly self: Omit<Member, 'memberId'>
   readonly reason: string
-  /** Revisions and ids continue above it (revision-floor.ts). Without it they rise by REVISION_GAP. */
+  /**
+   * Revisions and ids continue above it (revision-floor.ts). Without it they rise by REVISION_GAP.
+   */
   readonly floor?: number | undefined
 }
 
@@ -117,13 +125,16 @@ export interface NewCluster {
   readonly record: ConfigurationRecord
   /** The first entry of the new cluster; its log starts after it. */
   readonly start: EntryId
-  /** Whether revisions and ids jumped to the floor. If not, they rose by REVISION_GAP, and an earlier restore may have issued the same numbers. */
+  /**
+   * Whether revisions and ids jumped to the floor. If not, they rose by REVISION_GAP, and an
+   * earlier restore may have issued the same numbers.
+   */
   readonly isAtFloor: boolean
 }
 
 /**
- * Writes snapshot and log of the new cluster. This node is its only voter; the whole state is kept, sessions included. Rejects with
- * StorageError; then the written files are useless.
+ * Writes snapshot and log of the new cluster. This node is its only voter; the whole state is kept,
+ * sessions included. Rejects with StorageError; then the written files are useless.
  */
 export async function writeCluster(parts: NewClusterParts, old: OldState): Promise<NewCluster> {
   const { clusterId, self, reason } = parts
@@ -165,7 +176,8 @@ async function writeSnapshot(
     await promised((done) => writer.append(piece, done))
   }
   const info = await promised<SnapshotInfo>((done) => writer.finish(done))
-  // The operator may delete the old data once the new cluster serves, so the new snapshot must be readable.
+  // The operator may delete the old data once the new cluster serves, so the new snapshot must be
+  // readable.
   await loadSnapshot(snapshots, info, applied.checker())
 }
 

@@ -1,6 +1,7 @@
 /**
- * Builds the newest state that a damaged data directory still holds: a snapshot that can be read, and the intact entries that continue it. It must
- * never apply an entry after a gap, because that state would never have existed.
+ * Builds the newest state that a damaged data directory still holds: a snapshot that can be read,
+ * and the intact entries that continue it. It must never apply an entry after a gap, because that
+ * state would never have existed.
  */
 
 import { StorageError } from '../../directory/storage-error.ts'

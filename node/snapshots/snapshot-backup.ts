@@ -1,6 +1,6 @@
 /**
- * Backups on demand. A backup is an ordinary snapshot file: a request waits for a snapshot that holds everything applied before the
- * request, and then reads that file.
+ * Backups on demand. A backup is an ordinary snapshot file: a request waits for a snapshot that
+ * holds everything applied before the request, and then reads that file.
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -19,7 +19,9 @@ interface Waiting {
   readonly answer: (backup: Backup | ErrorBody) => void
 }
 
-/** The most requests that may wait for a snapshot. Backups that are already being read do not count. */
+/**
+ * The most requests that may wait for a snapshot. Backups that are already being read do not count.
+ */
 const WAITING_MAX = 8
 
 export class Backups {
@@ -35,7 +37,10 @@ export class Backups {
     return this.#waiting.length > 0
   }
 
-  /** `answer` gets a snapshot at `index` or later, or an error: `overloaded` at once if too many wait. Returns a function that cancels. */
+  /**
+   * `answer` gets a snapshot at `index` or later, or an error: `overloaded` at once if too many
+   * wait. Returns a function that cancels.
+   */
   request(index: Index, answer: (backup: Backup | ErrorBody) => void): () => void {
     if (this.#waiting.length >= WAITING_MAX) {
       answer(
@@ -86,8 +91,8 @@ export class Backups {
 const NO_QUERY = new Uint8Array(0)
 
 /**
- * Begins a backup after a linearizable read, so that it holds everything that was acknowledged before the call. Returns a function that
- * cancels.
+ * Begins a backup after a linearizable read, so that it holds everything that was acknowledged
+ * before the call. Returns a function that cancels.
  */
 export function backupAfterRead(
   request: Service['request'],
@@ -96,7 +101,8 @@ export function backupAfterRead(
 ): () => void {
   const read = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
   let giveUp = request({ ...read, timeoutMs: LIMITS.requestTimeoutMs }, (given) => {
-    // `bad-request` counts as success: the state machine refuses the empty query, but by then this node has applied the read index.
+    // `bad-request` counts as success: the state machine refuses the empty query, but by then this
+    // node has applied the read index.
     if (given.ok || given.error.code === 'bad-request') giveUp = begin()
     else answer(given.error)
   })

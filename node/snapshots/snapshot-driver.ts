@@ -1,6 +1,7 @@
 /**
- * Decides for the runtime when to take a snapshot and which log entries to compact, sends and fetches snapshot files, and loads the state at a
- * start. It uses neither promises nor a clock, so that the simulator can drive it. It must never remove a file or entries before their replacement
+ * Decides for the runtime when to take a snapshot and which log entries to compact, sends and
+ * fetches snapshot files, and loads the state at a start. It uses neither promises nor a clock, so
+ * that the simulator can drive it. It must never remove a file or entries before their replacement
  * is durable and was read back (rule 54).
  */
 
@@ -43,7 +44,10 @@ export interface SnapshotDriverParts {
     clear(kind: string): void
   }
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
-  /** Whether the peer serves more than four chunk requests at a time. A node of feature level 1 does not. */
+  /**
+   * Whether the peer serves more than four chunk requests at a time. A node of feature level 1 does
+   * not.
+   */
   readonly servesMany?: (peer: PeerId) => boolean
   /** Asks the runtime to drain the replica, which has new output. */
   readonly wake: () => void
@@ -66,9 +70,15 @@ const ADVICE = {
     "This node fetches a snapshot again. If this repeats, check its disk and the sender's, and that both run the same version and state machine.",
   sent: 'This node takes a new snapshot if it needs one. Check its disk.',
 }
-/** At this multiple of `snapshotEntries` a snapshot is due however small the entries are, because each entry has a fixed memory overhead. */
+/**
+ * At this multiple of `snapshotEntries` a snapshot is due however small the entries are, because
+ * each entry has a fixed memory overhead.
+ */
 const ENTRIES_MAX_TIMES = 4
-/** The retry delay doubles this many times: from 10 s to 21 minutes with the default `snapshotRetryMs`. */
+/**
+ * The retry delay doubles this many times: from 10 s to 21 minutes with the default
+ * `snapshotRetryMs`.
+ */
 const RETRY_DOUBLINGS_MAX = 7
 
 export class SnapshotDriver {
@@ -78,7 +88,9 @@ export class SnapshotDriver {
   readonly #fetching: SnapshotFetching
   #replica: Replica | null = null
   #cancelRestoring = (): void => {}
-  /** Cancels the verification of the newest file, which runs before that file is used as a backup. */
+  /**
+   * Cancels the verification of the newest file, which runs before that file is used as a backup.
+   */
   #stopChecking: (() => void) | null = null
   /** Bytes of the log that the newest snapshot covers. */
   #bytesBefore = 0
@@ -88,14 +100,22 @@ export class SnapshotDriver {
   #restTicks = 0
   /** How many snapshots in a row could not be written and read back. */
   #failuresInRow = 0
-  /** Whether the newest file is damaged. Then another snapshot is due, even if little has changed. */
+  /**
+   * Whether the newest file is damaged. Then another snapshot is due, even if little has changed.
+   */
   #needsAnother = false
-  /** The index of an entry that could not be read from disk, or 0. While the log contains it, compaction goes right up to the snapshot's index. */
+  /**
+   * The index of an entry that could not be read from disk, or 0. While the log contains it,
+   * compaction goes right up to the snapshot's index.
+   */
   #unreadableIndex: Index = 0
   /** The snapshot that a restart would load. */
   #newest: SnapshotInfo | null = null
   readonly #backups: Backups
-  /** A received snapshot that is in use, while the log on disk does not yet start at its index. Until then the previous snapshot must stay. */
+  /**
+   * A received snapshot that is in use, while the log on disk does not yet start at its index.
+   * Until then the previous snapshot must stay.
+   */
   #installing: SnapshotInfo | null = null
   #isClosed = false
 
@@ -149,17 +169,21 @@ export class SnapshotDriver {
     return this.#fetching.progress ?? this.#taking.progress ?? this.#sending.progress ?? idle
   }
 
-  /** Returns the progress of the snapshot that this follower has begun to fetch, or else of the one that it is offered. */
+  /**
+   * Returns the progress of the snapshot that this follower has begun to fetch, or else of the one
+   * that it is offered.
+   */
   transferTo(peer: PeerId): { index: Index; sizeBytes: number; sentBytes: number } | null {
     const { info = this.#newest, sentBytes = 0 } = this.#sending.fileOf(peer) ?? {}
     return info && { index: info.index, sizeBytes: info.sizeBytes, sentBytes }
   }
 
-  // --- starting -----------------------------------------------------------------------------------------------------
+  // --- starting ----------------------------------------------------------------------------------
 
   /**
-   * Loads the newest snapshot that matches the recovered log; calls back at once when there is none. Throws StorageError `corrupt-snapshot` when
-   * the log needs one and there is none; a failure during loading goes to `fatal`.
+   * Loads the newest snapshot that matches the recovered log; calls back at once when there is
+   * none. Throws StorageError `corrupt-snapshot` when the log needs one and there is none; a
+   * failure during loading goes to `fatal`.
    */
   restore(done: (restored: Restored) => void): void {
     const { storage, clusterId, logStorage, restorer, fatal, note } = this.#parts
@@ -178,7 +202,10 @@ export class SnapshotDriver {
     })
   }
 
-  /** Attaches the replica that was made from the restored state, and compacts its log. Partly received files stay: a leader may offer them again. */
+  /**
+   * Attaches the replica that was made from the restored state, and compacts its log. Partly
+   * received files stay: a leader may offer them again.
+   */
   attach(replica: Replica): void {
     this.#replica = replica
     const { log } = replica.raft
@@ -188,7 +215,7 @@ export class SnapshotDriver {
     this.#compact(replica)
   }
 
-  // --- inputs -------------------------------------------------------------------------------------------------------
+  // --- inputs ------------------------------------------------------------------------------------
 
   tick(): void {
     if (this.#restTicks > 0) this.#restTicks--
@@ -230,7 +257,10 @@ export class SnapshotDriver {
     this.#parts.note('info', 'snapshot.installed', { index, term, sizeBytes })
   }
 
-  /** Called when a follower needs an entry that cannot be read from this disk. Once the log is compacted beyond it, the follower gets a snapshot. */
+  /**
+   * Called when a follower needs an entry that cannot be read from this disk. Once the log is
+   * compacted beyond it, the follower gets a snapshot.
+   */
   replaceUnreadable(index: Index, error: StorageError): void {
     if (this.#replica === null || this.#isClosed || index <= this.#unreadableIndex) return
     this.#parts.note('warn', 'log.unreadable', { index, reason: withAdvice(error, ADVICE.sent) })
@@ -238,7 +268,10 @@ export class SnapshotDriver {
     this.#compact(this.#replica)
   }
 
-  /** Answers with a snapshot that holds everything applied by now, or with an error. Returns a function that cancels. */
+  /**
+   * Answers with a snapshot that holds everything applied by now, or with an error. Returns a
+   * function that cancels.
+   */
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {
     const index = this.#replica?.raft.log.appliedIndex ?? 0
     // An operator's request skips the retry delay.
@@ -249,7 +282,10 @@ export class SnapshotDriver {
     return giveUp
   }
 
-  /** Verifies the newest snapshot before it becomes a backup: the file may have been on this disk for months. */
+  /**
+   * Verifies the newest snapshot before it becomes a backup: the file may have been on this disk
+   * for months.
+   */
   #verifyForBackup(info: SnapshotInfo): void {
     this.#stopChecking ??= this.#parts.storage.load(info, {
       piece: () => {},
@@ -257,7 +293,8 @@ export class SnapshotDriver {
         this.#stopChecking = null
         if (error === null) this.#backups.serve(info)
         else this.#broken(info, error)
-        // A newer snapshot may have been made during this verification, and a backup request may now be waiting for that one to be verified.
+        // A newer snapshot may have been made during this verification, and a backup request may
+        // now be waiting for that one to be verified.
         const newest = this.#newest
         if (newest !== null && newest !== info && this.#backups.isRequested)
           this.#verifyForBackup(newest)
@@ -276,7 +313,7 @@ export class SnapshotDriver {
     this.#sending.close()
   }
 
-  // --- taking -------------------------------------------------------------------------------------------------------
+  // --- taking ------------------------------------------------------------------------------------
 
   #isDue({ raft: { log }, quota }: Replica): boolean {
     const count = log.appliedIndex - log.snapshotIndex
@@ -295,8 +332,9 @@ export class SnapshotDriver {
   }
 
   /**
-   * Whether `count` new entries make a snapshot due. A snapshot writes the whole state, so while the log has few bytes compared with the last
-   * snapshot, the threshold is ENTRIES_MAX_TIMES times as high.
+   * Whether `count` new entries make a snapshot due. A snapshot writes the whole state, so while
+   * the log has few bytes compared with the last snapshot, the threshold is ENTRIES_MAX_TIMES times
+   * as high.
    */
   #hasEnoughEntries(count: number, logBytes: number): boolean {
     const { snapshotEntries, snapshotLogShare } = this.#parts.limits
@@ -330,7 +368,8 @@ export class SnapshotDriver {
     const captured = replica.capture()
     if (captured === null) {
       const { quarantined, alarm } = replica.comparison
-      // A quarantined (diverged) state must not become a backup. Fail the waiting requests, because the quarantine lasts until the next start.
+      // A quarantined (diverged) state must not become a backup. Fail the waiting requests, because
+      // the quarantine lasts until the next start.
       if (quarantined) this.#backups.failed(errorBody('no-leader', alarm ?? 'in quarantine'))
       return
     }
@@ -358,7 +397,10 @@ export class SnapshotDriver {
     this.#parts.note('info', 'snapshot.saved', { index: id.index, term: id.term, sizeBytes })
   }
 
-  /** Compacts the log up to the snapshot, but keeps a tail, so that a follower that was briefly away needs no snapshot. */
+  /**
+   * Compacts the log up to the snapshot, but keeps a tail, so that a follower that was briefly away
+   * needs no snapshot.
+   */
   #compact({ raft }: Replica): void {
     const { log } = raft
     const { snapshotTailEntries, snapshotTailBytes, snapshotPinnedBytesMax } = this.#parts.limits
@@ -368,7 +410,8 @@ export class SnapshotDriver {
       bytes += log.bytesAt(index)
       if (bytes > snapshotTailBytes) to = index
     }
-    // Keep the entries after the snapshot that a follower is fetching, or it would need the next snapshot too, again and again.
+    // Keep the entries after the snapshot that a follower is fetching, or it would need the next
+    // snapshot too, again and again.
     const held = this.#sending.heldIndex
     if (held !== null && held < to && log.payloadBytes < snapshotPinnedBytesMax) to = held
     if (this.#unreadableIndex > log.base.index) to = log.snapshotIndex
@@ -379,7 +422,7 @@ export class SnapshotDriver {
     this.#bytesBefore = Math.max(0, this.#bytesBefore - (bytesAll - log.payloadBytes))
   }
 
-  // --- installing -----------------------------------------------------------------------------------------------------
+  // --- installing --------------------------------------------------------------------------------
 
   #loaded({ snapshot, applied }: Loaded, info: SnapshotInfo): void {
     const replica = this.#replica
@@ -391,7 +434,8 @@ export class SnapshotDriver {
     this.#installing = info
     this.#newest = info
     this.#sending.setNewest(info)
-    // The received snapshot is recent enough for every waiting backup request. Serve them now, since this node might not take another snapshot.
+    // The received snapshot is recent enough for every waiting backup request. Serve them now,
+    // since this node might not take another snapshot.
     this.#backups.serve(info)
     this.#bytesBefore = 0
     this.#parts.wake()
@@ -411,7 +455,10 @@ export class SnapshotDriver {
     storage.keepOnly([...this.#sending.needed, ...coming])
   }
 
-  /** After an unreadable new snapshot, keeps the log and the older one. Each attempt writes the whole state, so the pauses between attempts grow. */
+  /**
+   * After an unreadable new snapshot, keeps the log and the older one. Each attempt writes the
+   * whole state, so the pauses between attempts grow.
+   */
   #retryLater(index: Index, { code, message: reason }: StorageError): void {
     const { limits, tickMs, alarms, note } = this.#parts
     const retryMs =
@@ -441,7 +488,10 @@ export class SnapshotDriver {
     this.#parts.note('warn', event, { code, reason: message })
   }
 
-  /** Handles a damaged snapshot file. If it is the newest, a new snapshot becomes due, which followers are then offered. */
+  /**
+   * Handles a damaged snapshot file. If it is the newest, a new snapshot becomes due, which
+   * followers are then offered.
+   */
   #broken(info: SnapshotInfo, error: StorageError): void {
     mark('snapshots: a snapshot cannot be read for sending')
     this.#needsAnother ||= info.checksum === this.#newest?.checksum

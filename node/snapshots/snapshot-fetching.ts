@@ -1,7 +1,7 @@
 /**
- * Fetches the snapshot that a leader has offered: pulls the file chunk by chunk, continues after a broken link, and loads the state from
- * it. A snapshot holds only committed entries, so a change of leader does not stop the transfer. It must never report a state that was
- * not verified.
+ * Fetches the snapshot that a leader has offered: pulls the file chunk by chunk, continues after a
+ * broken link, and loads the state from it. A snapshot holds only committed entries, so a change of
+ * leader does not stop the transfer. It must never report a state that was not verified.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -23,7 +23,10 @@ import type { LogStorage } from '../storage/storage.ts'
 
 type Chunk = PeerFrame & { readonly type: 'snapshotChunk' }
 
-/** A *pull* is a request for one chunk. This many are in flight at the start of a transfer, the most that a node of feature level 1 serves. */
+/**
+ * A *pull* is a request for one chunk. This many are in flight at the start of a transfer, the most
+ * that a node of feature level 1 serves.
+ */
 const PULLS_FIRST = 4
 
 export interface FetchingParts {
@@ -38,7 +41,10 @@ export interface FetchingParts {
   readonly pullAgainTicks: number
   readonly patienceTicks: number
   readonly retryTicks: number
-  /** Called when the transfer of a file begins, so that the partial files of earlier ones can be removed. */
+  /**
+   * Called when the transfer of a file begins, so that the partial files of earlier ones can be
+   * removed.
+   */
   readonly began: () => void
   /** Called when the state in the file is loaded and verified. */
   readonly loaded: (loaded: Loaded, info: SnapshotInfo) => void
@@ -61,7 +67,10 @@ interface Receiving {
   /** Whether any chunk has arrived since this attempt began. */
   hasMoved: boolean
   quietTicks: number
-  /** A decaying count of the chunks that arrived within about half of `pullAgainTicks`. It sets the number of pulls in flight. */
+  /**
+   * A decaying count of the chunks that arrived within about half of `pullAgainTicks`. It sets the
+   * number of pulls in flight.
+   */
   recentChunks: number
 }
 
@@ -88,15 +97,19 @@ export class SnapshotFetching {
     return { state, index: id.index, bytes: position, sizeBytes }
   }
 
-  /** The offer whose file is being received or loaded, or will be resumed. That file must not be deleted. */
+  /**
+   * The offer whose file is being received or loaded, or will be resumed. That file must not be
+   * deleted.
+   */
   get offer(): SnapshotOffer | null {
     return this.#receiving?.offer ?? this.#loading?.offer ?? this.#interrupted
   }
 
   /**
-   * Handles a leader's offer, but first finishes a file that was already begun: a leader may offer a newer snapshot every minute, and a slow link
-   * would never complete one. The sender keeps the older file and the log after it, or says that the file is gone. Another leader keeps neither, so
-   * its offer replaces an interrupted transfer.
+   * Handles a leader's offer, but first finishes a file that was already begun: a leader may offer
+   * a newer snapshot every minute, and a slow link would never complete one. The sender keeps the
+   * older file and the log after it, or says that the file is gone. Another leader keeps neither,
+   * so its offer replaces an interrupted transfer.
    */
   onOffer(offer: SnapshotOffer): void {
     if (this.#loading !== null || this.#restTicks > 0) return
@@ -138,7 +151,10 @@ export class SnapshotFetching {
     this.#interrupt(this.#receiving)
   }
 
-  /** Notes that this node's log is committed up to `index`. Cancels the transfer of a snapshot at or below it, which is not needed any more. */
+  /**
+   * Notes that this node's log is committed up to `index`. Cancels the transfer of a snapshot at or
+   * below it, which is not needed any more.
+   */
   committed(index: Index): void {
     if (this.#interrupted !== null && this.#interrupted.id.index <= index) this.#interrupted = null
     if (this.#receiving === null || this.#receiving.offer.id.index > index) return
@@ -152,12 +168,14 @@ export class SnapshotFetching {
     if (receiving === null) return
     if (++receiving.quietTicks >= this.#parts.patienceTicks) {
       mark('snapshots: a transfer stalls')
-      // A sender that cannot read the file answers nothing, so a transfer that got no chunk in this attempt is not resumed.
+      // A sender that cannot read the file answers nothing, so a transfer that got no chunk in this
+      // attempt is not resumed.
       return receiving.hasMoved ? this.#interrupt(receiving) : this.#stopReceiving()
     }
     const { pullAgainTicks } = this.#parts
     receiving.recentChunks *= Math.max(0, 1 - 2 / pullAgainTicks)
-    // Repeat the pulls only after a silence. While chunks arrive, the missing ones are just queued on a slow link, and would be sent twice.
+    // Repeat the pulls only after a silence. While chunks arrive, the missing ones are just queued
+    // on a slow link, and would be sent twice.
     if (receiving.quietTicks % pullAgainTicks === 0) this.#askAgain(receiving)
   }
 
@@ -218,8 +236,9 @@ export class SnapshotFetching {
   }
 
   /**
-   * Keeps about as many pulls in flight as the link has lately carried in a second. That fills a high-latency link, and little is repeated on a
-   * slow one. Chunks that wait for the disk count as pulls, so a slow disk applies backpressure.
+   * Keeps about as many pulls in flight as the link has lately carried in a second. That fills a
+   * high-latency link, and little is repeated on a slow one. Chunks that wait for the disk count as
+   * pulls, so a slow disk applies backpressure.
    */
   #pump(receiving: Receiving): void {
     const { pullsMax, servesMany = () => true } = this.#parts
@@ -279,7 +298,10 @@ export interface Loaded {
   readonly applied: AppliedState
 }
 
-/** Restores a state from a snapshot file, and reports `corrupt-snapshot` when it cannot be restored. Returns a function that cancels. */
+/**
+ * Restores a state from a snapshot file, and reports `corrupt-snapshot` when it cannot be restored.
+ * Returns a function that cancels.
+ */
 export function loadState(
   storage: SnapshotStorage,
   info: SnapshotInfo,
@@ -288,7 +310,8 @@ export function loadState(
 ): () => void {
   const snapshot = snapshotAtOf(info)
   let problem: string | null = null
-  // Catch every exception, also those of an application's state machine: an older snapshot or the log may still work.
+  // Catch every exception, also those of an application's state machine: an older snapshot or the
+  // log may still work.
   const attempt = (run: () => void): void => {
     if (problem !== null) return
     try {
@@ -324,8 +347,9 @@ interface NewestParts {
 }
 
 /**
- * Loads the newest snapshot that matches the recovered log, or reports null when the log needs none. When the newest is damaged, it falls back
- * on an older one or on none, if the log reaches back that far. May call back at once. Returns a function that cancels.
+ * Loads the newest snapshot that matches the recovered log, or reports null when the log needs
+ * none. When the newest is damaged, it falls back on an older one or on none, if the log reaches
+ * back that far. May call back at once. Returns a function that cancels.
  */
 export function loadNewest(
   { storage, recovered, clusterId, restorer, damaged }: NewestParts,
@@ -341,7 +365,8 @@ export function loadNewest(
       mark('snapshots: the newest snapshot cannot be read')
       damaged?.(info, result)
       try {
-        // Exclude only the damaged file, not its index: a replacement may have the same index, if the node died before it removed the damaged file.
+        // Exclude only the damaged file, not its index: a replacement may have the same index, if
+        // the node died before it removed the damaged file.
         load(found.filter((other) => other !== info))
       } catch (error) {
         const { code, message } = error as StorageError

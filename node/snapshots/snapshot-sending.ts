@@ -1,7 +1,9 @@
 /**
- * Sends snapshot files to followers, which pull them chunk by chunk. A follower that has begun a file gets a *hold*: the file stays, even after a
- * newer snapshot and while the link is down, and so does the log that the follower needs next, up to a size limit. A hold ends when the follower
- * has caught up or makes no progress for `holdTicks`. The sender must never queue more for a peer than that peer has asked for.
+ * Sends snapshot files to followers, which pull them chunk by chunk. A follower that has begun a
+ * file gets a *hold*: the file stays, even after a newer snapshot and while the link is down, and
+ * so does the log that the follower needs next, up to a size limit. A hold ends when the follower
+ * has caught up or makes no progress for `holdTicks`. The sender must never queue more for a peer
+ * than that peer has asked for.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -50,7 +52,9 @@ interface Hold {
   quietTicks: number
 }
 
-/** The replication progress as the leader sees it. On any other node `matchIndexOf` returns null. */
+/**
+ * The replication progress as the leader sees it. On any other node `matchIndexOf` returns null.
+ */
 export interface Replication {
   readonly commitIndex: Index
   readonly matchIndexOf: (peer: PeerId) => Index | null
@@ -66,7 +70,8 @@ export class SnapshotSending {
   readonly #holds = new Map<PeerId, Hold>()
   #newest: string | null = null
   /**
-   * The commit index at the previous tick. A follower has caught up when it reaches this one, because under load it always trails the current one.
+   * The commit index at the previous tick. A follower has caught up when it reaches this one,
+   * because under load it always trails the current one.
    */
   #commitIndex: Index = 0
 
@@ -100,7 +105,8 @@ export class SnapshotSending {
   /** Followers are offered this snapshot from now on. */
   setNewest(info: SnapshotInfo): void {
     this.#newest = info.checksum
-    // A file that replaces a damaged one may have its name. An open reader would still read the damaged one.
+    // A file that replaces a damaged one may have its name. An open reader would still read the
+    // damaged one.
     const replaced = this.#served.get(info.checksum)
     replaced?.reader?.close()
     replaced?.stopCheck?.()
@@ -118,7 +124,8 @@ export class SnapshotSending {
       return send(from, gone)
     }
     const reading = this.#reading.get(from) ?? 0
-    // Ignore a pull while `pullsMax` reads are under way for this follower. It will repeat the pull.
+    // Ignore a pull while `pullsMax` reads are under way for this follower. It will repeat the
+    // pull.
     if (reading >= pullsMax || offset >= served.info.sizeBytes) return
     served.quietTicks = 0
     served.offset = offset
@@ -170,8 +177,8 @@ export class SnapshotSending {
   }
 
   /**
-   * Verifies the file when a follower that had pulled all of it starts again. That suggests damage on this disk: files are sent
-   * unchecked, so only the follower would notice.
+   * Verifies the file when a follower that had pulled all of it starts again. That suggests damage
+   * on this disk: files are sent unchecked, so only the follower would notice.
    */
   #check(served: Served): void {
     served.endedBy = null

@@ -1,9 +1,11 @@
 /**
- * Writes a snapshot of the applied state, piece by piece, while applying goes on: the state is captured copy-on-write in one turn, and pieces are
- * made only when those before are written. It runs concurrently with the saves of the log, so that no write waits for it.
+ * Writes a snapshot of the applied state, piece by piece, while applying goes on: the state is
+ * captured copy-on-write in one turn, and pieces are made only when those before are written. It
+ * runs concurrently with the saves of the log, so that no write waits for it.
  *
- * Then the whole file is read back, by the code that a start uses. `taken` must never be called before that: the log and the older snapshot
- * are removed then, and a snapshot that cannot be read would be all that is left.
+ * Then the whole file is read back, by the code that a start uses. `taken` must never be called
+ * before that: the log and the older snapshot are removed then, and a snapshot that cannot be read
+ * would be all that is left.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -23,11 +25,15 @@ import type {
 import { loadState } from './snapshot-fetching.ts'
 
 /**
- * The snapshot is written at least this many times as fast as the log grows, if the disk and TURN_BYTES_MAX allow. The copy-on-write state keeps
- * overwritten values until the snapshot is written, so a slow snapshot costs memory.
+ * The snapshot is written at least this many times as fast as the log grows, if the disk and
+ * TURN_BYTES_MAX allow. The copy-on-write state keeps overwritten values until the snapshot is
+ * written, so a slow snapshot costs memory.
  */
 const PACE = 8
-/** The most bytes of pieces in one batch, which takes a few milliseconds. A turn makes one batch, or two after a wait for the disk. */
+/**
+ * The most bytes of pieces in one batch, which takes a few milliseconds. A turn makes one batch, or
+ * two after a wait for the disk.
+ */
 const TURN_BYTES_MAX = 8 * PIECE_BYTES_MAX
 
 export interface TakingParts {
@@ -39,14 +45,22 @@ export interface TakingParts {
   readonly logBytes: () => number
   /** Returns a restorer that is used only to verify that the new file can be loaded. */
   readonly checker: () => StateRestorer
-  /** Called when the file is complete and durable, and was read back; `captured` is what it holds. */
+  /**
+   * Called when the file is complete and durable, and was read back; `captured` is what it holds.
+   */
   readonly taken: (info: SnapshotInfo, captured: Captured) => void
   readonly failed: (error: StorageError) => void
-  /** Called when the state cannot be serialised, or its file cannot be read back. The file is useless. */
+  /**
+   * Called when the state cannot be serialised, or its file cannot be read back. The file is
+   * useless.
+   */
   readonly unusable: (index: Index, error: StorageError) => void
 }
 
-/** A generator, so that an exception of the state machine at its first piece is caught in `#nextPiece` too. */
+/**
+ * A generator, so that an exception of the state machine at its first piece is caught in
+ * `#nextPiece` too.
+ */
 function* piecesOf(captured: Captured): Generator<Uint8Array> {
   yield* captured.pieces()
 }
@@ -61,7 +75,10 @@ interface Taking {
   unanswered: number
   /** The size of the applied log that the pieces so far keep pace with. */
   logBytes: number
-  /** Whether every piece is written and the file waits to be finished, until this node's log is durable up to the snapshot's index. */
+  /**
+   * Whether every piece is written and the file waits to be finished, until this node's log is
+   * durable up to the snapshot's index.
+   */
   complete: boolean
   /** The file, while it is read back. */
   written: SnapshotInfo | null
@@ -105,7 +122,9 @@ export class SnapshotTaking {
     this.#next(taking)
   }
 
-  /** Called once per event-loop turn: finishes a snapshot that waited for the log to become durable. */
+  /**
+   * Called once per event-loop turn: finishes a snapshot that waited for the log to become durable.
+   */
   step(): void {
     if (this.#taking?.complete === true) this.#finish(this.#taking)
   }
@@ -118,7 +137,10 @@ export class SnapshotTaking {
     this.#taking = null
   }
 
-  /** Appends at least one piece, and more in proportion to the growth of the log. What exceeds a turn's limit stays due. */
+  /**
+   * Appends at least one piece, and more in proportion to the growth of the log. What exceeds a
+   * turn's limit stays due.
+   */
   #next(taking: Taking): void {
     const logBytes = this.#parts.logBytes()
     const dueBytes = Math.min(PACE * (logBytes - taking.logBytes), TURN_BYTES_MAX)
@@ -153,8 +175,9 @@ export class SnapshotTaking {
   }
 
   /**
-   * Finishes the file only once the log is durable up to its index (rule 45). Followers may commit entries before the leader's own disk has them,
-   * and a crash would then leave a gap between the log and the snapshot.
+   * Finishes the file only once the log is durable up to its index (rule 45). Followers may commit
+   * entries before the leader's own disk has them, and a crash would then leave a gap between the
+   * log and the snapshot.
    */
   #finish(taking: Taking): void {
     if (taking.index > this.#parts.durableIndex())

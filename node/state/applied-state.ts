@@ -1,6 +1,7 @@
 /**
- * The state that applying the log produces: the state machine, the sessions, the idempotency keys, log time, and the state hashes sampled along
- * the way. The applied index and the state change together. Pure.
+ * The state that applying the log produces: the state machine, the sessions, the idempotency keys,
+ * log time, and the state hashes sampled along the way. The applied index and the state change
+ * together. Pure.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -29,23 +30,29 @@ import { MAX_STATE_BYTES, maxStateOf, stateLimits } from './state-limits.ts'
 
 export interface AppliedStateOptions {
   readonly machine: StateMachine
-  /** The state hash is sampled after every entry whose index is a multiple of this, inside the apply loop (rule 51). */
+  /**
+   * The state hash is sampled after every entry whose index is a multiple of this, inside the apply
+   * loop (rule 51).
+   */
   readonly hashEveryEntries: number
   readonly hashesKept: number
-  /** Tests override the TTLs. They decide what an entry does, so all members need the same values. */
+  /**
+   * Tests override the TTLs. They decide what an entry does, so all members need the same values.
+   */
   readonly sessionTtlMs?: number | undefined
   readonly keyTtlMs?: number | undefined
 }
 
 /**
- * The state at one index, for a snapshot. Each piece (at most 64 KiB) begins with a type byte: 0 for the metadata, then 1 for the sessions, 2 for
- * the machine and 3 for the idempotency keys, each followed by a piece in the format of pieces.ts. The pieces come in this order.
+ * The state at one index, for a snapshot. Each piece (at most 64 KiB) begins with a type byte: 0
+ * for the metadata, then 1 for the sessions, 2 for the machine and 3 for the idempotency keys, each
+ * followed by a piece in the format of pieces.ts. The pieces come in this order.
  */
 export interface CapturedState {
   readonly index: Index
   /**
-   * Yields the pieces lazily, so that other work can run between them. Call it only once. A piece is valid until the next one. A caller
-   * that stops early must end the iterator with `return`.
+   * Yields the pieces lazily, so that other work can run between them. Call it only once. A piece
+   * is valid until the next one. A caller that stops early must end the iterator with `return`.
    */
   pieces(): Iterable<Uint8Array>
 }
@@ -56,14 +63,20 @@ export type RestorerUse = 'state' | 'check'
 export interface StateRestorer {
   /** Reads the next piece, whose buffer the caller may reuse afterwards. Throws MalformedError. */
   write(piece: Uint8Array): void
-  /** Throws MalformedError when a part is missing, or when the state has another hash than the meta says. */
+  /**
+   * Throws MalformedError when a part is missing, or when the state has another hash than the meta
+   * says.
+   */
   finish(): AppliedState
 }
 
 const isHash = hex(16)
 const isNoted = objectOf({ index: integer(0), hash: isHash })
 
-/** The metadata, which is the first piece. Later versions may add fields, which older versions ignore. */
+/**
+ * The metadata, which is the first piece. Later versions may add fields, which older versions
+ * ignore.
+ */
 const isMeta = objectOf({
   index: integer(0),
   logTimeMs: integer(0),
@@ -87,12 +100,21 @@ const META = 0
 const MACHINE = 2
 
 const NOTHING = new Uint8Array(0)
-/** Once the outcomes of one entry total this many bytes, `apply` omits those that are larger than SMALL_OUTCOME_BYTES. */
+/**
+ * Once the outcomes of one entry total this many bytes, `apply` omits those that are larger than
+ * SMALL_OUTCOME_BYTES.
+ */
 const OUTCOMES_BYTES_MAX = 16 * 1024 * 1024
 const SMALL_OUTCOME_BYTES = 1024
-/** Smaller groups of commands or queries are not prefetched: they have too few cache misses to overlap. */
+/**
+ * Smaller groups of commands or queries are not prefetched: they have too few cache misses to
+ * overlap.
+ */
 const PREFETCHED_MIN = 4
-/** Commands are prefetched and applied in groups of this size. A larger group would evict its own data from the CPU cache. */
+/**
+ * Commands are prefetched and applied in groups of this size. A larger group would evict its own
+ * data from the CPU cache.
+ */
 const GROUP_SIZE = 32
 const LOG_TIME = Uint8Array.of(0x74)
 
@@ -128,7 +150,10 @@ export class AppliedState {
   #hashes: readonly StateHash[]
   #index: Index
   #maxStateBytes: number
-  /** The estimated size of a machine that does not report `bytes`: its last snapshot plus the operations applied since. */
+  /**
+   * The estimated size of a machine that does not report `bytes`: its last snapshot plus the
+   * operations applied since.
+   */
   #machineBytes: number
   /** The total size of the outcomes so far of the entry that is being applied. */
   #outcomeBytes = 0
@@ -154,8 +179,9 @@ export class AppliedState {
   }
 
   /**
-   * The size of the state machine and the sessions, and the part of `max-state` that they may fill (state-limits.ts). The leader enforces this limit
-   * before it appends a write; `apply` does not check it.
+   * The size of the state machine and the sessions, and the part of `max-state` that they may fill
+   * (state-limits.ts). The leader enforces this limit before it appends a write; `apply` does not
+   * check it.
    */
   get size(): { readonly bytes: number; readonly bytesMax: number } {
     const machineBytes = this.#machine.bytes ?? this.#machineBytes
@@ -174,7 +200,10 @@ export class AppliedState {
     }
   }
 
-  /** Returns the most bytes that the command would add to the state machine if it ran now, or 0 for a retry that would not run. */
+  /**
+   * Returns the most bytes that the command would add to the state machine if it ran now, or 0 for
+   * a retry that would not run.
+   */
   growthOf(command: Command): number {
     const operation = operationOf(command)
     if (operation === null) return 0
@@ -186,7 +215,10 @@ export class AppliedState {
     return this.#machine.growth?.(operation) ?? operation.length
   }
 
-  /** Estimates the work of the command beyond its own keys, in single-key writes (`StateMachine.extraWork`). */
+  /**
+   * Estimates the work of the command beyond its own keys, in single-key writes
+   * (`StateMachine.extraWork`).
+   */
   extraWorkOf(command: Command): number {
     const operation = operationOf(command)
     return operation === null ? 0 : (this.#machine.extraWork?.(operation) ?? 0)
@@ -211,8 +243,9 @@ export class AppliedState {
   }
 
   /**
-   * The number of *moves* so far. A move is a time entry that is at least half of the shorter TTL (of sessions and of idempotency keys) later than
-   * the previous move. Sessions and idempotency keys are timestamped and expired only at moves, however many time entries leases cause.
+   * The number of *moves* so far. A move is a time entry that is at least half of the shorter TTL
+   * (of sessions and of idempotency keys) later than the previous move. Sessions and idempotency
+   * keys are timestamped and expired only at moves, however many time entries leases cause.
    */
   get moves(): number {
     return this.#moves
@@ -248,15 +281,19 @@ export class AppliedState {
   }
 
   /**
-   * Applies the entry and returns the encoded Outcome of each of its commands, in order. The outcome of a malformed command is empty. So are large
-   * outcomes beyond OUTCOMES_BYTES_MAX; a retry of such a command may still get its reply. A caller that has already decoded the entry's commands
-   * passes them as `decoded`.
+   * Applies the entry and returns the encoded Outcome of each of its commands, in order. The
+   * outcome of a malformed command is empty. So are large outcomes beyond OUTCOMES_BYTES_MAX; a
+   * retry of such a command may still get its reply. A caller that has already decoded the entry's
+   * commands passes them as `decoded`.
    */
   apply(entry: Entry, decoded?: readonly Command[]): readonly Uint8Array[] {
     return runWhole(this.applyInSlices(entry, decoded))
   }
 
-  /** Works like `apply`. Between its slices the state is incomplete, and must not be queried, hashed or captured. */
+  /**
+   * Works like `apply`. Between its slices the state is incomplete, and must not be queried, hashed
+   * or captured.
+   */
   *applyInSlices(entry: Entry, decoded?: readonly Command[]): Sliced<readonly Uint8Array[]> {
     const outcomes = entry.kind === 'command' ? yield* this.#applyBatch(entry.payload, decoded) : []
     if (entry.kind === 'time') yield* this.#advance(entry)
@@ -276,14 +313,16 @@ export class AppliedState {
   }
 
   /**
-   * After a restore, skips the revisions, lease ids and session ids that another copy of this state may have issued. If the revision and the last
-   * session id are below `floor` (revision-floor.ts), the counters jump to it and this returns true. Otherwise they all rise by `gap`.
+   * After a restore, skips the revisions, lease ids and session ids that another copy of this state
+   * may have issued. If the revision and the last session id are below `floor` (revision-floor.ts),
+   * the counters jump to it and this returns true. Otherwise they all rise by `gap`.
    */
   skip(gap: number, floor = 0): boolean {
     const { lastId } = this.#sessions
     const isBelow = Math.max(lastId, this.#machine.changes?.revision ?? 0) < floor
-    // `count` is the distance from the last session id to the floor. A custom machine may ignore `floor` and just add `count` to its counters.
-    // They end up near the floor too, because every earlier restore raised them by as much as the session ids.
+    // `count` is the distance from the last session id to the floor. A custom machine may ignore
+    // `floor` and just add `count` to its counters. They end up near the floor too, because every
+    // earlier restore raised them by as much as the session ids.
     const count = isBelow ? floor - lastId : gap
     this.#machine.skip?.(count, isBelow ? floor : 0)
     this.#sessions.skip(count)
@@ -299,7 +338,10 @@ export class AppliedState {
     return this.#machine.changes ?? null
   }
 
-  /** `logTimeMs` is the node's estimate of log time, from which remaining TTLs are computed. Throws MalformedError. */
+  /**
+   * `logTimeMs` is the node's estimate of log time, from which remaining TTLs are computed. Throws
+   * MalformedError.
+   */
   query(query: Uint8Array, logTimeMs = this.#logTimeMs): Uint8Array {
     return this.#machine.query(query, logTimeMs)
   }
@@ -335,7 +377,10 @@ export class AppliedState {
     return AppliedState.restorer(this.#options, 'check')
   }
 
-  /** Captures the state for a snapshot, and applying continues at once. The key-value store is cloned copy-on-write, in a few milliseconds. */
+  /**
+   * Captures the state for a snapshot, and applying continues at once. The key-value store is
+   * cloned copy-on-write, in a few milliseconds.
+   */
   capture(): CapturedState {
     const machine = this.#machine.clone()
     const sessions = new Sessions(this.#sessions)
@@ -369,8 +414,8 @@ export class AppliedState {
   }
 
   /**
-   * `options.machine` only gives the kind of machine: its state does not matter. With `check` the machine may drop the items that it
-   * has read, so the restored state must not be used.
+   * `options.machine` only gives the kind of machine: its state does not matter. With `check` the
+   * machine may drop the items that it has read, so the restored state must not be used.
    */
   static restorer(options: AppliedStateOptions, use: RestorerUse = 'state'): StateRestorer {
     let meta: Meta | null = null
@@ -417,7 +462,10 @@ export class AppliedState {
     }
   }
 
-  /** Applies the commands in groups, so that what is decoded and prefetched is still in the CPU's cache when it is applied. */
+  /**
+   * Applies the commands in groups, so that what is decoded and prefetched is still in the CPU's
+   * cache when it is applied.
+   */
   *#applyBatch(payload: Uint8Array, decoded: readonly Command[] | undefined): Sliced<Uint8Array[]> {
     const batch = new CommandBatchReader(payload)
     const outcomes: Uint8Array[] = []
@@ -431,7 +479,8 @@ export class AppliedState {
       // In a generator, `for of` would allocate a result for each command.
       for (let at = 0; at < commands.length; at++) {
         const command = commands[at] ?? null
-        // `Sessions.apply` and `IdempotencyKeys.apply` cannot yield. So a sliced operation runs first, and their callback only returns its result.
+        // `Sessions.apply` and `IdempotencyKeys.apply` cannot yield. So a sliced operation runs
+        // first, and their callback only returns its result.
         const slices = command && this.#slicesOf(command)
         if (slices === null) outcomes.push(this.#applyCommand(command, this.#run))
         else {
@@ -443,7 +492,10 @@ export class AppliedState {
     }
   }
 
-  /** Returns the command's operation as sliced work. Returns null if the machine does not slice it, or if it would not run (a retry or a refusal). */
+  /**
+   * Returns the command's operation as sliced work. Returns null if the machine does not slice it,
+   * or if it would not run (a retry or a refusal).
+   */
   #slicesOf(command: Command): Sliced<Uint8Array> | null {
     const operation = operationOf(command)
     if (operation === null || this.#machine.mayPause?.(operation) !== true) return null
@@ -461,7 +513,10 @@ export class AppliedState {
     return isTooMuch && outcome.length > SMALL_OUTCOME_BYTES ? NOTHING : outcome
   }
 
-  /** A malformed command is a no-op on every member. It must not crash the cluster, or affect the other commands of its entry. */
+  /**
+   * A malformed command is a no-op on every member. It must not crash the cluster, or affect the
+   * other commands of its entry.
+   */
   #outcomeOf(command: Command | null, run: StateMachine['apply']): Uint8Array {
     if (command === null) {
       mark('machine: a command is malformed')
@@ -473,9 +528,11 @@ export class AppliedState {
   }
 
   /**
-   * The `sequence` of a keyed command is the number of moves that its node had seen when it accepted the request. Two moves later the command
-   * is late, because its idempotency key may be gone: the first move timestamps the key, and a later one expires it. A `sequence` above the
-   * current count, which no correct node sends, is refused too: it would let a duplicate run again once the key has expired.
+   * The `sequence` of a keyed command is the number of moves that its node had seen when it
+   * accepted the request. Two moves later the command is late, because its idempotency key may be
+   * gone: the first move timestamps the key, and a later one expires it. A `sequence` above the
+   * current count, which no correct node sends, is refused too: it would let a duplicate run again
+   * once the key has expired.
    */
   #isLate(command: Command): boolean {
     return this.#moves >= command.sequence + 2 || command.sequence > this.#moves
@@ -491,7 +548,10 @@ export class AppliedState {
     this.#machine.useLevel?.(level)
   }
 
-  /** Limits the replies that sessions and idempotency keys keep. The limits are replicated, so all members drop the same replies. */
+  /**
+   * Limits the replies that sessions and idempotency keys keep. The limits are replicated, so all
+   * members drop the same replies.
+   */
   #limit(maxStateBytes: number): void {
     this.#maxStateBytes = maxStateBytes
     const { repliesBytesMax, keysBytesMax } = stateLimits(maxStateBytes)
@@ -562,7 +622,8 @@ function joined(
   const { index, maxStateBytes, featureLevel = 1 } = meta
   // The hash of a machine may depend on the level.
   machine.useLevel?.(featureLevel)
-  // A snapshot of another HASH_VERSION cannot be verified here, so only the file's checksums protect it.
+  // A snapshot of another HASH_VERSION cannot be verified here, so only the file's checksums
+  // protect it.
   if (meta.hashVersion === HASH_VERSION && hashOf(parts) !== meta.hash) {
     throw new MalformedError(
       `the restored state has another hash than the snapshot records (${meta.hash})`,
@@ -574,7 +635,10 @@ function joined(
   return new AppliedState({ ...options, machine }, { ...before, ...parts })
 }
 
-/** Empty parts do not change the hash, so a state without idempotency keys or log time hashes as if these parts did not exist. */
+/**
+ * Empty parts do not change the hash, so a state without idempotency keys or log time hashes as if
+ * these parts did not exist.
+ */
 function hashOf({ machine, sessions, keys, logTimeMs, moves, movedMs }: Parts): string {
   const sum = new MultisetHash(keys.lanes)
   for (const hex of [machine.hash(), sessions.hash()]) {

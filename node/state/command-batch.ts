@@ -1,4 +1,7 @@
-/** The payload of a `command` entry: the commands that the leader has gathered into it, in order, each as `u32 length, command`. Pure. */
+/**
+ * The payload of a `command` entry: the commands that the leader has gathered into it, in order,
+ * each as `u32 length, command`. Pure.
+ */
 
 import { mark } from '../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
@@ -6,7 +9,10 @@ import { type Command, commandFrom } from '../../protocol/protocol.ts'
 import { PAYLOAD_BYTES_MAX } from '../raft/entry-codec.ts'
 
 const LENGTH_BYTES = 4
-/** A larger batch is split into several entries, which keeps each Append small. A single larger command gets an entry of its own. */
+/**
+ * A larger batch is split into several entries, which keeps each Append small. A single larger
+ * command gets an entry of its own.
+ */
 export const BATCH_BYTES_MAX = 256 * 1024
 export const COMMAND_BYTES_MAX = PAYLOAD_BYTES_MAX - LENGTH_BYTES
 
@@ -21,7 +27,10 @@ export function encodeCommandBatch(commands: readonly Uint8Array[]): Uint8Array 
   return writer.finish()
 }
 
-/** Reads a batch. Trailing bytes after the last complete command are ignored, identically on every member. */
+/**
+ * Reads a batch. Trailing bytes after the last complete command are ignored, identically on every
+ * member.
+ */
 export class CommandBatchReader {
   readonly #reader: ByteReader
 
@@ -40,7 +49,10 @@ export class CommandBatchReader {
     return null
   }
 
-  /** Decodes the next `countMax` commands, or fewer at the end of the batch. A malformed command becomes null. */
+  /**
+   * Decodes the next `countMax` commands, or fewer at the end of the batch. A malformed command
+   * becomes null.
+   */
   commands(countMax: number): (Command | null)[] {
     const commands: (Command | null)[] = []
     while (commands.length < countMax) {

@@ -1,10 +1,12 @@
 /**
- * An incremental hash of a set of items: the sum of the items' hashes, so that it depends on the set alone and not on the order of the writes that
- * led to it, and adding or removing an item hashes only that item. Pure.
+ * An incremental hash of a set of items: the sum of the items' hashes, so that it depends on the
+ * set alone and not on the order of the writes that led to it, and adding or removing an item
+ * hashes only that item. Pure.
  *
- * It finds replicas that diverged by accident. It is not a cryptographic hash: a client can construct two states with one hash, so it must never
- * prove anything to an adversary. Any change of the mixing needs a new HASH_VERSION: otherwise members of mixed versions seem to diverge (rule
- * 52).
+ * It finds replicas that diverged by accident. It is not a cryptographic hash: a client can
+ * construct two states with one hash, so it must never prove anything to an adversary. Any change
+ * of the mixing needs a new HASH_VERSION: otherwise members of mixed versions seem to diverge
+ * (rule 52).
  */
 export const HASH_VERSION = 1
 
@@ -47,7 +49,10 @@ export class MultisetHash {
   }
 }
 
-/** The hash of one item. Lengths are mixed in, so that the boundary between key and value counts too. */
+/**
+ * The hash of one item. Lengths are mixed in, so that the boundary between key and value counts
+ * too.
+ */
 export function hashItem(key: Uint8Array, value: Uint8Array, revision: number): Lanes {
   const mixer = new Mixer()
   mixer.pair(key.length, value.length)
@@ -57,7 +62,10 @@ export function hashItem(key: Uint8Array, value: Uint8Array, revision: number): 
   return mixer.finish()
 }
 
-/** Hashes a small record: its kind, its owner's id, a number, and an optional string, such as the reply that a session keeps. */
+/**
+ * Hashes a small record: its kind, its owner's id, a number, and an optional string, such as the
+ * reply that a session keeps.
+ */
 export function hashRecord(kind: number, id: number, number: number, text = ''): Lanes {
   const mixer = new Mixer()
   mixer.pair(kind, text.length)
@@ -67,14 +75,20 @@ export function hashRecord(kind: number, id: number, number: number, text = ''):
   return mixer.finish()
 }
 
-/** Hashes the bytes from `from` to `to`. Their length is not mixed in, so they should be self-delimiting. */
+/**
+ * Hashes the bytes from `from` to `to`. Their length is not mixed in, so they should be
+ * self-delimiting.
+ */
 export function hashBytes(bytes: Uint8Array, from: number, to: number): Lanes {
   const mixer = new Mixer()
   mixer.bytes(bytes, from, to)
   return mixer.finish()
 }
 
-/** Returns the same hash as `hashBytes`, three times as fast if the caller reuses one DataView for many items. */
+/**
+ * Returns the same hash as `hashBytes`, three times as fast if the caller reuses one DataView for
+ * many items.
+ */
 export function hashViewed(view: DataView, from: number, to: number): Lanes {
   const mixer = new Mixer()
   let at = from
@@ -90,8 +104,9 @@ export function hashViewed(view: DataView, from: number, to: number): Lanes {
 }
 
 /**
- * Two lanes of 32 bits. Each step takes one word into each lane and then swaps them, so that every word reaches both. Each step is invertible, so
- * two inputs that differ in one step alone never have the same hash. The constants are those of MurmurHash3.
+ * Two lanes of 32 bits. Each step takes one word into each lane and then swaps them, so that every
+ * word reaches both. Each step is invertible, so two inputs that differ in one step alone never
+ * have the same hash. The constants are those of MurmurHash3.
  */
 class Mixer {
   #a = 0x2f0b4c47
@@ -148,7 +163,9 @@ function avalanche(value: number): number {
   return mixed ^ (mixed >>> 16)
 }
 
-/** Formats byte by byte: `toString(16)` is slow above 2^31, and some callers hash after every entry. */
+/**
+ * Formats byte by byte: `toString(16)` is slow above 2^31, and some callers hash after every entry.
+ */
 function hex32(value: number): string {
   return BYTE_HEX[value >>> 24] + hex8(value >>> 16) + hex8(value >>> 8) + hex8(value)
 }

@@ -1,8 +1,10 @@
 /**
- * Log time is a replicated clock: a number of milliseconds that only `time` entries advance. So every member expires the same sessions, keys and
- * leases at the same index, whatever its own clock says (rule 11). The leader appends a time entry when something is due, when a command needs the
- * current time, and as a checkpoint, so that a restart loses little of the counted time. Each node estimates log time by counting on its monotonic
- * clock from the last time entry, so log time never runs ahead of that clock (rule 49). After a long stall or a restart log time lags, and sessions
+ * Log time is a replicated clock: a number of milliseconds that only `time` entries advance. So
+ * every member expires the same sessions, keys and leases at the same index, whatever its own clock
+ * says (rule 11). The leader appends a time entry when something is due, when a command needs the
+ * current time, and as a checkpoint, so that a restart loses little of the counted time. Each node
+ * estimates log time by counting on its monotonic clock from the last time entry, so log time never
+ * runs ahead of that clock (rule 49). After a long stall or a restart log time lags, and sessions
  * and leases live longer. Pure.
  *
  * Example, with n1 as the leader. Each row shows the values after the event:
@@ -14,7 +16,8 @@
  *   n1 appends `time 5000` and a lease of 1 s   5000       5000            5000            n2 resets its count; the lease ends at 6100
  *   1.1 s pass, and n1 appends `time 6100`      6100       6100            6100            the lease expires, at the same index on both
  *
- * Without its reset n2 would still estimate 7000, and would expire the new lease as soon as it became the leader.
+ * Without its reset n2 would still estimate 7000, and would expire the new lease as soon as it
+ * became the leader.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -23,19 +26,30 @@ import type { Raft } from '../raft/raft.ts'
 import type { Entry, EntryId } from '../raft/types.ts'
 import { OutageMeter } from './outage-meter.ts'
 
-/** A stall between two ticks counts for at most this long, because no client could keep its lease alive during it. */
+/**
+ * A stall between two ticks counts for at most this long, because no client could keep its lease
+ * alive during it.
+ */
 const GAP_MS_MAX = 1000
-/** While a deadline is pending, checkpoints come 1, 2, 4... seconds after an election, so that time passes in short terms too, and then once a minute. */
+/**
+ * While a deadline is pending, checkpoints come 1, 2, 4... seconds after an election, so that time
+ * passes in short terms too, and then once a minute.
+ */
 const CHECKPOINT_MS_MIN = 1000
 const CHECKPOINT_MS_MAX = 60_000
 
-/** A command may use a time entry up to this old. Leases get this much extra time, so that none ends early. Changing it needs a feature level. */
+/**
+ * A command may use a time entry up to this old. Leases get this much extra time, so that none ends
+ * early. Changing it needs a feature level.
+ */
 export const STAMP_AGE_MS_MAX = 100
 
 /** The feature level from which a time entry may report an outage. */
 export const OUTAGE_LEVEL = 3
 
-/** Encodes a time entry: u64 log time, and after an outage (outage-meter.ts) its length as a u32. */
+/**
+ * Encodes a time entry: u64 log time, and after an outage (outage-meter.ts) its length as a u32.
+ */
 export function encodeLogTime(ms: number, outageMs = 0): Uint8Array {
   const writer = new ByteWriter(8).u64(ms)
   return (outageMs > 0 ? writer.u32(outageMs) : writer).finish()
@@ -67,7 +81,10 @@ interface LogClockOptions {
   readonly logTimeMs: () => number
   /** Returns the log time at which the next time entry is due, or null if none is needed. */
   readonly dueMs: () => number | null
-  /** Whether a deadline is pending, such as that of a lease, which a restart must not delay for long. */
+  /**
+   * Whether a deadline is pending, such as that of a lease, which a restart must not delay for
+   * long.
+   */
   readonly wantsCheckpoints: () => boolean
   /** Whether there are granted leases, and the feature level allows extending them. */
   readonly reportsOutages: () => boolean
@@ -77,13 +94,21 @@ interface LogClockOptions {
 export class LogClock {
   readonly #options: LogClockOptions
   readonly #outage: OutageMeter
-  /** The estimate as of `#readMs`: the log time at the last `restart`, plus what this node has counted since. */
+  /**
+   * The estimate as of `#readMs`: the log time at the last `restart`, plus what this node has
+   * counted since.
+   */
   #countedMs: number
   /** The monotonic clock's reading when `#countedMs` was last updated. */
   #readMs: number
-  /** The last term that this node led, and the estimated log time at which that leadership began. */
+  /**
+   * The last term that this node led, and the estimated log time at which that leadership began.
+   */
   #elected = { term: 0, atMs: 0 }
-  /** The last time entry that this node proposed, until it is applied. While it is pending in the current term, `tick` proposes no other. */
+  /**
+   * The last time entry that this node proposed, until it is applied. While it is pending in the
+   * current term, `tick` proposes no other.
+   */
   #proposed: EntryId | null = null
 
   constructor(options: LogClockOptions) {
@@ -103,8 +128,9 @@ export class LogClock {
   }
 
   /**
-   * Resets the estimate at each time entry, even at one that does not advance log time: see the example at the top of this file. The leader that
-   * proposed the entry keeps counting, because the entry holds its own estimate.
+   * Resets the estimate at each time entry, even at one that does not advance log time: see the
+   * example at the top of this file. The leader that proposed the entry keeps counting, because the
+   * entry holds its own estimate.
    */
   applied(entry: Entry): void {
     const { raft } = this.#options
@@ -132,14 +158,16 @@ export class LogClock {
     this.#readMs = nowMs
     if (raft.role !== 'leader') return
     if (this.#proposed !== null && this.#proposed.term === raft.term) return
-    // Until the leader has committed an entry of its term and applied all committed ones, it may have missed the newest time entry.
+    // Until the leader has committed an entry of its term and applied all committed ones, it may
+    // have missed the newest time entry.
     if (!raft.termCommitted || raft.log.appliedIndex < raft.log.commitIndex) return
     const { estimateMs } = this
     if (this.#elected.term !== raft.term) this.#elected = { term: raft.term, atMs: estimateMs }
     const isDue = estimateMs >= Math.min(dueMs() ?? Number.POSITIVE_INFINITY, this.#checkpointMs)
     if (!isDue && this.#outageMs === 0) return
     mark('log clock: a time entry is due')
-    // The proposal is refused during a leadership transfer or while the disks are slow. The next tick tries again.
+    // The proposal is refused during a leadership transfer or while the disks are slow. The next
+    // tick tries again.
     this.stamp()
   }
 
@@ -153,7 +181,10 @@ export class LogClock {
     return raft.log.termAt(raft.log.appliedIndex) === raft.term
   }
 
-  /** The log time of the next checkpoint, which bounds the counted time that a restart loses. Any time entry serves as a checkpoint. */
+  /**
+   * The log time of the next checkpoint, which bounds the counted time that a restart loses. Any
+   * time entry serves as a checkpoint.
+   */
   get #checkpointMs(): number {
     const { logTimeMs, wantsCheckpoints } = this.#options
     if (!wantsCheckpoints()) return Number.POSITIVE_INFINITY
@@ -162,8 +193,9 @@ export class LogClock {
   }
 
   /**
-   * Proposes a time entry with the current estimate, ahead of commands that need the time. Returns false if that is not possible yet. A new leader
-   * does not know the time until it has applied the entries of all earlier terms: they may hold leases granted after the time that it counts from.
+   * Proposes a time entry with the current estimate, ahead of commands that need the time. Returns
+   * false if that is not possible yet. A new leader does not know the time until it has applied the
+   * entries of all earlier terms: they may hold leases granted after the time that it counts from.
    */
   stamp(): boolean {
     const { raft } = this.#options

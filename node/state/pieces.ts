@@ -1,6 +1,7 @@
 /**
- * A machine serializes its state as records of up to RECORD_BYTES_MAX. A snapshot holds pieces of a bounded size: many small records in one piece, a large
- * record over several. Joining the pieces gives the same records again. Pure.
+ * A machine serializes its state as records of up to RECORD_BYTES_MAX. A snapshot holds pieces of a
+ * bounded size: many small records in one piece, a large record over several. Joining the pieces
+ * gives the same records again. Pure.
  *
  *   u8 0, then whole records: u32 length, bytes, until the end of the piece
  *   u8 1, u32 length of one large record, its first bytes
@@ -9,8 +10,9 @@
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 
 /**
- * A piece is small enough to be written between two requests without delaying them, and large enough to keep the overhead low. With the leading
- * byte that names the part of the state, it has 64 KiB.
+ * A piece is small enough to be written between two requests without delaying them, and large
+ * enough to keep the overhead low. With the leading byte that names the part of the state, it has
+ * 64 KiB.
  */
 export const PIECE_BYTES_MAX = 64 * 1024 - 1
 /** This is far above the size of any entry or reply, so a record that claims more is corrupt. */
@@ -23,8 +25,9 @@ const MORE = 2
 const FIRST_HEADER_BYTES = 1 + 4
 
 /**
- * Cuts records into pieces, each prefixed with the byte `part`, which the caller strips before it joins them. Records are pulled lazily. All
- * pieces share one buffer, so each is valid only until the next: fresh arrays would create as much garbage as the state has bytes.
+ * Cuts records into pieces, each prefixed with the byte `part`, which the caller strips before it
+ * joins them. Records are pulled lazily. All pieces share one buffer, so each is valid only until
+ * the next: fresh arrays would create as much garbage as the state has bytes.
  */
 export function* cutIntoPieces(part: number, records: Iterable<Uint8Array>): Generator<Uint8Array> {
   let piece = new ByteWriter(NOTHING)
@@ -57,8 +60,8 @@ export function* cutIntoPieces(part: number, records: Iterable<Uint8Array>): Gen
 }
 
 /**
- * Joins pieces to records again. It allocates memory as bytes arrive, never for a claimed length. A piece that is too large, empty or of an
- * unexpected kind is malformed.
+ * Joins pieces to records again. It allocates memory as bytes arrive, never for a claimed length. A
+ * piece that is too large, empty or of an unexpected kind is malformed.
  */
 export class PieceJoiner {
   readonly #record: (record: Uint8Array) => void
@@ -70,7 +73,10 @@ export class PieceJoiner {
     this.#record = record
   }
 
-  /** Takes the next piece, and passes each record that it completes to the callback. Throws MalformedError. */
+  /**
+   * Takes the next piece, and passes each record that it completes to the callback. Throws
+   * MalformedError.
+   */
   write(piece: Uint8Array): void {
     if (piece.length > PIECE_BYTES_MAX) {
       throw new MalformedError(

@@ -1,13 +1,17 @@
 /**
- * How the limit on the replicated state (`max-state`) is divided. Deletes must work when the state is full, and the cluster keeps a
- * reply or an idempotency key for each. Room for that is set aside from the beginning, so that no delete makes the state larger than
- * its limit. Every member computes the same from the same setting. Pure.
+ * How the limit on the replicated state (`max-state`) is divided. Deletes must work when the state
+ * is full, and the cluster keeps a reply or an idempotency key for each. Room for that is set aside
+ * from the beginning, so that no delete makes the state larger than its limit. Every member
+ * computes the same from the same setting. Pure.
  */
 
 /** Used when the cluster's settings name no limit. */
 export const MAX_STATE_BYTES = 1024 ** 3
 
-/** The limit on the replies of all sessions together. A node's clients have at most 20,000 requests in flight; a reply takes about 100 bytes. */
+/**
+ * The limit on the replies of all sessions together. A node's clients have at most 20,000 requests
+ * in flight; a reply takes about 100 bytes.
+ */
 const REPLIES_BYTES_MAX = 32 * 1024 * 1024
 /** The limit on idempotency keys, including their replies. */
 const KEYS_BYTES_MAX = 64 * 1024 * 1024
@@ -32,7 +36,9 @@ export function stateLimits(maxStateBytes: number): StateLimits {
   }
 }
 
-/** Returns `max-state` from a configuration's settings, or the default if it is missing or invalid. */
+/**
+ * Returns `max-state` from a configuration's settings, or the default if it is missing or invalid.
+ */
 export function maxStateOf(settings: Readonly<Record<string, unknown>> | undefined): number {
   const { maxStateBytes } = settings ?? {}
   const isLimit = Number.isSafeInteger(maxStateBytes) && (maxStateBytes as number) > 0

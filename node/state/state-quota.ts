@@ -1,6 +1,7 @@
 /**
- * Keeps the replicated state within `max-state`: the leader asks here before a write enters the log. In-flight writes count too, so that a
- * thousand in one event-loop turn cannot exceed the limit (rule 55). Pure.
+ * Keeps the replicated state within `max-state`: the leader asks here before a write enters the
+ * log. In-flight writes count too, so that a thousand in one event-loop turn cannot exceed the
+ * limit (rule 55). Pure.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -32,7 +33,10 @@ interface StateQuotaParts {
 export class StateQuota {
   readonly #parts: StateQuotaParts
   #isFull = false
-  /** The last log index that may hold a `dense` operation: one that can grow the state by several times its own size (GROWTH_PER_BYTE). */
+  /**
+   * The last log index that may hold a `dense` operation: one that can grow the state by several
+   * times its own size (GROWTH_PER_BYTE).
+   */
   #denseIndex = 0
 
   constructor(parts: StateQuotaParts) {
@@ -45,9 +49,10 @@ export class StateQuota {
   }
 
   /**
-   * Returns null if the well-formed command may enter the log, or else the reason: `quota` if the state has no room for it, `overloaded` if it may
-   * fit once the in-flight writes are applied, `not-leader` if this leader has not applied all earlier terms yet. `gatheredBytes` is the size of
-   * the writes that are admitted but not appended yet.
+   * Returns null if the well-formed command may enter the log, or else the reason: `quota` if the
+   * state has no room for it, `overloaded` if it may fit once the in-flight writes are applied,
+   * `not-leader` if this leader has not applied all earlier terms yet. `gatheredBytes` is the size
+   * of the writes that are admitted but not appended yet.
    */
   refusal(
     command: Command,
@@ -66,11 +71,13 @@ export class StateQuota {
     const mayBeDense = isEarlier || log.appliedIndex < this.#denseIndex
     const growthPerByte = GROWTH_PER_BYTE[mayBeDense ? 'dense' : 'plain']
     const underWay = growthPerByte * (log.unappliedBytes + gatheredBytes)
-    // Fast path: most writes fit even at the worst growth for their size, so the machine is not asked.
+    // Fast path: most writes fit even at the worst growth for their size, so the machine is not
+    // asked.
     if (bytes + underWay + growthPerByte * commandBytes <= bytesMax) return null
     const growth = applied().growthOf(command)
     if (growth === 0 || bytes + underWay + growth <= bytesMax) return null
-    // The log of an earlier leader may hold a copy of this write. Once that is applied, this write is a repeat and grows nothing.
+    // The log of an earlier leader may hold a copy of this write. Once that is applied, this write
+    // is a repeat and grows nothing.
     if (isEarlier) return 'not-leader'
     if (bytes + growth <= bytesMax) {
       mark('quota: the writes under way take the last room')
@@ -81,8 +88,9 @@ export class StateQuota {
   }
 
   /**
-   * Returns the text of the alarm while the state is nearly full, or else null. Every member raises it when the free room is less than the largest
-   * write, and less than 1/8 of the limit. It clears only when twice that margin is free, so that it does not flap with each delete.
+   * Returns the text of the alarm while the state is nearly full, or else null. Every member raises
+   * it when the free room is less than the largest write, and less than 1/8 of the limit. It clears
+   * only when twice that margin is free, so that it does not flap with each delete.
    */
   takeAlarm(): string | null {
     const { bytes, bytesMax } = this.size

@@ -1,7 +1,8 @@
 /**
- * The feature level of stored data (docs/operating/upgrades.md). It is the format number of `identity.json`, of a snapshot file and of a
- * configuration entry, so that every older build refuses them. A build that replayed entries of a higher level would skip what it does
- * not know, and undo acknowledged writes.
+ * The feature level of stored data (docs/operating/upgrades.md). It is the format number of
+ * `identity.json`, of a snapshot file and of a configuration entry, so that every older build
+ * refuses them. A build that replayed entries of a higher level would skip what it does not know,
+ * and undo acknowledged writes.
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -13,7 +14,10 @@ export function levelOfConfiguration(payload: Uint8Array): number {
   return featureLevelOf(decodeConfigurationRecord(payload))
 }
 
-/** Throws StorageError `version` if this build does not support `level`. `what` names the data, as the subject of a sentence. */
+/**
+ * Throws StorageError `version` if this build does not support `level`. `what` names the data, as
+ * the subject of a sentence.
+ */
 export function refuseNewerData(level: number, what: string): void {
   if (level <= FEATURE_LEVEL) return
   throw new StorageError(

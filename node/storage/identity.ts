@@ -1,7 +1,8 @@
 /**
- * The identity of this node and what it must remember besides the log: `identity.json` in the data directory, replaced as a
- * whole at each change. A new identity must never be made beside an existing log. A damaged one is refused, never repaired: the node
- * could forget its pledge (F3), or its boot counter could fall (rule 39).
+ * The identity of this node and what it must remember besides the log: `identity.json` in the data
+ * directory, replaced as a whole at each change. A new identity must never be made beside an
+ * existing log. A damaged one is refused, never repaired: the node could forget its pledge (F3), or
+ * its boot counter could fall (rule 39).
  */
 
 import { randomBytes } from 'node:crypto'
@@ -35,14 +36,19 @@ import { refuseNewerData } from './data-level.ts'
 const ENCODER = new TextEncoder()
 
 const FIELDS = {
-  /** The Ed25519 public key, which identifies the node (`nodeKey` in the code, nodeId for users). */
+  /**
+   * The Ed25519 public key, which identifies the node (`nodeKey` in the code, nodeId for users).
+   */
   publicKey: hex(64),
   /** libsodium's layout: the seed, then the public key. */
   secretKey: hex(128),
   /** The random id that is made with the directory. The header of every log segment repeats it. */
   storageId: hex(32),
   name: (value: unknown): value is string => text(NAME_CHARS_MAX)(value) && value !== '',
-  /** How often this identity was opened, from 1. Invariant: it never falls, and it is durable before any peer is told. */
+  /**
+   * How often this identity was opened, from 1. Invariant: it never falls, and it is durable before
+   * any peer is told.
+   */
   bootCounter: integer(0),
   // parseFoundingRecord validates this field.
   founding: (value: unknown): value is FoundingRecord => value !== null,
@@ -51,15 +57,24 @@ const FIELDS = {
   /** Null until the node is bound to a cluster. */
   clusterId: orNull(hex(32)),
   memberId: orNull(integer(1)),
-  /** Whether this node has created its log after joining. If so, a missing log means that the log was lost. */
+  /**
+   * Whether this node has created its log after joining. If so, a missing log means that the log
+   * was lost.
+   */
   logCreated: flag,
   /** The cluster has removed this node. */
   removed: flag,
   /** This node has asked to leave. Once it is removed, its next start is blank. */
   leaving: flag,
-  /** A majority of the voters has refused this directory as a copy of another data directory (own-copy.ts). */
+  /**
+   * A majority of the voters has refused this directory as a copy of another data directory
+   * (own-copy.ts).
+   */
   isCopy: optional(flag),
-  /** The highest feature level that log and snapshots may hold; 1 when absent. The file stores it as `format`. */
+  /**
+   * The highest feature level that log and snapshots may hold; 1 when absent. The file stores it as
+   * `format`.
+   */
   featureLevel: optional(isFeatureLevel),
 }
 const isIdentity = objectOf(FIELDS)
@@ -71,24 +86,34 @@ export type IdentityChange = Partial<
 
 export interface Identity {
   readonly record: IdentityRecord
-  /** Whether a full disk kept the new boot counter from being saved. The next `update` saves it; until then no peer may be told (rule 39). */
+  /**
+   * Whether a full disk kept the new boot counter from being saved. The next `update` saves it;
+   * until then no peer may be told (rule 39).
+   */
   readonly isStartPending?: boolean
-  /** Saves the change durably before it returns. On failure it throws StorageError and leaves `record` as it was. */
+  /**
+   * Saves the change durably before it returns. On failure it throws StorageError and leaves
+   * `record` as it was.
+   */
   update(change: IdentityChange): void
 }
 
 export interface OpenIdentityOptions {
   /** Returns a public key of 32 bytes and a secret key of 64 bytes. */
   readonly makeKeyPair: () => { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
-  /** The node's name, which replaces the stored one. By default the stored name stays, and a new identity is named after its public key. */
+  /**
+   * The node's name, which replaces the stored one. By default the stored name stays, and a new
+   * identity is named after its public key.
+   */
   readonly name?: string
   /** Returns 16 random bytes, by default from node:crypto. The simulator passes a seeded source. */
   readonly makeStorageId?: () => Uint8Array
 }
 
 /**
- * Creates the identity when there is none, and increments the boot counter durably. The caller holds the directory's lock. Throws StorageError
- * `storage-lost` when the file is damaged, or missing beside a log.
+ * Creates the identity when there is none, and increments the boot counter durably. The caller
+ * holds the directory's lock. Throws StorageError `storage-lost` when the file is damaged, or
+ * missing beside a log.
  */
 export function openIdentity(
   disk: Disk,
@@ -99,14 +124,19 @@ export function openIdentity(
   refuseUnfinished(disk, directory, found !== null)
   const base = found ?? blankIdentity(disk, directory, options)
   const identity = new IdentityOnDisk(disk, directory, base)
-  // On a full disk the node may start anyway, and opens no links until the new boot counter is saved. The start fails instead during an unfinished
-  // `recover`, which compares the boot counters, and on a blank node, which without links might form a cluster without first looking for one.
+  // On a full disk the node may start anyway, and opens no links until the new boot counter is
+  // saved. The start fails instead during an unfinished `recover`, which compares the boot
+  // counters, and on a blank node, which without links might form a cluster without first looking
+  // for one.
   const mayWait = base.clusterId !== null && disk.stat(`${directory}/${RESEEDING_FOLDER}`) === null
   identity.boot(options.name ?? base.name, mayWait)
   return identity
 }
 
-/** Returns null when there is no identity file. It only reads, so it needs no lock. Throws StorageError `storage-lost` or `version`. */
+/**
+ * Returns null when there is no identity file. It only reads, so it needs no lock. Throws
+ * StorageError `storage-lost` or `version`.
+ */
 export function readIdentity(disk: Disk, directory: string): IdentityRecord | null {
   const path = `${directory}/${IDENTITY_FILE}`
   const bytes = disk.read(path)
@@ -121,7 +151,10 @@ export function readIdentity(disk: Disk, directory: string): IdentityRecord | nu
   )
 }
 
-/** Raises the stored feature level durably. Call it before anything of this level enters the log. Throws StorageError. */
+/**
+ * Raises the stored feature level durably. Call it before anything of this level enters the log.
+ * Throws StorageError.
+ */
 export function noteFeatureLevel(identity: Identity, featureLevel: number): void {
   if (featureLevel > (identity.record.featureLevel ?? 1)) identity.update({ featureLevel })
 }
@@ -130,7 +163,9 @@ class IdentityOnDisk implements Identity {
   isStartPending = false
   readonly #disk: Disk
   readonly #path: string
-  /** Invariant: it equals the file, except for the name and the boot counter while `isStartPending`. */
+  /**
+   * Invariant: it equals the file, except for the name and the boot counter while `isStartPending`.
+   */
   #record: IdentityRecord
 
   constructor(disk: Disk, directory: string, record: IdentityRecord) {
@@ -164,18 +199,22 @@ class IdentityOnDisk implements Identity {
   }
 }
 
-/** Writes `record` as the identity of a stopped node, without incrementing the boot counter: the next start does that. Throws StorageError. */
+/**
+ * Writes `record` as the identity of a stopped node, without incrementing the boot counter: the
+ * next start does that. Throws StorageError.
+ */
 export function writeIdentity(disk: Disk, directory: string, record: IdentityRecord): void {
   new IdentityOnDisk(disk, directory, record).update({})
 }
 
 /**
- * Refuses a directory in which `recover` was interrupted. This check comes before those for a missing identity or log, because their remedy is
- * `rejoin`, which would archive the new cluster.
+ * Refuses a directory in which `recover` was interrupted. This check comes before those for a
+ * missing identity or log, because their remedy is `rejoin`, which would archive the new cluster.
  */
 function refuseUnfinished(disk: Disk, directory: string, hasIdentity: boolean): void {
   const isThere = (name: string): boolean => disk.stat(`${directory}/${name}`) !== null
-  // `recover` archives the old log first and the old identity last. If a log and an identity exist, they are both old or both new.
+  // `recover` archives the old log first and the old identity last. If a log and an identity exist,
+  // they are both old or both new.
   if (hasIdentity && isThere(LOG_FOLDER)) return
   const isWritten = isThere(`${RESEEDING_FOLDER}/${IDENTITY_FILE}`)
   if (!isWritten && (hasIdentity || !isThere(RESEEDED_FOLDER))) return
@@ -224,8 +263,8 @@ export function newIdentity(options: OpenIdentityOptions): IdentityRecord {
 }
 
 /**
- * Encodes the file with a checksum over all other fields, because a flipped bit in a number would pass every other check. Throws rather than encode
- * a record that could not be read back.
+ * Encodes the file with a checksum over all other fields, because a flipped bit in a number would
+ * pass every other check. Throws rather than encode a record that could not be read back.
  */
 function encodeIdentity(record: IdentityRecord): Uint8Array {
   const content = {
@@ -245,7 +284,10 @@ function encodeIdentity(record: IdentityRecord): Uint8Array {
   return ENCODER.encode(`${shown}\n`)
 }
 
-/** Returns the record, or the file's feature level if this build does not support it, or a sentence fragment that says what is wrong. */
+/**
+ * Returns the record, or the file's feature level if this build does not support it, or a sentence
+ * fragment that says what is wrong.
+ */
 function parseIdentity(bytes: Uint8Array): IdentityRecord | number | string {
   const value = decodeJsonObject(bytes)
   if (value === null) return 'it is not a JSON object'

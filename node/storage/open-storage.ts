@@ -11,7 +11,10 @@ export function storageIn(
   dataDirectory: string,
   log: { readonly storageId: string; readonly segmentBytes?: number },
 ): {
-  /** Opens the log. `create` replaces whatever is there with an empty log. Both modes throw StorageError. */
+  /**
+   * Opens the log. `create` replaces whatever is there with an empty log. Both modes throw
+   * StorageError.
+   */
   openLog(how: 'create' | 'open'): LogStorage
   openSnapshots(): SnapshotStorage
 } {

@@ -1,29 +1,37 @@
 /**
- * The log interface that the rest of the node uses. The write-ahead log (wal.ts) and the in-memory log of the tests implement LogStorage and pass
- * the same contract suite.
+ * The log interface that the rest of the node uses. The write-ahead log (wal.ts) and the in-memory
+ * log of the tests implement LogStorage and pass the same contract suite.
  */
 import type { StorageError } from '../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index } from '../raft/types.ts'
 
 /**
- * One batch: durable as a whole or not at all. `entries` are consecutive; if the first one's index is not
- * past the end of the log, everything from that index on is replaced (truncation is implied by overwriting).
+ * One batch: durable as a whole or not at all. `entries` are consecutive; if the first one's index
+ * is not past the end of the log, everything from that index on is replaced (truncation is implied
+ * by overwriting).
  */
 export interface Save {
   readonly hardState: HardState | null
   readonly entries: readonly Entry[]
   /**
-   * Present when a snapshot replaces the log: every entry is dropped, the log starts after `base`, and `entries` continue from there. The snapshot
-   * must already be durable. `base` is never lower than the log's current base.
+   * Present when a snapshot replaces the log: every entry is dropped, the log starts after `base`,
+   * and `entries` continue from there. The snapshot must already be durable. `base` is never lower
+   * than the log's current base.
    */
   readonly base?: EntryId
 }
 
-/** What was found on disk at start. `entries` are consecutive and start at `firstIndex`, which is `base.index + 1`. */
+/**
+ * What was found on disk at start. `entries` are consecutive and start at `firstIndex`, which is
+ * `base.index + 1`.
+ */
 export interface Recovered {
   /** Null when nothing was ever saved. */
   readonly hardState: HardState | null
-  /** The entry before the first one; {0, 0} when the log reaches back to index 1. Any other base requires a snapshot that covers it. */
+  /**
+   * The entry before the first one; {0, 0} when the log reaches back to index 1. Any other base
+   * requires a snapshot that covers it.
+   */
   readonly base: EntryId
   readonly firstIndex: Index
   readonly entries: readonly Entry[]
@@ -40,8 +48,9 @@ export interface LogRange {
 export type EntriesRead = (result: readonly Entry[] | StorageError) => void
 
 /**
- * At most one save is in flight at a time: calling `save` again before `done` is a bug (assertion). `done(null)` means the batch is durable. A write
- * that fails with `disk-full` may be retried when there is room. It leaves the earlier batches intact, though after a crash the failed batch may be
+ * At most one save is in flight at a time: calling `save` again before `done` is a bug (assertion).
+ * `done(null)` means the batch is durable. A write that fails with `disk-full` may be retried when
+ * there is room. It leaves the earlier batches intact, though after a crash the failed batch may be
  * recovered too. A failed fsync is fatal and never retried (`io`).
  */
 export interface LogStorage {
@@ -49,16 +58,21 @@ export interface LogStorage {
   /** Empties `recovered.entries`, so that they can be garbage-collected. */
   releaseRecovered(): void
   /**
-   * Reads the first entries of the range concurrently with saves: at least one, and a few megabytes at most. The range is durable, committed and
-   * not compacted. If it is compacted before `done`, the read may fail. A failure harms no save.
+   * Reads the first entries of the range concurrently with saves: at least one, and a few megabytes
+   * at most. The range is durable, committed and not compacted. If it is compacted before `done`,
+   * the read may fail. A failure harms no save.
    */
   read(range: LogRange, done: EntriesRead): void
-  /** Writes the batch. `progress` is called while the save waits for a new segment to be allocated, to show that the disk is not stalled. */
+  /**
+   * Writes the batch. `progress` is called while the save waits for a new segment to be allocated,
+   * to show that the disk is not stalled.
+   */
   save(batch: Save, done: (error: StorageError | null) => void, progress?: () => void): void
   /**
-   * Allows the log to drop the entries up to `to`, because a durable snapshot covers them. `to` is committed and at most the last durable index.
-   * Returns at once: the work runs in the background, and may keep any of these entries. If it fails, the next save fails with `io`. If the disk
-   * was only full, a later call tries again.
+   * Allows the log to drop the entries up to `to`, because a durable snapshot covers them. `to` is
+   * committed and at most the last durable index. Returns at once: the work runs in the background,
+   * and may keep any of these entries. If it fails, the next save fails with `io`. If the disk was
+   * only full, a later call tries again.
    */
   compact(to: Index): void
   /** Idempotent. Waits for the save in flight. */
@@ -66,8 +80,9 @@ export interface LogStorage {
 }
 
 /**
- * Asserts the preconditions of a save, because a log that violated one could never be read back. Throws on a bug of the caller. `floor` is the
- * highest compacted index, and `lastIndex` the end of the log.
+ * Asserts the preconditions of a save, because a log that violated one could never be read back.
+ * Throws on a bug of the caller. `floor` is the highest compacted index, and `lastIndex` the end of
+ * the log.
  */
 export function checkSave(
   batch: Save,
@@ -101,7 +116,10 @@ export function checkSave(
   }
 }
 
-/** The format has 64 bits, but the decoder accepts only safe integers, so any other value could not be read back. */
+/**
+ * The format has 64 bits, but the decoder accepts only safe integers, so any other value could not
+ * be read back.
+ */
 function checkNumber(value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) {
     throw new Error(`bug: ${value} cannot be written so that it is read back`)

@@ -1,6 +1,7 @@
 /**
- * The seeded random number generator of a simulated world. It yields only integers. Each part of a world (network, disk, workload, faults)
- * has dice of its own, so that one part drawing more does not change what happens in another.
+ * The seeded random number generator of a simulated world. It yields only integers. Each part of a
+ * world (network, disk, workload, faults) has dice of its own, so that one part drawing more does
+ * not change what happens in another.
  */
 import { Random } from '../raft/random.ts'
 
@@ -38,7 +39,10 @@ export class Dice {
     return items[this.#random.below(items.length)] as T
   }
 
-  /** A roughly log-uniform integer in [from, to]: each order of magnitude is equally likely. `from` must be at least 1. */
+  /**
+   * A roughly log-uniform integer in [from, to]: each order of magnitude is equally likely. `from`
+   * must be at least 1.
+   */
   magnitude(from: number, to: number): number {
     let doublings = 0
     for (let high = 2 * from; high <= to; high *= 2) doublings++

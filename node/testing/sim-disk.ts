@@ -1,8 +1,9 @@
 /**
- * A disk that loses unsynced data in a power cut. It keeps two states: what the system shows (the page cache) and, sector by sector,
- * what would be left if the power failed now. A killed process loses neither. A power cut undoes any subset of the unsynced sectors and
- * of the unsynced renames. A failed fsync leaves its sectors marked clean, so that no later fsync saves them (docs/internals/wal.md, assumption 4).
- * `DiskFate` decides about delays and failures.
+ * A disk that loses unsynced data in a power cut. It keeps two states: what the system shows (the
+ * page cache) and, sector by sector, what would be left if the power failed now. A killed process
+ * loses neither. A power cut undoes any subset of the unsynced sectors and of the unsynced renames.
+ * A failed fsync leaves its sectors marked clean, so that no later fsync saves them
+ * (docs/internals/wal.md, assumption 4). `DiskFate` decides about delays and failures.
  */
 import type { Disk, DiskFile, DiskReader, FileStat } from '../../directory/disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -12,24 +13,39 @@ export const SECTOR_BYTES = 512
 /** How long a failing operation takes. */
 const FAILURE_US = 100
 
-/** What happens to the next operation. `full` and `io`: it fails with that code; a number: how many microseconds it takes. */
+/**
+ * What happens to the next operation. `full` and `io`: it fails with that code; a number: how many
+ * microseconds it takes.
+ */
 export type Fate = 'full' | 'io' | number
 
 export interface DiskFate {
-  /** Decides the fate of a background operation, such as a write with its fdatasync or the creation of a file. */
+  /**
+   * Decides the fate of a background operation, such as a write with its fdatasync or the creation
+   * of a file.
+   */
   background(bytes: number): Fate
   /** Decides the fate of a synchronous operation. Its time is not simulated. */
   immediate(bytes: number): Fate
-  /** A crash point before or after the effect of an operation. Returns false if the process is dead, and then nothing more happens. */
+  /**
+   * A crash point before or after the effect of an operation. Returns false if the process is dead,
+   * and then nothing more happens.
+   */
   boundary(name: string): boolean
-  /** Runs `run` later as an event of the process: it waits while the process is paused, and is dropped if the process has died. */
+  /**
+   * Runs `run` later as an event of the process: it waits while the process is paused, and is
+   * dropped if the process has died.
+   */
   later(delayUs: number, run: () => void): void
 }
 
 /** A sector whose new content is not durable. */
 interface Unsynced {
   readonly durable: Uint8Array
-  /** Whether an fsync of the sector has failed. The kernel then treats it as clean, so later fsyncs skip it until it is written again. */
+  /**
+   * Whether an fsync of the sector has failed. The kernel then treats it as clean, so later fsyncs
+   * skip it until it is written again.
+   */
   lost: boolean
 }
 
@@ -101,7 +117,10 @@ class StoredFile {
     for (const unsynced of this.unsynced.values()) unsynced.lost = true
   }
 
-  /** `keeps` decides whether an unsynced sector has reached the disk, and `keepsSize` whether a new file size has. */
+  /**
+   * `keeps` decides whether an unsynced sector has reached the disk, and `keepsSize` whether a new
+   * file size has.
+   */
   powerCut(keeps: (sector: number) => boolean, keepsSize: () => boolean): void {
     for (const [sector, { durable }] of this.unsynced) {
       if (!keeps(sector)) this.bytes.set(durable, sector * SECTOR_BYTES)
@@ -130,7 +149,10 @@ export class SimDisk implements Disk {
   readonly #directories = new Set<string>()
   readonly #dice: Dice
   readonly #running = new Set<Running>()
-  /** The unsynced changes of names, in order. Only interrupted or failed operations leave one: a completed one is durable. */
+  /**
+   * The unsynced changes of names, in order. Only interrupted or failed operations leave one: a
+   * completed one is durable.
+   */
   #renamings: Renaming[] = []
   /** The DiskFate of the running process. Without a process the disk can only be inspected. */
   #fate: DiskFate | null = null
@@ -139,14 +161,17 @@ export class SimDisk implements Disk {
     this.#dice = dice
   }
 
-  // --- for the owner of the machine ---------------------------------------------------------------------------------
+  // --- for the owner of the machine --------------------------------------------------------------
 
   /** A process starts to use the disk. */
   attach(fate: DiskFate): void {
     this.#fate = fate
   }
 
-  /** Called when the process dies. Each operation under way is left undone, partly done or done. With `powerCut` the page cache is lost too. */
+  /**
+   * Called when the process dies. Each operation under way is left undone, partly done or done.
+   * With `powerCut` the page cache is lost too.
+   */
   detach(how: 'killed' | 'powerCut'): void {
     this.#fate = null
     for (const running of this.#running) running.abandon()
@@ -163,7 +188,10 @@ export class SimDisk implements Disk {
     }
   }
 
-  /** Returns the file's own buffer, so that changing it simulates bit rot. Returns null when there is no such file. */
+  /**
+   * Returns the file's own buffer, so that changing it simulates bit rot. Returns null when there
+   * is no such file.
+   */
   rot(path: string): Uint8Array | null {
     return this.#files.get(path)?.bytes ?? null
   }
@@ -193,7 +221,7 @@ export class SimDisk implements Disk {
     this.#renamings = this.#renamings.filter(({ directory }) => !`${directory}/`.startsWith(prefix))
   }
 
-  // --- Disk: looking ------------------------------------------------------------------------------------------------
+  // --- Disk: looking -----------------------------------------------------------------------------
 
   stat(path: string): FileStat | null {
     const file = this.#files.get(path)
@@ -220,7 +248,7 @@ export class SimDisk implements Disk {
     return [...names].sort()
   }
 
-  // --- Disk: changing, at once --------------------------------------------------------------------------------------
+  // --- Disk: changing, at once -------------------------------------------------------------------
 
   makeDirectory(path: string): void {
     this.#now('make directory', path, 0, () => {
@@ -289,7 +317,7 @@ export class SimDisk implements Disk {
     this.#forget(path)
   }
 
-  // --- Disk: in the background --------------------------------------------------------------------------------------
+  // --- Disk: in the background -------------------------------------------------------------------
 
   allocate(
     path: string,
@@ -381,18 +409,21 @@ export class SimDisk implements Disk {
     position: number,
     done: (error: StorageError | null) => void,
   ): void {
-    // Not copied: if the caller changes the buffers during the write, the changed bytes reach the disk, as on a real one.
+    // Not copied: if the caller changes the buffers during the write, the changed bytes reach the
+    // disk, as on a real one.
     const size = sizeOf(buffers)
     const reached = (): number => (this.#dice.below(3) === 0 ? size : this.#dice.below(size + 1))
     this.#background(`write ${path}`, path, size, {
-      // If the process dies during the write, all of the bytes, some or none have reached the page cache.
+      // If the process dies during the write, all of the bytes, some or none have reached the page
+      // cache.
       abandon: () => file.writeAll(position, buffers, reached()),
       ended: (error) => {
         if (error === null) {
           file.writeDurably(position, buffers)
           return done(null)
         }
-        // A full disk may be detected only at the fsync, when all bytes are already in the page cache.
+        // A full disk may be detected only at the fsync, when all bytes are already in the page
+        // cache.
         const isLate = error.code === 'io' || this.#dice.below(2) === 0
         file.writeAll(position, buffers, isLate ? size : reached())
         if (isLate) file.syncFailed()
@@ -402,8 +433,8 @@ export class SimDisk implements Disk {
   }
 
   /**
-   * Runs a rename or unlink, which after a crash or a failed sync may or may not have happened. `maybe` applies it so that a power cut can
-   * undo it.
+   * Runs a rename or unlink, which after a crash or a failed sync may or may not have happened.
+   * `maybe` applies it so that a power cut can undo it.
    */
   #onceOrNot(
     name: string,

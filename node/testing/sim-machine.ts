@@ -1,7 +1,8 @@
 /**
- * A machine with a disk, and the process of a node that runs on it: the production runtime, founding, replica, clock, log and
- * identity over simulated time, network and disk. A process can be killed at any effect, lose its power, stand still or be slow. It
- * must never add behaviour of its own: it differs from node.ts only in the source of time, links and bytes.
+ * A machine with a disk, and the process of a node that runs on it: the production runtime,
+ * founding, replica, clock, log and identity over simulated time, network and disk. A process can
+ * be killed at any effect, lose its power, stand still or be slow. It must never add behaviour of
+ * its own: it differs from node.ts only in the source of time, links and bytes.
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -37,7 +38,10 @@ export interface DiskMood {
   ioPpm: number
   /** Chance that there is no room for an operation, parts per million. */
   fullPpm: number
-  /** The range of durations of a background operation, such as a write with its fdatasync, in microseconds. */
+  /**
+   * The range of durations of a background operation, such as a write with its fdatasync, in
+   * microseconds.
+   */
   writeUsMin: number
   writeUsMax: number
   /** Extra time that the next successful background operation takes, once. */
@@ -48,12 +52,18 @@ export interface MachineOptions {
   readonly index: number
   readonly name: string
   readonly expect: number
-  /** Whether the node may found a cluster. If false it can only join one, like a node that came by invitation. */
+  /**
+   * Whether the node may found a cluster. If false it can only join one, like a node that came by
+   * invitation.
+   */
   readonly mayFound: boolean
   readonly inviteClusterId?: string | null
   readonly heartbeatMs: number
   readonly electionMs: number
-  /** The autopilot's settings. Without them there is no autopilot, and members change only on request. */
+  /**
+   * The autopilot's settings. Without them there is no autopilot, and members change only on
+   * request.
+   */
   readonly autopilot?: RuntimeParts['autopilot']
   readonly limits?: Partial<RuntimeLimits>
   /** The settings of the cluster, if this node founds one. */
@@ -61,9 +71,15 @@ export interface MachineOptions {
   /** The size of a log segment; default 16 KiB. */
   readonly segmentBytes?: number
   readonly makeStateMachine: () => StateMachine
-  /** Supplies measurements of the process. Without this option, members do not exchange the reports that the diagnosis needs. */
+  /**
+   * Supplies measurements of the process. Without this option, members do not exchange the reports
+   * that the diagnosis needs.
+   */
   readonly gauges?: RuntimeParts['gauges']
-  /** The speed of the machine's clock, in parts per million of virtual time: 1,000,000 means no drift. */
+  /**
+   * The speed of the machine's clock, in parts per million of virtual time: 1,000,000 means no
+   * drift.
+   */
   readonly clockPpm: number
   /** The delay from an input to the turn that handles it, in microseconds. */
   readonly turnUs: number
@@ -135,7 +151,10 @@ export class SimMachine {
     return this.options.index
   }
 
-  /** Starts a process if there is none. Returns whether one is alive afterwards. If a StorageError prevented the start, `refusal` holds it. */
+  /**
+   * Starts a process if there is none. Returns whether one is alive afterwards. If a StorageError
+   * prevented the start, `refusal` holds it.
+   */
   start(): boolean {
     if (this.process !== null) return true
     this.refusal = null
@@ -145,7 +164,8 @@ export class SimMachine {
     try {
       process.boot()
     } catch (error) {
-      // A process that was killed while it booted has not refused to start, so its exception is ignored.
+      // A process that was killed while it booted has not refused to start, so its exception is
+      // ignored.
       if (this.process !== process) return false
       process.end()
       this.disk.detach('killed')
@@ -166,7 +186,9 @@ export class SimMachine {
     this.#keepsKeys = keepKey
   }
 
-  /** Returns the key pair for a new identity: the old one after `wipe(true)`, otherwise a fresh one. */
+  /**
+   * Returns the key pair for a new identity: the old one after `wipe(true)`, otherwise a fresh one.
+   */
   makeKeyPair(): KeyPair {
     const kept = this.#keepsKeys ? this.#keys : null
     this.#keys = kept ?? keyPair(this.dice.hex(64), this.dice.hex(64))
@@ -196,9 +218,15 @@ export class SimProcess implements EndpointOwner {
   #backlog: (() => void)[] = []
   /** An extra delay for every event scheduled with `later`: timers, turns and disk operations. */
   slowUs = 0
-  /** Simulates an embedding program that blocks each event-loop turn for this long: every event waits for the next multiple of this time. */
+  /**
+   * Simulates an embedding program that blocks each event-loop turn for this long: every event
+   * waits for the next multiple of this time.
+   */
   busyUs = 0
-  /** The process is killed, or told to stop, after this many further crash points (calls of `boundary`). */
+  /**
+   * The process is killed, or told to stop, after this many further crash points (calls of
+   * `boundary`).
+   */
   armed: { effects: number; how: 'killed' | 'powerCut' | 'stopped' } | null = null
 
   constructor(machine: SimMachine) {
@@ -241,7 +269,10 @@ export class SimProcess implements EndpointOwner {
     return this.#identity
   }
 
-  /** The node's founding record (its pledge, and the cluster it is bound to), as stored on disk. Null before the process has booted. */
+  /**
+   * The node's founding record (its pledge, and the cluster it is bound to), as stored on disk.
+   * Null before the process has booted.
+   */
   get foundingRecord(): Identity['record']['founding'] | null {
     return this.#identity?.record.founding ?? null
   }
@@ -267,7 +298,7 @@ export class SimProcess implements EndpointOwner {
     }
   }
 
-  // --- life ---------------------------------------------------------------------------------------------------------
+  // --- life --------------------------------------------------------------------------------------
 
   boot(): void {
     const { machine } = this
@@ -325,7 +356,10 @@ export class SimProcess implements EndpointOwner {
     }
   }
 
-  /** Simulates SIGTERM: transfers leadership, answers the waiting requests, closes the runtime and ends the process. */
+  /**
+   * Simulates SIGTERM: transfers leadership, answers the waiting requests, closes the runtime and
+   * ends the process.
+   */
   stop(): void {
     const runtime = this.#runtime
     if (runtime === null || !this.isRunning) return
@@ -343,7 +377,7 @@ export class SimProcess implements EndpointOwner {
     else close()
   }
 
-  // --- events and effects -------------------------------------------------------------------------------------------
+  // --- events and effects ------------------------------------------------------------------------
 
   run(event: () => void): void {
     const { busyUs } = this
@@ -360,7 +394,8 @@ export class SimProcess implements EndpointOwner {
     try {
       event()
     } catch (error) {
-      // A process that is killed at a crash point still runs to the end of the current event. Exceptions after its death are ignored.
+      // A process that is killed at a crash point still runs to the end of the current event.
+      // Exceptions after its death are ignored.
       if (this.#isAlive) this.machine.world.hooks.crashed(this, error)
     }
   }
@@ -382,7 +417,10 @@ export class SimProcess implements EndpointOwner {
     return this.#isAlive
   }
 
-  /** A request of a client that is connected to this node. `answer` is never called after the process has died. */
+  /**
+   * A request of a client that is connected to this node. `answer` is never called after the
+   * process has died.
+   */
   request(request: ServiceRequest, answer: (answer: ServiceAnswer) => void): void {
     this.run(() => {
       this.#runtime?.request(request, (given) => {
@@ -391,7 +429,7 @@ export class SimProcess implements EndpointOwner {
     })
   }
 
-  // --- parts --------------------------------------------------------------------------------------------------------
+  // --- parts -------------------------------------------------------------------------------------
 
   #makeRuntime(transport: Transport, identity: Identity): Runtime {
     const { options, dice, disk, world } = this.machine
@@ -441,7 +479,8 @@ export class SimProcess implements EndpointOwner {
       fatal: (code, message) => {
         if (!this.#isAlive) return
         hooks.fatal?.(this, code, message)
-        // A node that has left or was removed shuts down gracefully, so what it has sent still arrives.
+        // A node that has left or was removed shuts down gracefully, so what it has sent still
+        // arrives.
         if (code !== 'left' && code !== 'removed') return this.machine.kill('killed')
         this.later(STOP_US, () => this.machine.kill('killed'))
       },
@@ -485,7 +524,8 @@ export class SimProcess implements EndpointOwner {
       nowMs: () => (this.#timeline.nowMs * clockPpm) / 1_000_000,
       every: (periodMs, run) => {
         const periodUs = trueUs(periodMs)
-        // A paused process may already have an older timer event in its backlog, so only the newest one counts.
+        // A paused process may already have an older timer event in its backlog, so only the newest
+        // one counts.
         let newest = 0
         const arm = (delayUs: number): void => {
           const own = ++newest

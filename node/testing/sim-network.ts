@@ -1,7 +1,8 @@
 /**
- * A network whose messages are late, lost, repeated, out of order or stuck, as its seeded random numbers and the test decide. Its links behave like
- * those of the production transport: one to each peer, brought up by dialling, lost by a reset, by silence or by the death of a process. Frames of a
- * link that went down never arrive on the next one.
+ * A network whose messages are late, lost, repeated, out of order or stuck, as its seeded random
+ * numbers and the test decide. Its links behave like those of the production transport: one to each
+ * peer, brought up by dialling, lost by a reset, by silence or by the death of a process. Frames of
+ * a link that went down never arrive on the next one.
  */
 
 import type { LinkDownReason, PeerFrame, RefusalReason } from '../transport/transport.ts'
@@ -17,7 +18,9 @@ import {
 } from './sim-transport.ts'
 import type { Timeline } from './timeline.ts'
 
-/** How the network behaves when nothing is cut. Chances in parts per million, times in microseconds. */
+/**
+ * How the network behaves when nothing is cut. Chances in parts per million, times in microseconds.
+ */
 export interface Weather {
   /** The shortest delay of a message; default 50. */
   readonly delayUsMin: number
@@ -45,7 +48,9 @@ export const CALM: Weather = {
   reorderPpm: 0,
 }
 
-/** As in production: a link is dead after this long without a message, and is checked every BEAT_US. */
+/**
+ * As in production: a link is dead after this long without a message, and is checked every BEAT_US.
+ */
 const LINK_TIMEOUT_US = 2_000_000
 /** A changed hello that could not be delivered is sent again after this time. */
 const RETELL_US = 50_000
@@ -74,8 +79,9 @@ export interface NetworkHooks {
   readonly arrived?: (from: EndpointOwner, to: EndpointOwner, frames: readonly PeerFrame[]) => void
   readonly fault?: (kind: string) => void
   /**
-   * Returns whether the process runs on a copy of a disk, beside the original. The network lets a copy reach only nodes that will recognize and
-   * refuse it: a node that sees only the copy would take it for the original, and no protocol could prevent that.
+   * Returns whether the process runs on a copy of a disk, beside the original. The network lets a
+   * copy reach only nodes that will recognize and refuse it: a node that sees only the copy would
+   * take it for the original, and no protocol could prevent that.
    */
   readonly isCopy?: (owner: EndpointOwner) => boolean
   /** Called when a link between two processes was refused, because one runs on a copy of a disk. */
@@ -84,7 +90,10 @@ export interface NetworkHooks {
 
 /** The one-way path from one machine to another. */
 interface Way {
-  /** While this is above 0, nothing arrives. Cuts are counted, so that overlapping cuts end separately. */
+  /**
+   * While this is above 0, nothing arrives. Cuts are counted, so that overlapping cuts end
+   * separately.
+   */
   cuts: number
   /** Nothing that is sent arrives before this time. */
   cloggedUntilUs: number
@@ -111,7 +120,7 @@ export class SimNetwork {
     this.#hooks = hooks
   }
 
-  // --- for the owner of the world -----------------------------------------------------------------------------------
+  // --- for the owner of the world ----------------------------------------------------------------
 
   createTransport(owner: EndpointOwner): SimTransport {
     return new SimTransport(this, owner)
@@ -168,7 +177,7 @@ export class SimNetwork {
     }
   }
 
-  // --- for transports -----------------------------------------------------------------------------------------------
+  // --- for transports ----------------------------------------------------------------------------
 
   joined(endpoint: SimTransport): void {
     const { index } = endpoint.owner
@@ -244,7 +253,7 @@ export class SimNetwork {
     this.#close(wire, endpoint, 'closed-by-peer')
   }
 
-  // --- links --------------------------------------------------------------------------------------------------------
+  // --- links -------------------------------------------------------------------------------------
 
   #dialLater(a: number, b: number, delayUs: number): void {
     const [first, second] = [this.#endpoints.get(a), this.#endpoints.get(b)]
@@ -297,7 +306,10 @@ export class SimNetwork {
     }
   }
 
-  /** Refuses the link because one end runs on a copy of a disk, as link-table.ts does, and reports the refusal at both ends. */
+  /**
+   * Refuses the link because one end runs on a copy of a disk, as link-table.ts does, and reports
+   * the refusal at both ends.
+   */
   #refuseCopy(first: SimTransport, second: SimTransport, detail: string): void {
     const ends = [
       [first, second],
@@ -339,7 +351,10 @@ export class SimNetwork {
     return true
   }
 
-  /** Closes the wire and notifies both ends, except `by`. An end behind a cut finds out only by a ping timeout. */
+  /**
+   * Closes the wire and notifies both ends, except `by`. An end behind a cut finds out only by a
+   * ping timeout.
+   */
   #close(wire: Wire, by: SimTransport | null, reason: LinkDownReason): void {
     if (wire.closed) return
     wire.closed = true
@@ -384,7 +399,10 @@ export class SimNetwork {
     return this.#dice.between(LINK_TIMEOUT_US, LINK_TIMEOUT_US + BEAT_US)
   }
 
-  /** Schedules the ping timeout at `to`: it closes the link if `from` is still cut off or paused by then, and has stayed silent. */
+  /**
+   * Schedules the ping timeout at `to`: it closes the link if `from` is still cut off or paused by
+   * then, and has stayed silent.
+   */
   #listenForSilence(from: number, to: number): void {
     const wire = this.#endpoints.get(to)?.wireTo(from)
     if (wire === undefined) return
@@ -402,7 +420,7 @@ export class SimNetwork {
     })
   }
 
-  // --- frames -------------------------------------------------------------------------------------------------------
+  // --- frames ------------------------------------------------------------------------------------
 
   #carry(
     wire: Wire,
@@ -443,7 +461,8 @@ export class SimNetwork {
   }): void {
     const { wire, from, to, clusterId, frames } = sent
     const { link } = to
-    // The link may come up at the receiver a moment later than at the sender. What arrives before that is lost, as on any lossy network.
+    // The link may come up at the receiver a moment later than at the sender. What arrives before
+    // that is lost, as on any lossy network.
     if (link === null || wire.closed) return
     to.heardUs = this.#timeline.nowUs
     this.#hooks.arrived?.(from.owner, to.owner, frames)

@@ -1,6 +1,6 @@
 /**
- * The transport of one simulated process: the links that its runtime sees, one to each peer. Everything that happens on them is decided by
- * the network (sim-network.ts).
+ * The transport of one simulated process: the links that its runtime sees, one to each peer.
+ * Everything that happens on them is decided by the network (sim-network.ts).
  */
 import type { PeerIdentity } from '../raft/types.ts'
 import { KnownStarts } from '../transport/links/known-starts.ts'
@@ -14,7 +14,10 @@ import type {
 } from '../transport/transport.ts'
 import type { SimNetwork } from './sim-network.ts'
 
-/** The process behind an endpoint: its events wait while it is paused or busy, and are dropped once it is dead. */
+/**
+ * The process behind an endpoint: its events wait while it is paused or busy, and are dropped once
+ * it is dead.
+ */
 export interface EndpointOwner extends PeerIdentity {
   readonly index: number
   readonly hello: Hello
@@ -102,7 +105,10 @@ export class SimTransport implements Transport {
     return this.#network.send(this, wire, frames)
   }
 
-  /** Sends the peers the new hello. It needs no argument, because the process's hello shows the new clusterId already. */
+  /**
+   * Sends the peers the new hello. It needs no argument, because the process's hello shows the new
+   * clusterId already.
+   */
   setClusterId(): void {
     this.#network.clusterIdSet(this)
   }
@@ -123,7 +129,7 @@ export class SimTransport implements Transport {
     this.#network.left(this)
   }
 
-  // --- for the network ----------------------------------------------------------------------------------------------
+  // --- for the network ---------------------------------------------------------------------------
 
   wireTo(index: number): Wire | undefined {
     return this.#wires.get(index)
@@ -143,7 +149,10 @@ export class SimTransport implements Transport {
     if (wire !== undefined) this.drop(wire)
   }
 
-  /** Reports the link as up to the runtime. It replaces an older link to the same peer whose death has not been noticed. */
+  /**
+   * Reports the link as up to the runtime. It replaces an older link to the same peer whose death
+   * has not been noticed.
+   */
   show(index: number, end: End): void {
     const before = this.#shown.get(index)
     const link = end.link as SimLink
@@ -153,7 +162,10 @@ export class SimTransport implements Transport {
     if (before !== undefined && before !== end) this.hide(before, 'replaced')
   }
 
-  /** Returns why this process takes `peer` for one that runs on a copy of a disk, by the checks of link-table.ts, or null if it does not. */
+  /**
+   * Returns why this process takes `peer` for one that runs on a copy of a disk, by the checks of
+   * link-table.ts, or null if it does not.
+   */
   copyOf(peer: SimTransport): string | null {
     const { hello } = peer.owner
     const { nodeKey, bootId, name } = hello

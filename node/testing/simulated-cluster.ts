@@ -1,6 +1,7 @@
 /**
- * A whole cluster in one process and in virtual time, for testing an application's own state machine against crashes, power cuts and
- * partitions: the production node, over simulated links, disks and clocks. The seed determines the run; nothing here waits for real time.
+ * A whole cluster in one process and in virtual time, for testing an application's own state
+ * machine against crashes, power cuts and partitions: the production node, over simulated links,
+ * disks and clocks. The seed determines the run; nothing here waits for real time.
  */
 
 import {
@@ -32,7 +33,10 @@ import { CALM, SimNetwork, type Weather } from './sim-network.ts'
 import { Timeline } from './timeline.ts'
 
 export interface SimulatedClusterOptions {
-  /** Creates the application's state machine. It is called at each start of each node, and must return a new machine in its initial state. */
+  /**
+   * Creates the application's state machine. It is called at each start of each node, and must
+   * return a new machine in its initial state.
+   */
   readonly machine: () => StateMachine
   /** The number of founding nodes; default 3. */
   readonly nodes?: number
@@ -51,7 +55,9 @@ export interface SimulatedClusterOptions {
 /** A request that was answered with an error; the fields are those of the client protocol. */
 export class SimulatedRequestError extends Error {
   override readonly name = 'SimulatedRequestError'
-  /** A node's code, or `no-answer` when the node was not running, died, or did not answer in time. */
+  /**
+   * A node's code, or `no-answer` when the node was not running, died, or did not answer in time.
+   */
   readonly code: ErrorBody['code'] | 'no-answer'
   /** The request may have taken effect in spite of the error. */
   readonly maybeApplied: boolean
@@ -73,12 +79,18 @@ const OPTIONS: Rules<SimulatedClusterOptions> = {
   autopilot: ANY,
 }
 const NOTHING = new Uint8Array(0)
-/** The key of the session that `apply` uses. It can be fixed, because the simulated cluster has only this one client. */
+/**
+ * The key of the session that `apply` uses. It can be fixed, because the simulated cluster has only
+ * this one client.
+ */
 const SESSION_KEY = new Uint8Array(SESSION_KEY_BYTES).fill(1)
 const STEP_US = 10_000
 const REQUEST_MS = 30_000
 
-/** Production nodes on simulated disks, links and time. A node is identified by its index, from 0. The same seed gives the same run. */
+/**
+ * Production nodes on simulated disks, links and time. A node is identified by its index, from 0.
+ * The same seed gives the same run.
+ */
 export class SimulatedCluster {
   readonly #timeline = new Timeline()
   readonly #network: SimNetwork
@@ -126,7 +138,9 @@ export class SimulatedCluster {
     return machine.index
   }
 
-  /** Changes the members through a node, as `raft-p2p members` does. Throws SimulatedRequestError. */
+  /**
+   * Changes the members through a node, as `raft-p2p members` does. Throws SimulatedRequestError.
+   */
   changeMembers(node: number, request: ChangeRequest, timeoutMs = REQUEST_MS): ChangeResult {
     const body = encodeChangeRequest(request)
     const answer = this.#request(node, { type: 'change', body, timeoutMs })
@@ -155,7 +169,10 @@ export class SimulatedCluster {
     return this.#machine(node).process?.runtime?.status() ?? null
   }
 
-  /** The hash of everything the node has applied, and at which index; null while it is down or blank. */
+  /**
+   * The hash of everything the node has applied, and at which index; null while it is down or
+   * blank.
+   */
   stateHash(node: number): { readonly index: number; readonly hash: string } | null {
     const replica = this.#machine(node).process?.runtime?.replica
     return replica?.isMidEntry === false ? replica.stateHash : null
@@ -182,7 +199,10 @@ export class SimulatedCluster {
     }
   }
 
-  /** Runs until every running node is ready: it knows a leader and has caught up. Throws after `timeoutMs` of virtual time. */
+  /**
+   * Runs until every running node is ready: it knows a leader and has caught up. Throws after
+   * `timeoutMs` of virtual time.
+   */
   untilReady(timeoutMs = 60_000): void {
     this.until(() => {
       const running = this.#machines.flatMap(({ process }) => process?.runtime ?? [])
@@ -191,8 +211,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Sends one operation of the state machine through a node and returns the machine's result. It is applied exactly once, or at most once if this
-   * throws SimulatedRequestError.
+   * Sends one operation of the state machine through a node and returns the machine's result. It is
+   * applied exactly once, or at most once if this throws SimulatedRequestError.
    */
   apply(node: number, operation: Uint8Array, timeoutMs = REQUEST_MS): Uint8Array {
     if (this.#session === null) {
@@ -209,8 +229,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Sends an encoded Command (protocol/protocol.ts), as a client with sessions or keys of its own would, and returns the encoded Outcome.
-   * Throws SimulatedRequestError.
+   * Sends an encoded Command (protocol/protocol.ts), as a client with sessions or keys of its own
+   * would, and returns the encoded Outcome. Throws SimulatedRequestError.
    */
   command(node: number, command: Uint8Array, timeoutMs = REQUEST_MS): Uint8Array {
     return this.#request(node, { type: 'command', command, timeoutMs }).body
@@ -226,7 +246,10 @@ export class SimulatedCluster {
     return this.#request(node, { type: 'query', query, consistency, timeoutMs }).body
   }
 
-  /** `apply` for a machine that was made with `defineMachine`. Throws RaftError when the command threw. */
+  /**
+   * `apply` for a machine that was made with `defineMachine`. Throws RaftError when the command
+   * threw.
+   */
   call(node: number, name: string, args: readonly unknown[] = []): unknown {
     return readResult(this.apply(node, encodeCall(name, args)))
   }

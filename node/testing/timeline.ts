@@ -1,11 +1,15 @@
 /**
- * Virtual time: a queue of events ordered by time, and by insertion for equal times. Nothing happens by itself: `step` runs the next event. Times are
- * integer microseconds, so that the same schedule gives the same order everywhere.
+ * Virtual time: a queue of events ordered by time, and by insertion for equal times. Nothing
+ * happens by itself: `step` runs the next event. Times are integer microseconds, so that the same
+ * schedule gives the same order everywhere.
  */
 export interface Event {
   readonly atUs: number
   readonly order: number
-  /** The process that runs the event. It may delay the event, and drops it if it has died. With null the timeline runs it directly. */
+  /**
+   * The process that runs the event. It may delay the event, and drops it if it has died. With null
+   * the timeline runs it directly.
+   */
   readonly by: Runner | null
   /** Null after it ran or was cancelled. */
   run: (() => void) | null
@@ -33,7 +37,10 @@ export class Timeline {
     return this.#heap.length
   }
 
-  /** Schedules an event. `delayUs` must be an integer of at least 0. To cancel it, set the event's `run` to null. */
+  /**
+   * Schedules an event. `delayUs` must be an integer of at least 0. To cancel it, set the event's
+   * `run` to null.
+   */
   after(delayUs: number, run: () => void, by: Runner | null = null): Event {
     const event = { atUs: this.#nowUs + delayUs, order: this.#order++, by, run }
     this.#push(event)
@@ -53,7 +60,10 @@ export class Timeline {
     return true
   }
 
-  /** Runs all events up to `atUs`, and advances the time to it. It returns early when `stop`, called after each event, returns true. */
+  /**
+   * Runs all events up to `atUs`, and advances the time to it. It returns early when `stop`, called
+   * after each event, returns true.
+   */
   runUntil(atUs: number, stop: () => boolean = () => false): void {
     for (let next = this.#heap[0]; next !== undefined && next.atUs <= atUs; next = this.#heap[0]) {
       if (!this.step() || stop()) return

@@ -8,8 +8,8 @@ export const TRANSPORT_LIMITS = {
   /** How often links are checked, and the silence after which one is pinged. */
   pingMs: 900,
   /**
-   * The limit of inbound connections that have proved neither the topic nor the key of a member. The gateway has its own limit on connections to its
-   * port, and may close them earlier.
+   * The limit of inbound connections that have proved neither the topic nor the key of a member.
+   * The gateway has its own limit on connections to its port, and may close them earlier.
    */
   unprovenMax: 1024,
   queueBytesMax: 64 * 1024 * 1024,
@@ -28,7 +28,10 @@ export const TRANSPORT_LIMITS = {
   /** The relay bandwidth of this node, over all circuits together. 0 turns relaying off. */
   relayBytesPerSecond: 64 * 1024 * 1024,
   circuitsMax: 2048,
-  /** The limit of circuits in which at least one end is not a member. Before founding, that is every circuit. */
+  /**
+   * The limit of circuits in which at least one end is not a member. Before founding, that is every
+   * circuit.
+   */
   strangerCircuitsMax: 512,
   /** The limit of open circuits per opening node. */
   circuitsPerNodeMax: 64,

@@ -1,9 +1,11 @@
 /**
- * Byte streams between two members over their existing link, for bulk data that does not belong in the log. Each end says how far the other may
- * write, so a slow reader costs no memory. On the link the data has lower priority than heartbeats, votes and Appends (links/send-queue.ts).
+ * Byte streams between two members over their existing link, for bulk data that does not belong in
+ * the log. Each end says how far the other may write, so a slow reader costs no memory. On the link
+ * the data has lower priority than heartbeats, votes and Appends (links/send-queue.ts).
  *
- * An `end` frame closes one direction, and a `reset` frame aborts the stream. A `reset` can make its receiver drop unread data; a peer of version
- * 0.1.0 does so even after an `end`. So no `reset` is sent once both directions have ended, or when a handler closes after its complete answer.
+ * An `end` frame closes one direction, and a `reset` frame aborts the stream. A `reset` can make
+ * its receiver drop unread data; a peer of version 0.1.0 does so even after an `end`. So no `reset`
+ * is sent once both directions have ended, or when a handler closes after its complete answer.
  */
 import { Duplex } from 'node:stream'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -29,9 +31,15 @@ interface Budget {
 export const WINDOW_BYTES = 512 * 1024
 /** The most data in one frame. It is small, so that a heartbeat does not wait long behind it. */
 const PIECE_BYTES = 64 * 1024
-/** The limit of streams that one member may have open to another. With full windows they take a quarter of the queue of a link. */
+/**
+ * The limit of streams that one member may have open to another. With full windows they take a
+ * quarter of the queue of a link.
+ */
 export const STREAMS_MAX = 32
-/** The connections between workerd's instances last long, so they are counted apart. They are more, and have smaller windows. */
+/**
+ * The connections between workerd's instances last long, so they are counted apart. They are more,
+ * and have smaller windows.
+ */
 export const TUNNEL_PROTOCOL = 'raft-p2p/tunnel'
 const TUNNELS: Budget = { streamsMax: 128, windowBytes: 128 * 1024 }
 const OTHERS: Budget = { streamsMax: STREAMS_MAX, windowBytes: WINDOW_BYTES }
@@ -39,7 +47,10 @@ const PROTOCOL_CHARS_MAX = 100
 const REASON_CHARS_MAX = 200
 const CONNECT_MS_MAX = 10_000
 
-/** The reason of a reset when the program has destroyed its end without an error. Peers compare the text. */
+/**
+ * The reason of a reset when the program has destroyed its end without an error. Peers compare the
+ * text.
+ */
 const CLOSED = 'the member has closed the stream'
 
 const NOTHING = new Uint8Array()
@@ -48,7 +59,10 @@ export class MemberStreams {
   readonly #parts: StreamsParts
   readonly #handlers = new Map<string, StreamHandler>()
   readonly #streams = new Map<string, MemberStream>()
-  /** Streams whose `reset` found the queue of the link full. The next frame of the peer is answered with another `reset`. */
+  /**
+   * Streams whose `reset` found the queue of the link full. The next frame of the peer is answered
+   * with another `reset`.
+   */
   readonly #untold = new Map<string, PeerId>()
   #lastId = 0
 
@@ -56,7 +70,10 @@ export class MemberStreams {
     this.#parts = parts
   }
 
-  /** Calls `handler` for each stream that a member opens with this name. With null, such streams are refused. */
+  /**
+   * Calls `handler` for each stream that a member opens with this name. With null, such streams are
+   * refused.
+   */
   handle(protocol: string, handler: StreamHandler | null): void {
     if (handler === null) this.#handlers.delete(protocol)
     else this.#handlers.set(protocol, handler)
@@ -89,7 +106,8 @@ export class MemberStreams {
     const stream = this.#streams.get(key)
     if (stream !== undefined) return stream.receive(frame)
     if (event === 'open') return this.#opened(from, frame)
-    // A `more` (a window update) or an `end` may have crossed the last frame of this node. Its sender may still be reading, so it gets no `reset`.
+    // A `more` (a window update) or an `end` may have crossed the last frame of this node. Its
+    // sender may still be reading, so it gets no `reset`.
     const isLost = event === 'data' || event === 'accept' || this.#untold.has(key)
     if (isLost && event !== 'reset') this.#refuse(from, frame, 'this stream has ended')
   }
@@ -126,7 +144,8 @@ export class MemberStreams {
     const stream = this.#add(from, frame.streamId, false, budget)
     stream.receive(frame)
     stream.say('accept', budget.windowBytes)
-    // The handler runs in its own event-loop turn, so that its exceptions do not unwind through the node.
+    // The handler runs in its own event-loop turn, so that its exceptions do not unwind through the
+    // node.
     setImmediate(() => handler(stream, memberId))
   }
 
@@ -165,7 +184,10 @@ interface StreamParts {
   readonly isOpener: boolean
   readonly budget: Budget
   readonly send: (event: StreamFrame['event'], at: number, body: Uint8Array) => boolean
-  /** Called once, when the stream is done with the link. `isTold` is false if the other end could not be told, and is still waiting. */
+  /**
+   * Called once, when the stream is done with the link. `isTold` is false if the other end could
+   * not be told, and is still waiting.
+   */
   readonly release: (isTold: boolean) => void
 }
 
@@ -180,7 +202,10 @@ class MemberStream extends Duplex {
   /** How far this end has written, and may write. */
   #writtenBytes = 0
   #mayWriteBytes = 0
-  /** The rest of the current write, which waits for the other end to extend the window, and the write's callback. */
+  /**
+   * The rest of the current write, which waits for the other end to extend the window, and the
+   * write's callback.
+   */
   #waiting: { bytes: Uint8Array; taken: () => void } | null = null
   /** How far the other end has written, and may write. */
   #receivedBytes = 0
@@ -239,7 +264,10 @@ class MemberStream extends Duplex {
     this.#release(isTold)
   }
 
-  /** Handles a `reset`. It is no error if the member wrote everything and then closed, unless this end is still writing to it. */
+  /**
+   * Handles a `reset`. It is no error if the member wrote everything and then closed, unless this
+   * end is still writing to it.
+   */
   #wasReset(reason: string): void {
     this.#leaveLink()
     const isAnswering = !this.isOpener && this.#writtenBytes > 0 && this.readableLength === 0
@@ -278,8 +306,8 @@ class MemberStream extends Duplex {
   }
 
   /**
-   * Node's own iterator destroys a duplex stream at its end. This one does not, so that a program that has read a whole request can still write its
-   * answer.
+   * Node's own iterator destroys a duplex stream at its end. This one does not, so that a program
+   * that has read a whole request can still write its answer.
    */
   override async *[Symbol.asyncIterator](): AsyncGenerator<Buffer> {
     try {
@@ -302,7 +330,10 @@ class MemberStream extends Duplex {
     done()
   }
 
-  /** Node calls this when the read buffer runs low. The window is then extended, if enough has been read. */
+  /**
+   * Node calls this when the read buffer runs low. The window is then extended, if enough has been
+   * read.
+   */
   override _read(): void {
     process.nextTick(() => this.#makeRoom())
   }
@@ -329,9 +360,10 @@ class MemberStream extends Duplex {
   }
 
   /**
-   * Whether this end may close without a `reset`. The accepting end may if it has sent its `end`, has no unread data, and the opener's window is not
-   * exhausted: as in TCP, the opener finds out if it writes again. The opener may not, because its stream would go on counting towards STREAMS_MAX at
-   * the other end.
+   * Whether this end may close without a `reset`. The accepting end may if it has sent its `end`,
+   * has no unread data, and the opener's window is not exhausted: as in TCP, the opener finds out
+   * if it writes again. The opener may not, because its stream would go on counting towards
+   * STREAMS_MAX at the other end.
    */
   get #mayCloseSilently(): boolean {
     const isBlocked = this.#receivedBytes === this.#mayReceiveBytes

@@ -1,6 +1,7 @@
 /**
- * The Transport over any network: dials the addresses that the dialer chooses, accepts connections, sends pings, and cuts links without an
- * answer. The network (WebSockets, or queues in memory for tests) provides channels and a clock.
+ * The Transport over any network: dials the addresses that the dialer chooses, accepts connections,
+ * sends pings, and cuts links without an answer. The network (WebSockets, or queues in memory for
+ * tests) provides channels and a clock.
  */
 
 import type { WorkingAddresses } from '../../discovery/addresses.ts'
@@ -39,7 +40,10 @@ import type {
 
 /** A busy link is pinged this often, so that its round trip is known. */
 const RTT_SAMPLE_MS = 10_000
-/** A wrong node at a peer's private address is reported only after the peer has had no link for this long, since another carrier may reach it. */
+/**
+ * A wrong node at a peer's private address is reported only after the peer has had no link for this
+ * long, since another carrier may reach it.
+ */
 const STRAY_MS = 10_000
 
 export interface TransportOptions
@@ -51,7 +55,10 @@ export interface TransportOptions
   readonly urls: (working?: WorkingAddresses) => readonly string[]
   /** The highest feature level that this node supports. Default: that of this build. */
   readonly featureLevel?: number
-  /** Takes over clients, which connect and prove the topic as nodes do. By default they are turned away. */
+  /**
+   * Takes over clients, which connect and prove the topic as nodes do. By default they are turned
+   * away.
+   */
   readonly acceptClient?: AcceptClient
   /** Returns a random number in [0, 1), for jitter. */
   readonly random: () => number
@@ -185,7 +192,10 @@ export class PeerTransport implements Transport {
     this.#scheduleBeat()
   }
 
-  /** Adds a carrier. Its nodes are dialled by key, in parallel with their addresses. Closing the transport also closes the network. */
+  /**
+   * Adds a carrier. Its nodes are dialled by key, in parallel with their addresses. Closing the
+   * transport also closes the network.
+   */
   addNetwork(network: KeyedNetwork): KeyedNetworkEvents {
     const { carrier } = network
     const dialer = new KeyDialer({
@@ -227,7 +237,8 @@ export class PeerTransport implements Transport {
       if (!this.#members.has(nodeKey)) this.#unreached.named(nodeKey)
     this.#members = new Set(others.map(({ nodeKey }) => nodeKey))
     if (isOnlyHere(this.#options.urls())) return this.#dialer.keep(others)
-    // An address that a member announces must not lead to services on this machine. Members on this machine are found by local discovery.
+    // An address that a member announces must not lead to services on this machine. Members on this
+    // machine are found by local discovery.
     this.#dialer.keep(
       others.map(({ nodeKey, urls }) => ({ nodeKey, urls: urls.filter((url) => !namesHere(url)) })),
     )
@@ -273,7 +284,10 @@ export class PeerTransport implements Transport {
     return this.#closing
   }
 
-  /** Accepts an inbound connection. `proved` is called when the peer has proved the topic, or the key of a member. */
+  /**
+   * Accepts an inbound connection. `proved` is called when the peer has proved the topic, or the
+   * key of a member.
+   */
   accept(channel: Channel, proved?: () => void, carrier: Carrier = 'direct'): void {
     this.#table.makeRoom(this.#limits.unprovenMax)
     const how = { isInitiator: false, carrier, url: null, expectedKey: null, dialEnded: () => {} }
@@ -292,7 +306,10 @@ export class PeerTransport implements Transport {
     await Promise.all([this.#network, ...this.#keyed.keys()].map((network) => network.close()))
   }
 
-  /** Waits briefly until the queues are empty, so that answers to requests and the name of the next leader are still sent. */
+  /**
+   * Waits briefly until the queues are empty, so that answers to requests and the name of the next
+   * leader are still sent.
+   */
   #flushed(): Promise<void> {
     const { clock } = this.#network
     const endMs = clock.nowMs() + FLUSH_MS_MAX
@@ -311,8 +328,9 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Returns whether a dial reached the wrong node for a harmless reason, so that it is not reported. Example: n1 and n2 are in two homes, and both
-   * have 192.168.1.2. n1 dials the address of n2 and reaches itself.
+   * Returns whether a dial reached the wrong node for a harmless reason, so that it is not
+   * reported. Example: n1 and n2 are in two homes, and both have 192.168.1.2. n1 dials the address
+   * of n2 and reaches itself.
    */
   #isStrayDial({ nodeKey, expectedKey, url }: PeerLink): boolean {
     if (expectedKey === null || url === null) return false
@@ -376,17 +394,20 @@ export class PeerTransport implements Transport {
   #scheduleBeat(): void {
     this.#cancelBeat = this.#network.clock.later(this.#limits.pingMs, () => {
       this.#beat()
-      // A relay tells its peers which nodes it can reach. A list that a full queue has dropped is sent again here.
+      // A relay tells its peers which nodes it can reach. A list that a full queue has dropped is
+      // sent again here.
       this.#relaying.announce()
-      // When the local addresses that are known to work change, every peer gets a new hello: an earlier one may have named an untested address.
+      // When the local addresses that are known to work change, every peer gets a new hello: an
+      // earlier one may have named an untested address.
       if (this.#addresses.haveChanged()) for (const link of this.#table.all) link.sendHello()
       this.#scheduleBeat()
     })
   }
 
   /**
-   * Cuts links on which nothing comes back: TCP would consider a half-open connection alive for many minutes. An end that receives nothing sends a
-   * ping, and closes the link if it stays silent. A link that is busy with heartbeats needs pings only to measure the round trip.
+   * Cuts links on which nothing comes back: TCP would consider a half-open connection alive for
+   * many minutes. An end that receives nothing sends a ping, and closes the link if it stays
+   * silent. A link that is busy with heartbeats needs pings only to measure the round trip.
    */
   #beat(): void {
     const { pingMs, linkTimeoutMs } = this.#limits
@@ -398,7 +419,8 @@ export class PeerTransport implements Transport {
       // After a stall of this very process the pongs may lie unread in the sockets.
       if (stalled) link.receivedMs = nowMs
       link.noteReceived(nowMs)
-      // Extend the timeout by a few round trips: retransmitting a lost packet takes that long, and holds up all packets after it.
+      // Extend the timeout by a few round trips: retransmitting a lost packet takes that long, and
+      // holds up all packets after it.
       const repeatMs = Math.min(linkTimeoutMs, 4 * (link.rttMs ?? 0))
       if (nowMs - link.receivedMs > linkTimeoutMs + repeatMs)
         this.#table.close(link, 'ping-timeout')
@@ -406,7 +428,8 @@ export class PeerTransport implements Transport {
         nowMs - link.receivedMs >= pingMs ||
         nowMs - link.sentMs >= pingMs ||
         nowMs - link.answeredMs > RTT_SAMPLE_MS ||
-        // A new link is pinged a few more times, because its first round trip may have been measured while a process was still starting.
+        // A new link is pinged a few more times, because its first round trip may have been
+        // measured while a process was still starting.
         nowMs - link.upMs < 3 * pingMs
       )
         link.ping()

@@ -1,7 +1,9 @@
 /**
- * What the runtime sees of links. A link is one authenticated, encrypted stream of frames to one peer; frames of the same priority stay in order
- * (links/send-queue.ts). It exists only after the Noise handshake, the check for the expected node key, the topic proof and the exchange of hellos,
- * so the runtime never sees an unproven peer. The WebSocket and the in-memory implementation pass the same contract tests.
+ * What the runtime sees of links. A link is one authenticated, encrypted stream of frames to one
+ * peer; frames of the same priority stay in order (links/send-queue.ts). It exists only after the
+ * Noise handshake, the check for the expected node key, the topic proof and the exchange of hellos,
+ * so the runtime never sees an unproven peer. The WebSocket and the in-memory implementation pass
+ * the same contract tests.
  */
 import type { Hint } from '../../discovery/discovery.ts'
 import type { Carrier } from '../../protocol/carriers.ts'
@@ -21,7 +23,9 @@ export interface Link {
   readonly carrier: Carrier
   /** The node key of the relay; null unless the carrier is `relayed`. */
   readonly relayKey: string | null
-  /** The bytes that are queued, and those sent so far. Both are absent on a link without a queue. */
+  /**
+   * The bytes that are queued, and those sent so far. Both are absent on a link without a queue.
+   */
   readonly queuedBytes?: number
   readonly sentBytes?: number
   /** How many parts of large frames have arrived. */
@@ -43,7 +47,10 @@ export type LinkDownReason =
   | 'reset'
   | 'ping-timeout'
   | 'replaced'
-  /** Traffic has moved to a better link, which is up. This is the only reason that guarantees that no frame was lost. */
+  /**
+   * Traffic has moved to a better link, which is up. This is the only reason that guarantees that
+   * no frame was lost.
+   */
   | 'moved'
   /** The circuit has failed, which says nothing about the peer. */
   | 'relay-lost'
@@ -66,7 +73,9 @@ export const REFUSAL_REASONS = [
 ] as const
 export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 
-/** A peer or a dial target that was turned away, with everything known of it. For logs and alarms. */
+/**
+ * A peer or a dial target that was turned away, with everything known of it. For logs and alarms.
+ */
 export interface Refusal {
   readonly reason: RefusalReason
   readonly url: string | null
@@ -84,12 +93,15 @@ export interface TransportEvents {
   /** `last`: no other link to this peer identity remains. */
   linkDown(link: Link, reason: LinkDownReason, last: boolean): void
   frame(link: Link, frame: PeerFrame): void
-  /** The peer has sent a new hello on a live link, because it has joined a cluster or its addresses may have changed. */
+  /**
+   * The peer has sent a new hello on a live link, because it has joined a cluster or its addresses
+   * may have changed.
+   */
   helloChanged(link: Link): void
   refused(info: Refusal): void
   /**
-   * A frame for `peer` is larger than a link carries. `send` dropped it and all other frames of the same call. Unlike with a full queue, a retry
-   * cannot succeed.
+   * A frame for `peer` is larger than a link carries. `send` dropped it and all other frames of the
+   * same call. Unlike with a full queue, a retry cannot succeed.
    */
   oversized(info: { peer: PeerIdentity; frame: PeerFrame['type']; bytes: number }): void
 }
@@ -100,26 +112,44 @@ export type DialHint = Pick<Hint, 'nodeKey' | 'url'> & { readonly source: string
 export interface Transport {
   /** Starts dialling and accepting. Idempotent. */
   start(events: TransportEvents): void
-  /** Adds an address to dial. Known ones are ignored; a dead one is retried with back-off and jitter. */
+  /**
+   * Adds an address to dial. Known ones are ignored; a dead one is retried with back-off and
+   * jitter.
+   */
   hint(hint: DialHint): void
-  /** Sets the peers that must stay connected (the members), and replaces the earlier list. They are redialled for as long as they are listed. */
+  /**
+   * Sets the peers that must stay connected (the members), and replaces the earlier list. They are
+   * redialled for as long as they are listed.
+   */
   keep(peers: readonly { nodeKey: string; urls: readonly string[] }[]): void
-  /** How many addresses and node keys have not finished their first dial, with success or failure. Founding waits for 0 (rule F9). */
+  /**
+   * How many addresses and node keys have not finished their first dial, with success or failure.
+   * Founding waits for 0 (rule F9).
+   */
   readonly pendingDials: number
   /** The link in use to each connected peer. */
   readonly links: readonly Link[]
   /** Absent in a transport that has no relay. */
   readonly relaying?: RelayLoad
   /**
-   * Queues frames for a peer. The frames of one call are written together as far as they fit, Raft heartbeats first. Returns false when there is no
-   * link or its queue is full: the frames are dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.
+   * Queues frames for a peer. The frames of one call are written together as far as they fit, Raft
+   * heartbeats first. Returns false when there is no link or its queue is full: the frames are
+   * dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.
    */
   send(peer: PeerIdentity, frames: readonly PeerFrame[]): boolean
-  /** Call it when this node becomes bound. Later hellos carry the cluster id, and the peers on live links get a new hello. */
+  /**
+   * Call it when this node becomes bound. Later hellos carry the cluster id, and the peers on live
+   * links get a new hello.
+   */
   setClusterId(clusterId: string): void
-  /** The cluster uses this feature level: peers that support less are turned away. It only rises. */
+  /**
+   * The cluster uses this feature level: peers that support less are turned away. It only rises.
+   */
   requireLevel(featureLevel: number): void
-  /** This node runs on a copy of a data directory. It ends its links, accepts no more, and its hello tells the peers why. */
+  /**
+   * This node runs on a copy of a data directory. It ends its links, accepts no more, and its hello
+   * tells the peers why.
+   */
   withdrawAsCopy(): void
   /** Closes the link. With `refusal`, the other end is told why. */
   disconnect(link: Link, reason: string, refusal?: RefusalReason): void

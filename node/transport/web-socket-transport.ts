@@ -1,6 +1,6 @@
 /**
- * The Transport over WebSockets: accepts upgrades on the node's one port and dials ws:// and wss:// addresses. It must never decide whether the
- * other end may have a link: PeerTransport does.
+ * The Transport over WebSockets: accepts upgrades on the node's one port and dials ws:// and wss://
+ * addresses. It must never decide whether the other end may have a link: PeerTransport does.
  */
 import { type LookupAddress, lookup } from 'node:dns'
 import type { IncomingMessage } from 'node:http'
@@ -40,13 +40,13 @@ const FAILURE_OF_CODE: Readonly<Record<string, DialFailure>> = {
 
 export interface WebSocketTransport extends Transport, Pick<PeerTransport, 'addNetwork'> {
   /**
-   * Takes a WebSocket upgrade that the HTTP server received on PEER_PATH. `proved` is called when the peer has proved the topic, or the key of a
-   * member.
+   * Takes a WebSocket upgrade that the HTTP server received on PEER_PATH. `proved` is called when
+   * the peer has proved the topic, or the key of a member.
    */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, proved?: () => void): void
   /**
-   * Returns how the last dial of this address failed. Returns null if it succeeded, failed more than `withinMs` ago, or failed in a way that
-   * DialFailure does not name.
+   * Returns how the last dial of this address failed. Returns null if it succeeded, failed more
+   * than `withinMs` ago, or failed in a way that DialFailure does not name.
    */
   dialFailure(url: string, withinMs: number): DialFailure | null
   readonly workingAddresses: WorkingAddresses
@@ -112,7 +112,10 @@ class WebSocketNetwork implements Network {
     let socket: WebSocket | null = null
     let ended = false
     let failure: DialFailure | null = null
-    /** The failure to report if the dial times out at this stage. It stays null on Bun, which does not expose its sockets. */
+    /**
+     * The failure to report if the dial times out at this stage. It stays null on Bun, which does
+     * not expose its sockets.
+     */
     let ifLate: DialFailure | null = null
     let route: Route | null = null
     const end = (channel: Channel | null): void => {
@@ -133,11 +136,12 @@ class WebSocketNetwork implements Network {
         perMessageDeflate: false,
         maxPayload: MESSAGE_BYTES_MAX,
         handshakeTimeout: this.#handshakeMs,
-        // The certificate is not checked, because the other end proves its key and the topic inside the TLS connection.
+        // The certificate is not checked, because the other end proves its key and the topic inside
+        // the TLS connection.
         rejectUnauthorized: false,
         ...(isTrusted ? {} : { lookup: lookupElsewhere }),
-        // The WebSocket mask stays zero, which saves a pass over the bytes. Masks keep scripts from choosing the bytes on the wire, but these are
-        // encrypted.
+        // The WebSocket mask stays zero, which saves a pass over the bytes. Masks keep scripts from
+        // choosing the bytes on the wire, but these are encrypted.
         generateMask: () => {},
         finishRequest: (request) => {
           request.on('socket', (tcp) => {
@@ -151,7 +155,8 @@ class WebSocketNetwork implements Network {
         },
       })
     } catch {
-      // The WebSocket constructor has rejected the address. Report the failure asynchronously, like any other.
+      // The WebSocket constructor has rejected the address. Report the failure asynchronously, like
+      // any other.
       queueMicrotask(() => end(null))
       return () => end(null)
     }
@@ -218,8 +223,8 @@ function routeAt({ localAddress, remoteAddress }: Route): Route {
 }
 
 /**
- * Builds a connection's route (its local and remote address) where the runtime does not expose its sockets. For an IPv4 host the local address is
- * filled in later, from the kernel's routing table.
+ * Builds a connection's route (its local and remote address) where the runtime does not expose its
+ * sockets. For an IPv4 host the local address is filled in later, from the kernel's routing table.
  */
 function routeTowards(url: string): Route {
   const { hostname, port } = new URL(url)
@@ -232,7 +237,10 @@ function routeTowards(url: string): Route {
   return route
 }
 
-/** Resolves a host name that came from another node or from discovery. Refuses a name that resolves to this machine. */
+/**
+ * Resolves a host name that came from another node or from discovery. Refuses a name that resolves
+ * to this machine.
+ */
 export const lookupElsewhere: LookupFunction = (hostname, options, done) => {
   lookup(hostname, options, (error, found: string | LookupAddress[], family?: number) => {
     const addresses = typeof found === 'string' ? [found] : (found ?? []).map((one) => one.address)

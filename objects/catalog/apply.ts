@@ -1,4 +1,7 @@
-/** Applies one operation from the log to the catalog, identically on every member. A refused change writes nothing. Pure. */
+/**
+ * Applies one operation from the log to the catalog, identically on every member. A refused change
+ * writes nothing. Pure.
+ */
 import { mark } from '../../base/pure/marks.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage, type Message, type ObjectRights } from '../../protocol/objects.ts'
@@ -19,7 +22,10 @@ import { BUCKETS_MAX, KEYS, type StoreRecord } from './records.ts'
 import { addTo, updateStore } from './rows.ts'
 import { changeUpload, removeUpload, writeUpload } from './uploads.ts'
 
-/** `rights` are those of the user in whose name the operation runs. Without them it may do everything. */
+/**
+ * `rights` are those of the user in whose name the operation runs. Without them it may do
+ * everything.
+ */
 export function* applyChange(
   catalog: Catalog,
   operation: Uint8Array,
@@ -31,7 +37,9 @@ export function* applyChange(
   return encodeOutcomes(typeof outcome === 'string' ? [outcome] : outcome)
 }
 
-/** Stops garbage collection in a restored state, which may not know the newest chunks on the disks. */
+/**
+ * Stops garbage collection in a restored state, which may not know the newest chunks on the disks.
+ */
 export function holdCollection(catalog: Catalog): void {
   updateStore(catalog, { isHeld: true })
 }

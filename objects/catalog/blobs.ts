@@ -1,5 +1,6 @@
 /**
- * Applies the changes of blobs and their chunks. Pure. A blob passes through these states, and never goes back:
+ * Applies the changes of blobs and their chunks. Pure. A blob passes through these states, and
+ * never goes back:
  *
  *   state        rows                     begins with
  *   pending      pending                  `beginBlob`, before any chunk is written
@@ -7,7 +8,8 @@
  *   garbage      chunks, garbage          the end of its last reference
  *   unknown      none                     `freeBlobs`, or `abandonBlobs` for a pending blob
  *
- * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that is not pending is refused.
+ * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that
+ * is not pending is refused.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -18,7 +20,10 @@ import type { Change, NewBlob, Outcome } from './changes.ts'
 import { CHUNK_BYTES, type Chunk, chunkName, encodeChunk, KEYS } from './records.ts'
 import { addTo, updateStore } from './rows.ts'
 
-/** One change frees at most this many chunks, so that other writes do not wait long. The rest stays garbage. */
+/**
+ * One change frees at most this many chunks, so that other writes do not wait long. The rest stays
+ * garbage.
+ */
 const FREED_CHUNKS_MAX = 2048
 
 export function beginBlob(catalog: Catalog, { blob, writer }: Change<'beginBlob'>): Outcome {

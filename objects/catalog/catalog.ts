@@ -118,7 +118,10 @@ export class Catalog {
     )
   }
 
-  /** Whether a file of this name is in use or may come into use. Once this turns false for a chunk, it stays false. */
+  /**
+   * Whether a file of this name is in use or may come into use. Once this turns false for a chunk,
+   * it stays false.
+   */
   knowsChunk(name: string): boolean {
     return this.has(KEYS.chunk(name)) || this.has(KEYS.pending(blobOf(name)))
   }

@@ -1,4 +1,7 @@
-/** The changes of the catalog as they stand in the log: OBJECTS_CODE, then a Message whose body is the data of an inline object. Pure. */
+/**
+ * The changes of the catalog as they stand in the log: OBJECTS_CODE, then a Message whose body is
+ * the data of an inline object. Pure.
+ */
 import { type Checked, flag, integer, isObject } from '../../base/pure/shapes.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import {
@@ -50,7 +53,10 @@ export type NewBlob = Checked<typeof isNewBlob>
 
 const PATH = { bucket: [3, isBucketName], key: [3, isObjectKey] } as const
 const isSource = record({ ...PATH, version: [3, integer(0)] })
-/** The object that a copy has read. The copy is refused if that has changed, so it reads and writes at one point in time. */
+/**
+ * The object that a copy has read. The copy is refused if that has changed, so it reads and writes
+ * at one point in time.
+ */
 export type Source = Checked<typeof isSource>
 const OBJECT = { ...PATH, content: [3, isContent], condition: [3, isCondition] } as const
 const PUT = { ...OBJECT, attributes: [3, isAttributes], source: [3, optional(isSource)] } as const
@@ -81,7 +87,10 @@ export const CHANGES = {
   /** `shareBytes` is the limit on the data of all inline objects. */
   putInline: [3, record({ ...PUT, shareBytes: [3, integer(0)] })],
   putBlob: [3, record({ ...PUT, blob: [3, isNewBlob] })],
-  /** Shares the blobs of the source. It repeats their extents, because the quota bounds growth by the length of an operation. */
+  /**
+   * Shares the blobs of the source. It repeats their extents, because the quota bounds growth by
+   * the length of an operation.
+   */
   copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents] })],
   tag: [3, record({ ...PATH, tags: [3, isPairs] })],
   /** It has one outcome for each object. */
@@ -124,7 +133,10 @@ export const CHANGES = {
     record({ chunk: [3, isChunkName], version: [3, integer(0)], holders: [3, isMembers] }),
   ],
   mark: [3, record({ member: [3, isU32], mark: [3, choice(MARK_LEVELS)], isSet: [3, flag] })],
-  /** Marks a member as leaving, if each of its chunks is also on a member that stays and is `confirmed`, which means that it has checked its files. */
+  /**
+   * Marks a member as leaving, if each of its chunks is also on a member that stays and is
+   * `confirmed`, which means that it has checked its files.
+   */
   leave: [3, record({ member: [3, isU32], confirmed: [3, isMembers] })],
   resumeCollection: [3, record({})],
 } as const
@@ -136,7 +148,10 @@ export type Change<Type extends ChangeType = ChangeType> = {
   [One in Type]: { readonly type: One } & Checked<(typeof CHANGES)[One][1]>
 }[Type]
 
-/** A result is the byte 1, and the index in this list of each outcome. So add only at the end. The names in upper case are S3's error codes. */
+/**
+ * A result is the byte 1, and the index in this list of each outcome. So add only at the end. The
+ * names in upper case are S3's error codes.
+ */
 export const OUTCOMES = [
   'done',
   'AccessDenied',
@@ -167,8 +182,8 @@ export function encodeChange(change: Change, inline?: Uint8Array): Uint8Array {
 }
 
 /**
- * Decodes an operation as the release of this level does, and returns null if it is malformed there.
- * A field that the level does not know is treated by its place:
+ * Decodes an operation as the release of this level does, and returns null if it is malformed
+ * there. A field that the level does not know is treated by its place:
  *
  * - At the top it is dropped, because grants are checked by whether a change has a `bucket` and a
  *   `key`.
@@ -208,7 +223,10 @@ export function decodeOutcomes(result: Uint8Array): Outcome[] {
     : ['AccessDenied']
 }
 
-/** These changes run also when the state is full, because deleting and repairing must. They add at most a few bytes for each chunk. */
+/**
+ * These changes run also when the state is full, because deleting and repairing must. They add at
+ * most a few bytes for each chunk.
+ */
 const ALWAYS_ADMITTED: readonly ChangeType[] = [
   'deleteBucket',
   'delete',

@@ -1,4 +1,6 @@
-/** The conditions of a write, which the state machine checks in the same step as it writes. Pure. */
+/**
+ * The conditions of a write, which the state machine checks in the same step as it writes. Pure.
+ */
 import { type Checked, integer, text } from '../../base/pure/shapes.ts'
 import { list, optional, record } from '../../protocol/schema.ts'
 import type { ObjectSummary } from './records.ts'

@@ -1,4 +1,7 @@
-/** Pages of a bucket's objects or uploads, in which the keys below a delimiter are rolled up into common prefixes. Pure. */
+/**
+ * Pages of a bucket's objects or uploads, in which the keys below a delimiter are rolled up into
+ * common prefixes. Pure.
+ */
 import { type Catalog, headOf } from './catalog.ts'
 import { ID_DIGITS, KEYS, type ObjectSummary, type UploadSummary } from './records.ts'
 import type { ScanStart } from './table.ts'

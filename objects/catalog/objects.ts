@@ -65,7 +65,10 @@ export function* putObject(
   return 'done'
 }
 
-/** Whether an object may be stored inline: all inline objects stay within their share, or at least do not grow. */
+/**
+ * Whether an object may be stored inline: all inline objects stay within their share, or at least
+ * do not grow.
+ */
 export function fitsShare(
   catalog: Catalog,
   {
@@ -109,7 +112,10 @@ export function* deleteObjects(
   return outcomes
 }
 
-/** Stores the object, or with null deletes it. The caller has counted the references of the new extents. */
+/**
+ * Stores the object, or with null deletes it. The caller has counted the references of the new
+ * extents.
+ */
 export function* replaceObject(
   catalog: Catalog,
   path: ObjectPath,

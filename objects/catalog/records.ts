@@ -1,7 +1,9 @@
 /**
- * The records of the catalog, and their keys and encodings (docs/internals/objects.md). They are stored data of feature level 3. Pure.
+ * The records of the catalog, and their keys and encodings (docs/internals/objects.md). They are
+ * stored data of feature level 3. Pure.
  *
- * A *blob* is the data of one PUT or one part. It has a random id, never changes, and is stored in *chunks* of CHUNK_BYTES.
+ * A *blob* is the data of one PUT or one part. It has a random id, never changes, and is stored in
+ * *chunks* of CHUNK_BYTES.
  */
 import { fromHex, toHex } from '../../base/pure/hex.ts'
 import { type Checked, flag, hex, integer, type Shape, text } from '../../base/pure/shapes.ts'
@@ -24,7 +26,10 @@ export const KEYS = {
   /** The StoreRecord. */
   store: 's',
   bucket: (name: string) => `b${name}`,
-  /** A Message of the ObjectSummary, whose body is a Message of the Attributes, whose body is the inline data or the extents. */
+  /**
+   * A Message of the ObjectSummary, whose body is a Message of the Attributes, whose body is the
+   * inline data or the extents.
+   */
   object: (bucket: string, key: string) => `o${bucket}/${key}`,
   uploads: (bucket: string, prefix: string) => `u${bucket}/${prefix}`,
   /** A Message of the UploadSummary, whose body is a Message of the Attributes. */
@@ -63,7 +68,10 @@ const isTexts = list(text(16_384), 1024)
 const isPair: Shape<Pair> = (value): value is Pair => isTexts(value) && value.length === 2
 export const isPairs = list(isPair, 2048)
 
-/** `value` is in base64. A checksum of the parts' checksums ends in a hyphen and the number of parts. */
+/**
+ * `value` is in base64. A checksum of the parts' checksums ends in a hyphen and the number of
+ * parts.
+ */
 const isChecksum = record({ algorithm: [3, text(16)], value: [3, text(128)] })
 export type Checksum = Checked<typeof isChecksum>
 
@@ -144,14 +152,20 @@ export const isBucketSettings = record(BUCKET_SETTINGS)
 export type BucketSettings = Checked<typeof isBucketSettings>
 export type Bucket = BucketSettings & { readonly createdMs: number }
 
-/** `away`: long out of reach, so others take its copies. `full`: it has no room. `leaving`: it is being removed, or was. */
+/**
+ * `away`: long out of reach, so others take its copies. `full`: it has no room. `leaving`: it is
+ * being removed, or was.
+ */
 export const MARK_LEVELS = { away: 3, full: 3, leaving: 3 }
 export type Mark = keyof typeof MARK_LEVELS
 export const MARKS = Object.keys(MARK_LEVELS) as readonly Mark[]
 
 /** It exists from the first bucket on. For each mark it lists the members that have it. */
 export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
-  /** Names the folder of the chunks. A restored cluster keeps it, and any other cluster has another, so none deletes foreign chunks. */
+  /**
+   * Names the folder of the chunks. A restored cluster keeps it, and any other cluster has another,
+   * so none deletes foreign chunks.
+   */
   readonly id: string
   /** True from a restore until the operator agrees: no node deletes a chunk. */
   readonly isHeld: boolean
@@ -191,7 +205,10 @@ export interface Chunk {
   readonly size: number
   /** The CRC-32 of its bytes. */
   readonly crc: number
-  /** Counts the changes of `holders`, so that a change which was decided on an older record is refused. */
+  /**
+   * Counts the changes of `holders`, so that a change which was decided on an older record is
+   * refused.
+   */
   readonly version: number
   /** The members that have a synced copy, in ascending order. Some may have been removed since. */
   readonly holders: readonly number[]

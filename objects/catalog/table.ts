@@ -1,11 +1,16 @@
-/** The ordered table in which the replicated state keeps the catalog. It is separate from the keys, so no other API can read or write it. Types only. */
+/**
+ * The ordered table in which the replicated state keeps the catalog. It is separate from the keys,
+ * so no other API can read or write it. Types only.
+ */
 
 export interface Row {
   readonly key: string
   readonly value: Uint8Array
 }
 
-/** Where a scan begins: after the key `after`, or with `isPrefix` after all keys that begin with it. */
+/**
+ * Where a scan begins: after the key `after`, or with `isPrefix` after all keys that begin with it.
+ */
 export interface ScanStart {
   readonly after: string
   readonly isPrefix?: boolean

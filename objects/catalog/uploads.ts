@@ -1,4 +1,7 @@
-/** Applies the changes of multipart uploads. Each part holds one reference to its blob, which completion passes to the object. Pure. */
+/**
+ * Applies the changes of multipart uploads. Each part holds one reference to its blob, which
+ * completion passes to the object. Pure.
+ */
 import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage } from '../../protocol/objects.ts'

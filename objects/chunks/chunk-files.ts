@@ -1,15 +1,23 @@
-/** Stores chunks as files in a node's data directory. After a power cut a file is whole or absent. */
+/**
+ * Stores chunks as files in a node's data directory. After a power cut a file is whole or absent.
+ */
 import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { Semaphore } from './semaphore.ts'
 
-/** Chunks leave this much of the disk to the node, which needs room in its log even to delete an object. */
+/**
+ * Chunks leave this much of the disk to the node, which needs room in its log even to delete an
+ * object.
+ */
 const RESERVE_SHARE = 0.05
 const RESERVE_BYTES_MAX = 1024 ** 3
 const TEMPORARY = 'part-'
 
-/** Whether a write has failed for lack of room. It looks at the message, because an error from another member has no code. */
+/**
+ * Whether a write has failed for lack of room. It looks at the message, because an error from
+ * another member has no code.
+ */
 export function isDiskFull({ message }: Error): boolean {
   return /\b(ENOSPC|EDQUOT|No space left)\b/.test(message)
 }
@@ -33,7 +41,10 @@ export class ChunkFiles {
     this.#root = resolve(root)
   }
 
-  /** Returns how much chunks may still take of the disk. It is negative within the reserve for the log. */
+  /**
+   * Returns how much chunks may still take of the disk. It is negative within the reserve for the
+   * log.
+   */
   async roomBytes(): Promise<number> {
     const disk = await statfs(this.#root)
       .catch(() => statfs(dirname(this.#root)))
@@ -87,7 +98,10 @@ export class ChunkFiles {
     return this.#writes.run(() => rm(join(this.#root, path), { force: true }))
   }
 
-  /** Returns the names in a folder, and deletes the unfinished files that an earlier process has left there. */
+  /**
+   * Returns the names in a folder, and deletes the unfinished files that an earlier process has
+   * left there.
+   */
   async list(folder: string): Promise<string[]> {
     const names = await this.#reads
       .run(() => readdir(join(this.#root, folder)))

@@ -1,4 +1,7 @@
-/** Reads and writes single copies of chunks, on this node or another, and answers the other members. Every read is checked against the chunk's CRC. */
+/**
+ * Reads and writes single copies of chunks, on this node or another, and answers the other members.
+ * Every read is checked against the chunk's CRC.
+ */
 
 import { crc32 } from 'node:zlib'
 import { invariant } from '../../base/pure/assert.ts'
@@ -11,7 +14,10 @@ import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
 import { ranked, reachableIds } from './placement.ts'
 
-/** A chunk with the id of its store. A question carries all of it, because the asked member's catalog may lag. */
+/**
+ * A chunk with the id of its store. A question carries all of it, because the asked member's
+ * catalog may lag.
+ */
 export interface ChunkFile extends Pick<Chunk, 'name' | 'size' | 'crc'> {
   readonly store: string
 }
@@ -35,11 +41,17 @@ export function pathOf({ store, name }: Pick<ChunkFile, 'store' | 'name'>): stri
 }
 
 export class Copies {
-  /** The chunks of which this node should have a copy, but could not read one. Repair takes them from here. */
+  /**
+   * The chunks of which this node should have a copy, but could not read one. Repair takes them
+   * from here.
+   */
   readonly suspects = new Set<string>()
   /** Counts the files that this node has written, so that repair knows when to look again. */
   writeCount = 0
-  /** Repair sets this after its first pass. Until then the catalog may list copies that were lost while this node was down. */
+  /**
+   * Repair sets this after its first pass. Until then the catalog may list copies that were lost
+   * while this node was down.
+   */
   isCompared = false
   readonly #host: Host
   /** The number of this node's downloads that read each blob. Invariant: it is positive. */
@@ -49,7 +61,10 @@ export class Copies {
     this.#host = host
   }
 
-  /** Keeps the blobs from being freed until the returned function is called. Call it in the same `Host.read` that has found them. */
+  /**
+   * Keeps the blobs from being freed until the returned function is called. Call it in the same
+   * `Host.read` that has found them.
+   */
   pin(blobs: readonly string[]): () => void {
     const add = (step: number): void => {
       for (const blob of blobs) {
@@ -69,12 +84,18 @@ export class Copies {
     }
   }
 
-  /** Returns those of the garbage blobs that the member still reads. It catches up first, so it cannot begin to read the others later. */
+  /**
+   * Returns those of the garbage blobs that the member still reads. It catches up first, so it
+   * cannot begin to read the others later.
+   */
   async pinnedOn(member: number, blobs: readonly string[]): Promise<readonly string[]> {
     return decodeMessage(await this.#ask(member, { type: 'pinned', blobs })).head as string[]
   }
 
-  /** Whether the member answers that, as far as it can tell, it has every copy that the catalog lists for it. */
+  /**
+   * Whether the member answers that, as far as it can tell, it has every copy that the catalog
+   * lists for it.
+   */
   isConfirmed(member: number): Promise<boolean> {
     return this.#ask(member, { type: 'confirm' }).then(
       (answer) => decodeMessage(answer).head === true,
@@ -86,7 +107,10 @@ export class Copies {
     await this.#ask(member, { type: 'write', file: isFile.pick(file) }, bytes)
   }
 
-  /** Like `write`, for bytes from which this node has just computed the CRC. It does not compute that again for its own copy. */
+  /**
+   * Like `write`, for bytes from which this node has just computed the CRC. It does not compute
+   * that again for its own copy.
+   */
   writeNew(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
     return member === this.#host.view().self
       ? this.#writeOwn(file, () => bytes)
@@ -101,7 +125,10 @@ export class Copies {
     )
   }
 
-  /** Reads from this node if it is a holder, then from the other holders, then from any member: one may have a copy that is not listed yet. */
+  /**
+   * Reads from this node if it is a holder, then from the other holders, then from any member: one
+   * may have a copy that is not listed yet.
+   */
   async fetch(file: ChunkFile & Pick<Chunk, 'holders'>, range: ByteRange): Promise<Uint8Array> {
     const { self, members } = this.#host.view()
     const cost = (member: number): number =>

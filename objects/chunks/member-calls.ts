@@ -5,7 +5,9 @@ import { Semaphore } from './semaphore.ts'
 
 /** A node accepts 32 streams from another. Half of them are left to the program that embeds it. */
 const STREAMS_MAX = 16
-/** A call fails after this time without progress, as when a member's link is up and its disk hangs. */
+/**
+ * A call fails after this time without progress, as when a member's link is up and its disk hangs.
+ */
 const SILENCE_MS_MAX = 120_000
 const PIECE_BYTES = 256 * 1024
 
@@ -26,7 +28,10 @@ export class MemberCalls {
     this.#node = node
   }
 
-  /** Answers the requests of a protocol. The message of an error that `answer` throws reaches the member that has asked. */
+  /**
+   * Answers the requests of a protocol. The message of an error that `answer` throws reaches the
+   * member that has asked.
+   */
   handle(
     protocol: string,
     answer: (question: Buffer) => Promise<Uint8Array | string> | string,
@@ -60,7 +65,10 @@ export class MemberCalls {
   }
 }
 
-/** It listens for `data`, because the stream's iterator would copy the waiting pieces into one buffer. */
+/**
+ * It listens for `data`, because the stream's iterator would copy the waiting pieces into one
+ * buffer.
+ */
 async function readAll(stream: Duplex, progressed = (): void => {}): Promise<Buffer> {
   const pieces: Buffer[] = []
   stream.on('data', (piece: Buffer) => {

@@ -1,4 +1,7 @@
-/** Decides which members should hold a chunk. All nodes agree, because they rank the same members by rendezvous hashing. */
+/**
+ * Decides which members should hold a chunk. All nodes agree, because they rank the same members by
+ * rendezvous hashing.
+ */
 import type { Chunk, StoreRecord } from '../catalog/records.ts'
 import type { Member } from '../host.ts'
 
@@ -8,14 +11,20 @@ export function copiesWanted(members: readonly Member[]): number {
   return Math.min(COPIES, members.length)
 }
 
-/** Orders members by their preference for a chunk. A new or removed member does not change the order of the others. */
+/**
+ * Orders members by their preference for a chunk. A new or removed member does not change the order
+ * of the others.
+ */
 export function ranked(chunk: string, members: readonly number[]): number[] {
   const seed = mix(Number.parseInt(chunk.slice(0, 8), 16) + Number.parseInt(chunk.slice(-4), 16))
   const score = (member: number): number => mix(seed ^ mix(member))
   return members.toSorted((a, b) => score(a) - score(b))
 }
 
-/** A member with a full disk keeps its copies, and gets no new ones. So there may be fewer targets than wanted copies. */
+/**
+ * A member with a full disk keeps its copies, and gets no new ones. So there may be fewer targets
+ * than wanted copies.
+ */
 export function targetsOf(
   { name, holders }: Chunk,
   members: readonly Member[],

@@ -1,4 +1,7 @@
-/** Streams blobs to and from their chunks in bounded memory. A transfer always has one chunk, and works ahead while the node has room. */
+/**
+ * Streams blobs to and from their chunks in bounded memory. A transfer always has one chunk, and
+ * works ahead while the node has room.
+ */
 
 import { crc32 } from 'node:zlib'
 import { inChunks } from '../../base/in-chunks.ts'
@@ -18,13 +21,19 @@ export const TRANSFERS_MAX = 256
 /** How many chunks one transfer may work ahead, and all transfers together. */
 const AHEAD_MAX = 3
 const ALL_AHEAD_MAX = 8
-/** An upload waits this long for its last copies. A copy that comes later costs a log entry of its own. */
+/**
+ * An upload waits this long for its last copies. A copy that comes later costs a log entry of its
+ * own.
+ */
 const LATE_COPY_MS = 20
 /** A read is repeated after these pauses, because a copy may have moved or a link may be back. */
 const RETRY_MS = [100, 1000, 3000]
 
 export class Transfers {
-  /** The blobs that this node is writing. Its other pending blobs are left over from a failure or an earlier start. */
+  /**
+   * The blobs that this node is writing. Its other pending blobs are left over from a failure or an
+   * earlier start.
+   */
   readonly writing = new Set<string>()
   readonly #host: Host
   readonly #copies: Copies
@@ -37,7 +46,10 @@ export class Transfers {
     this.#spreader = new Spreader(host, copies)
   }
 
-  /** Writes a new blob, which stays pending until `commit` has ended. This node must have applied the creation of a bucket. */
+  /**
+   * Writes a new blob, which stays pending until `commit` has ended. This node must have applied
+   * the creation of a bucket.
+   */
   async write<T>(source: Bytes, commit: (blob: NewBlob) => Promise<T>): Promise<T> {
     const host = this.#host
     const id = host.randomId()

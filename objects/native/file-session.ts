@@ -1,4 +1,7 @@
-/** Answers the requests that `raft-p2p files` and `raft-p2p bucket` send over one connection of the native protocol. */
+/**
+ * Answers the requests that `raft-p2p files` and `raft-p2p bucket` send over one connection of the
+ * native protocol.
+ */
 import { flag, hex, integer, isObject, listOf, orNull, type Shape } from '../../base/pure/shapes.ts'
 import {
   BUCKET_NAME_RULE,
@@ -85,7 +88,9 @@ export class FileSession {
     this.#parts = parts
   }
 
-  /** Takes and returns a Message. Any failure ends the transfer, so that no piece can be skipped. */
+  /**
+   * Takes and returns a Message. Any failure ends the transfer, so that no piece can be skipped.
+   */
   async request(message: Uint8Array): Promise<Uint8Array> {
     if (this.#queued >= QUEUED_MAX) {
       this.#begin(null)

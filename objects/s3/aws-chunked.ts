@@ -1,6 +1,7 @@
 /**
- * Decodes the `aws-chunked` framing of a payload. Each chunk is `SIZE[;chunk-signature=HEX] CRLF data CRLF`, and the last has the size 0. Trailers
- * may follow it, one `name:value` on each line.
+ * Decodes the `aws-chunked` framing of a payload. Each chunk is
+ * `SIZE[;chunk-signature=HEX] CRLF data CRLF`, and the last has the size 0. Trailers may follow it,
+ * one `name:value` on each line.
  */
 import { createHash, hash } from 'node:crypto'
 import type { Bytes } from '../chunks/transfers.ts'
@@ -12,7 +13,10 @@ const LINE_BYTES_MAX = 256
 const TRAILER_BYTES_MAX = 2048
 const TRAILER_SIGNATURE = 'x-amz-trailer-signature'
 
-/** Yields the data, and fills `trailers`. A chunk's signature is checked after its data, so nothing may be committed before the end. */
+/**
+ * Yields the data, and fills `trailers`. A chunk's signature is checked after its data, so nothing
+ * may be committed before the end.
+ */
 export async function* decodeAwsChunked(
   source: Bytes,
   verifier: Verifier | null,

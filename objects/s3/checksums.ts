@@ -88,7 +88,10 @@ export function typeName(isComposite: boolean): string {
   return isComposite ? 'COMPOSITE' : 'FULL_OBJECT'
 }
 
-/** Returns how a multipart upload is checksummed. Only CRCs can be combined into the checksum of the whole object. */
+/**
+ * Returns how a multipart upload is checksummed. Only CRCs can be combined into the checksum of the
+ * whole object.
+ */
 export function uploadChecksum(
   algorithm: string | undefined,
   type: string | undefined,
@@ -164,8 +167,8 @@ export async function combineChecksums(
 }
 
 /**
- * The CRC of A followed by B is crc(A) * x^(8 * size of B) + crc(B), modulo the polynomial. The returned function computes that product. In the
- * reversed notation the highest bit stands for x^0.
+ * The CRC of A followed by B is crc(A) * x^(8 * size of B) + crc(B), modulo the polynomial. The
+ * returned function computes that product. In the reversed notation the highest bit stands for x^0.
  */
 function crcShifter(polynomial: bigint, bits: number): (crc: bigint, size: number) => bigint {
   const one = 1n << BigInt(bits - 1)

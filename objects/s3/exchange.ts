@@ -1,4 +1,7 @@
-/** Moves the bytes of one HTTP request and its answer. Its time limits measure a client's lack of progress, so a slow transfer is not cut off. */
+/**
+ * Moves the bytes of one HTTP request and its answer. Its time limits measure a client's lack of
+ * progress, so a slow transfer is not cut off.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { TurnQueue } from '../../base/turn-queue.ts'
 import { ObjectError } from '../errors.ts'
@@ -6,7 +9,10 @@ import type { Answer, AnswerHeaders } from './request.ts'
 import { defined } from './values.ts'
 
 const SILENCE_MS_MAX = 60_000
-/** Most clients read an early refusal only after they have sent the whole body. So the body is discarded, but no longer than this. */
+/**
+ * Most clients read an early refusal only after they have sent the whole body. So the body is
+ * discarded, but no longer than this.
+ */
 const LINGER_MS = 30_000
 const PIECE_BYTES = 256 * 1024
 
@@ -61,7 +67,10 @@ export class S3Exchange {
     }
   }
 
-  /** The head waits for the first bytes, so an object that cannot be read still gets an error. After the head, a second answer cuts the connection. */
+  /**
+   * The head waits for the first bytes, so an object that cannot be read still gets an error. After
+   * the head, a second answer cuts the connection.
+   */
   async send({ status = 200, headers = {}, body = [] }: Answer): Promise<void> {
     const response = this.#response
     if (response.headersSent) return void this.request.socket.destroy()
@@ -92,7 +101,8 @@ export class S3Exchange {
   }
 
   #writeHead(status: number, headers: AnswerHeaders): void {
-    // A client that got no `100 Continue` may or may not send its body, so the next request could not be found.
+    // A client that got no `100 Continue` may or may not send its body, so the next request could
+    // not be found.
     const connection = this.#awaitsContinue ? 'close' : undefined
     const { 'content-length': length, ...others } = headers
     // Node encodes a Content-Disposition again if it follows the Content-Length.

@@ -1,4 +1,7 @@
-/** Answers S3 requests: it parses, authenticates, runs the operation, and prints its answer or error. */
+/**
+ * Answers S3 requests: it parses, authenticates, runs the operation, and prints its answer or
+ * error.
+ */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { TurnQueue } from '../../base/turn-queue.ts'
@@ -17,7 +20,10 @@ import { xmlDocument } from './xml.ts'
 export const HEAD_BYTES_MAX = 32 * 1024
 /** The most requests that one connection may send ahead of their answers. */
 const PIPELINED_MAX = 64
-/** Authenticating and answering a small request takes about as long as storing this many bytes of an upload. */
+/**
+ * Authenticating and answering a small request takes about as long as storing this many bytes of an
+ * upload.
+ */
 const REQUEST_COST_BYTES = 16 * 1024
 
 export interface FrontEndParts {

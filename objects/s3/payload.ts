@@ -1,4 +1,7 @@
-/** Reads the body of a request, and checks it against every length, hash, checksum and signature that the request gives. */
+/**
+ * Reads the body of a request, and checks it against every length, hash, checksum and signature
+ * that the request gives.
+ */
 import { createHash } from 'node:crypto'
 import type { Bytes } from '../chunks/transfers.ts'
 import { invalid, type ObjectError, type ObjectErrorCode } from '../errors.ts'
@@ -19,7 +22,10 @@ const SIGNED_CHUNKS = [
 const UNSIGNED_CHUNKS = 'STREAMING-UNSIGNED-PAYLOAD-TRAILER'
 
 export interface RequestBody extends Pick<RequestHead, 'headers'> {
-  /** The bytes as they arrive. A client that waits for `100 Continue` gets it when they are first read. */
+  /**
+   * The bytes as they arrive. A client that waits for `100 Continue` gets it when they are first
+   * read.
+   */
   readonly body: Bytes
   /** It is null for a request without credentials. */
   readonly verifier: Verifier | null

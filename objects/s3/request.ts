@@ -1,4 +1,7 @@
-/** The head of an S3 request, and the shape of an answer. Addresses are in path style, and a path is never normalised. */
+/**
+ * The head of an S3 request, and the shape of an answer. Addresses are in path style, and a path is
+ * never normalised.
+ */
 import type { IncomingMessage } from 'node:http'
 import type { Pair } from '../catalog/records.ts'
 import type { Bytes } from '../chunks/transfers.ts'
@@ -14,7 +17,10 @@ export interface RequestHead {
   readonly bucket: string
   readonly key: string
   readonly query: ReadonlyMap<string, string>
-  /** The names are in lower case, and repeated headers are joined by commas. A value has one character for each byte. */
+  /**
+   * The names are in lower case, and repeated headers are joined by commas. A value has one
+   * character for each byte.
+   */
   readonly headers: ReadonlyMap<string, string>
 }
 
@@ -52,7 +58,10 @@ export function parseHead({
   return { method, rawPath, bucket, key: checkedKey(key), query, headers }
 }
 
-/** The AWS SDKs put the checksum of an empty body into a presigned URL, because they do not know the body. */
+/**
+ * The AWS SDKs put the checksum of an empty body into a presigned URL, because they do not know the
+ * body.
+ */
 const PLACEHOLDER_CHECKSUM = 'x-amz-checksum-crc32=AAAAAA=='
 
 /** Returns the headers together with those that a presigned URL carries in its query. */

@@ -1,4 +1,7 @@
-/** Finds the S3 operation that a request means. An unknown one is refused, and never taken for a plain read or write of its bucket or object. */
+/**
+ * Finds the S3 operation that a request means. An unknown one is refused, and never taken for a
+ * plain read or write of its bucket or object.
+ */
 import { ObjectError } from '../errors.ts'
 import {
   configure,
@@ -36,7 +39,10 @@ import {
 import { type RequestHead, xmlAnswer } from './request.ts'
 import { requireNullVersion } from './values.ts'
 
-/** The operations, by method, kind of path, and the parameters that select one, in alphabetical order. */
+/**
+ * The operations, by method, kind of path, and the parameters that select one, in alphabetical
+ * order.
+ */
 export const ROUTES: Readonly<Record<string, Operation>> = {
   'GET /': listBuckets,
   'PUT /bucket': createBucket,
@@ -77,7 +83,10 @@ export const ROUTES: Readonly<Record<string, Operation>> = {
 const IN_ANY_REQUEST = /^(x-amz-.*|x-id|versionId)$/i
 const IN_LISTINGS =
   /^(prefix|delimiter|encoding-type|((key|version-id|upload-id)-)?marker|max-(keys|uploads|buckets)|continuation-token|start-after|fetch-owner|bucket-region|metadata)$/
-/** A link to an object may carry any parameter, as for a cache. So in a read only these select an operation. */
+/**
+ * A link to an object may carry any parameter, as for a cache. So in a read only these select an
+ * operation.
+ */
 const SELECTING_READS = /^(acl|attributes|legal-hold|retention|tagging|torrent|uploadId|uploads)$/
 
 export function operationOf({ method, bucket, key, query }: RequestHead): Operation {

@@ -1,4 +1,7 @@
-/** Verifies AWS Signature Version 4, in the Authorization header, in a presigned URL, and on the chunks of a payload. Any region is accepted. */
+/**
+ * Verifies AWS Signature Version 4, in the Authorization header, in a presigned URL, and on the
+ * chunks of a payload. Any region is accepted.
+ */
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 import { invalid, ObjectError } from '../errors.ts'
 import type { RequestHead } from './request.ts'
@@ -23,7 +26,10 @@ export interface UnverifiedSignature {
   readonly signature: string
 }
 
-/** Returns null for a request without credentials. Throws if they are malformed or not valid at this time. */
+/**
+ * Returns null for a request without credentials. Throws if they are malformed or not valid at this
+ * time.
+ */
 export function claimOf(
   { headers, query }: RequestHead,
   nowMs: number,
@@ -122,7 +128,10 @@ function requireTimely(time: string, expires: string | null, nowMs: number): voi
 /** Deriving a signing key takes four HMACs, and the key serves for a day. */
 const signingKeys = new Map<string, Buffer>()
 
-/** Checks the signatures of one request. That of each chunk covers the one before, so they must be checked in their order. */
+/**
+ * Checks the signatures of one request. That of each chunk covers the one before, so they must be
+ * checked in their order.
+ */
 export class Verifier {
   readonly #claim: UnverifiedSignature
   readonly #key: Buffer
@@ -159,7 +168,8 @@ export class Verifier {
         ALGORITHM,
         hash('sha256', Buffer.from(`${method}\n${path}\n${rest}`, encoding)),
       )
-    // Some clients sign the path as they send it, and others its canonical form. Some send a header in Latin-1, and sign it in UTF-8.
+    // Some clients sign the path as they send it, and others its canonical form. Some send a header
+    // in Latin-1, and sign it in UTF-8.
     return (
       matches(rawPath, 'latin1') ||
       matches(encodePath(percentDecode(rawPath)), 'latin1') ||

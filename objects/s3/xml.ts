@@ -1,4 +1,7 @@
-/** Writes the XML of answers, and reads that of requests. Text is kept exactly: nothing is trimmed or converted. */
+/**
+ * Writes the XML of answers, and reads that of requests. Text is kept exactly: nothing is trimmed
+ * or converted.
+ */
 import { parseXml, XmlElement, XmlText } from '@rgrove/parse-xml'
 import { invalid, ObjectError } from '../errors.ts'
 import { parseInteger } from './values.ts'

@@ -1,4 +1,6 @@
-/** Makes the catalog forget blobs that nothing can use any more. Repair then deletes their files. */
+/**
+ * Makes the catalog forget blobs that nothing can use any more. Repair then deletes their files.
+ */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
@@ -6,7 +8,10 @@ import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import { type Host, type Member, propose } from '../host.ts'
 
-/** Ends the pending blobs that this node no longer writes. The leader also ends those of former members and of members that are away. */
+/**
+ * Ends the pending blobs that this node no longer writes. The leader also ends those of former
+ * members and of members that are away.
+ */
 export async function abandonLeftovers(host: Host, writing: ReadonlySet<string>): Promise<void> {
   const blobs = await host.read((catalog) => {
     const { self, isLeader, members } = host.view()
@@ -25,7 +30,10 @@ export async function abandonLeftovers(host: Host, writing: ReadonlySet<string>)
   await propose(host, { type: 'abandonBlobs', blobs: blobs.slice(0, BATCH_MAX) })
 }
 
-/** On the leader, frees the garbage blobs that no member is reading. It waits for a member that is out of reach until that is marked as away. */
+/**
+ * On the leader, frees the garbage blobs that no member is reading. It waits for a member that is
+ * out of reach until that is marked as away.
+ */
 export async function freeGarbage(host: Host, copies: Copies): Promise<void> {
   for (let after = ''; host.view().isLeader; ) {
     const { garbage, store } = await host.read((catalog) => ({

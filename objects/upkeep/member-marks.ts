@@ -1,13 +1,22 @@
-/** Keeps the members' marks in the catalog up to date. Each node reports its own full disk, and the leader the rest. */
+/**
+ * Keeps the members' marks in the catalog up to date. Each node reports its own full disk, and the
+ * leader the rest.
+ */
 import { CHUNK_BYTES, type Mark, type StoreRecord } from '../catalog/records.ts'
 import { type Host, propose } from '../host.ts'
 
-/** A member that is still there this long after it was marked as leaving stays: its removal has failed. */
+/**
+ * A member that is still there this long after it was marked as leaving stays: its removal has
+ * failed.
+ */
 const LEAVING_MS_MAX = 60_000
 
 export class MemberMarks {
   readonly #host: Host
-  /** Since when this node has seen each condition hold without a break. Followers keep track too, so an election loses no time. */
+  /**
+   * Since when this node has seen each condition hold without a break. Followers keep track too, so
+   * an election loses no time.
+   */
   readonly #sinceMs = new Map<string, number>()
 
   constructor(host: Host) {

@@ -14,7 +14,10 @@ const POLL_MS = 250
 /** A member that does not confirm its copies within this time is not relied on. */
 const CONFIRM_MS = 2000
 
-/** Runs `remove` once every chunk of the member has a copy elsewhere. The mark in the catalog keeps two removals from relying on each other. */
+/**
+ * Runs `remove` once every chunk of the member has a copy elsewhere. The mark in the catalog keeps
+ * two removals from relying on each other.
+ */
 export async function removeSafely<T>(
   store: ObjectStore,
   { member, isDryRun }: { readonly member: number; readonly isDryRun: boolean },
@@ -25,7 +28,8 @@ export async function removeSafely<T>(
     const reachable = reachableIds(host.view().members)
     const others = reachable.filter((one) => one !== member)
     const confirmed = await confirmedOf(store, others)
-    // The catalog must be newer than the answers, so that it lacks the copies which those members have found lost.
+    // The catalog must be newer than the answers, so that it lacks the copies which those members
+    // have found lost.
     await host.catchUp()
     const change = { type: 'leave', member, confirmed } as const
     const count = await host.read((catalog) => lastCopiesOn(catalog, change))
@@ -38,7 +42,8 @@ export async function removeSafely<T>(
   try {
     return await remove()
   } catch (error) {
-    // If the removal may still be applied, or this write fails, the leader clears the mark later (member-marks.ts).
+    // If the removal may still be applied, or this write fails, the leader clears the mark later
+    // (member-marks.ts).
     if ((error as { maybeApplied?: boolean }).maybeApplied === false)
       await propose(host, { type: 'mark', member, mark: 'leaving', isSet: false }).catch(() => {})
     throw error

@@ -1,6 +1,7 @@
 /**
- * Makes this node's disk agree with the catalog. A *pass* compares the two, shard by shard: it deletes the files of unknown blobs, reports lost
- * copies, fetches those that belong here, and gives up those that belong elsewhere. A node only ever adds or removes itself as a holder.
+ * Makes this node's disk agree with the catalog. A *pass* compares the two, shard by shard: it
+ * deletes the files of unknown blobs, reports lost copies, fetches those that belong here, and
+ * gives up those that belong elsewhere. A node only ever adds or removes itself as a holder.
  *
  * Example: n4 joins, and a chunk's targets change from n1 n2 n3 to n1 n2 n4.
  *
@@ -10,8 +11,9 @@
  *   n3 removes itself, if the version is still 1  n1 n2 n4       2
  *   n3 deletes its file
  *
- * The version keeps two nodes from each relying on the other's copy. It also voids an earlier change of n3 that timed out and arrives late. For that
- * reason a node lists a good copy that it finds even if it then gives it up.
+ * The version keeps two nodes from each relying on the other's copy. It also voids an earlier
+ * change of n3 that timed out and arrives late. For that reason a node lists a good copy that it
+ * finds even if it then gives it up.
  */
 import { InvariantError, invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -28,7 +30,9 @@ const TURN_SHARDS = 16
 const PAGE_CHUNKS = 500
 /** The pause after a pass, for each chunk. It keeps comparing at a few percent of the time. */
 const PAUSE_MS_PER_CHUNK = 0.1
-/** A pass runs after this time even if nothing is known to have changed, to notice deleted files. */
+/**
+ * A pass runs after this time even if nothing is known to have changed, to notice deleted files.
+ */
 const QUIET_MS_MAX = 60_000
 
 /** A chunk with all that a decision about it depends on, read at one moment. */
@@ -122,7 +126,8 @@ export class Repair {
   async #removeUnknown(store: string, names: readonly string[]): Promise<void> {
     const host = this.#host
     if (names.length === 0) return
-    // A blob is pending before its first file exists. So a catalog that is newer than the list of files knows every file that is in use.
+    // A blob is pending before its first file exists. So a catalog that is newer than the list of
+    // files knows every file that is in use.
     await host.catchUp()
     for (const name of names) {
       const isUnknown = await host.read(
@@ -142,7 +147,10 @@ export class Repair {
     )
   }
 
-  /** Takes one step for a chunk. A step that changes the catalog causes another pass, which takes the next. */
+  /**
+   * Takes one step for a chunk. A step that changes the catalog causes another pass, which takes
+   * the next.
+   */
   async #tend(name: string, mayHaveFile: boolean): Promise<void> {
     const copies = this.#copies
     const situation = await this.#situationOf(name)
@@ -185,7 +193,10 @@ export class Repair {
     }
   }
 
-  /** Adds this node to the holders or removes it, and drops former members. Returns false if the holders have changed meanwhile. */
+  /**
+   * Adds this node to the holders or removes it, and drops former members. Returns false if the
+   * holders have changed meanwhile.
+   */
   async #list({ chunk, self, members }: Situation, isHolder: boolean): Promise<boolean> {
     const holders = members
       .map(({ memberId }) => memberId)

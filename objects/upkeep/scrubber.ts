@@ -1,4 +1,7 @@
-/** Reads each of this node's copies once in `--scrub-interval`, at an even pace. A copy that fails becomes a suspect for repair. */
+/**
+ * Reads each of this node's copies once in `--scrub-interval`, at an even pace. A copy that fails
+ * becomes a suspect for repair.
+ */
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { Host } from '../host.ts'
@@ -8,7 +11,10 @@ export class Scrubber {
   readonly #host: Host
   readonly #copies: Copies
   readonly #throttle: Throttle
-  /** The name of the last chunk. It begins at random, or a node that restarts often would never reach the last chunks. */
+  /**
+   * The name of the last chunk. It begins at random, or a node that restarts often would never
+   * reach the last chunks.
+   */
   #after: string
   #dueChunks = 0
   #ranMs: number

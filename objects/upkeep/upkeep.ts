@@ -1,4 +1,7 @@
-/** Runs the background work of one node. Each job has its own loop, so that a long repair delays no other. */
+/**
+ * Runs the background work of one node. Each job has its own loop, so that a long repair delays no
+ * other.
+ */
 import { InvariantError } from '../../base/pure/assert.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { ObjectStore } from '../store.ts'

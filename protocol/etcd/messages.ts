@@ -1,10 +1,14 @@
 /**
- * The requests and results of etcd's data model (API v3), with the fields and enum numbers of its messages. A lease id is a signed 64-bit
- * bigint. Other integers are numbers: they may be negative, and one beyond 2^53 counts as the largest safe integer. Pure.
+ * The requests and results of etcd's data model (API v3), with the fields and enum numbers of its
+ * messages. A lease id is a signed 64-bit bigint. Other integers are numbers: they may be negative,
+ * and one beyond 2^53 counts as the largest safe integer. Pure.
  */
 import type { LongList } from '../../base/pure/long-list.ts'
 
-/** A set of keys. An empty `rangeEnd` means only `key`, a single zero byte means all keys from `key` on, and anything else is an exclusive end. */
+/**
+ * A set of keys. An empty `rangeEnd` means only `key`, a single zero byte means all keys from `key`
+ * on, and anything else is an exclusive end.
+ */
 export interface Span {
   readonly key: Uint8Array
   readonly rangeEnd: Uint8Array
@@ -56,7 +60,10 @@ export interface Compare extends Span {
   readonly number: bigint
 }
 
-/** All comparisons, nested ones too, see the state before the transaction. A step sees the steps before it. */
+/**
+ * All comparisons, nested ones too, see the state before the transaction. A step sees the steps
+ * before it.
+ */
 export interface TxnRequest {
   readonly type: 'txn'
   readonly compare: readonly Compare[]
@@ -119,7 +126,10 @@ export type Long<Result> = {
 
 export type ResponseTo<Request extends KvRequest> = Extract<KvResponse, Pick<Request, 'type'>>
 
-/** Times are in seconds. For a lease that does not exist, `ttl` is 0 in the answer to a keep-alive, and -1 in that to a time-to-live query. */
+/**
+ * Times are in seconds. For a lease that does not exist, `ttl` is 0 in the answer to a keep-alive,
+ * and -1 in that to a time-to-live query.
+ */
 export interface LeaseStatus extends Revised {
   readonly id: bigint
   readonly ttl: number
@@ -145,7 +155,10 @@ export interface WatchEvent {
   readonly prevKv: KeyValue | null
 }
 
-/** The reasons for refusing a request. Their codes in an encoded result follow from their order, so add only at the end. */
+/**
+ * The reasons for refusing a request. Their codes in an encoded result follow from their order, so
+ * add only at the end.
+ */
 export const ETCD_REASONS = [
   'empty-key',
   'key-not-found',

@@ -1,6 +1,7 @@
 /**
- * The encoding of etcd's requests: u8 ETCD_CODE, u8 kind, the fields. The same bytes serve as an operation in the log and as a query.
- * Only a node's own front end makes them, so they have no row in the operation table and WebSocket clients cannot send them. Pure.
+ * The encoding of etcd's requests: u8 ETCD_CODE, u8 kind, the fields. The same bytes serve as an
+ * operation in the log and as a query. Only a node's own front end makes them, so they have no row
+ * in the operation table and WebSocket clients cannot send them. Pure.
  */
 import {
   ByteReader,
@@ -64,8 +65,9 @@ export function beginsLeaseTime(request: Uint8Array): boolean {
 }
 
 /**
- * Returns the offset of the first key of the encoded request that begins at `start`, or 0 if its kind has no key. The key's u32 length precedes
- * it. For a transaction this is the key of the first comparison, so the result is meaningless if it has none.
+ * Returns the offset of the first key of the encoded request that begins at `start`, or 0 if its
+ * kind has no key. The key's u32 length precedes it. For a transaction this is the key of the first
+ * comparison, so the result is meaningless if it has none.
  */
 export function firstKeyAt(request: Uint8Array, start: number): number {
   const code = request[start + 1]
@@ -259,8 +261,8 @@ export function readList<T>(reader: ByteReader, read: (reader: ByteReader) => T)
 }
 
 /**
- * Writes a u8 tag: 0 for zero, 1 for a positive value followed by its u64, 2 for any negative value. The magnitude of a negative revision or limit
- * never matters.
+ * Writes a u8 tag: 0 for zero, 1 for a positive value followed by its u64, 2 for any negative
+ * value. The magnitude of a negative revision or limit never matters.
  */
 function writeInteger(writer: ByteWriter, value: number): ByteWriter {
   if (value <= 0) return writer.u8(value === 0 ? 0 : 2)

@@ -1,5 +1,6 @@
 /**
- * The encoding of the results of etcd's requests. It begins with a status (kv/results.ts). `failed` is followed by a reason, and `done` by:
+ * The encoding of the results of etcd's requests. It begins with a status (kv/results.ts). `failed`
+ * is followed by a reason, and `done` by:
  *
  *   u8 kind, u64 revision, then for
  *   1 range        u8 more, u64 count, u32 number of key-values, key-values
@@ -10,7 +11,8 @@
  *   6 leases       u32 number of ids, i64 each
  *   7 revisions    u64 compacted revision
  *
- * A key-value is u64 createRevision, u64 modRevision, u64 version, i64 lease, bytes key, bytes value. Pure.
+ * A key-value is u64 createRevision, u64 modRevision, u64 version, i64 lease, bytes key, bytes
+ * value. Pure.
  */
 
 import { type LongList, longList } from '../../base/pure/long-list.ts'
@@ -32,7 +34,10 @@ import { readInt64, readList, TXN_DEPTH_MAX, writeInt64 } from './requests.ts'
 export const KEY_VALUE_HEADER_BYTES = 4 * 8 + 4 + 4
 
 export interface Revisions extends Revised {
-  /** The revision of the last Compact, or 0. If the request went through the log and old history was dropped, at least the oldest revision kept. */
+  /**
+   * The revision of the last Compact, or 0. If the request went through the log and old history was
+   * dropped, at least the oldest revision kept.
+   */
   readonly compactRevision: number
 }
 
@@ -43,10 +48,12 @@ export type EtcdResult =
   | (Revisions & { readonly type: 'revisions' })
 
 /**
- * `misrouted` means that a request sent as a query (answered by one node) needs the log, or that one sent as an operation (through the log) only
- * reads, and is more than plain gets with a small answer. The request must be sent again as the other kind.
+ * `misrouted` means that a request sent as a query (answered by one node) needs the log, or that
+ * one sent as an operation (through the log) only reads, and is more than plain gets with a small
+ * answer. The request must be sent again as the other kind.
  *
- * `long` means that a query is too large for one turn, and must run as a long read. This failure never leaves the node.
+ * `long` means that a query is too large for one turn, and must run as a long read. This failure
+ * never leaves the node.
  */
 export type EtcdFailure = EtcdReason | 'misrouted' | 'long'
 
@@ -103,7 +110,10 @@ export function decodeEtcdResult(bytes: Uint8Array): EtcdResult | EtcdFailure {
   return decodeWith(bytes, readList) as EtcdResult | EtcdFailure
 }
 
-/** Decodes the body of a long read, and puts `lists` in the place of its empty lists, in their order. Throws MalformedError. */
+/**
+ * Decodes the body of a long read, and puts `lists` in the place of its empty lists, in their
+ * order. Throws MalformedError.
+ */
 export function withLists(
   body: Uint8Array,
   lists: readonly (LongList<unknown> | unknown[])[],
@@ -115,7 +125,9 @@ export function withLists(
   })
 }
 
-/** Works like `decodeEtcdResult`, but the key-values of a list are decoded only when they are read. */
+/**
+ * Works like `decodeEtcdResult`, but the key-values of a list are decoded only when they are read.
+ */
 export function decodeLazily(bytes: Uint8Array): Long<EtcdResult> | EtcdFailure {
   return decodeWith(bytes, (reader, read) => {
     if (read !== readKeyValue) return readList(reader, read)

@@ -1,5 +1,6 @@
 /**
- * The end of a file from `etcdctl snapshot save`. etcdctl accepts only whole sectors of 512 bytes followed by a SHA-256, so the backup is padded:
+ * The end of a file from `etcdctl snapshot save`. etcdctl accepts only whole sectors of 512 bytes
+ * followed by a SHA-256, so the backup is padded:
  *
  *     backup | zeros | "RP2PETCD" | size of the backup, 8 bytes, big-endian | SHA-256 of all that precedes it
  */
@@ -19,7 +20,10 @@ export function paddingAfter(sizeBytes: number): Uint8Array {
   return padding
 }
 
-/** Returns the size of the backup in a file whose last TRAILER_BYTES are `tail`. Without a trailer, that is the size of the file. */
+/**
+ * Returns the size of the backup in a file whose last TRAILER_BYTES are `tail`. Without a trailer,
+ * that is the size of the file.
+ */
 export function backupBytesIn(fileBytes: number, tail: Uint8Array): number {
   const footer = new DataView(tail.buffer, tail.byteOffset, tail.length)
   if (tail.length < TRAILER_BYTES || footer.getBigUint64(0) !== MAGIC) return fileBytes

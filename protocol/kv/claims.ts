@@ -1,6 +1,7 @@
 /**
- * Claims: the keys by which callers queue for a lock, a semaphore or an election. A claim is a key `lock/NAME/ID` or `election/NAME/ID`
- * whose lease is ID. Its `createRevision` is its position in the queue and its fencing token. Pure.
+ * Claims: the keys by which callers queue for a lock, a semaphore or an election. A claim is a key
+ * `lock/NAME/ID` or `election/NAME/ID` whose lease is ID. Its `createRevision` is its position in
+ * the queue and its fencing token. Pure.
  */
 import { ByteReader, ByteWriter, MalformedError, unknownCode } from '../bytes.ts'
 import { isSharedLease } from './expiry.ts'
@@ -12,7 +13,10 @@ export type ClaimKind = (typeof CLAIM_KINDS)[number]
 
 /** The most digits of the lease id at the end of a claim's key. */
 export const LEASE_DIGITS_MAX = 16
-/** The largest number of permits that can be encoded. It exceeds the number of leases that can exist. */
+/**
+ * The largest number of permits that can be encoded. It exceeds the number of leases that can
+ * exist.
+ */
 export const PERMITS_MAX = 0xffff_ffff
 
 const SLASH = 0x2f
@@ -24,16 +28,25 @@ export interface ClaimOperation {
   /** The key prefix of all claims in the queue, such as `lock/NAME/`. */
   readonly queue: Uint8Array
   readonly ttlMs: number
-  /** The number of permits: this many of the oldest claims hold the lock. It affects only `isHeld` in the result, not the state. */
+  /**
+   * The number of permits: this many of the oldest claims hold the lock. It affects only `isHeld`
+   * in the result, not the state.
+   */
   readonly places: number
   readonly value: Uint8Array
 }
 
-/** A long poll that waits until the claim of this lease is among the `places` oldest. With `places` 0 it waits until the claim is gone. */
+/**
+ * A long poll that waits until the claim of this lease is among the `places` oldest. With `places`
+ * 0 it waits until the claim is gone.
+ */
 export interface ClaimRequest {
   readonly queue: Uint8Array
   readonly lease: number
-  /** The claim's `createRevision`. It lets a node tell a claim that it has not applied yet from one that has ended. */
+  /**
+   * The claim's `createRevision`. It lets a node tell a claim that it has not applied yet from one
+   * that has ended.
+   */
   readonly token: number
   readonly places: number
 }
@@ -55,12 +68,17 @@ export interface ListedQueue {
   readonly claims: readonly KvItem[]
 }
 
-/** Returns the key prefix of a queue. The name is percent-encoded, so that the claims of `a/b` do not look like claims of `a`. */
+/**
+ * Returns the key prefix of a queue. The name is percent-encoded, so that the claims of `a/b` do
+ * not look like claims of `a`.
+ */
 export function queueNamed(kind: ClaimKind, name: string): string {
   return `${kind}/${encodeURIComponent(name)}/`
 }
 
-/** Returns the length of the key's `lock/NAME/` or `election/NAME/` prefix, or 0 when it has none. */
+/**
+ * Returns the length of the key's `lock/NAME/` or `election/NAME/` prefix, or 0 when it has none.
+ */
 export function queueLengthOf(key: Uint8Array): number {
   for (const prefix of KIND_PREFIXES) {
     if (key[0] !== prefix[0] || prefix.some((byte, at) => key[at] !== byte)) continue
@@ -97,13 +115,16 @@ export function checkedQueue(queue: Uint8Array): Uint8Array {
   )
 }
 
-// --- encodings ------------------------------------------------------------------------------------------------------
+// --- encodings -----------------------------------------------------------------------------------
 
 export function writeClaimRequest(writer: ByteWriter, request: ClaimRequest): ByteWriter {
   return writer.u64(request.lease).u64(request.token).u32(request.places).raw(request.queue)
 }
 
-/** `queue` is copied, because the long poll outlives the message that it came in. Throws MalformedError. */
+/**
+ * `queue` is copied, because the long poll outlives the message that it came in. Throws
+ * MalformedError.
+ */
 export function readClaimRequest(reader: ByteReader): ClaimRequest {
   const [lease, token, places] = [reader.u64(), reader.u64(), reader.u32()]
   return { queue: reader.rest().slice(), lease, token, places }

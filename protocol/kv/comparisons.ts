@@ -6,8 +6,9 @@ export const COMPARE_TARGETS = ['value', 'revision', 'createRevision', 'version'
 export const RELATIONS = ['=', '!=', '<', '>'] as const
 
 /**
- * Holds when `target relation operand` is true of the key, as in `version > 3`. The revisions, version and lease of an absent key are 0, so `version
- * = 0` means absent. Every comparison of the value is false for an absent key, even `!=`.
+ * Holds when `target relation operand` is true of the key, as in `version > 3`. The revisions,
+ * version and lease of an absent key are 0, so `version = 0` means absent. Every comparison of the
+ * value is false for an absent key, even `!=`.
  */
 export type Comparison = {
   readonly key: Uint8Array

@@ -6,8 +6,9 @@ import { only } from './results.ts'
 const EVENT_TYPES = ['put', 'delete'] as const
 
 /**
- * One change of one key. A deleted item has its key and the revision of the deletion; its other numbers are 0. `previous`: what was there
- * before; null when the key was absent, or when previous values were not asked for.
+ * One change of one key. A deleted item has its key and the revision of the deletion; its other
+ * numbers are 0. `previous`: what was there before; null when the key was absent, or when previous
+ * values were not asked for.
  */
 export interface KvEvent {
   readonly type: (typeof EVENT_TYPES)[number]
@@ -44,8 +45,8 @@ export function eventTypeFrom(reader: ByteReader): KvEvent['type'] {
 }
 
 /**
- * Reads only the revision and key of an encoded event, to match it against watches. `alone` is the event without the previous item. The bytes are
- * views.
+ * Reads only the revision and key of an encoded event, to match it against watches. `alone` is the
+ * event without the previous item. The bytes are views.
  */
 export function glanceAtKvEvent(event: Uint8Array): {
   readonly revision: number

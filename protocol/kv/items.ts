@@ -49,7 +49,10 @@ export function itemFrom(reader: ByteReader): KvItem {
   return { key, value, revision, createRevision, version, lease, mediaType }
 }
 
-/** Reads an item with the checks of `itemFrom`, but returns only its revision, version and lease. It allocates no views of the key and value. */
+/**
+ * Reads an item with the checks of `itemFrom`, but returns only its revision, version and lease. It
+ * allocates no views of the key and value.
+ */
 export function skipItem(reader: ByteReader): Pick<KvItem, 'revision' | 'version' | 'lease'> {
   const revision = reader.u64()
   reader.u64()

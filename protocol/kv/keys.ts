@@ -1,4 +1,6 @@
-/** Key ranges, and `Part`, which describes the keys and values of a request for size checks. Pure. */
+/**
+ * Key ranges, and `Part`, which describes the keys and values of a request for size checks. Pure.
+ */
 import { compareBytes } from '../bytes.ts'
 
 /** A range of keys. `from` is inclusive. `to` is exclusive, and null means no upper bound. */
@@ -8,8 +10,8 @@ export interface KeyRange {
 }
 
 /**
- * A key, value or range in a request, for size checks. A `bound` is a prefix or the `after` key of a list. Like the ends of a range, it may be
- * empty.
+ * A key, value or range in a request, for size checks. A `bound` is a prefix or the `after` key of
+ * a list. Like the ends of a range, it may be empty.
  */
 export type Part =
   | { readonly kind: 'key' | 'bound' | 'value'; readonly bytes: Uint8Array }

@@ -1,6 +1,7 @@
 /**
- * Keys, values and transactions as JSON: one form for HTTP and for the command line. Bytes are text under `key` and `value`, and base64 under
- * `keyBase64` and `valueBase64` where they are not UTF-8. docs/reference/http.md describes the form of a transaction.
+ * Keys, values and transactions as JSON: one form for HTTP and for the command line. Bytes are text
+ * under `key` and `value`, and base64 under `keyBase64` and `valueBase64` where they are not UTF-8.
+ * docs/reference/http.md describes the form of a transaction.
  */
 import { isUtf8 } from 'node:buffer'
 import { MalformedError } from '../bytes.ts'
@@ -26,7 +27,8 @@ type Json = Readonly<Record<string, unknown>>
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export function bytesJson(name: 'key' | 'value', bytes: Uint8Array): Json {
-  // `isUtf8` is used instead of a TextDecoder with `fatal: true`, whose exception would cost ten times as much as converting the rest of an item.
+  // `isUtf8` is used instead of a TextDecoder with `fatal: true`, whose exception would cost ten
+  // times as much as converting the rest of an item.
   if (isUtf8(bytes)) return { [name]: UTF8.decode(bytes) }
   const base64 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
   return { [`${name}Base64`]: base64 }
@@ -48,7 +50,10 @@ function resultJson(result: StepResults[keyof StepResults]): unknown {
   return 'key' in result ? itemJson(result) : result
 }
 
-/** Throws MalformedError. An unknown field is refused: a misspelt `compare` must not make a transaction without conditions. */
+/**
+ * Throws MalformedError. An unknown field is refused: a misspelt `compare` must not make a
+ * transaction without conditions.
+ */
 export function parseTransaction(json: unknown): TransactionParts<Steps, Steps> {
   return readFields(json, 'a transaction', (fields) => ({
     if: fields.list('compare', comparisonFrom),
@@ -109,7 +114,10 @@ const FROM_ZERO: Bounds = [0, Number.MAX_SAFE_INTEGER]
 const FROM_ONE: Bounds = [1, 0xffff_ffff]
 const ANY: Bounds = [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER]
 
-/** Parses a JSON object with the callback `from`. `what` names the object in errors. Throws MalformedError, also if `from` leaves a field unread. */
+/**
+ * Parses a JSON object with the callback `from`. `what` names the object in errors. Throws
+ * MalformedError, also if `from` leaves a field unread.
+ */
 export function readFields<T>(json: unknown, what: string, from: (fields: Fields) => T): T {
   return readObject(json, { what, prefix: '' }, from)
 }
@@ -137,7 +145,10 @@ function typeOf(value: unknown): string {
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }
 
-/** Reads the fields of an object by name and type. `missing` is the default for an absent field. Without it the field is required. */
+/**
+ * Reads the fields of an object by name and type. `missing` is the default for an absent field.
+ * Without it the field is required.
+ */
 class Fields {
   readonly #json: Json
   readonly #prefix: string
@@ -184,7 +195,8 @@ class Fields {
       (value) => typeof value === 'string',
       'a string',
     ) as string
-    // A lone surrogate has no UTF-8 encoding. It would become U+FFFD, and a different key would be written.
+    // A lone surrogate has no UTF-8 encoding. It would become U+FFFD, and a different key would be
+    // written.
     if (!/\p{Cs}/u.test(text)) return text
     throw this.#mistake(name, 'valid Unicode', 'a string with a lone surrogate')
   }

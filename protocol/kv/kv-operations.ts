@@ -1,5 +1,6 @@
 /**
- * The operations on a single key and their result, with their encodings. Integers are big-endian; `bytes` is `u32 length` and the bytes. Pure.
+ * The operations on a single key and their result, with their encodings. Integers are big-endian;
+ * `bytes` is `u32 length` and the bytes. Pure.
  *
  *   u8 code, u8 condition and attribute flags, the condition's operand, the attributes, bytes = key, rest = value
  */
@@ -29,7 +30,10 @@ const KV_TYPE_BY_CODE = new Map<number, KvOperation['type']>(
   KV_OPERATION_TYPES.map((type) => [OPERATIONS[type].code, type]),
 )
 
-/** The metadata that a put sets besides the value. A put clears the attributes that it omits; other operations leave them as they are. */
+/**
+ * The metadata that a put sets besides the value. A put clears the attributes that it omits; other
+ * operations leave them as they are.
+ */
 export interface Attributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number
@@ -52,9 +56,10 @@ export type KvOperation = {
 }[KeyType]
 
 /**
- * The result of an operation on a single key. If `succeeded` is false, nothing changed, because the condition failed or for the reason in
- * `refused`, and `revision` is the key's current revision (0 if absent). Otherwise `revision` is that of this write, or 0 when there was nothing
- * to delete. `existed` tells whether the key existed before.
+ * The result of an operation on a single key. If `succeeded` is false, nothing changed, because the
+ * condition failed or for the reason in `refused`, and `revision` is the key's current revision (0
+ * if absent). Otherwise `revision` is that of this write, or 0 when there was nothing to delete.
+ * `existed` tells whether the key existed before.
  */
 export interface KvResult {
   readonly succeeded: boolean
@@ -207,8 +212,9 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
 }
 
 /**
- * Returns the operation's growth class, which bounds what each of its bytes can add to the state (GROWTH_PER_BYTE). The operation table gives the
- * class, with three exceptions: a put with a lease or TTL is `dense`, an etcd request is `dense`, and an unknown code is `plain`.
+ * Returns the operation's growth class, which bounds what each of its bytes can add to the state
+ * (GROWTH_PER_BYTE). The operation table gives the class, with three exceptions: a put with a lease
+ * or TTL is `dense`, an etcd request is `dense`, and an unknown code is `plain`.
  */
 export function growthOfOperation(operation: Uint8Array, start = 0): Growth {
   const code = operation[start]

@@ -1,6 +1,8 @@
 /**
- * The operations on several keys or none: for each its type, its encoding and its result. An operation begins with its code (operation-table.ts). A
- * transaction embeds single-key operations and queries, so the functions that handle both single-key and multi-key operations are here too. Pure.
+ * The operations on several keys or none: for each its type, its encoding and its result. An
+ * operation begins with its code (operation-table.ts). A transaction embeds single-key operations
+ * and queries, so the functions that handle both single-key and multi-key operations are here too.
+ * Pure.
  */
 import {
   ByteReader,
@@ -54,8 +56,9 @@ export interface RangeDelete extends KeyRange {
 export type TransactionStep = Extract<Operation | KvQuery, { readonly type: StepType }>
 
 /**
- * Runs the steps of `do` if all comparisons in `if` hold, and those of `else` otherwise. The branch is applied atomically, at one revision. Its
- * queries see the state before the transaction, even if they follow a write. A branch that writes one key twice is malformed.
+ * Runs the steps of `do` if all comparisons in `if` hold, and those of `else` otherwise. The branch
+ * is applied atomically, at one revision. Its queries see the state before the transaction, even if
+ * they follow a write. A branch that writes one key twice is malformed.
  */
 export interface Transaction {
   readonly type: 'transaction'
@@ -80,15 +83,17 @@ export const LEASE_TTL_MS_MAX = 24 * 60 * 60 * 1000
 export const LEASE_MS_DEFAULT = 10_000
 
 /**
- * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes. `apart` also uses them to find overlapping writes.
- * A transaction lists those of its comparisons, then of `do` and of `else`. A claim lists a placeholder key of the greatest possible length.
+ * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes.
+ * `apart` also uses them to find overlapping writes. A transaction lists those of its comparisons,
+ * then of `do` and of `else`. A claim lists a placeholder key of the greatest possible length.
  */
 export function partsOf(operation: Operation | KvQuery): Part[] {
   switch (operation.type) {
     case 'deleteRange':
       return [{ kind: 'range', from: operation.from, to: operation.to }]
     case 'transaction': {
-      // These are loops, because flatMap takes 6% of a leader's CPU time under a load of transactions.
+      // These are loops, because flatMap takes 6% of a leader's CPU time under a load of
+      // transactions.
       const parts: Part[] = []
       for (const comparison of operation.if) parts.push(...partsOfComparison(comparison))
       for (const step of operation.do) parts.push(...partsOf(step))
@@ -153,7 +158,10 @@ export function decodeMultiKeyOperation(bytes: Uint8Array): MultiKeyOperation {
   return operation
 }
 
-/** Decodes a single-key or multi-key operation. Keys and values are views of the input. Throws MalformedError. */
+/**
+ * Decodes a single-key or multi-key operation. Keys and values are views of the input. Throws
+ * MalformedError.
+ */
 export function decodeOperation(bytes: Uint8Array): Operation {
   return hasMultiKeyCode(bytes) ? decodeMultiKeyOperation(bytes) : decodeKvOperation(bytes)
 }
@@ -195,8 +203,9 @@ function readLeaseTime(reader: ByteReader): number {
 }
 
 /**
- * Returns the highest feature level that the operation's code, a TTL in it, or one of its steps needs. An unknown code counts as level 1, and the
- * step levels of a malformed transaction are ignored. That is safe, because an unknown or malformed operation never changes the state.
+ * Returns the highest feature level that the operation's code, a TTL in it, or one of its steps
+ * needs. An unknown code counts as level 1, and the step levels of a malformed transaction are
+ * ignored. That is safe, because an unknown or malformed operation never changes the state.
  */
 export function levelOfKvOperation(operation: Uint8Array): number {
   const level = Math.max(rowOfCode(operation[0])?.level ?? 1, hasTtl(operation) ? KEY_TTL_LEVEL : 1)
@@ -208,7 +217,10 @@ export function levelOfKvOperation(operation: Uint8Array): number {
   return steps.reduce((most, { type }) => Math.max(most, levelOfStep(type)), level)
 }
 
-/** Whether the operation depends on the current log time, so that a `time` entry must precede it in the log. */
+/**
+ * Whether the operation depends on the current log time, so that a `time` entry must precede it in
+ * the log.
+ */
 export function needsLogTime(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.needsTime === true || hasTtl(operation)
 }
@@ -220,8 +232,9 @@ function hasTtl(operation: Uint8Array): boolean {
 }
 
 /**
- * Whether `test` holds for a step of the encoded transaction that begins at `start`. It gets the offset of a single-key operation, and null for any
- * other step. This runs for every transaction, so it decodes nothing. The scan ends where the bytes are truncated.
+ * Whether `test` holds for a step of the encoded transaction that begins at `start`. It gets the
+ * offset of a single-key operation, and null for any other step. This runs for every transaction,
+ * so it decodes nothing. The scan ends where the bytes are truncated.
  */
 export function someStep(
   bytes: Uint8Array,
@@ -246,7 +259,7 @@ export function someStep(
   return isFound === true
 }
 
-// --- the steps of a transaction -------------------------------------------------------------------------------------
+// --- the steps of a transaction ------------------------------------------------------------------
 
 function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   const count = reader.u16()
@@ -278,7 +291,8 @@ function writeStep(writer: ByteWriter, step: TransactionStep): void {
 function readStep(reader: ByteReader): TransactionStep {
   const kind = reader.u8()
   const step = reader.part()
-  // The type is checked before the step is decoded, or nested transactions could overflow the stack.
+  // The type is checked before the step is decoded, or nested transactions could overflow the
+  // stack.
   const type = (kind === QUERY_STEP ? QUERY_BY_CODE : OPERATION_BY_CODE).get(step.peek())
   if (type === undefined || !isStepType(type) || kind > QUERY_STEP) {
     throw new MalformedError(
@@ -296,7 +310,10 @@ function readStep(reader: ByteReader): TransactionStep {
   return operation
 }
 
-/** Returns the steps, or throws when two of them write the same key. "The value at this revision" would then be ambiguous. */
+/**
+ * Returns the steps, or throws when two of them write the same key. "The value at this revision"
+ * would then be ambiguous.
+ */
 function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
   if (areFewAndApart(steps)) return steps
   const written: KeyRange[] = []
@@ -320,8 +337,8 @@ function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
 }
 
 /**
- * The fast path of `apart` for a few single-key writes, where comparing each pair of keys is cheaper than sorting ranges. False means only that the
- * full check must decide.
+ * The fast path of `apart` for a few single-key writes, where comparing each pair of keys is
+ * cheaper than sorting ranges. False means only that the full check must decide.
  */
 function areFewAndApart(steps: readonly TransactionStep[]): boolean {
   if (steps.length > PAIRED_STEPS_MAX) return false
@@ -335,11 +352,11 @@ function areFewAndApart(steps: readonly TransactionStep[]): boolean {
   return true
 }
 
-// --- results --------------------------------------------------------------------------------------------------------
+// --- results -------------------------------------------------------------------------------------
 
 /**
- * `revision` is 0 when there was nothing to delete. `more` is true when keys remain in the range, because one command deletes at most
- * DELETED_KEYS_MAX keys.
+ * `revision` is 0 when there was nothing to delete. `more` is true when keys remain in the range,
+ * because one command deletes at most DELETED_KEYS_MAX keys.
  */
 export type RangeDeleteResult = Readonly<ReturnType<typeof decodeRangeDeleteResult>>
 
@@ -363,7 +380,10 @@ export function decodeRangeDeleteResult(bytes: Uint8Array) {
   return only(reader, { ...result, ...reason })
 }
 
-/** `results` has the encoded answers of the steps that ran, in order. `revision` is 0 when none of them changed anything. */
+/**
+ * `results` has the encoded answers of the steps that ran, in order. `revision` is 0 when none of
+ * them changed anything.
+ */
 export type TransactionResult = Readonly<ReturnType<typeof decodeTransactionResult>>
 
 export function encodeTransactionResult(result: TransactionResult): Uint8Array {

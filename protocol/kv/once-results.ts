@@ -3,8 +3,9 @@
 export const RESULT_BYTES_MAX = 64 * 1024
 
 /**
- * The key's media type tells the state of the run. `started`: the function has begun, and has no result yet. `json` and `bytes`: it has finished, and
- * the value is its result. An empty `json` value means that it returned undefined.
+ * The key's media type tells the state of the run. `started`: the function has begun, and has no
+ * result yet. `json` and `bytes`: it has finished, and the value is its result. An empty `json`
+ * value means that it returned undefined.
  */
 export const ONCE_TYPES = {
   started: '',

@@ -1,25 +1,37 @@
 /**
- * Every operation and query of the key-value machine, one row each. Decoders, feature levels, the quota, the generators of the tests
- * and the simulator's workload follow from these rows. Pure.
+ * Every operation and query of the key-value machine, one row each. Decoders, feature levels, the
+ * quota, the generators of the tests and the simulator's workload follow from these rows. Pure.
  */
 import { namesByCode } from '../bytes.ts'
 
 interface Row {
-  /** The first byte of the encoding. A code is never reused for another operation, or another query. */
+  /**
+   * The first byte of the encoding. A code is never reused for another operation, or another query.
+   */
   readonly code: number
   /**
-   * The feature level (docs/operating/upgrades.md) from which this operation or query may be a step of a transaction, or null if never. Without this
-   * gate members would diverge: one that does not know a step would refuse the whole transaction, while newer members would run it.
+   * The feature level (docs/operating/upgrades.md) from which this operation or query may be a step
+   * of a transaction, or null if never. Without this gate members would diverge: one that does not
+   * know a step would refuse the whole transaction, while newer members would run it.
    */
   readonly stepLevel: number | null
 }
 
 interface OperationRow extends Row {
-  /** The feature level that introduces the operation. Nodes refuse it until every member runs a version that knows it. */
+  /**
+   * The feature level that introduces the operation. Nodes refuse it until every member runs a
+   * version that knows it.
+   */
   readonly level: number
-  /** `key` is a single-key operation with a condition (`encodeKvOperation`). `wide` is a multi-key or keyless one (`encodeMultiKeyOperation`). */
+  /**
+   * `key` is a single-key operation with a condition (`encodeKvOperation`). `wide` is a multi-key
+   * or keyless one (`encodeMultiKeyOperation`).
+   */
   readonly scope: 'key' | 'wide'
-  /** Whether the operation carries a value besides its key and condition. Rows of scope `key` must set it: their type and encoding depend on it. */
+  /**
+   * Whether the operation carries a value besides its key and condition. Rows of scope `key` must
+   * set it: their type and encoding depend on it.
+   */
   readonly hasValue?: boolean
   /** How much it can add to the state for its size in the log: see GROWTH_PER_BYTE. */
   readonly growth: Growth
@@ -28,8 +40,9 @@ interface OperationRow extends Row {
 }
 
 /**
- * The most bytes that one byte in the log can add to the state. The worst case of `plain` is a put of an empty key: 52 bytes in the log, and 64 in
- * the state. That of `dense` is a step that puts an empty value under a one-byte key with a lease: 20 bytes in the log, and 130 in the state.
+ * The most bytes that one byte in the log can add to the state. The worst case of `plain` is a put
+ * of an empty key: 52 bytes in the log, and 64 in the state. That of `dense` is a step that puts an
+ * empty value under a one-byte key with a lease: 20 bytes in the log, and 130 in the state.
  */
 export const GROWTH_PER_BYTE = { none: 0, plain: 1.3, dense: 6.5 } as const
 export type Growth = keyof typeof GROWTH_PER_BYTE
@@ -62,7 +75,10 @@ export const OPERATIONS = {
   claim: { code: 21, level: 2, stepLevel: null, scope: 'wide', growth: 'dense', needsTime: true },
 } as const satisfies Record<string, OperationRow>
 
-/** A query outside a transaction needs no feature level, because one node answers it and it is never in the log. */
+/**
+ * A query outside a transaction needs no feature level, because one node answers it and it is never
+ * in the log.
+ */
 export const QUERIES = {
   get: { code: 1, stepLevel: 1 },
   list: { code: 2, stepLevel: 1 },
@@ -72,7 +88,10 @@ export const QUERIES = {
   range: { code: 5, stepLevel: null },
 } as const satisfies Record<string, Row>
 
-/** The first byte of etcd's requests (../etcd/requests.ts), as operations and as queries. No row may have it. */
+/**
+ * The first byte of etcd's requests (../etcd/requests.ts), as operations and as queries. No row may
+ * have it.
+ */
 export const ETCD_CODE = 22
 export const ETCD_LEVEL = 2
 
@@ -119,12 +138,17 @@ export function typesOfScope<Scope extends OperationRow['scope']>(
   return types as OperationTypeWith<{ scope: Scope }>[]
 }
 
-/** Whether the encoded operation has scope `wide`, so that `decodeMultiKeyOperation` reads it and not `decodeKvOperation`. */
+/**
+ * Whether the encoded operation has scope `wide`, so that `decodeMultiKeyOperation` reads it and
+ * not `decodeKvOperation`.
+ */
 export function hasMultiKeyCode(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.scope === 'wide'
 }
 
-/** Whether an operation with this code may take much longer to apply than its encoded size suggests. */
+/**
+ * Whether an operation with this code may take much longer to apply than its encoded size suggests.
+ */
 export function mayTakeLong(code: number): boolean {
   return code === OPERATIONS.append.code || rowOfCode(code)?.scope === 'wide'
 }

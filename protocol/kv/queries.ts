@@ -1,4 +1,7 @@
-/** What clients can ask of the key-value machine without changing it, and its answers, with their encodings. Pure. */
+/**
+ * What clients can ask of the key-value machine without changing it, and its answers, with their
+ * encodings. Pure.
+ */
 import { ByteReader, ByteWriter, MalformedError, unknownCode } from '../bytes.ts'
 import { ITEM_HEADER_BYTES, itemFrom, type KvItem, writeItem } from './items.ts'
 import type { Part } from './keys.ts'
@@ -9,7 +12,10 @@ export type KvQuery = Readonly<ReturnType<typeof decodeKvQuery>>
 
 export type ItemQuery = Extract<KvQuery, { readonly type: 'get' | 'list' }>
 
-/** Lists the queues of locks and elections (claims.ts) whose key prefixes begin with `prefix`, with `limit` claims at most. */
+/**
+ * Lists the queues of locks and elections (claims.ts) whose key prefixes begin with `prefix`, with
+ * `limit` claims at most.
+ */
 export type QueuesQuery = Extract<KvQuery, { readonly type: 'queues' }>
 
 export interface KvList {
@@ -50,7 +56,8 @@ export function partsOfQuery(query: KvQuery): Part[] {
       }))
     }
     case 'range':
-      // A trailing zero byte of a bound does not count against the key size limit, because `keyAfter` appends one even to a key of the maximum size.
+      // A trailing zero byte of a bound does not count against the key size limit, because
+      // `keyAfter` appends one even to a key of the maximum size.
       return [query.from, query.to ?? query.from].map((end) => ({
         kind: 'bound',
         bytes: end.at(-1) === 0 ? end.subarray(0, -1) : end,
@@ -112,7 +119,9 @@ export function decodeKvQuery(bytes: Uint8Array, start = 0) {
   const prefix = reader.bytes()
   /** Exclusive lower bound, or null. */
   const after = reader.flag() ? reader.bytes() : null
-  /** The state machine may return fewer items to bound the size of an answer, and then sets `more`. */
+  /**
+   * The state machine may return fewer items to bound the size of an answer, and then sets `more`.
+   */
   const limit = readLimit(reader)
   if (type === 'queues') return only(reader, { type, prefix, after, limit } as const)
   return only(reader, { type: 'list', prefix, after, limit, keysOnly: reader.flag() } as const)
@@ -137,7 +146,10 @@ export function decodeKvGot(bytes: Uint8Array): KvItem | null {
   return only(reader, reader.flag() ? itemFrom(reader) : null)
 }
 
-/** Encodes the answer to `ttl`: the remaining milliseconds, Infinity for a key that does not expire, or null for an absent key. */
+/**
+ * Encodes the answer to `ttl`: the remaining milliseconds, Infinity for a key that does not expire,
+ * or null for an absent key.
+ */
 export function encodeKvTtl(remainingMs: number | null): Uint8Array {
   if (remainingMs === null) return Uint8Array.of(0)
   if (remainingMs === Number.POSITIVE_INFINITY) return Uint8Array.of(1, 0)

@@ -1,4 +1,6 @@
-/** Converts the claims of a lock or election into the holders and waiters that listings show. Pure. */
+/**
+ * Converts the claims of a lock or election into the holders and waiters that listings show. Pure.
+ */
 import { decodeJsonObject } from '../../base/json.ts'
 import type { ClaimKind, ListedQueue } from './claims.ts'
 import type { KvItem } from './items.ts'
@@ -24,13 +26,15 @@ export interface Claimant {
   readonly token: number
   /** The id of its lease. Revoking the lease removes the caller from the queue. */
   readonly lease: number
-  /** For a lock, the name of the caller, which may be empty. For an election, the candidate's value. */
+  /**
+   * For a lock, the name of the caller, which may be empty. For an election, the candidate's value.
+   */
   readonly value: string
 }
 
 /**
- * Returns the value of a lock's claim: the caller's name and the number of permits as JSON, or '' for one permit and no name. Only listings read
- * it.
+ * Returns the value of a lock's claim: the caller's name and the number of permits as JSON, or ''
+ * for one permit and no name. Only listings read it.
  */
 export function lockNoteOf(places: number, caller: string | undefined): string {
   return places === 1 && caller === undefined ? '' : JSON.stringify({ caller, places })
@@ -61,7 +65,8 @@ function nameOf(encoded: string): string {
   try {
     return decodeURIComponent(encoded)
   } catch {
-    // The name is not valid percent-encoding, so a client with its own lock implementation has put this key.
+    // The name is not valid percent-encoding, so a client with its own lock implementation has put
+    // this key.
     return encoded
   }
 }

@@ -5,7 +5,10 @@ import { decodeKvList, encodeKvList, type KvList, type KvQuery } from './queries
 
 export type RangeQuery = Extract<KvQuery, { readonly type: 'range' }>
 
-/** A page with the span of readable revisions. It has no items when the requested revision lies outside that span. */
+/**
+ * A page with the span of readable revisions. It has no items when the requested revision lies
+ * outside that span.
+ */
 export interface RangePage extends KvList {
   readonly oldestRevision: number
   readonly latestRevision: number
@@ -34,7 +37,10 @@ export function rangeOfKey(key: Uint8Array, revision: number): RangeQuery {
   return { type: 'range', from: key, to: keyAfter(key), revision, limit: 1, keysOnly: false }
 }
 
-/** Returns the error for a `revision` that is in the future or compacted, or null when it can be read. */
+/**
+ * Returns the error for a `revision` that is in the future or compacted, or null when it can be
+ * read.
+ */
 export function revisionMistake(
   { oldestRevision, latestRevision }: Omit<RangePage, keyof KvList>,
   revision: number,

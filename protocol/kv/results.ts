@@ -1,10 +1,14 @@
-/** The status byte that begins the result of every operation, an index into RESULTS, and the limits that cause refusals. Pure. */
+/**
+ * The status byte that begins the result of every operation, an index into RESULTS, and the limits
+ * that cause refusals. Pure.
+ */
 import { type ByteReader, unknownCode } from '../bytes.ts'
 
 /**
- * `failed`: the condition did not hold. The statuses listed after `done` are refusals: nothing changed, whatever the condition. `no-lease`: there is
- * no such lease, or it has ended. `claimed`: the key is a protected claim (claims.ts). Clients of 0.1.0 do not know `claimed`, so nodes send an error
- * instead.
+ * `failed`: the condition did not hold. The statuses listed after `done` are refusals: nothing
+ * changed, whatever the condition. `no-lease`: there is no such lease, or it has ended. `claimed`:
+ * the key is a protected claim (claims.ts). Clients of 0.1.0 do not know `claimed`, so nodes send
+ * an error instead.
  */
 export const RESULTS = [
   'failed',
@@ -24,16 +28,21 @@ export type ResultRefusal = Exclude<ResultStatus, 'failed' | 'done'>
 /** The statuses that an operation without a condition can have. */
 export const UNCONDITIONAL = RESULTS.filter((status) => status !== 'failed')
 /**
- * The longest value that an append may produce. Each append copies and hashes the whole value on every member, so short requests on a long value
- * would stall the cluster. All members must agree on this number, so a different limit needs a new operation.
+ * The longest value that an append may produce. Each append copies and hashes the whole value on
+ * every member, so short requests on a long value would stall the cluster. All members must agree
+ * on this number, so a different limit needs a new operation.
  */
 export const APPENDED_BYTES_MAX = 64 * 1024
 
-/** The most keys that one range delete or one lease may delete at once. All members must agree on this number too. */
+/**
+ * The most keys that one range delete or one lease may delete at once. All members must agree on
+ * this number too.
+ */
 export const DELETED_KEYS_MAX = 10_000
 /**
- * The most bytes that all queries of one transaction may return. Every member builds this answer, hashes it and keeps it for retries, in the
- * event-loop turn in which it applies the entry. An entry may hold thousands of such requests, of less than a hundred bytes each.
+ * The most bytes that all queries of one transaction may return. Every member builds this answer,
+ * hashes it and keeps it for retries, in the event-loop turn in which it applies the entry. An
+ * entry may hold thousands of such requests, of less than a hundred bytes each.
  */
 export const TRANSACTION_ANSWER_BYTES_MAX = 64 * 1024
 
@@ -41,7 +50,10 @@ interface Refusable {
   readonly refused?: ResultRefusal
 }
 
-/** The result of a malformed operation is only its status byte, because the state machine cannot tell which kind of result was wanted. */
+/**
+ * The result of a malformed operation is only its status byte, because the state machine cannot
+ * tell which kind of result was wanted.
+ */
 export const MALFORMED_RESULT = Uint8Array.of(RESULTS.indexOf('malformed'))
 
 export function readStatus(

@@ -1,6 +1,6 @@
 /**
- * Transactions as a caller writes them, and their results as it gets them. Comparisons and steps are tuples such as `['put', key, value]`, and the
- * type of each result follows from its step.
+ * Transactions as a caller writes them, and their results as it gets them. Comparisons and steps
+ * are tuples such as `['put', key, value]`, and the type of each result follows from its step.
  */
 import { MalformedError } from '../bytes.ts'
 import { RaftError } from '../errors.ts'
@@ -25,18 +25,25 @@ const U32_MAX = 0xffff_ffff
 /** Keys and values are bytes; a string stands for its UTF-8. */
 export type BytesLike = string | Uint8Array
 
-/** All keys that begin with `prefix`, or those from `from` (inclusive) to `to` (exclusive; without it to the last key). */
+/**
+ * All keys that begin with `prefix`, or those from `from` (inclusive) to `to` (exclusive; without
+ * it to the last key).
+ */
 export type RangeLike =
   | { readonly prefix: BytesLike }
   | { readonly from: BytesLike; readonly to?: BytesLike | undefined }
 
-/** The metadata that a put sets besides the value. Without it the key does not expire and has no media type. */
+/**
+ * The metadata that a put sets besides the value. Without it the key does not expire and has no
+ * media type.
+ */
 export interface PutAttributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number | undefined
   /**
-   * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second later. It is ignored if `lease` is set. Fails
-   * with `unsupported` until every member runs 0.2.0 or later.
+   * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second
+   * later. It is ignored if `lease` is set. Fails with `unsupported` until every member runs 0.2.0
+   * or later.
    */
   readonly ttlMs?: number | undefined
   /** The `Content-Type` of the value. */
@@ -44,7 +51,9 @@ export interface PutAttributes {
 }
 
 export interface ListRange {
-  /** The maximum number of items, 1,000 per page by default. A page of large items may have fewer. */
+  /**
+   * The maximum number of items, 1,000 per page by default. A page of large items may have fewer.
+   */
   readonly limit?: number | undefined
   /** Lists only keys after this one. Pass the last key of the previous page. */
   readonly after?: BytesLike | undefined
@@ -52,7 +61,10 @@ export interface ListRange {
   readonly keysOnly?: boolean | undefined
 }
 
-/** A condition of a transaction. For an absent key, the revisions, version and lease are 0, and every comparison of the value is false. */
+/**
+ * A condition of a transaction. For an absent key, the revisions, version and lease are 0, and
+ * every comparison of the value is false.
+ */
 export type Compare =
   | readonly [key: BytesLike, is: 'exists' | 'absent']
   | readonly [key: BytesLike, what: 'value', relation: (typeof RELATIONS)[number], value: BytesLike]
@@ -113,8 +125,8 @@ export interface TransactionParts<Do extends readonly Step[], Else extends reado
 }
 
 /**
- * `succeeded` is true when the comparisons held and `do` ran. `revision` is shared by all changes of the transaction, and is 0 when nothing
- * changed.
+ * `succeeded` is true when the comparisons held and `do` ran. `revision` is shared by all changes
+ * of the transaction, and is 0 when nothing changed.
  */
 export type TransactionOutcome<Do extends readonly Step[], Else extends readonly Step[]> =
   | { readonly succeeded: true; readonly revision: number; readonly results: ResultsOf<Do> }
@@ -164,7 +176,10 @@ export function toTransaction(
   }
 }
 
-/** Refuses a number of comparisons or steps that no node can accept. Below that ceiling, only the node knows its `--max-steps`. */
+/**
+ * Refuses a number of comparisons or steps that no node can accept. Below that ceiling, only the
+ * node knows its `--max-steps`.
+ */
 function requireFew(count: number): void {
   if (count <= STEPS_MAX.ceiling) return
   const message =
@@ -225,7 +240,8 @@ export function toPut(
     throw new TypeError(`"lease" must be the id that grantLease returned, but is ${lease}`)
   }
   const put = { type: 'put', key: toBytes(key), value: toBytes(value), condition } as const
-  // With a lease, `ttlMs` is ignored: programs pass an entry of `leases()` as options, and its `ttlMs` belongs to the lease.
+  // With a lease, `ttlMs` is ignored: programs pass an entry of `leases()` as options, and its
+  // `ttlMs` belongs to the lease.
   if (ttlMs !== undefined && !lease) {
     const mistake = ttlMistake(ttlMs, lease)
     if (mistake !== null) throw new TypeError(mistake)

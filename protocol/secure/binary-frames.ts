@@ -1,7 +1,8 @@
 /**
- * The fast path of an open `ws` WebSocket on Node. It reads and writes binary frames (RFC 6455, 5.2) directly on the TCP socket, without the
- * stream, the vectored write and the nextTick that `ws` spends on each. It must never reject a frame itself. At the first frame that is not
- * plainly valid, and at any close, text or fragmented frame, it hands the connection back to `ws`.
+ * The fast path of an open `ws` WebSocket on Node. It reads and writes binary frames (RFC 6455,
+ * 5.2) directly on the TCP socket, without the stream, the vectored write and the nextTick that
+ * `ws` spends on each. It must never reject a frame itself. At the first frame that is not plainly
+ * valid, and at any close, text or fragmented frame, it hands the connection back to `ws`.
  */
 import { Socket } from 'node:net'
 import type { WebSocket } from 'ws'
@@ -13,7 +14,10 @@ const MASK_BYTES = 4
 const SHORT_BYTES_MAX = 125
 /** Up to this size, copying the payload after the header is cheaper than a vectored write. */
 const COPIED_BYTES_MAX = 4000
-/** The chunks of a slowly arriving message are concatenated when there are this many, because each has a memory overhead. */
+/**
+ * The chunks of a slowly arriving message are concatenated when there are this many, because each
+ * has a memory overhead.
+ */
 const PIECES_MAX = 1024
 const NOTHING = Buffer.alloc(0)
 /** The fast path is only for Node: Bun has a `ws` of its own, and Deno its own sockets. */
@@ -22,7 +26,10 @@ const IS_NODE = !('Bun' in globalThis || 'Deno' in globalThis)
 export interface FrameRules {
   /** The size limit of an incoming message, which is the WebSocket's `maxPayload`. */
   readonly bytesMax: number
-  /** If true, message boundaries are ignored: incoming bytes are passed on as they arrive, and outgoing ones are split into messages of `bytesMax`. */
+  /**
+   * If true, message boundaries are ignored: incoming bytes are passed on as they arrive, and
+   * outgoing ones are split into messages of `bytesMax`.
+   */
   readonly isByteStream: boolean
 }
 
@@ -41,7 +48,10 @@ export class BinaryFrames {
   #missingBytes = 0
   #pieces: Buffer[] = []
 
-  /** Installs the fast path. Call it as the WebSocket opens, without compression. Returns null when this runtime or socket does not support it. */
+  /**
+   * Installs the fast path. Call it as the WebSocket opens, without compression. Returns null when
+   * this runtime or socket does not support it.
+   */
   static of(webSocket: WebSocket, rules: FrameRules): BinaryFrames | null {
     if (!IS_NODE) return null
     const { _socket: socket, _isServer } = webSocket as { _socket?: unknown; _isServer?: boolean }
@@ -60,12 +70,14 @@ export class BinaryFrames {
   }
 
   /**
-   * Sends a message, with a zero mask on a client. The WebSocket must be open. Returns true when the kernel has taken the bytes. Otherwise `sent`
-   * is called once it has, and the bytes must not change until then.
+   * Sends a message, with a zero mask on a client. The WebSocket must be open. Returns true when
+   * the kernel has taken the bytes. Otherwise `sent` is called once it has, and the bytes must not
+   * change until then.
    */
   send(bytes: Uint8Array, sent?: (error?: Error | null) => void): boolean {
     const socket = this.#socket
-    // A TLS write never finishes synchronously, so it needs the write callback. Plain TCP writes get none, because a callback costs a nextTick.
+    // A TLS write never finishes synchronously, so it needs the write callback. Plain TCP writes
+    // get none, because a callback costs a nextTick.
     const callback = 'encrypted' in socket ? sent : undefined
     if (bytes.length <= COPIED_BYTES_MAX) {
       const frame = this.#header(bytes.length, bytes.length)
@@ -113,7 +125,10 @@ export class BinaryFrames {
     }
   }
 
-  /** Returns the offset of the payload, or -1 when the header is incomplete and was buffered, or the connection was handed back to `ws`. */
+  /**
+   * Returns the offset of the payload, or -1 when the header is incomplete and was buffered, or the
+   * connection was handed back to `ws`.
+   */
   #readHeader(chunk: Buffer, from: number): number {
     const first = chunk[from] as number
     const second = chunk[from + 1] ?? 0
@@ -122,7 +137,8 @@ export class BinaryFrames {
     const maskAt = from + 2 + (code <= SHORT_BYTES_MAX ? 0 : code === 126 ? 2 : 8)
     const bodyAt = maskAt + (isMasked ? MASK_BYTES : 0)
     let length = code <= SHORT_BYTES_MAX ? code : 0
-    // Length bytes that have not arrived count as zero, so an oversized frame is detected from the first bytes of its length.
+    // Length bytes that have not arrived count as zero, so an oversized frame is detected from the
+    // first bytes of its length.
     for (let at = from + 2; at < maskAt; at++) length = length * 256 + (chunk[at] ?? 0)
     const isRight =
       first === FIRST.binary
@@ -166,7 +182,10 @@ export class BinaryFrames {
     this.#readByWs.call(socket, rest)
   }
 
-  /** Reads what is still buffered when a paused socket closes. Otherwise `ws` would read it, starting in the middle of a frame. */
+  /**
+   * Reads what is still buffered when a paused socket closes. Otherwise `ws` would read it,
+   * starting in the middle of a frame.
+   */
   readonly #readRest = (): void => {
     const socket = this.#socket.off('data', this.#read)
     if (socket.readableLength > 0) this.#read(socket.read(socket.readableLength))
@@ -174,8 +193,9 @@ export class BinaryFrames {
 }
 
 /**
- * Puts the messages of an open WebSocket on the fast path, if it is supported. They then arrive as Buffers, and the callback of `send` may come
- * before it returns. With `needsMask`, outgoing messages still go through `ws`, which masks them.
+ * Puts the messages of an open WebSocket on the fast path, if it is supported. They then arrive as
+ * Buffers, and the callback of `send` may come before it returns. With `needsMask`, outgoing
+ * messages still go through `ws`, which masks them.
  */
 export function useBinaryFrames(
   webSocket: WebSocket,

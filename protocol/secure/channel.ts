@@ -1,6 +1,7 @@
 /**
- * An encrypted stream of messages. The other end has proved its key, and has still to prove that it knows the topic. A channel must never
- * interpret what it carries. The layers, from the socket upwards:
+ * An encrypted stream of messages. The other end has proved its key, and has still to prove that it
+ * knows the topic. A channel must never interpret what it carries. The layers, from the socket
+ * upwards:
  *
  *   WebSocketByteStream    a WebSocket as a stream of bytes
  *   NoiseChannel           the Channel of production: Noise over these bytes. Tests have one in memory
@@ -12,7 +13,9 @@
 export const HELLO_BYTES_MAX = 16 * 1024
 
 export interface ChannelEvents {
-  /** The handshake is done, and has authenticated `nodeKey`. Only the two ends know `handshakeHash`. */
+  /**
+   * The handshake is done, and has authenticated `nodeKey`. Only the two ends know `handshakeHash`.
+   */
   open(nodeKey: string, handshakeHash: Uint8Array): void
   /** A decrypted message has arrived. The handler may keep `bytes` without copying them. */
   message(bytes: Uint8Array): void
@@ -27,17 +30,29 @@ export interface ChannelEvents {
 }
 
 export interface Channel {
-  /** Sets the event handlers. Call it before anything arrives. A second call hands the channel to another owner, which gets all later events. */
+  /**
+   * Sets the event handlers. Call it before anything arrives. A second call hands the channel to
+   * another owner, which gets all later events.
+   */
   start(events: ChannelEvents): void
-  /** Returns a zeroed buffer for a `write` that follows at once. That write needs no copy, and may encrypt the buffer in place. */
+  /**
+   * Returns a zeroed buffer for a `write` that follows at once. That write needs no copy, and may
+   * encrypt the buffer in place.
+   */
   allocate?(sizeBytes: number): Uint8Array
-  /** Queues a message, which is allowed only after `open`. Returns false for backpressure: wait for `drain` before the next write. */
+  /**
+   * Queues a message, which is allowed only after `open`. Returns false for backpressure: wait for
+   * `drain` before the next write.
+   */
   write(bytes: Uint8Array): boolean
   /** The bytes that were written and not yet handed to the kernel. */
   readonly pendingBytes: number
   /** The bytes received on the raw stream so far, including those of an incomplete message. */
   readonly receivedBytes: number
-  /** Lifts the tight size limits that apply to an unauthenticated peer. Call it when the other end has proved the topic. */
+  /**
+   * Lifts the tight size limits that apply to an unauthenticated peer. Call it when the other end
+   * has proved the topic.
+   */
   trust(): void
   /** Reads nothing more from the other end until `resume`. */
   pause(): void

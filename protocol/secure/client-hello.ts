@@ -1,12 +1,15 @@
 /**
- * How a client that knows the topic introduces itself on a node's link. Both ends prove the topic first. Then a node would send its hello,
- * and a client sends a client hello. The node answers with a welcome, and from then on both speak the client protocol
- * (web-socket-over-channel.ts). Both messages begin with VERSION, which tells them from the frames between nodes, and a type byte.
+ * How a client that knows the topic introduces itself on a node's link. Both ends prove the topic
+ * first. Then a node would send its hello, and a client sends a client hello. The node answers with
+ * a welcome, and from then on both speak the client protocol (web-socket-over-channel.ts). Both
+ * messages begin with VERSION, which tells them from the frames between nodes, and a type byte.
  */
 
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 
-/** The size of the link capability: the key, derived from the topic, that both ends prove to know. */
+/**
+ * The size of the link capability: the key, derived from the topic, that both ends prove to know.
+ */
 export const CAPABILITY_BYTES = 32
 
 /** What a client may do. Each role includes the rights of those before it. */
@@ -15,14 +18,20 @@ export type ClientRole = 'read' | 'write' | 'admin'
 export const CLIENT_ROLES: readonly ClientRole[] = ['read', 'write', 'admin']
 
 export interface ClientHello {
-  /** The requested role. Knowing the topic entitles a client to any role, and it asks for the least privileged one that it needs. */
+  /**
+   * The requested role. Knowing the topic entitles a client to any role, and it asks for the least
+   * privileged one that it needs.
+   */
   readonly role: ClientRole
   /**
-   * Proofs of the newest client keys that the client has received, 64 hex digits each. After a cluster has rotated its secret, it requires such a
-   * key besides the topic (client-key.ts).
+   * Proofs of the newest client keys that the client has received, 64 hex digits each. After a
+   * cluster has rotated its secret, it requires such a key besides the topic (client-key.ts).
    */
   readonly proofs: readonly string[]
-  /** Marks an admin tool, which may use a reserved connection slot at a full node. A node that does not know the field ignores it. */
+  /**
+   * Marks an admin tool, which may use a reserved connection slot at a full node. A node that does
+   * not know the field ignores it.
+   */
   readonly operator?: boolean | undefined
 }
 

@@ -1,6 +1,7 @@
 /**
- * The client key. Once the cluster has rotated its secret, a client needs this key besides the topic. A node sends the key to the clients that are
- * connected during the rotation. The key is derived from the new secret, which the members hold, and does not reveal it.
+ * The client key. Once the cluster has rotated its secret, a client needs this key besides the
+ * topic. A node sends the key to the clients that are connected during the rotation. The key is
+ * derived from the new secret, which the members hold, and does not reveal it.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 
@@ -11,7 +12,10 @@ export function clientKeyOf(secret: string): Uint8Array {
   return createHmac('sha256', secret).update('raft-p2p/v1/client').digest()
 }
 
-/** Returns a proof of the key, in 64 hex digits. It is bound to one connection, so that the node cannot replay it elsewhere. */
+/**
+ * Returns a proof of the key, in 64 hex digits. It is bound to one connection, so that the node
+ * cannot replay it elsewhere.
+ */
 export function clientProof(key: Uint8Array, handshakeHash: Uint8Array): string {
   return createHmac('sha256', key).update(handshakeHash).digest('hex')
 }

@@ -1,11 +1,13 @@
 /**
- * CPace, a password-authenticated key exchange (draft-irtf-cfrg-cpace, suite CPACE-X25519-SHA512). Two ends that share a secret, which may be
- * guessable, agree on a key. Nothing on the wire allows an offline dictionary attack. An attacker who takes part in an exchange learns only
- * whether one guess is right.
+ * CPace, a password-authenticated key exchange (draft-irtf-cfrg-cpace, suite CPACE-X25519-SHA512).
+ * Two ends that share a secret, which may be guessable, agree on a key. Nothing on the wire allows
+ * an offline dictionary attack. An attacker who takes part in an exchange learns only whether one
+ * guess is right.
  *
- * No maintained package offers this exchange for Node, Bun and Deno, so it is built here from X25519, SHA-512 and HMAC of `node:crypto`.
- * `test/unit/protocol/cpace.test.ts` checks it against the draft's test vectors. This file must never return the shared point, which would allow
- * offline guessing.
+ * No maintained package offers this exchange for Node, Bun and Deno, so it is built here from
+ * X25519, SHA-512 and HMAC of `node:crypto`. `test/unit/protocol/cpace.test.ts` checks it against
+ * the draft's test vectors. This file must never return the shared point, which would allow offline
+ * guessing.
  */
 import {
   createHash,
@@ -25,7 +27,10 @@ export interface CPaceInputs {
   readonly channel: Uint8Array
   /** The session id, which is unique for each exchange and known to both ends. */
   readonly session: Uint8Array
-  /** The names of the two ends, which are hashed into the key. The initiator sends the first share, the responder the second. */
+  /**
+   * The names of the two ends, which are hashed into the key. The initiator sends the first share,
+   * the responder the second.
+   */
   readonly names: { readonly initiator: string; readonly responder: string }
 }
 
@@ -38,7 +43,10 @@ export interface CPaceTags {
   readonly other: Uint8Array
 }
 
-/** One exchange. Pass `scalar` only for the draft's test vectors, because a scalar must never be used twice. */
+/**
+ * One exchange. Pass `scalar` only for the draft's test vectors, because a scalar must never be
+ * used twice.
+ */
 export class CPace {
   /** 32 bytes for the other end. They say nothing about the secret. */
   readonly share: Uint8Array
@@ -55,7 +63,10 @@ export class CPace {
     this.share = share
   }
 
-  /** Derives the session key. Returns null for an invalid share, such as a low-order point, which would give the same key for every secret. */
+  /**
+   * Derives the session key. Returns null for an invalid share, such as a low-order point, which
+   * would give the same key for every secret.
+   */
   sessionKey(otherShare: Uint8Array): Uint8Array | null {
     if (otherShare.length !== SHARE_BYTES) return null
     const point = multiply(this.#scalar, otherShare)
@@ -70,8 +81,8 @@ export class CPace {
   }
 
   /**
-   * The key confirmation of the draft: each end computes a MAC of what it sent, with a key that both have only for the same secret. Returns null
-   * for an invalid share.
+   * The key confirmation of the draft: each end computes a MAC of what it sent, with a key that
+   * both have only for the same secret. Returns null for an invalid share.
    */
   tags(otherShare: Uint8Array): CPaceTags | null {
     const key = this.sessionKey(otherShare)
@@ -101,7 +112,8 @@ export class CPace {
 /** Derives the generator point from the secret, the channel and the session. */
 export function generatorOf({ secret, channel, session }: Omit<CPaceInputs, 'names'>): Uint8Array {
   const name = 'CPace255'
-  // The secret is padded to fill the first block of the hash, so that the time of hashing does not depend on its length.
+  // The secret is padded to fill the first block of the hash, so that the time of hashing does not
+  // depend on its length.
   const padding = Math.max(
     0,
     SHA512_BLOCK_BYTES - 1 - withLengths(secret).length - withLengths(name).length,
@@ -127,15 +139,18 @@ export function withLengths(...parts: readonly (string | Uint8Array)[]): Uint8Ar
   return Buffer.concat(all)
 }
 
-// --- Curve25519 ---------------------------------------------------------------------------------------------------------
+// --- Curve25519 ----------------------------------------------------------------------------------
 
 /** The DER prefix of a 32-byte X25519 private key in PKCS #8 (RFC 8410, section 7). */
 const PRIVATE_KEY_HEAD = Buffer.from('302e020100300506032b656e04220420', 'hex')
 
-/** Computes X25519. Returns null when the result is the neutral element, which the runtimes refuse. */
+/**
+ * Computes X25519. Returns null when the result is the neutral element, which the runtimes refuse.
+ */
 export function multiply(scalar: Uint8Array, point: Uint8Array): Uint8Array | null {
   const x = Buffer.from(point).toString('base64url')
-  // The private key is imported as DER. As a JWK it would need its public key beside it, and Node 24 compares the two.
+  // The private key is imported as DER. As a JWK it would need its public key beside it, and Node
+  // 24 compares the two.
   const key = Buffer.concat([PRIVATE_KEY_HEAD, scalar])
   try {
     const product = diffieHellman({
@@ -151,7 +166,9 @@ export function multiply(scalar: Uint8Array, point: Uint8Array): Uint8Array | nu
 const PRIME = 2n ** 255n - 19n
 const CURVE_A = 486662n
 
-/** Elligator 2 (RFC 9380, section 6.7.1), from 32 bytes to the u-coordinate of a point on the curve. */
+/**
+ * Elligator 2 (RFC 9380, section 6.7.1), from 32 bytes to the u-coordinate of a point on the curve.
+ */
 function toPoint(bytes: Uint8Array): Uint8Array {
   const r = fromLittleEndian(bytes) % 2n ** 255n
   const v = mod(-CURVE_A * inverse(mod(1n + 2n * r * r)))
@@ -160,7 +177,8 @@ function toPoint(bytes: Uint8Array): Uint8Array {
   return toLittleEndian(u)
 }
 
-// BigInt arithmetic is not constant-time. So each exponentiation is blinded: it works on its input times a random number.
+// BigInt arithmetic is not constant-time. So each exponentiation is blinded: it works on its input
+// times a random number.
 
 function inverse(value: bigint): bigint {
   const blind = randomElement()

@@ -1,13 +1,17 @@
 /**
- * Opens TLS connections to a node, for Node, Bun and Deno. It decides which certificates are trusted, and explains each rejection. It must never
- * let a request out, and with it a token, before the certificate of the other side was accepted.
+ * Opens TLS connections to a node, for Node, Bun and Deno. It decides which certificates are
+ * trusted, and explains each rejection. It must never let a request out, and with it a token,
+ * before the certificate of the other side was accepted.
  */
 import { createHash } from 'node:crypto'
 import { isIP } from 'node:net'
 import { type ConnectionOptions, checkServerIdentity, connect, type TLSSocket } from 'node:tls'
 import type { TlsTrust } from './tls-trust.ts'
 
-/** A function for the `createConnection` option of node:http and ws: `done` gets the socket once it is safe to write to. */
+/**
+ * A function for the `createConnection` option of node:http and ws: `done` gets the socket once it
+ * is safe to write to.
+ */
 export type OpenTls = (
   options: ConnectionOptions,
   done: (error: Error | null, socket?: TLSSocket) => void,
@@ -30,7 +34,8 @@ export function openTls({ ca, fingerprints = [] }: TlsTrust): OpenTls {
       port: Number(options.port),
       servername: isIP(host) === 0 ? host : '',
       ...(ca === undefined ? {} : { ca }),
-      // With fingerprints or a `ca`, refusalOf checks the certificate instead of Node, before any byte of the request is sent.
+      // With fingerprints or a `ca`, refusalOf checks the certificate instead of Node, before any
+      // byte of the request is sent.
       rejectUnauthorized: known.size === 0,
     })
     const failed = (error: Error): void => done(explained(error, host))

@@ -1,19 +1,26 @@
 /**
- * An encrypted channel: the Noise protocol over any byte stream. Until `trust` is called, after the other end has proved the topic, the size of
- * incoming messages and their total bytes are tightly limited.
+ * An encrypted channel: the Noise protocol over any byte stream. Until `trust` is called, after the
+ * other end has proved the topic, the size of incoming messages and their total bytes are tightly
+ * limited.
  */
 import type { EventEmitter } from 'node:events'
 import SecretStream from '@hyperswarm/secret-stream'
 import { type Channel, type ChannelEvents, HELLO_BYTES_MAX } from './channel.ts'
 
-/** The limits before `trust`. A handshake and a proof need less than 1 KiB, but the hello may follow them in the same chunk. */
+/**
+ * The limits before `trust`. A handshake and a proof need less than 1 KiB, but the hello may follow
+ * them in the same chunk.
+ */
 const UNTRUSTED_MESSAGE_BYTES_MAX = HELLO_BYTES_MAX + 1024
 const UNTRUSTED_BYTES_MAX = HELLO_BYTES_MAX + 8 * 1024
 /** Noise puts a length (3), a tag (1) and a MAC (16) around each message. */
 const NOISE_OVERHEAD_BYTES = 20
 const LENGTH_BYTES = 3
 
-/** What Noise asks of the stream below it; any node:stream Duplex is one. Emits data, end, drain, error, close, and may emit sent. */
+/**
+ * What Noise asks of the stream below it; any node:stream Duplex is one. Emits data, end, drain,
+ * error, close, and may emit sent.
+ */
 export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
   /** Returns false for backpressure: wait for `drain`. */
   write(chunk: Buffer): boolean
@@ -28,7 +35,10 @@ export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
 interface NoiseStream extends Pick<EventEmitter, 'on'> {
   /** Returns a buffer that the next `write` encrypts in place. */
   alloc(sizeBytes: number): Uint8Array
-  /** Queues the message, which a microtask hands to the raw stream if that has room. Returns false when the caller must wait for `drain`. */
+  /**
+   * Queues the message, which a microtask hands to the raw stream if that has room. Returns false
+   * when the caller must wait for `drain`.
+   */
   write(message: Uint8Array): boolean
   /** The total bytes of the encrypted messages that were handed to the raw stream. */
   readonly rawBytesWritten: number
@@ -51,7 +61,8 @@ export class NoiseChannel implements Channel {
   /** The total bytes of the messages that were given to Noise, at their encrypted size. */
   #writtenBytes = 0
   #closed = false
-  // These fields track the input: the byte totals, the length prefix being read, and the bytes left of the current message.
+  // These fields track the input: the byte totals, the length prefix being read, and the bytes left
+  // of the current message.
   #rawBytes = 0
   receivedBytes = 0
   #lengthDigits = 0
@@ -61,7 +72,8 @@ export class NoiseChannel implements Channel {
   /** Without `keyPair`, Noise generates one for this connection alone. */
   constructor(raw: ByteStream, how: { readonly isInitiator: boolean; readonly keyPair?: KeyPair }) {
     this.#raw = raw
-    // This listener must run before Noise's own, because Noise allocates whatever a length prefix announces.
+    // This listener must run before Noise's own, because Noise allocates whatever a length prefix
+    // announces.
     raw.on('data', this.#limitUntrusted)
     raw.on('data', (chunk: Uint8Array) => {
       this.receivedBytes += chunk.length
@@ -73,7 +85,8 @@ export class NoiseChannel implements Channel {
       this.#events?.open(Buffer.from(remotePublicKey).toString('hex'), handshakeHash)
     })
     this.#noise.on('data', ({ buffer, byteOffset, byteLength }: Uint8Array) => {
-      // The message is passed as a plain Uint8Array: a Buffer's `slice` does not copy, and code that keeps a payload relies on a copy.
+      // The message is passed as a plain Uint8Array: a Buffer's `slice` does not copy, and code
+      // that keeps a payload relies on a copy.
       if (!this.#closed) this.#events?.message(new Uint8Array(buffer, byteOffset, byteLength))
     })
     this.#noise.on('drain', () => {
@@ -89,9 +102,11 @@ export class NoiseChannel implements Channel {
       if (!this.#closed) this.#events?.sent?.()
     }
     raw.on('sent', sent)
-    // A drain triggers `sent` too, because Noise then flushes its queued messages, and the raw stream may take them without emitting `sent`.
+    // A drain triggers `sent` too, because Noise then flushes its queued messages, and the raw
+    // stream may take them without emitting `sent`.
     raw.on('drain', () => queueMicrotask(sent))
-    // After a refused connection the Noise stream may never report its end, so the end of the socket ends the channel.
+    // After a refused connection the Noise stream may never report its end, so the end of the
+    // socket ends the channel.
     raw.on('close', () => this.#ended(false))
   }
 
@@ -128,7 +143,8 @@ export class NoiseChannel implements Channel {
   close(): void {
     if (this.#closed) return
     this.#closed = true
-    // Destroying is deferred, so that Noise can first flush what was written in this tick, such as the last frame of a link.
+    // Destroying is deferred, so that Noise can first flush what was written in this tick, such as
+    // the last frame of a link.
     queueMicrotask(() => {
       this.#noise.destroy()
       this.#raw.destroy()

@@ -1,13 +1,22 @@
-/** The dialling end of a link's WebSocket over a hole-punched stream, for nodes and for clients. It needs Node.js. */
+/**
+ * The dialling end of a link's WebSocket over a hole-punched stream, for nodes and for clients. It
+ * needs Node.js.
+ */
 import type { Duplex } from 'node:stream'
 import { WebSocket } from 'ws'
 import { PEER_PATH } from '../protocol.ts'
 import { MESSAGE_BYTES_MAX } from './web-socket-byte-stream.ts'
 
-/** Punches a hole to a node. Calls back once, asynchronously and within its own time limit. Returns a function that cancels. */
+/**
+ * Punches a hole to a node. Calls back once, asynchronously and within its own time limit. Returns
+ * a function that cancels.
+ */
 export type Punch = (nodeKey: string, punched: (socket: Duplex | null) => void) => () => void
 
-/** The time limit for the WebSocket upgrade after the punch. A punched stream may open and yet deliver nothing, which only this timeout detects. */
+/**
+ * The time limit for the WebSocket upgrade after the punch. A punched stream may open and yet
+ * deliver nothing, which only this timeout detects.
+ */
 const UPGRADE_MS = 4000
 
 export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {

@@ -1,15 +1,17 @@
 /**
- * How two ends of a Noise stream prove to each other that they know the topic, before they exchange anything else. The end that dialled proves
- * first; the other end sends nothing against which a topic could be tested until that proof was right. Four messages:
+ * How two ends of a Noise stream prove to each other that they know the topic, before they exchange
+ * anything else. The end that dialled proves first; the other end sends nothing against which a
+ * topic could be tested until that proof was right. Four messages:
  *
  *   dialler    share       a point that looks random
  *   responder  share       its own such point
  *   dialler    proof       can be made and checked only with the topic
  *   responder  proof, or `refused`
  *
- * A message is a version, a type and a body of fixed length. The exchange is CPace, because a topic may be a phrase that can be
- * guessed: an attacker on either side can test one guess per connection, and learns nothing for offline guessing. The session id is the
- * hash of the Noise handshake, so that nothing can be relayed into another connection.
+ * A message is a version, a type and a body of fixed length. The exchange is CPace, because a topic
+ * may be a phrase that can be guessed: an attacker on either side can test one guess per
+ * connection, and learns nothing for offline guessing. The session id is the hash of the Noise
+ * handshake, so that nothing can be relayed into another connection.
  */
 import { timingSafeEqual } from 'node:crypto'
 import { CPace, type CPaceTags, SHARE_BYTES, TAG_BYTES } from './cpace.ts'
@@ -31,7 +33,10 @@ export type ProofStep =
   /** The other end knows the topic. `say`, if there is one, proves the same to the other end. */
   | { readonly outcome: 'proved'; readonly say: Uint8Array | null }
   | { readonly outcome: 'wrong-topic'; readonly say: Uint8Array | null }
-  /** Another protocol version counts as malformed too, so that an unauthenticated peer cannot raise a version alarm. */
+  /**
+   * Another protocol version counts as malformed too, so that an unauthenticated peer cannot raise
+   * a version alarm.
+   */
   | { readonly outcome: 'malformed'; readonly say: null }
 
 const NO_BODY = new Uint8Array()
@@ -57,7 +62,10 @@ export class TopicProof {
       )
   }
 
-  /** The first message of the dialler. Takes about half a millisecond, as the first call of `receive` does. */
+  /**
+   * The first message of the dialler. Takes about half a millisecond, as the first call of
+   * `receive` does.
+   */
   start(): Uint8Array {
     this.#own = this.#run()
     return encodeProofMessage({ type: 'share', body: this.#own.share })

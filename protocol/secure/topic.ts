@@ -1,8 +1,9 @@
 /**
- * The grammar of a topic, and the root key that stands for it (docs/internals/topic.md). The topic is a capability: a node that knows it becomes a
- * member, and a client that knows it may do everything. This file must never log or store it, and touches neither disk nor network. A topic is
- * either generated (a random key with a checksum) or a phrase that a person made up. A phrase is stretched into a key with scrypt, and the caller
- * hands in the cache for that.
+ * The grammar of a topic, and the root key that stands for it (docs/internals/topic.md). The topic
+ * is a capability: a node that knows it becomes a member, and a client that knows it may do
+ * everything. This file must never log or store it, and touches neither disk nor network. A topic
+ * is either generated (a random key with a checksum) or a phrase that a person made up. A phrase is
+ * stretched into a key with scrypt, and the caller hands in the cache for that.
  */
 import { createHash, createHmac, randomBytes, scrypt } from 'node:crypto'
 import b4a from 'b4a'
@@ -18,8 +19,9 @@ const PHRASE_BYTES_MAX = 128
 const INVITE = /^(.+)\.([0-9a-f]{32})(?:\.i([0-9a-f]{32}))?$/is
 
 /**
- * The scrypt parameters must never change, because a phrase would then name another cluster. Each guess costs 128 MiB and about 0.4 s. The salt
- * cannot be random, because the phrase is all that the machines share.
+ * The scrypt parameters must never change, because a phrase would then name another cluster. Each
+ * guess costs 128 MiB and about 0.4 s. The salt cannot be random, because the phrase is all that
+ * the machines share.
  */
 const SCRYPT = { N: 2 ** 17, r: 8, p: 1, maxmem: 256 * 1024 * 1024 } as const
 const SCRYPT_SALT = 'raft-p2p/v1/phrase'
@@ -40,7 +42,10 @@ export interface ParsedTopic {
   readonly isPhrase: boolean
   /** Set by an invite: this node joins that cluster and never founds one. 32 hex digits. */
   readonly clusterId: string | null
-  /** The invitation key of an invite, which a cluster requires after its secret was rotated. It has 32 hex digits, and is a secret. */
+  /**
+   * The invitation key of an invite, which a cluster requires after its secret was rotated. It has
+   * 32 hex digits, and is a secret.
+   */
   readonly invitation: string | null
 }
 
@@ -57,7 +62,8 @@ export function randomTopic(): string {
 
 /** Throws TopicError. */
 export function parseTopic(text: string): ParsedTopic {
-  // A generated topic is trimmed, because a file ends with a line break. In a phrase, white space is significant.
+  // A generated topic is trimmed, because a file ends with a line break. In a phrase, white space
+  // is significant.
   const trimmed = text.trim()
   const given = trimmed.toLowerCase().startsWith(TOPIC_PREFIX) ? trimmed : text
   const invite = INVITE.exec(given)
@@ -70,7 +76,8 @@ export function parseTopic(text: string): ParsedTopic {
   const lower = topic.toLowerCase()
   if (decodeGenerated(lower) !== null)
     return { text: lower, isPhrase: false, clusterId, invitation }
-  // The prefix is matched in any case. A mistyped topic must not be taken for a phrase, which would name another cluster.
+  // The prefix is matched in any case. A mistyped topic must not be taken for a phrase, which would
+  // name another cluster.
   if (lower.startsWith(TOPIC_PREFIX)) {
     throw new TopicError(
       `the topic starts with ${TOPIC_PREFIX} but its checksum is wrong: a character is missing or mistyped. ` +
@@ -87,7 +94,10 @@ export function parseTopic(text: string): ParsedTopic {
   return { text: phrase, isPhrase: true, clusterId, invitation }
 }
 
-/** The key that all others are derived from. Takes about 0.4 s for a phrase that is not in the cache. Throws TopicError. */
+/**
+ * The key that all others are derived from. Takes about 0.4 s for a phrase that is not in the
+ * cache. Throws TopicError.
+ */
 export async function rootKeyOf(
   { text, isPhrase }: Pick<ParsedTopic, 'text' | 'isPhrase'>,
   cache: StretchCache | null,
@@ -101,8 +111,8 @@ export async function rootKeyOf(
 }
 
 /**
- * Derives an independent key for each label. A derived key reveals neither another one nor the root, though guesses of a phrase can be tested
- * against it.
+ * Derives an independent key for each label. A derived key reveals neither another one nor the
+ * root, though guesses of a phrase can be tested against it.
  */
 export function deriveKey(root: Uint8Array, label: string): Uint8Array {
   return new Uint8Array(createHmac('sha256', root).update(`raft-p2p/v1/${label}`).digest())

@@ -1,7 +1,9 @@
 /**
- * Adapts a WebSocket to the minimal byte stream that Noise needs. It avoids node:stream, which costs more than half a millisecond of CPU time per
- * message on an idle node, where a link exchanges a dozen messages a second. Noise does its own framing, so message boundaries do not matter
- * here. Messages are kept small, because a receiver buffers a whole message before the sender has authenticated.
+ * Adapts a WebSocket to the minimal byte stream that Noise needs. It avoids node:stream, which
+ * costs more than half a millisecond of CPU time per message on an idle node, where a link
+ * exchanges a dozen messages a second. Noise does its own framing, so message boundaries do not
+ * matter here. Messages are kept small, because a receiver buffers a whole message before the
+ * sender has authenticated.
  */
 import { EventEmitter } from 'node:events'
 import type { WebSocket } from 'ws'
@@ -12,20 +14,28 @@ import type { ByteStream } from './noise-channel.ts'
 /** The size limit of one WebSocket message, in both directions. */
 export const MESSAGE_BYTES_MAX = 64 * 1024
 const HIGH_WATER_BYTES = 256 * 1024
-/** The interval for polling `bufferedAmount`, for runtimes such as Bun that report a message as sent while it is still buffered. */
+/**
+ * The interval for polling `bufferedAmount`, for runtimes such as Bun that report a message as sent
+ * while it is still buffered.
+ */
 const DRAIN_POLL_MS = 5
 
 /** Emits data (Buffer), sent, drain, end, error (Error), close. */
 export class WebSocketByteStream extends EventEmitter implements ByteStream {
   readonly #socket: WebSocket
   readonly #frames: BinaryFrames | null
-  /** The chunks that arrived before the consumer could add its listeners. It is null once they are delivered. */
+  /**
+   * The chunks that arrived before the consumer could add its listeners. It is null once they are
+   * delivered.
+   */
   #early: Buffer[] | null = []
   #unsentBytes = 0
   #full = false
   #drainTimer: NodeJS.Timeout | null = null
   #destroyed = false
-  /** Whether the consumer has paused the stream. The socket also pauses while `#reading` is spent. */
+  /**
+   * Whether the consumer has paused the stream. The socket also pauses while `#reading` is spent.
+   */
   #isPaused = false
   readonly #reading = new TurnBudget(() => this.#isPaused || this.resume())
   readonly #writing = new TurnBudget(() => this.#drained())
@@ -92,7 +102,10 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
     this.#socket.close()
   }
 
-  /** Cuts the connection without a WebSocket close, which would wait for a peer that may never answer. */
+  /**
+   * Cuts the connection without a WebSocket close, which would wait for a peer that may never
+   * answer.
+   */
   destroy(error?: Error | null): void {
     if (this.#destroyed) return
     this.#destroyed = true
@@ -105,7 +118,10 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
     })
   }
 
-  /** Whether the socket's own buffer is over the high-water mark. On Bun a message counts as sent while it still waits there. */
+  /**
+   * Whether the socket's own buffer is over the high-water mark. On Bun a message counts as sent
+   * while it still waits there.
+   */
   get #buffered(): boolean {
     return this.#socket.bufferedAmount > HIGH_WATER_BYTES
   }

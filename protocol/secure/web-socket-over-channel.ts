@@ -1,6 +1,7 @@
 /**
- * A WebSocket inside an encrypted channel: whole messages, pings, and a close with its reason. A client that has proved the topic and
- * a node speak the client protocol over it, as they do over a real WebSocket. Each message of the channel is a type and a body:
+ * A WebSocket inside an encrypted channel: whole messages, pings, and a close with its reason. A
+ * client that has proved the topic and a node speak the client protocol over it, as they do over a
+ * real WebSocket. Each message of the channel is a type and a body:
  *
  *   1 part   the message goes on in the next one
  *   2 end    the message, or the last part of it
@@ -21,14 +22,20 @@ const CLOSE_MS = 5000
 /** RFC 6455, section 7.4.1. */
 export const CLOSE = { protocolError: 1002, noClose: 1006, tooBig: 1009 } as const
 
-/** Emits message (Buffer, true), pong, key (Uint8Array), and close (code, reason), which is emitted only once. */
+/**
+ * Emits message (Buffer, true), pong, key (Uint8Array), and close (code, reason), which is emitted
+ * only once.
+ */
 export class WebSocketOverChannel extends EventEmitter {
   readonly #channel: Channel
   readonly #messageBytesMax: number
   #parts: Uint8Array[] = []
   #partBytes = 0
   #writtenBytes = 0
-  /** The pending callbacks of `send`, each with the offset in the written bytes at which its message ends. */
+  /**
+   * The pending callbacks of `send`, each with the offset in the written bytes at which its message
+   * ends.
+   */
   #leaving: { readonly at: number; readonly taken: () => void }[] = []
   #said: { readonly code: number; readonly reason: string } | null = null
   #timer: ReturnType<typeof setTimeout> | null = null
@@ -53,7 +60,10 @@ export class WebSocketOverChannel extends EventEmitter {
     return this.#channel.pendingBytes
   }
 
-  /** `taken` is called when the message has left this process. Once closing has begun, the message is dropped and `taken` is not called. */
+  /**
+   * `taken` is called when the message has left this process. Once closing has begun, the message
+   * is dropped and `taken` is not called.
+   */
   send(message: Uint8Array, _options?: unknown, taken: () => void = () => {}): void {
     if (this.#ended || this.#said !== null) return
     let at = 0
@@ -62,7 +72,8 @@ export class WebSocketOverChannel extends EventEmitter {
     }
     this.#write(TYPES.end, message.subarray(at))
     this.#leaving.push({ at: this.#writtenBytes, taken })
-    // The callback is always asynchronous, as with a real WebSocket, even if the message was sent at once.
+    // The callback is always asynchronous, as with a real WebSocket, even if the message was sent
+    // at once.
     queueMicrotask(() => this.#left())
   }
 
@@ -92,7 +103,8 @@ export class WebSocketOverChannel extends EventEmitter {
     this.#write(TYPES.close, body)
     this.#said = { code, reason }
     this.#timer = setTimeout(() => this.terminate(), CLOSE_MS)
-    // Reading resumes, because the other end's close may be queued after messages that were not read during a pause.
+    // Reading resumes, because the other end's close may be queued after messages that were not
+    // read during a pause.
     this.#channel.resume()
   }
 

@@ -1,6 +1,7 @@
 /**
- * Finds the topic in what a person wrote or pasted: in quotes, after a comment, in an assignment or in JSON. A topic is either generated (a random
- * key with a checksum) or a phrase. Almost any text is a valid phrase, so a misread topic would silently be another cluster: what is damaged or
+ * Finds the topic in what a person wrote or pasted: in quotes, after a comment, in an assignment or
+ * in JSON. A topic is either generated (a random key with a checksum) or a phrase. Almost any text
+ * is a valid phrase, so a misread topic would silently be another cluster: what is damaged or
  * ambiguous is refused. No error message quotes the text.
  */
 import { failureOf } from '../../base/command-error.ts'
@@ -14,8 +15,9 @@ export interface WrittenTopic {
   /** The topic in the grammar of `parseTopic`, or why there is none. */
   readonly meant: string | TopicError
   /**
-   * The input taken literally as a phrase, which is how version 0.1.0 reads it, so a cluster may exist under that phrase. It is null when the literal
-   * input is not a valid phrase, or is the same topic as `meant`.
+   * The input taken literally as a phrase, which is how version 0.1.0 reads it, so a cluster may
+   * exist under that phrase. It is null when the literal input is not a valid phrase, or is the
+   * same topic as `meant`.
    */
   readonly former: string | null
 }
@@ -24,17 +26,29 @@ export const FORMER_WARNING =
   'this cluster was formed by version 0.1.0, which took the topic as it is written, with any quotes, comments or damage, for a phrase. ' +
   'Keep it as it is, and add machines with: raft-p2p invite'
 
-/** The prefix that marks a literal, percent-encoded phrase. It is unambiguous, because `parseTopic` refuses a phrase that begins with it. */
+/**
+ * The prefix that marks a literal, percent-encoded phrase. It is unambiguous, because `parseTopic`
+ * refuses a phrase that begins with it.
+ */
 const LITERAL = `${TOPIC_PREFIX}phrase:`
 const INVITE_END = String.raw`\.[0-9a-f]{32}(?:\.i[0-9a-f]{32})?`
 const TOKEN = new RegExp(`${LITERAL}[\\w%.-]+|${TOPIC_PREFIX}[a-z0-9]{58}(?:${INVITE_END})?`, 'gi')
-/** Matches the invite (a topic plus a cluster id) of a phrase that ends in a quote or other non-word character. Such a phrase is taken as it is. */
+/**
+ * Matches the invite (a topic plus a cluster id) of a phrase that ends in a quote or other non-word
+ * character. Such a phrase is taken as it is.
+ */
 const INVITE_OF_PHRASE = new RegExp(String.raw`[^\p{L}\p{N}]${INVITE_END}$`, 'u')
 
-/** Matches invisible characters, the NUL and U+FFFD that result from reading UTF-16 as UTF-8, and the DOS end-of-file mark. */
+/**
+ * Matches invisible characters, the NUL and U+FFFD that result from reading UTF-16 as UTF-8, and
+ * the DOS end-of-file mark.
+ */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are meant.
 const INVISIBLE = /[\p{Default_Ignorable_Code_Point}\0\x1a\ufffd]/gu
-/** The invisible characters that are removed from a phrase. Joiners and variation selectors stay, because they are part of words and emoji. */
+/**
+ * The invisible characters that are removed from a phrase. Joiners and variation selectors stay,
+ * because they are part of words and emoji.
+ */
 const INVISIBLE_IN_PHRASE = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]/g
 const COMMENT = /^\s*(#|\/\/|;|```)/
 const LABEL = /(topic|invite|join)[^\p{L}\p{N}]*$/iu
@@ -45,7 +59,10 @@ const IN_JSON = /^\{\s*"topic"\s*:\s*("(?:[^"\\]|\\.)*")[\s,]*\}$/
 const PLACEHOLDER = /^(\$\{.*\}|\$\(.*\)|\$[A-Z_]+|%[A-Z0-9_]+%|<topic>)$/
 const PATH = /^(\.{1,2}|~|\/(etc|home|run|srv|tmp|var))\/|^\S+\.(txt|json)$/
 
-/** Interprets the input as a topic. Bytes are taken for the content of a file, in which white space around a phrase is ignored. */
+/**
+ * Interprets the input as a topic. Bytes are taken for the content of a file, in which white space
+ * around a phrase is ignored.
+ */
 export function writtenTopic(given: string | Uint8Array, source = 'the topic'): WrittenTopic {
   let text = ''
   let meant: WrittenTopic['meant']
@@ -70,8 +87,9 @@ export function meantTopic({ meant }: WrittenTopic): string {
 }
 
 /**
- * Connects with the intended topic. If that is damaged or the nodes reject it, tries the phrase that 0.1.0 reads from the same input. If the
- * nodes reject both, it throws the first error, which is a TopicError for a damaged topic.
+ * Connects with the intended topic. If that is damaged or the nodes reject it, tries the phrase
+ * that 0.1.0 reads from the same input. If the nodes reject both, it throws the first error, which
+ * is a TopicError for a damaged topic.
  */
 export async function underEitherReading<T>(
   written: WrittenTopic,
@@ -87,7 +105,8 @@ export async function underEitherReading<T>(
   }
   return connect(former).catch((error: Error) => {
     if (isWrongTopic(error)) throw first
-    // The TopicError is only appended to the connection error, because a cluster with the 0.1.0 phrase may exist and merely be down.
+    // The TopicError is only appended to the connection error, because a cluster with the 0.1.0
+    // phrase may exist and merely be down.
     if (first === meant) error.message += `. Besides, ${(meant as TopicError).message}`
     throw error
   })
@@ -97,7 +116,10 @@ export function isWrongTopic(error: unknown): boolean {
   return error instanceof Error && error.message.includes(WRONG_TOPIC)
 }
 
-/** Returns a spelling of the topic or invite that a flag, a file and an environment variable all parse back unchanged. */
+/**
+ * Returns a spelling of the topic or invite that a flag, a file and an environment variable all
+ * parse back unchanged.
+ */
 export function spelledTopic(topic: string): string {
   if (writtenTopic(topic).meant === topic && !/\p{C}/u.test(topic)) return topic
   const escaped = (char: string): string => `%${char.charCodeAt(0).toString(16)}`
@@ -117,7 +139,8 @@ function topicIn(text: string): string {
     throw new TopicError(`the topic has more than ${INPUT_BYTES_MAX.topic} bytes`)
   }
   const visible = text.replaceAll(INVISIBLE, '').normalize('NFKC')
-  // White space within a generated topic is ignored, because a mail or a terminal may have wrapped the line.
+  // White space within a generated topic is ignored, because a mail or a terminal may have wrapped
+  // the line.
   const joined = visible.replaceAll(/\s/g, '')
   if (isGenerated(joined)) return joined
   const isLiteral = visible.includes(LITERAL)
@@ -131,7 +154,10 @@ function topicIn(text: string): string {
   return phrase
 }
 
-/** Returns the one generated topic or literal phrase outside of comments, or null when there is none. Throws if it is damaged or ambiguous. */
+/**
+ * Returns the one generated topic or literal phrase outside of comments, or null when there is
+ * none. Throws if it is damaged or ambiguous.
+ */
 function tokenIn(text: string): string | null {
   const found = new Set<string>()
   for (const line of text.split(/[\r\n]/).filter((one) => !COMMENT.test(one))) {
@@ -139,7 +165,8 @@ function tokenIn(text: string): string | null {
       const [before, after] = [line.slice(0, index), line.slice(index + token.length)]
       if (/^[\p{L}\p{N}._-]/u.test(after)) throw damaged('characters follow its end')
       const isAlone = !WORDS.test(before + after.replace(/\s(#|\/\/).*/, ''))
-      // Other words on the line are refused, except a label such as `topic:`. The author of `staging:<topic>` may mean a separate cluster.
+      // Other words on the line are refused, except a label such as `topic:`. The author of
+      // `staging:<topic>` may mean a separate cluster.
       if (!isAlone && !LABEL.test(before)) {
         throw new TopicError(`the topic stands among other words: give it alone. ${AS_PHRASE}`)
       }
@@ -182,7 +209,8 @@ function refuseDamaged(text: string): void {
     throw new TopicError(
       'the topic is commented out: remove the comment mark, such as #, before it',
     )
-  // Up to three adjacent words are joined, because a line break or a stray character may have split a generated topic.
+  // Up to three adjacent words are joined, because a line break or a stray character may have split
+  // a generated topic.
   const runs = words.flatMap((_, at) =>
     [1, 2, 3].map((count) => words.slice(at, at + count).join('')),
   )
@@ -202,8 +230,8 @@ function refuseMistakes(phrase: string): void {
 }
 
 /**
- * Whether a word looks like a damaged generated topic. It must not match random passwords: hex, base64, or the 52 z-base-32 characters of a
- * Hypercore key.
+ * Whether a word looks like a damaged generated topic. It must not match random passwords: hex,
+ * base64, or the 52 z-base-32 characters of a Hypercore key.
  */
 function resemblesGenerated(word: string): boolean {
   if (word.length < 20) return false

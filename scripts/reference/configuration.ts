@@ -1,4 +1,6 @@
-/** docs/reference/configuration.md: the options of a node, the cluster settings and the environment. */
+/**
+ * docs/reference/configuration.md: the options of a node, the cluster settings and the environment.
+ */
 import * as ts from 'typescript/unstable/ast'
 import {
   envNameOf,
@@ -11,7 +13,9 @@ import {
 import { code, fenced, mismatches, type Page, table } from './markdown.ts'
 import type { Source } from './source.ts'
 
-/** The variables that are no flag of `join`. Null: one process of the product passes it to another. */
+/**
+ * The variables that are no flag of `join`. Null: one process of the product passes it to another.
+ */
 const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_TOPIC: 'The topic, for `join`, commands and the client library.',
   RAFT_P2P_CONFIG: 'For `join` and for commands: `--config`.',

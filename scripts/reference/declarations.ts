@@ -1,4 +1,7 @@
-/** Turns a declaration into what a caller sees of it: its signature and docstring, and those of its public members. */
+/**
+ * Turns a declaration into what a caller sees of it: its signature and docstring, and those of its
+ * public members.
+ */
 import * as ts from 'typescript/unstable/ast'
 import { NodeBuilderFlags, type Symbol as TsSymbol } from 'typescript/unstable/sync'
 import { descendants, docstringOf, present, type Source } from './source.ts'
@@ -76,7 +79,10 @@ function basesOf({ heritageClauses = [] }: Member): ts.Node[] {
   return heritageClauses.filter(({ token }) => token === ts.SyntaxKind.ExtendsKeyword)
 }
 
-/** The type is derived with `typeof` or `Other['name']`, from something that a reader cannot look up. */
+/**
+ * The type is derived with `typeof` or `Other['name']`, from something that a reader cannot look
+ * up.
+ */
 function isComputed({ type, typeParameters, parameters }: Member): boolean {
   if (type === undefined || typeParameters !== undefined || parameters !== undefined) return false
   return descendants(type).some((one) => ts.isTypeQueryNode(one) || ts.isIndexedAccessTypeNode(one))

@@ -1,4 +1,7 @@
-/** docs/reference/library.md: all that the package exports, and the types that their signatures name. */
+/**
+ * docs/reference/library.md: all that the package exports, and the types that their signatures
+ * name.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SymbolFlags, type Symbol as TsSymbol } from 'typescript/unstable/sync'

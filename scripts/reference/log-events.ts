@@ -1,4 +1,7 @@
-/** What each log event means. monitoring.ts finds the events and their levels in the code, and compares. */
+/**
+ * What each log event means. monitoring.ts finds the events and their levels in the code, and
+ * compares.
+ */
 
 export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'alarm.cleared':

@@ -20,7 +20,10 @@ function pairs(levels: readonly string[], events: readonly string[]): Logged[] {
   return events.flatMap((event) => levels.map((level) => ({ level, event })))
 }
 
-/** While the cluster forms, a notice of the level `alarm` is an alarm, and any other the event `founding.<kind>`. */
+/**
+ * While the cluster forms, a notice of the level `alarm` is an alarm, and any other the event
+ * `founding.<kind>`.
+ */
 function foundingNotices(source: Source): Logged[] {
   const given = source
     .callsOf(/#notify$|^condition$/)

@@ -1,6 +1,6 @@
 /**
- * The product's source as the compiler sees it. TypeDoc needs the compiler API of TypeScript 6 or older, so this uses the API of the
- * pinned TypeScript 7, which needs no second compiler.
+ * The product's source as the compiler sees it. TypeDoc needs the compiler API of TypeScript 6 or
+ * older, so this uses the API of the pinned TypeScript 7, which needs no second compiler.
  */
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -34,7 +34,10 @@ function literalsOf(type: Type | undefined): string[] {
   return type?.isStringLiteralType() ? [type.value] : []
 }
 
-/** Empty if the declaration has none. User pages name no source files, so a pointer such as `(pieces.ts)` is left out. */
+/**
+ * Empty if the declaration has none. User pages name no source files, so a pointer such as
+ * `(pieces.ts)` is left out.
+ */
 export function docstringOf(node: ts.Node): string {
   const before = node.getSourceFile().text.slice(node.pos, node.getStart())
   // A comment that is followed by an empty line is the header of the file.
@@ -98,7 +101,10 @@ export class Source {
     return this.#calls.filter(({ text }) => callee.test(text)).map(({ args }) => args)
   }
 
-  /** The strings that an expression or a declaration may be, by its type. With `property`: those of that property of it. */
+  /**
+   * The strings that an expression or a declaration may be, by its type. With `property`: those of
+   * that property of it.
+   */
   stringsOf(node: ts.Node | undefined, property?: string): string[] {
     if (node === undefined) return []
     if (property !== undefined) {

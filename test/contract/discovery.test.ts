@@ -1,8 +1,9 @@
 // timeout: 120 s
 // long
 /**
- * One contract for every source of hints, each run as real processes: it announces, finds the other at its right URL, says
- * once that it has looked, never hints at itself, closes and leaves nothing that keeps the process alive.
+ * One contract for every source of hints, each run as real processes: it announces, finds the other
+ * at its right URL, says once that it has looked, never hints at itself, closes and leaves nothing
+ * that keeps the process alive.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -54,7 +55,9 @@ function localWorld(): World {
   return onLoopback(() => ({ kind: 'local', directory, dht }))()
 }
 
-/** Everything at once, knowing nothing but a shared folder: the DHT is fed by what `local` finds. */
+/**
+ * Everything at once, knowing nothing but a shared folder: the DHT is fed by what `local` finds.
+ */
 function allWorld(): World {
   const options = { dht: 'private', bootstrap: [], dhtPort: null, lan: true } as const
   const local = temporaryDirectory()

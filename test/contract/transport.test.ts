@@ -120,7 +120,8 @@ function contract(name: string, makeLab: () => TransportLab): void {
       commit: 0,
       entries: [entry],
     } as const
-    // Whoever hears the heartbeats, but not how much is committed, would take itself for up to date behind a queue of Appends.
+    // Whoever hears the heartbeats, but not how much is committed, would take itself for up to date
+    // behind a queue of Appends.
     const view = { type: 'leaderView', term: 1, body: new Uint8Array([123, 125]) } as const
     a.transport.send(b.identity, [{ type: 'raft', message }, heartbeat(3), view])
     await eventually('all arrive', () => b.frames.length === 3)

@@ -1,7 +1,9 @@
 /**
- * `npm run test:containers [-- COUNT]` builds the compose file and scales it: the containers are one cluster with a secret that only they
- * know and no rights that they don't need; a write at one is read at the others; and after `down` and a plain `up` the identities and the
- * data are what they were. It is a compose project of its own, and removes its containers, volume and image however it ends.
+ * `npm run test:containers [-- COUNT]` builds the compose file and scales it: the containers are
+ * one cluster with a secret that only they know and no rights that they don't need; a write at one
+ * is read at the others; and after `down` and a plain `up` the identities and the data are what
+ * they were. It is a compose project of its own, and removes its containers, volume and image
+ * however it ends.
  */
 
 import { strict as assert } from 'node:assert'
@@ -42,7 +44,10 @@ function up(env: Readonly<Record<string, string>> = {}, flags: readonly string[]
   execFileSync('docker', [...args, ...flags], options)
 }
 
-/** Makes every later `docker compose` mean the test's project, whatever the shell or `.env` says about the user's own. */
+/**
+ * Makes every later `docker compose` mean the test's project, whatever the shell or `.env` says
+ * about the user's own.
+ */
 function enterProject(): void {
   const files = [process.env.COMPOSE_FILE ?? 'docker-compose.yml', 'test/docker/compose.yml']
   Object.assign(process.env, {
@@ -74,7 +79,10 @@ function statusIn(container: string): NodeStatus | null {
   return status === 0 ? (JSON.parse(stdout) as NodeStatus) : null
 }
 
-/** All know one cluster and one leader. The leader may change while we ask, so it is asked again until the deadline. */
+/**
+ * All know one cluster and one leader. The leader may change while we ask, so it is asked again
+ * until the deadline.
+ */
 function agreed(containers: readonly string[]): Promise<NodeStatus[]> {
   let leaders = new Set<number | null>()
   return eventually(
@@ -94,8 +102,9 @@ function identities(all: readonly NodeStatus[]): string[] {
 }
 
 /**
- * The status of a request to `container`, sent by another one or by the engine's host, as through a published port. Under Docker Desktop
- * that host is a virtual machine, so the request comes from a container in its network.
+ * The status of a request to `container`, sent by another one or by the engine's host, as through a
+ * published port. Under Docker Desktop that host is a virtual machine, so the request comes from a
+ * container in its network.
  */
 function answerOf(container: string, from: string | null, token?: string): number {
   const format = '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}'
@@ -159,7 +168,10 @@ function assertNoTopicInImage(): void {
   assert.equal(JSON.parse(given.stdout).topic, `${topic.slice(0, 7)}...`, given.stderr)
 }
 
-/** With TLS on another port, and a state machine that is a program, on a read-only root without a tmpfs. */
+/**
+ * With TLS on another port, and a state machine that is a program, on a read-only root without a
+ * tmpfs.
+ */
 async function assertHealthyWhenChanged(): Promise<void> {
   writeFileSync(PEM_FILE, CERTIFICATE + CERTIFICATE_KEY, { mode: 0o644 })
   const program = `echo '{"name":"idle"}'; while read -r line; do echo '{"value":0}'; done`

@@ -62,7 +62,7 @@ export const url = fc
 
 export const urls = fc.array(url, { maxLength: 4 })
 
-// --- members and founding -------------------------------------------------------------------------------------------
+// --- members and founding ------------------------------------------------------------------------
 
 export const founder: fc.Arbitrary<Founder> = fc.record({ nodeKey, storageId, name, urls })
 
@@ -157,7 +157,7 @@ export const foundingMessage: fc.Arbitrary<FoundingMessage> = fc
     return { ...rest, records: [{ nodeKey: key, storageId: id, record: own }, ...others] }
   })
 
-// --- the log --------------------------------------------------------------------------------------------------------
+// --- the log -------------------------------------------------------------------------------------
 
 export const entryKind = fc.constantFrom('command', 'configuration', 'noop', 'time')
 
@@ -199,7 +199,7 @@ export const hardState: fc.Arbitrary<HardState> = fc.record({
   commit: u64,
 })
 
-// --- frames ---------------------------------------------------------------------------------------------------------
+// --- frames --------------------------------------------------------------------------------------
 
 /** Later ones no decoder takes. */
 const term = fc.oneof(fc.nat(20), fc.nat(TERM_MAX), fc.constant(TERM_MAX))
@@ -376,7 +376,7 @@ export const wireFrame: fc.Arbitrary<WireFrame> = fc.oneof(
   { weight: 1, arbitrary: bytes.map((body) => ({ type: 'founding' as const, body })) },
 )
 
-// --- changes of the members -----------------------------------------------------------------------------------------------
+// --- changes of the members ----------------------------------------------------------------------
 
 const memberName = fc.string({ minLength: 1, maxLength: 12, unit: printable })
 const memberIds = fc.array(fc.integer({ min: 1, max: 99 }), { maxLength: 4 })

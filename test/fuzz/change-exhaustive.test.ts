@@ -1,7 +1,8 @@
 // long
 /**
- * What comes after a configuration: every small one, and every change of it (paper, section 6). Quorums of neighbours share a
- * replica, ids are never handed out twice, a joint configuration can always be left, and every node can read what is made.
+ * What comes after a configuration: every small one, and every change of it (paper, section 6).
+ * Quorums of neighbours share a replica, ids are never handed out twice, a joint configuration can
+ * always be left, and every node can read what is made.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -48,7 +49,10 @@ function newcomer(id: number): Omit<Member, 'memberId'> {
   return { ...memberIdentity(id), name: `n${id}`, urls: [] }
 }
 
-/** Every single change that anybody could name, sensible or not. 5 is the id that the next one gets, 6 nobody. */
+/**
+ * Every single change that anybody could name, sensible or not. 5 is the id that the next one gets,
+ * 6 nobody.
+ */
 const CHANGES: readonly ConfChange[] = [
   { type: 'add', member: newcomer(1) },
   { type: 'add', member: newcomer(9) },
@@ -150,7 +154,8 @@ changes('one or two at a time: what is made is a step of joint consensus, and ca
         const left = leaveJoint(next.record)
         judge(next.record, left)
         assert.equal(left.configuration.voters, voters)
-        // Old and joint, joint and new; never is it said of old and new, which is why there is a joint one.
+        // Old and joint, joint and new; never is it said of old and new, which is why there is a
+        // joint one.
         overlap(record.configuration, next.record.configuration)
         overlap(next.record.configuration, left.configuration)
         assert.not.ok(nextRecord(next.record, both, '').ok, 'another change during a joint one')

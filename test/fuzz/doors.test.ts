@@ -1,6 +1,7 @@
 /**
- * From one door to the next: what the first decoder lets in is stored, sent or decoded again by a second one, which must take it too.
- * Each of them is tested by itself elsewhere; here their limits have to agree.
+ * From one door to the next: what the first decoder lets in is stored, sent or decoded again by a
+ * second one, which must take it too. Each of them is tested by itself elsewhere; here their limits
+ * have to agree.
  */
 
 import fc from 'fast-check'

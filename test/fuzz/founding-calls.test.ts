@@ -1,7 +1,8 @@
 // timeout: 300 s
 /**
- * One founding node and peers that say anything: calls in any order, with saves that end late, restarts, and records that no correct
- * peer would have. It never throws, and the judge finds every change of its record allowed.
+ * One founding node and peers that say anything: calls in any order, with saves that end late,
+ * restarts, and records that no correct peer would have. It never throws, and the judge finds every
+ * change of its record allowed.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -269,7 +270,9 @@ class Lab {
     this.#deliver(from, records, other)
   }
 
-  /** Somebody shows a copy of this very disk's record: an old one, or one that it should not have. */
+  /**
+   * Somebody shows a copy of this very disk's record: an old one, or one that it should not have.
+   */
   #tellOfMe(from: Disk, act: Call['act']): void {
     const { nodeKey, storageId } = from
     const own = { nodeKey, storageId, record: this.#records.get(from) ?? blankRecord }

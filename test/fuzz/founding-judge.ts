@@ -1,6 +1,7 @@
 /**
- * What any founding node may do, written down a second time from the table in docs/internals/founding.md and as plainly as possible: given every
- * record that was ever shown to it, is this change of its own record allowed?
+ * What any founding node may do, written down a second time from the table in
+ * docs/internals/founding.md and as plainly as possible: given every record that was ever shown to
+ * it, is this change of its own record allowed?
  */
 import * as assert from 'uvu/assert'
 import type { FoundingOutcome } from '../../node/founding/founding.ts'
@@ -32,7 +33,10 @@ export class Judge {
   readonly #terms: Terms
   /** Every record that was ever told, whoever told it. */
   readonly #shown: KnownRecord[] = []
-  /** The newest of each disk since this process began. A peer that takes back what it said is believed again. */
+  /**
+   * The newest of each disk since this process began. A peer that takes back what it said is
+   * believed again.
+   */
   readonly #newest = new Map<string, KnownRecord>()
   /** Clusters that a live peer said it belongs to, with the peer. */
   readonly #claims: { readonly disk: Disk; readonly clusterId: string }[] = []
@@ -76,7 +80,7 @@ export class Judge {
     this.saving = null
   }
 
-  // --- what is known ----------------------------------------------------------------------------------------------------
+  // --- what is known -----------------------------------------------------------------------------
 
   #others(): KnownRecord[] {
     return this.#shown.filter((known) => !sameDisk(known, this.#self))
@@ -112,7 +116,7 @@ export class Judge {
     return new Set([...bound, ...this.#claims.map(({ clusterId }) => clusterId)])
   }
 
-  // --- what is allowed --------------------------------------------------------------------------------------------------
+  // --- what is allowed ---------------------------------------------------------------------------
 
   /** A save that the node asks for. */
   asks(save: FoundingRecord): void {

@@ -1,6 +1,7 @@
 /**
- * One real core among ghosts, with a network that may deliver anything that was ever said, at any time and again, and a disk whose
- * saves end late or fail. Everything that is promised is checked against that disk, everything that is committed against all others.
+ * One real core among ghosts, with a network that may deliver anything that was ever said, at any
+ * time and again, and a disk whose saves end late or fail. Everything that is promised is checked
+ * against that disk, everything that is committed against all others.
  */
 import * as assert from 'uvu/assert'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -51,7 +52,10 @@ export const GHOST_ACTS = [
 ] as const
 
 export type ClaimStatus =
-  /** Everything that is in the air arrives in order, and saves end at once, for so many rounds: peace for a moment. */
+  /**
+   * Everything that is in the air arrives in order, and saves end at once, for so many rounds:
+   * peace for a moment.
+   */
   | { readonly turn: 'settle'; readonly rounds: number }
   /** The same for the core, which is asked for a write and a read then. */
   | { readonly turn: 'rule' }

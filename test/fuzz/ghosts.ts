@@ -1,6 +1,7 @@
 /**
- * Peers that keep Raft's rules (paper, figure 2) and nothing else: no timers, no order, any Append that a leader could send and any hint
- * that a follower could give. What they may say is far more than the production core ever says, and all of it must be taken.
+ * Peers that keep Raft's rules (paper, figure 2) and nothing else: no timers, no order, any Append
+ * that a leader could send and any hint that a follower could give. What they may say is far more
+ * than the production core ever says, and all of it must be taken.
  */
 import type {
   Append,
@@ -42,7 +43,7 @@ export class Ghost {
     this.#dice = dice
   }
 
-  // --- what it may do by itself -----------------------------------------------------------------------------------------
+  // --- what it may do by itself ------------------------------------------------------------------
 
   act(
     what:
@@ -131,7 +132,7 @@ export class Ghost {
     for (const to of this.#others) this.#send(to, { type: 'resigned', term: this.term })
   }
 
-  // --- what it must do with a message -------------------------------------------------------------------------------------
+  // --- what it must do with a message ------------------------------------------------------------
 
   receive(from: PeerId, message: RaftMessage): void {
     if (message.type !== 'preVote' && message.term > this.term) this.#newTerm(message.term)

@@ -1,6 +1,7 @@
 /**
- * One core and peers that are authenticated and say anything: every message that the wire can carry, near what the core holds or far
- * from it. What leaves the codec is all that can reach the core, so each message goes through it first.
+ * One core and peers that are authenticated and say anything: every message that the wire can
+ * carry, near what the core holds or far from it. What leaves the codec is all that can reach the
+ * core, so each message goes through it first.
  */
 import * as assert from 'uvu/assert'
 import { InvariantError } from '../../base/pure/assert.ts'
@@ -144,7 +145,10 @@ export class HostileWorld {
     })
   }
 
-  /** Returns how the core was stopped, or what it said that cannot be read, or null. Throws anything but an InvariantError. */
+  /**
+   * Returns how the core was stopped, or what it said that cannot be read, or null. Throws anything
+   * but an InvariantError.
+   */
   run(step: Step): string | null {
     try {
       if (step.step === 'hear') this.#hear(step.message)
@@ -175,7 +179,10 @@ export class HostileWorld {
     for (const frame of frames) if (frame.type === 'raft') this.#raft.step(from, frame.message)
   }
 
-  /** Mostly the leader speaks as a leader: another one in its term is the first thing that a core stops for. */
+  /**
+   * Mostly the leader speaks as a leader: another one in its term is the first thing that a core
+   * stops for.
+   */
   #sender({ type, from }: Hostile): PeerId {
     const { leader, self } = this.#raft
     const isRuler =
@@ -302,7 +309,10 @@ export class HostileWorld {
   }
 }
 
-/** The codec refuses to write an index or a term above 2^53 - 1, and to read one: no message on the wire has it. */
+/**
+ * The codec refuses to write an index or a term above 2^53 - 1, and to read one: no message on the
+ * wire has it.
+ */
 function isWritable(message: RaftMessage): boolean {
   const entries = message.type === 'append' ? message.entries : []
   return entries.every(

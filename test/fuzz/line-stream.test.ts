@@ -1,4 +1,7 @@
-/** The lines of a shell that is fed in pieces: however the bytes are cut, the lines are those of the whole. */
+/**
+ * The lines of a shell that is fed in pieces: however the bytes are cut, the lines are those of the
+ * whole.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -23,7 +26,10 @@ async function read(pieces: readonly (string | Uint8Array)[]): Promise<string[]>
   return lines
 }
 
-/** The plain definition: cut at every \n, one \r before it taken away; nothing after the last one is no line. */
+/**
+ * The plain definition: cut at every \n, one \r before it taken away; nothing after the last one is
+ * no line.
+ */
 function expected(text: string): string[] {
   const lines = text.split('\n').map((line) => line.replace(/^\ufeff+/, ''))
   if (lines.at(-1) === '') lines.pop()

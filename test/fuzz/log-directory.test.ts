@@ -1,7 +1,8 @@
 // timeout: 300 s
 /**
- * Whole directories of the log: what any sequence of saves, failures and power cuts leaves, and what any damage makes of it. A log
- * opens with what was acknowledged, or it is refused; only the last batch can go (docs/internals/wal.md, rule 12 of the correctness list).
+ * Whole directories of the log: what any sequence of saves, failures and power cuts leaves, and
+ * what any damage makes of it. A log opens with what was acknowledged, or it is refused; only the
+ * last batch can go (docs/internals/wal.md, rule 12 of the correctness list).
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -58,7 +59,7 @@ world('after each restart the log is what was acknowledged', () => {
   assert.ok(sum.survived > 0, 'a batch that was under way was found now and then')
 })
 
-// --- damage -----------------------------------------------------------------------------------------------------------
+// --- damage --------------------------------------------------------------------------------------
 
 interface Written {
   readonly disk: MemoryDisk
@@ -113,8 +114,8 @@ function heldBy(found: Recovered | null) {
 }
 
 /**
- * Without its first segments a log is one that was compacted. Only a snapshot can tell that it was not: who opens it refuses a base
- * that no snapshot reaches.
+ * Without its first segments a log is one that was compacted. Only a snapshot can tell that it was
+ * not: who opens it refuses a base that no snapshot reaches.
  */
 function isOneOf(states: readonly LogImage[], found: Recovered): boolean {
   return states.some((state) => difference(withCompact(state, lastOf(state).index), found) === null)

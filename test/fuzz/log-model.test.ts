@@ -1,6 +1,6 @@
 /**
- * The log of one node against a plain array: any sequence of appends, merges, commits, saves, snapshots, compactions and
- * installations, legal or not.
+ * The log of one node against a plain array: any sequence of appends, merges, commits, saves,
+ * snapshots, compactions and installations, legal or not.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -25,7 +25,9 @@ const CONFIGURATIONS = [1, 3, 4].map((size) =>
   }),
 )
 
-/** Everything is looked up by walking an array; `null` stands at every index before the log begins. */
+/**
+ * Everything is looked up by walking an array; `null` stands at every index before the log begins.
+ */
 class Model {
   base: EntryId
   entries: Entry[] = []
@@ -87,7 +89,10 @@ class Model {
     this.snapshot = index
   }
 
-  /** What is compacted away is only not looked at any more, so that configurations of before are still known. */
+  /**
+   * What is compacted away is only not looked at any more, so that configurations of before are
+   * still known.
+   */
   compactTo(index: Index): null | undefined {
     if (index <= this.base.index) return
     if (index > this.snapshot) return null

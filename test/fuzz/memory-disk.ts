@@ -1,6 +1,6 @@
 /**
- * A disk in memory for one test: files are byte arrays that anybody may damage, a write is seen at once, callbacks run when `settle`
- * is called. It never fails unless it is told to.
+ * A disk in memory for one test: files are byte arrays that anybody may damage, a write is seen at
+ * once, callbacks run when `settle` is called. It never fails unless it is told to.
  */
 import type { DiskFile, DiskReader, FileStat, HostDisk } from '../../directory/disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'

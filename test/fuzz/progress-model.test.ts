@@ -1,6 +1,7 @@
 /**
- * What a leader knows of one follower, over a network that loses, repeats and reorders, with a follower whose log is any. Whatever
- * happens it never believes more than is so; and when the network is kind again, the follower has everything soon.
+ * What a leader knows of one follower, over a network that loses, repeats and reorders, with a
+ * follower whose log is any. Whatever happens it never believes more than is so; and when the
+ * network is kind again, the follower has everything soon.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -189,7 +190,10 @@ interface Logs {
   readonly others: readonly Term[]
 }
 
-/** Two logs with a common beginning and then terms of their own, odd and even: the same entry never stands behind different ones. */
+/**
+ * Two logs with a common beginning and then terms of their own, odd and even: the same entry never
+ * stands behind different ones.
+ */
 const logs: fc.Arbitrary<Logs> = fc
   .record({
     own: fc.array(fc.nat(2), { maxLength: 10, size: 'max' }),
@@ -219,7 +223,10 @@ function run(lab: Lab, { move: what, at, keep, slack }: Move): void {
   else lab.linkClosed()
 }
 
-/** Nothing is lost any more, and heartbeats are answered: returns after how many rounds the follower has everything. */
+/**
+ * Nothing is lost any more, and heartbeats are answered: returns after how many rounds the follower
+ * has everything.
+ */
 function beKind(lab: Lab): number {
   const bound = 2 * (lab.leader.lastIndex + lab.follower.length) + 10
   for (let round = 0; round < bound; round++) {

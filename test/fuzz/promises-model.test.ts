@@ -1,7 +1,7 @@
 /**
- * What is kept back until it is true: read rounds against a plain list, and promises against the disk that they speak of. A promise
- * (a vote, an acknowledgement) leaves only when the disk holds all that it says; a read is answered once, and never with an index from
- * before it was asked.
+ * What is kept back until it is true: read rounds against a plain list, and promises against the
+ * disk that they speak of. A promise (a vote, an acknowledgement) leaves only when the disk holds
+ * all that it says; a read is answered once, and never with an index from before it was asked.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -15,7 +15,7 @@ import type { Entry, Index, PeerId, Term } from '../../node/raft/types.ts'
 import { type DiskImage, writeTo } from '../support/raft/raft-cluster.ts'
 import { holds } from './runs.ts'
 
-// --- reads ------------------------------------------------------------------------------------------------------------
+// --- reads ---------------------------------------------------------------------------------------
 
 const reads = suite('read rounds')
 
@@ -68,7 +68,7 @@ reads('each read is answered once, or lost once, and never with an older index',
   )
 })
 
-// --- promises ----------------------------------------------------------------------------------------------------------
+// --- promises ------------------------------------------------------------------------------------
 
 interface Promised {
   readonly term: Term
@@ -92,7 +92,10 @@ const saveOp: fc.Arbitrary<SaveOp> = fc.oneof(
   fc.record({ op: fc.constant('promise' as const), back: fc.nat(3) }),
 )
 
-/** A node that only saves: its log and votes change as Raft may change them, and its disk is a plain copy of what was saved. */
+/**
+ * A node that only saves: its log and votes change as Raft may change them, and its disk is a plain
+ * copy of what was saved.
+ */
 class Node {
   readonly log = new RaftLog({ base: { term: 0, index: 0 }, entries: [], commitIndex: 0 })
   readonly disk: DiskImage = { hardState: null, entries: [] }
@@ -156,7 +159,10 @@ class Node {
     assert.is(batch.hardState.vote, this.#vote)
   }
 
-  /** A leader of this term writes: behind what it shares, its own entries. Only a later term writes over them. */
+  /**
+   * A leader of this term writes: behind what it shares, its own entries. Only a later term writes
+   * over them.
+   */
   #merge(back: number, count: number): void {
     const { log } = this
     let prevIndex = log.lastIndex

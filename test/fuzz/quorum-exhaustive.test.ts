@@ -1,4 +1,7 @@
-/** Quorums of up to four replicas in every joint configuration, with every vote and every index: by definition, and by overlap. */
+/**
+ * Quorums of up to four replicas in every joint configuration, with every vote and every index: by
+ * definition, and by overlap.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

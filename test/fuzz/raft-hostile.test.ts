@@ -1,8 +1,9 @@
 // long
 // timeout: 300 s
 /**
- * One consensus core and authenticated peers that keep no rule at all. They can stop it (an InvariantError ends the process, which is
- * better than a node that lies), in the ways that are listed here and in no other; anything else that is thrown is a bug.
+ * One consensus core and authenticated peers that keep no rule at all. They can stop it (an
+ * InvariantError ends the process, which is better than a node that lies), in the ways that are
+ * listed here and in no other; anything else that is thrown is a bug.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'

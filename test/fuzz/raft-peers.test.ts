@@ -1,7 +1,8 @@
 // timeout: 300 s
 /**
- * One consensus core and any peers. Those that keep the rules of the paper, in whatever order and however oddly, must never make it
- * throw or break a promise. Those that keep none may stop it, in ways that are listed here, and must not do worse.
+ * One consensus core and any peers. Those that keep the rules of the paper, in whatever order and
+ * however oddly, must never make it throw or break a promise. Those that keep none may stop it, in
+ * ways that are listed here, and must not do worse.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'

@@ -1,7 +1,8 @@
 // timeout: 300 s
 /**
- * One replica, clients that ask anything and peers that say anything: every request is answered exactly once, unless its client has
- * given up; what a peer sends outside of consensus can neither stop the replica nor make it answer twice.
+ * One replica, clients that ask anything and peers that say anything: every request is answered
+ * exactly once, unless its client has given up; what a peer sends outside of consensus can neither
+ * stop the replica nor make it answer twice.
  */
 
 import fc from 'fast-check'
@@ -225,7 +226,8 @@ class World {
     const { raft } = this.replica
     const { term, log } = raft
     const isRuling = what === 'heartbeat' || what === 'append'
-    // One leader a term: that rule is kept here, since its breach stops the core (raft-hostile.test.ts).
+    // One leader a term: that rule is kept here, since its breach stops the core
+    // (raft-hostile.test.ts).
     const isFree = (this.#leaderOf.get(term) ?? from) === from && raft.role === 'follower'
     const raise = isFree ? term : term + 1
     if (isRuling) this.#leaderOf.set(raise, from)

@@ -1,4 +1,7 @@
-/** What waits and who is linked, against plain lists: requests without an answer, forwards to a leader, links to peers. */
+/**
+ * What waits and who is linked, against plain lists: requests without an answer, forwards to a
+ * leader, links to peers.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -10,7 +13,7 @@ import type { Link } from '../../node/transport/transport.ts'
 import { pendingOf } from '../support/pending.ts'
 import { holds } from './runs.ts'
 
-// --- requests without an answer -----------------------------------------------------------------------------------------
+// --- requests without an answer ------------------------------------------------------------------
 
 type TableOp = {
   readonly op: 'add' | 'remove' | 'requeue' | 'hurry' | 'due' | 'expired'
@@ -134,7 +137,7 @@ requests('are sent when they are due, in order, and none is lost', () => {
   )
 })
 
-// --- forwards -------------------------------------------------------------------------------------------------------------
+// --- forwards ------------------------------------------------------------------------------------
 
 const PEERS: readonly PeerId[] = ['a', 'b', 'c']
 const forwardOp = fc.record({
@@ -200,7 +203,7 @@ function pendingWith(repeats: number): Pending {
   return pendingOf(0, request, { repeats })
 }
 
-// --- links ------------------------------------------------------------------------------------------------------------------
+// --- links ---------------------------------------------------------------------------------------
 
 const linkOp = fc.record({
   op: fc.constantFrom('up', 'up', 'down', 'look'),

@@ -12,7 +12,10 @@ export function times(runs: number): number {
   return Math.max(1, Math.round(runs * TIMES))
 }
 
-/** Asserts a property. A failure names the seed, the path to the shrunk example, the example, and what was wrong with it. */
+/**
+ * Asserts a property. A failure names the seed, the path to the shrunk example, the example, and
+ * what was wrong with it.
+ */
 export function holds<Args>(property: fc.IProperty<Args>, runs: number): void {
   fc.assert(property, { numRuns: times(runs), includeErrorInReport: true })
 }

@@ -1,6 +1,7 @@
 /**
- * Exactly once, whatever order and however often: sessions against the plainest idea of them, with clients that keep the rules and with
- * clients that keep none. And the applied state: the same entries make the same state, however they are cut into batches.
+ * Exactly once, whatever order and however often: sessions against the plainest idea of them, with
+ * clients that keep the rules and with clients that keep none. And the applied state: the same
+ * entries make the same state, however they are cut into batches.
  */
 
 import fc from 'fast-check'
@@ -29,7 +30,7 @@ import { holds } from './runs.ts'
 
 const NOTHING = new Uint8Array(0)
 
-// --- sessions ---------------------------------------------------------------------------------------------------------
+// --- sessions ------------------------------------------------------------------------------------
 
 interface KnownSession {
   /** The highest word of the client that everything below is done with. */
@@ -108,7 +109,8 @@ class Table {
       assert.equal([status, ranNow], ['done', true])
       session.ran.set(sequence, { times: 1, reply })
     }
-    // An operation that runs says itself how far its client is, and never that it is done with this very one.
+    // An operation that runs says itself how far its client is, and never that it is done with this
+    // very one.
     if (ranNow) session.floor = Math.max(session.floor, Math.min(firstOutstanding, sequence))
   }
 
@@ -241,7 +243,7 @@ sessions('a client that keeps the rules gets the answer of its one and only run'
   )
 })
 
-// --- the applied state ----------------------------------------------------------------------------------------------------
+// --- the applied state ---------------------------------------------------------------------------
 
 const key = fc.constantFrom('', 'a', 'b', 'ab').map((text) => new TextEncoder().encode(text))
 const small = fc.uint8Array({ maxLength: 4 })
@@ -301,7 +303,10 @@ function hex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex')
 }
 
-/** Through the log, as a node does: so many entries at a time. `scribbles`: each payload is overwritten once it was applied. */
+/**
+ * Through the log, as a node does: so many entries at a time. `scribbles`: each payload is
+ * overwritten once it was applied.
+ */
 function applied(
   payloads: readonly (Uint8Array | null)[],
   portions: readonly number[],

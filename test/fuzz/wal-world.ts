@@ -1,7 +1,7 @@
 /**
- * A log on a disk in memory and the plainest idea of what it must hold: a list of entries and a hard state. Saves fail for want of
- * room, the power goes in the middle of them, and after each restart the log is what was acknowledged, or that and one batch
- * that was not.
+ * A log on a disk in memory and the plainest idea of what it must hold: a list of entries and a
+ * hard state. Saves fail for want of room, the power goes in the middle of them, and after each
+ * restart the log is what was acknowledged, or that and one batch that was not.
  */
 import * as assert from 'uvu/assert'
 import type { StorageError } from '../../directory/storage-error.ts'
@@ -103,7 +103,8 @@ export class WalWorld {
     assert.is(difference(this.#held, recovered), null, 'the log is not what was acknowledged')
     if (recovered.base.index > this.#held.base.index) this.compacted++
     this.#maybe = []
-    // What a save without room has left in an earlier segment may lie there; it is no record of any batch.
+    // What a save without room has left in an earlier segment may lie there; it is no record of any
+    // batch.
     for (const line of dumpLog(this.#disk, DIRECTORY)) {
       if (line.type === 'damage') assert.is(line.sequence, null, `damage is left: ${line.fault}`)
     }
@@ -114,7 +115,10 @@ export class WalWorld {
     this.#maybe = []
   }
 
-  /** Up to some entry that no batch rewrites, one that may still be found included: what is compacted was committed. */
+  /**
+   * Up to some entry that no batch rewrites, one that may still be found included: what is
+   * compacted was committed.
+   */
   #compact(percent: number): void {
     const { base, compacted } = this.#held
     const floor = Math.max(base.index, compacted)

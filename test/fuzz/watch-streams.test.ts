@@ -1,6 +1,7 @@
 /**
- * A client that opens and ends streams with any credit, cursor and id, among writes. The node pushes within the credit, without a gap or a
- * repeat, answers each request once, and keeps nothing when the client is gone.
+ * A client that opens and ends streams with any credit, cursor and id, among writes. The node
+ * pushes within the credit, without a gap or a repeat, answers each request once, and keeps nothing
+ * when the client is gone.
  */
 import { EventEmitter } from 'node:events'
 import fc from 'fast-check'

@@ -1,6 +1,7 @@
 /**
- * What stands behind a node of a trace: a consensus core alone, or a whole replica (core, sessions, key-value machine, waiting
- * requests). Both are the production code, driven through their public faces only.
+ * What stands behind a node of a trace: a consensus core alone, or a whole replica (core, sessions,
+ * key-value machine, waiting requests). Both are the production code, driven through their public
+ * faces only.
  */
 
 import type { PeerFrame } from '../../node/frames.ts'

@@ -1,4 +1,7 @@
-/** The words of one command line, taken one after the other. A word that no command takes is a mistake. */
+/**
+ * The words of one command line, taken one after the other. A word that no command takes is a
+ * mistake.
+ */
 
 /** A mistake in a trace: its message becomes the output of the command. */
 export class TraceError extends Error {

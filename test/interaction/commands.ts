@@ -254,7 +254,10 @@ function running(environment: Environment, names: readonly string[]): WorldNode[
   return names.map((name) => environment.running(name))
 }
 
-/** Ticks until the node asks for votes. An election timer fires within two election timeouts, or not at all. */
+/**
+ * Ticks until the node asks for votes. An election timer fires within two election timeouts, or not
+ * at all.
+ */
 function campaign(environment: Environment, node: WorldNode): void {
   const { campaigns } = node
   const ticksMax = 2 * node.timeoutTicks
@@ -289,7 +292,10 @@ function choiceOf(environment: Environment, args: Arguments): Choice {
   return { links, types, nth }
 }
 
-/** What a trace chooses must be there: a command that moves nothing would hide that the trace has lost its thread. */
+/**
+ * What a trace chooses must be there: a command that moves nothing would hide that the trace has
+ * lost its thread.
+ */
 function chosen(environment: Environment, args: Arguments): Flight[] {
   const flights = environment.inFlight(choiceOf(environment, args))
   if (flights.length === 0) throw args.wrong('no such message is in flight')

@@ -1,4 +1,7 @@
-/** The difference between an expected and an actual output, as a unified diff that names file and line. */
+/**
+ * The difference between an expected and an actual output, as a unified diff that names file and
+ * line.
+ */
 
 const CONTEXT_LINES = 3
 
@@ -33,7 +36,10 @@ export function differenceOf(compared: {
   return lines.join('\n')
 }
 
-/** The shortest way from one to the other, by the longest common subsequence. Outputs are short: quadratic is good enough. */
+/**
+ * The shortest way from one to the other, by the longest common subsequence. Outputs are short:
+ * quadratic is good enough.
+ */
 function stepsOf(expected: readonly string[], actual: readonly string[]): Step[] {
   const columns = actual.length + 1
   const common = new Array<number>((expected.length + 1) * columns).fill(0)

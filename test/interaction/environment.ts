@@ -1,7 +1,8 @@
 /**
- * The world of one trace: a few nodes on one thread, the messages between them, their disks. Nothing moves without a
- * command, nothing is random, and every event is written down in order. A node has its turn after each input: it hands
- * out its effects, its messages are then in flight, and its save stays in flight until a command ends it.
+ * The world of one trace: a few nodes on one thread, the messages between them, their disks.
+ * Nothing moves without a command, nothing is random, and every event is written down in order. A
+ * node has its turn after each input: it hands out its effects, its messages are then in flight,
+ * and its save stays in flight until a command ends it.
  */
 import type { PeerFrame } from '../../node/frames.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
@@ -71,7 +72,7 @@ export class Environment implements Words {
   /** The wake-ups that nodes ask for are written down. */
   showsWakes = false
 
-  // --- words ------------------------------------------------------------------------------------------------------
+  // --- words -------------------------------------------------------------------------------------
 
   nameOf(peer: PeerId): string {
     return this.#nodes.find((node) => node.peer === peer)?.name ?? peer.slice(0, 8)
@@ -83,7 +84,7 @@ export class Environment implements Words {
     return /^\d+\/\d+$/.test(text) ? text : `"${text}"`
   }
 
-  // --- the world ----------------------------------------------------------------------------------------------------
+  // --- the world ---------------------------------------------------------------------------------
 
   create(options: WorldOptions): void {
     if (this.#options !== null) throw new TraceError('there is a cluster already')
@@ -114,7 +115,7 @@ export class Environment implements Words {
     return node
   }
 
-  // --- what is written down -----------------------------------------------------------------------------------------
+  // --- what is written down ----------------------------------------------------------------------
 
   /** What was written since the last call. */
   take(): string[] {
@@ -149,7 +150,7 @@ export class Environment implements Words {
     if (!this.quiet && !this.hidden.has(type)) this.write(line)
   }
 
-  // --- turns --------------------------------------------------------------------------------------------------------
+  // --- turns -------------------------------------------------------------------------------------
 
   /** Gives a node one input and then its turn. */
   act(node: WorldNode, input: () => void, answerTo: Flight | null = null): void {
@@ -210,7 +211,10 @@ export class Environment implements Words {
     }
   }
 
-  /** One unit of time on some nodes, `count` times, until `stop`. Says at which tick only where something comes of it. */
+  /**
+   * One unit of time on some nodes, `count` times, until `stop`. Says at which tick only where
+   * something comes of it.
+   */
   tick(nodes: readonly WorldNode[], count: number, stop: () => boolean = () => false): void {
     for (let tick = 1; tick <= count && !stop(); tick++) {
       this.#underTick(tick, count, () => {
@@ -243,7 +247,7 @@ export class Environment implements Words {
     this.#lines.splice(already, 0, aloneLine('', `tick ${tick}`))
   }
 
-  // --- disks --------------------------------------------------------------------------------------------------------
+  // --- disks -------------------------------------------------------------------------------------
 
   endSave(node: WorldNode): void {
     const batch = node.saving
@@ -258,7 +262,7 @@ export class Environment implements Words {
     this.act(node, () => node.actor.saved())
   }
 
-  // --- snapshots ----------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
 
   /** A snapshot of what is applied, whole and durable at once. */
   takeSnapshot(node: WorldNode): void {
@@ -303,7 +307,7 @@ export class Environment implements Words {
     this.act(node, () => undefined)
   }
 
-  // --- messages -----------------------------------------------------------------------------------------------------
+  // --- messages ----------------------------------------------------------------------------------
 
   /** What is in flight and chosen, in the order of sending. */
   inFlight(choice: Choice): Flight[] {
@@ -347,7 +351,10 @@ export class Environment implements Words {
     this.#flights = this.#flights.filter((other) => other !== flight)
   }
 
-  /** Ends saves and delivers what is in flight among `nodes` until nothing moves; holds and slow disks stay as they are. */
+  /**
+   * Ends saves and delivers what is in flight among `nodes` until nothing moves; holds and slow
+   * disks stay as they are.
+   */
   stabilise(nodes: readonly WorldNode[]): void {
     for (let moves = 0; moves < MOVES_MAX; moves++) {
       const saving = nodes.filter(
@@ -380,8 +387,8 @@ function isChosen(choice: Choice, { from, to, frame }: Flight): boolean {
 }
 
 /**
- * An Append and a RequestVote of the present term are answered. Where the answer does not leave in the same turn it waits for a
- * save; which one, the trace shows when it leaves.
+ * An Append and a RequestVote of the present term are answered. Where the answer does not leave in
+ * the same turn it waits for a save; which one, the trace shows when it leaves.
  */
 function owesAnswer({ from, frame }: Flight, term: number, turn: Turn): boolean {
   if (frame.type !== 'raft') return false

@@ -4,8 +4,9 @@
  *   n1 -> n2  append ...     n1 sends this to n2        n2 <- n1  append ...   n2 receives it
  *   n1 -x n2  append ...     it is lost                 n1        applies ...  what n1 does by itself
  *
- * `3/7` is the entry of term 3 at index 7; `3/7 "x"` a command, `3/7 noop` and `3/7 configuration` the other kinds. A command
- * that the log was filled with has no text. `last=3/7` and `prev=3/7` name an entry in the same way.
+ * `3/7` is the entry of term 3 at index 7; `3/7 "x"` a command, `3/7 noop` and `3/7 configuration`
+ * the other kinds. A command that the log was filled with has no text. `last=3/7` and `prev=3/7`
+ * name an entry in the same way.
  */
 
 import type { ForwardReply, PeerFrame } from '../../node/frames.ts'
@@ -59,7 +60,7 @@ export function lostLine(from: string, to: string, text: string): string {
   return `${from.padEnd(NAME_CHARS)} -x ${to.padEnd(NAME_CHARS)}  ${text}`
 }
 
-// --- entries and what is saved --------------------------------------------------------------------------------------
+// --- entries and what is saved -------------------------------------------------------------------
 
 export function idText(id: EntryId): string {
   return `${id.term}/${id.index}`
@@ -112,7 +113,7 @@ export function saveText(words: Words, batch: Save): string {
   return `${hardStateText(words, batch.hardState)}${base} entries=${entriesText(words, batch.entries)}`
 }
 
-// --- messages -------------------------------------------------------------------------------------------------------
+// --- messages ------------------------------------------------------------------------------------
 
 export function messageText(words: Words, message: RaftMessage): string {
   const head = `${message.type} term=${message.term}`
@@ -168,7 +169,10 @@ export const FRAME_TYPES: readonly string[] = [
   'leaderView',
 ]
 
-/** The types by which a trace can pick a frame: those of Raft's messages, and those of the other frames. */
+/**
+ * The types by which a trace can pick a frame: those of Raft's messages, and those of the other
+ * frames.
+ */
 export function frameType(frame: PeerFrame): string {
   return frame.type === 'raft' ? frame.message.type : frame.type
 }
@@ -209,14 +213,17 @@ function replyText({ requestId, position, outcome, index, body }: ForwardReply):
   return `id=${id} done index=${index} ${text}`
 }
 
-/** Each life of a process counts its forwards from a random multiple of this (forwards.ts); a trace numbers the lives. */
+/**
+ * Each life of a process counts its forwards from a random multiple of this (forwards.ts); a trace
+ * numbers the lives.
+ */
 const IDS_PER_LIFE = 2 ** 20
 
 function forwardIdText(id: number): string {
   return `${Math.floor(id / IDS_PER_LIFE)}.${id % IDS_PER_LIFE}`
 }
 
-// --- requests of clients --------------------------------------------------------------------------------------------
+// --- requests of clients -------------------------------------------------------------------------
 
 /** The commands of clients in one entry (protocol/protocol.ts). */
 export function clientCommandsText(payload: Uint8Array): string {
@@ -242,7 +249,10 @@ function operationText(command: Command): string {
   return `${operation.type} ${key}${value}${condition}`
 }
 
-/** What a command answered: the status, the id of a session that was opened, and for an operation whether its condition held and the key's revision. */
+/**
+ * What a command answered: the status, the id of a session that was opened, and for an operation
+ * whether its condition held and the key's revision.
+ */
 export function outcomeText(bytes: Uint8Array): string {
   const { status, body } = decodeOutcome(bytes)
   if (body.length === 0) return status
@@ -251,9 +261,12 @@ export function outcomeText(bytes: Uint8Array): string {
   return `${status} ${succeeded ? 'succeeded' : 'failed'} revision=${revision}`
 }
 
-// --- events ---------------------------------------------------------------------------------------------------------
+// --- events --------------------------------------------------------------------------------------
 
-/** The events of the core (ready.ts) as a person would tell them; null for those that the trace shows by other lines. */
+/**
+ * The events of the core (ready.ts) as a person would tell them; null for those that the trace
+ * shows by other lines.
+ */
 export function eventText(type: string, fields: Readonly<Record<string, unknown>>): string | null {
   const { term, candidate, reason } = fields
   switch (type) {

@@ -1,6 +1,7 @@
 /**
- * Golden traces: every text file beside this one is a test. A difference is a change of behaviour, to be judged against the paper
- * and not to be waved through. `REWRITE=1` writes the present output into the files.
+ * Golden traces: every text file beside this one is a test. A difference is a change of behaviour,
+ * to be judged against the paper and not to be waved through. `REWRITE=1` writes the present output
+ * into the files.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

@@ -1,4 +1,7 @@
-/** What a node shows of itself through its public face, and what one turn has changed in it, as lines of a trace. */
+/**
+ * What a node shows of itself through its public face, and what one turn has changed in it, as
+ * lines of a trace.
+ */
 import type { Raft } from '../../node/raft/raft.ts'
 import type { Entry, EntryId, Index, PeerId, Role, Term } from '../../node/raft/types.ts'
 import { entryText, idText, type Words } from './format.ts'

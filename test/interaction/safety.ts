@@ -1,6 +1,7 @@
 /**
- * What must hold in every trace, whatever its expected output says: a trace that enshrines wrong behaviour is worse than none.
- * Checked over all nodes after every turn (paper, figure 3; rules 1 to 3).
+ * What must hold in every trace, whatever its expected output says: a trace that enshrines wrong
+ * behaviour is worse than none. Checked over all nodes after every turn (paper, figure 3; rules 1
+ * to 3).
  */
 import type { RaftMessage } from '../../node/raft/messages.ts'
 import { majority } from '../../node/raft/quorum.ts'
@@ -20,7 +21,10 @@ export interface Watched {
   readonly peer: PeerId
   readonly disk: DiskImage
   readonly raft: Raft
-  /** In force when the node took in what it commits now; the turn itself may have appended the next one. */
+  /**
+   * In force when the node took in what it commits now; the turn itself may have appended the next
+   * one.
+   */
   readonly configuration: Configuration
 }
 

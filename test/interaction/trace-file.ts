@@ -8,8 +8,8 @@
  *   ----
  *   the exact output of both
  *
- * A block ends with an empty line. Lines that begin with `#` between blocks are comments. Rewriting puts the present output in
- * the place of the expected one and leaves everything else as it was.
+ * A block ends with an empty line. Lines that begin with `#` between blocks are comments. Rewriting
+ * puts the present output in the place of the expected one and leaves everything else as it was.
  */
 import { TraceError } from './arguments.ts'
 import { runCommand } from './commands.ts'
@@ -26,15 +26,24 @@ interface Block {
 }
 
 export interface TraceResult {
-  /** Mistakes in the trace, and violations of what must hold in every trace: no output can make them right. */
+  /**
+   * Mistakes in the trace, and violations of what must hold in every trace: no output can make them
+   * right.
+   */
   readonly mistakes: readonly string[]
   /** Where the output is not the expected one, with file and line. */
   readonly differences: readonly string[]
-  /** The file with the present output in it; null after a mistake, which would be expected ever after. */
+  /**
+   * The file with the present output in it; null after a mistake, which would be expected ever
+   * after.
+   */
   readonly rewritten: string | null
 }
 
-/** Throws when the file is no trace: no drawing at its head, no command, a command without its output. */
+/**
+ * Throws when the file is no trace: no drawing at its head, no command, a command without its
+ * output.
+ */
 export function parseTrace(path: string, text: string): Block[] {
   const lines = text.split('\n')
   if (lines[0]?.startsWith('#') !== true) {

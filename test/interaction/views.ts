@@ -1,10 +1,16 @@
-/** What is so at one moment: logs side by side as in the figures of the paper, the status of a node, what its disk holds. */
+/**
+ * What is so at one moment: logs side by side as in the figures of the paper, the status of a node,
+ * what its disk holds.
+ */
 import type { Raft } from '../../node/raft/raft.ts'
 import { aloneLine, entriesText, hardStateText, idText, saveText, type Words } from './format.ts'
 import { progressText, see, stateText } from './observe.ts'
 import type { WorldNode } from './world-node.ts'
 
-/** Terms by index, as in figure 7. `|` stands behind what is committed; what is not yet stable is in parentheses. */
+/**
+ * Terms by index, as in figure 7. `|` stands behind what is committed; what is not yet stable is in
+ * parentheses.
+ */
 export function logLines(nodes: readonly WorldNode[]): string[] {
   const last = Math.max(...nodes.map(({ actor }) => actor.raft.log.lastIndex))
   const header = Array.from({ length: last }, (_, at) => cell(`${at + 1}`)).join('')

@@ -13,7 +13,9 @@ export interface WorldOptions {
   readonly size: number
   /** The payload of the first entry on every node. */
   readonly configuration: Uint8Array
-  /** By node name, the terms of its entries from index 1 on; the first one is the configuration's. */
+  /**
+   * By node name, the terms of its entries from index 1 on; the first one is the configuration's.
+   */
   readonly logs: ReadonlyMap<string, readonly Term[]>
   /** The nodes above this one have nothing on their disks. */
   readonly foundersMax: number
@@ -21,7 +23,9 @@ export interface WorldOptions {
   readonly term: Term
   /** What every disk knows to be committed, as far as its log goes. */
   readonly commit: Index
-  /** How long a replica keeps sessions and keys; of what is not said, as long as production does. */
+  /**
+   * How long a replica keeps sessions and keys; of what is not said, as long as production does.
+   */
   readonly lives: Lives
   readonly raft: Omit<RaftOptions, 'self' | 'hardState' | 'entries' | 'random'>
 }
@@ -81,7 +85,8 @@ export class WorldNode {
   #start(): Actor {
     this.#life++
     const { kind, raft, lives } = this.#options
-    // What would be drawn by chance is given: the election timeout, and the number of this life of the process.
+    // What would be drawn by chance is given: the election timeout, and the number of this life of
+    // the process.
     const random = new Random(1)
     const life = this.#id * 10 + this.#life
     random.next = () => life

@@ -12,7 +12,10 @@ import type { WorldOptions } from './world-node.ts'
 const NODES_MAX = 9
 const PLENTY_BYTES = 1 << 20
 
-/** `cluster 3 learners=1 blanks=1 n1=1,1,2 ...`: voters first, then learners, then nodes that are in no configuration. */
+/**
+ * `cluster 3 learners=1 blanks=1 n1=1,1,2 ...`: voters first, then learners, then nodes that are in
+ * no configuration.
+ */
 export function worldOptions(kind: WorldOptions['kind'], args: Arguments): WorldOptions {
   const voters = args.count('voters')
   const learners = args.number('learners', 0)
@@ -49,7 +52,9 @@ export function worldOptions(kind: WorldOptions['kind'], args: Arguments): World
   }
 }
 
-/** `add=4,5 promote=4 demote=1 remove=2 replace=3:5`: what becomes of the members, in this order. */
+/**
+ * `add=4,5 promote=4 demote=1 remove=2 replace=3:5`: what becomes of the members, in this order.
+ */
 export function changesOf(args: Arguments): ConfChange[] {
   const all = configurationOf(NODES_MAX).members
   const changes: ConfChange[] = []
@@ -78,7 +83,10 @@ function recordOf(configuration: ConfigurationRecord['configuration']): Configur
   return { clusterId: '0'.repeat(32), foundingSet: [], settings: {}, configuration }
 }
 
-/** `open-session`, `put k v key=name accepted=0`, `put k v session=3 sequence=1 [outstanding=1] [if-absent]`, `get k`; all take `timeout=<ticks>`. */
+/**
+ * `open-session`, `put k v key=name accepted=0`, `put k v session=3 sequence=1 [outstanding=1]
+ * [if-absent]`, `get k`; all take `timeout=<ticks>`.
+ */
 export function requestOf(args: Arguments): ServiceRequest {
   const timeoutMs = args.number('timeout', 1000) * TICK_MS
   const what = args.word('a request')

@@ -1,4 +1,7 @@
-/** The extended Raft paper on clients (section 8, and what 5.1 and 5.3 say of them), and the rules 4, 10, 11 and 13 on whole replicas. */
+/**
+ * The extended Raft paper on clients (section 8, and what 5.1 and 5.3 say of them), and the
+ * rules 4, 10, 11 and 13 on whole replicas.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -212,7 +215,8 @@ reads(
   '"at the start of its term, it may not know which those are": 4: a new leader answers no read with less than what its predecessor had committed',
   () => {
     const { cluster, leader, session } = start()
-    // The write is committed and acknowledged; the followers hold it, and do not know that it is committed.
+    // The write is committed and acknowledged; the followers hold it, and do not know that it is
+    // committed.
     cluster.hold = (flight) =>
       (flight.frame.type === 'raft' &&
         flight.frame.message.type === 'append' &&
@@ -292,7 +296,8 @@ reads(
   () => {
     const { cluster, leader, follower, session } = start()
     cluster.hold = (flight) => flight.to === follower.peer && isRaft(flight, 'append')
-    // More than is applied in one turn: when the answers are there, the leader has not come to the last of them.
+    // More than is applied in one turn: when the answers are there, the leader has not come to the
+    // last of them.
     let sequence = 0
     while (sequence < 300) {
       sequence++

@@ -1,13 +1,17 @@
 /**
- * No rule and no section may lose its test without a word: what this folder owes a test is in the tables below, and the names of the
- * tests say what they check. A test of a rule begins with its number, `9: ...`, or has it behind a quotation, `...; 9: ...`.
+ * No rule and no section may lose its test without a word: what this folder owes a test is in the
+ * tables below, and the names of the tests say what they check. A test of a rule begins with its
+ * number, `9: ...`, or has it behind a quotation, `...; 9: ...`.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { withoutComments } from '../tidy/source.ts'
 
-/** The rules of docs/internals/rules.md that a test of this folder must hold, by number; for each part of a rule, words that the name of its test carries. */
+/**
+ * The rules of docs/internals/rules.md that a test of this folder must hold, by number; for each
+ * part of a rule, words that the name of its test carries.
+ */
 const RULES: Readonly<Record<number, readonly RegExp[]>> = {
   1: [/vote and term are durable/, /accepted entries are durable before they are acknowledged/],
   2: [

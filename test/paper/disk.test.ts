@@ -1,4 +1,7 @@
-/** Rules 1, 2 and 12 where they meet the disk: the log on disk, and the driver that performs what the core asks for. */
+/**
+ * Rules 1, 2 and 12 where they meet the disk: the log on disk, and the driver that performs what
+ * the core asks for.
+ */
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** The extended Raft paper on terms and elections: sections 5.1, 5.2, 5.4.1 and 5.6. Each test quotes what it checks. */
+/**
+ * The extended Raft paper on terms and elections: sections 5.1, 5.2, 5.4.1 and 5.6. Each test
+ * quotes what it checks.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { RaftMessage } from '../../node/raft/messages.ts'
@@ -230,7 +233,8 @@ elections(
 elections(
   '"Raft uses randomized election timeouts to ensure that split votes are rare and that they are resolved quickly."',
   () => {
-    // Every node times out between one and two election timeouts after the last word, and not always at the same tick.
+    // Every node times out between one and two election timeouts after the last word, and not
+    // always at the same tick.
     const seen = new Set<number>()
     for (let seed = 1; seed <= 200; seed++) {
       const { nodes } = new Cluster({ size: 2, seed })
@@ -305,7 +309,8 @@ restriction(
 restriction(
   'Figure 3, leader completeness: "if a log entry is committed in a given term, then that entry will be present in the logs of the leaders for all higher-numbered terms."',
   () => {
-    // n3 misses a committed entry, and however often it campaigns it is not elected by those that have it.
+    // n3 misses a committed entry, and however often it campaigns it is not elected by those that
+    // have it.
     const cluster = new Cluster({ size: 3, logs: { n1: [1, 2, 2], n2: [1, 2, 2], n3: [1, 2] } })
     cluster.isolate('n3')
     cluster.lead('n1')
@@ -327,7 +332,8 @@ const timing = suite('5.6 timing')
 timing(
   '"safety must not depend on timing: the system must not produce incorrect results just because some event happens more quickly or slowly than expected."',
   () => {
-    // A leader whose clock stands still is replaced; all it still says comes too late to change anything.
+    // A leader whose clock stands still is replaced; all it still says comes too late to change
+    // anything.
     const cluster = new Cluster({ size: 3 })
     const old = cluster.lead('n1')
     old.raft.propose('command', new Uint8Array([1]))

@@ -1,6 +1,6 @@
 /**
- * Fast failover: what a closed link may start, and what it must never do (rules 17 to 22). The traces beside this
- * folder show it line by line (test/interaction/fast-*.txt).
+ * Fast failover: what a closed link may start, and what it must never do (rules 17 to 22). The
+ * traces beside this folder show it line by line (test/interaction/fast-*.txt).
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -18,7 +18,10 @@ function die(cluster: Cluster, node: ClusterNode, seeing: readonly ClusterNode[]
   for (const one of seeing) one.raft.linkClosed(node.peer)
 }
 
-/** Delivers the wake-ups, one node after the other, until no node asks for one or a leader is elected. */
+/**
+ * Delivers the wake-ups, one node after the other, until no node asks for one or a leader is
+ * elected.
+ */
 function wakeAll(cluster: Cluster): void {
   for (let round = 0; round < 20 && cluster.leader === undefined; round++) {
     for (const node of cluster.nodes) {
@@ -70,7 +73,8 @@ failover('18: a flapping link gives one fast pre-vote per leader, term and secon
     if (from === node.peer && message.type === 'preVote') asked++
     return false
   }
-  // Ten ticks of 100 ms: it breaks and is there again in each, and the wake-ups that are due within 10 ms come.
+  // Ten ticks of 100 ms: it breaks and is there again in each, and the wake-ups that are due within
+  // 10 ms come.
   for (let tick = 0; tick < 10; tick++) {
     node.raft.linkClosed(leader.peer)
     const wakeInMs = node.raft.ready().wakeInMs ?? Number.POSITIVE_INFINITY

@@ -98,7 +98,8 @@ leaders(
     const progress = leader.raft.tracker.progress.get(peer)
     const { term } = leader.raft
     const next: number[] = []
-    // A follower that knows nothing of conflicts by term: it only ever says that it does not match there.
+    // A follower that knows nothing of conflicts by term: it only ever says that it does not match
+    // there.
     for (let rejectedIndex = 6; rejectedIndex >= 3; rejectedIndex--) {
       next.push(progress?.nextIndex ?? 0)
       const hint = { hintIndex: rejectedIndex - 1, hintTerm: term }

@@ -1,6 +1,6 @@
 /**
- * Figure 2 of the extended Raft paper, line by line, as far as the tests of sections 5.1 to 5.5 do not quote it already. What it says
- * of leaders is in figure2-leaders.test.ts.
+ * Figure 2 of the extended Raft paper, line by line, as far as the tests of sections 5.1 to 5.5 do
+ * not quote it already. What it says of leaders is in figure2-leaders.test.ts.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -28,7 +28,10 @@ function everyMessage(term: Term): RaftMessage[] {
   ]
 }
 
-/** n1 of three in the given role, in term 2 if it stands or leads, and nothing of its own on the way any more. */
+/**
+ * n1 of three in the given role, in term 2 if it stands or leads, and nothing of its own on the way
+ * any more.
+ */
 function inRole(role: Role): { cluster: Cluster; node: ClusterNode } {
   const cluster = new Cluster({ size: 3 })
   const waitsFor = role === 'preCandidate' ? 'preVoteResponse' : 'voteResponse'
@@ -227,7 +230,8 @@ all(
 all(
   '"If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to follower"',
   () => {
-    // A pre-vote claims no term (thesis 9.6); the other two are hints of a leader that is not followed here.
+    // A pre-vote claims no term (thesis 9.6); the other two are hints of a leader that is not
+    // followed here.
     const claimsNothing = ['preVote', 'timeoutNow', 'resigned']
     for (const role of ROLES) {
       for (const message of everyMessage(9)) {

@@ -1,4 +1,7 @@
-/** Rule 16 on the real rules of founding. The walks through every interleaving, and the bugs planted in them, are in test/unit/founding-*.test.ts. */
+/**
+ * Rule 16 on the real rules of founding. The walks through every interleaving, and the bugs planted
+ * in them, are in test/unit/founding-*.test.ts.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { World, WorldError } from '../support/founding/founding-world.ts'

@@ -1,4 +1,6 @@
-/** Rules 5, 6 and 14, and those of members and identities (30 to 38) that the consensus core keeps. */
+/**
+ * Rules 5, 6 and 14, and those of members and identities (30 to 38) that the consensus core keeps.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Index, peerIdOf } from '../../node/raft/types.ts'
@@ -41,7 +43,8 @@ rules(
     assert.is(leader.raft.log.lastIndex, 2)
     cluster.release()
     cluster.settle()
-    // While both halves are asked, while the joint entry is open, and while the one that leaves it is.
+    // While both halves are asked, while the joint entry is open, and while the one that leaves it
+    // is.
     cluster.isolate('n2')
     cluster.cut.add('n3>n1')
     cluster.cut.add('n4>n1')
@@ -113,7 +116,8 @@ rules(
     cluster.hold = null
     cluster.crash(leader)
     cluster.crash(cluster.node('n3'))
-    // n2 and n1 without its memory: what it had saved of the change is lost with its disk's last entry.
+    // n2 and n1 without its memory: what it had saved of the change is lost with its disk's last
+    // entry.
     leader.disk.entries = leader.disk.entries.slice(0, lastIndex)
     cluster.restart(leader)
     cluster.lead('n2')

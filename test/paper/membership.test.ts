@@ -1,4 +1,7 @@
-/** Changes of the members: section 6 of the paper, and 4.1 to 4.3 of Ongaro's thesis. Each test quotes what it checks. */
+/**
+ * Changes of the members: section 6 of the paper, and 4.1 to 4.3 of Ongaro's thesis. Each test
+ * quotes what it checks.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -183,7 +186,8 @@ paper(
     const cluster = new Cluster({ size: 3 })
     const leader = cluster.lead('n1')
     cluster.cut.add('n3>n1')
-    // n1 and n2 are a majority of Cold; of Cnew = {n2 n3} only n2 answers, so that not even Cold,new is committed.
+    // n1 and n2 are a majority of Cold; of Cnew = {n2 n3} only n2 answers, so that not even
+    // Cold,new is committed.
     const before = leader.raft.log.lastIndex
     assert.is(ask(cluster, leader, remove(1)), null)
     assert.is(leader.raft.log.lastIndex, before)

@@ -1,6 +1,6 @@
 /**
- * Rules 26 to 29 and 40 to 48: reads and requests, disks and saves. Snapshots, membership and log time have files of
- * their own; sessions and hashes are in clients.test.ts.
+ * Rules 26 to 29 and 40 to 48: reads and requests, disks and saves. Snapshots, membership and log
+ * time have files of their own; sessions and hashes are in clients.test.ts.
  */
 
 import { suite } from 'uvu'
@@ -207,7 +207,8 @@ disks(
     assert.equal([leader.raft.role, led], ['follower', 0])
     const { term } = leader.raft
     const { peer } = cluster.node('n2')
-    // Whatever comes, while the save hangs it neither leads, nor stands for election, nor gives a vote.
+    // Whatever comes, while the save hangs it neither leads, nor stands for election, nor gives a
+    // vote.
     const ask = { type: 'requestVote', lastIndex: 99, lastTerm: 99, transfer: true } as const
     const events: RaftMessage[] = [
       { type: 'heartbeat', term: term + 1, commit: 1, readRound: 0 },
@@ -373,8 +374,8 @@ disks(
       cluster.settle()
       assert.is(node.raft.role, 'candidate', `${way}: both others have voted for it`)
       const { term } = node.raft
-      // It crashes, forgets the term, and may vote for another candidate in it. So no leader may have been elected by
-      // the lost vote.
+      // It crashes, forgets the term, and may vote for another candidate in it. So no leader may
+      // have been elected by the lost vote.
       cluster.crash(node)
       cluster.restart(node)
       assert.ok(node.raft.term < term)

@@ -1,4 +1,7 @@
-/** The extended Raft paper on the log: sections 5.3 to 5.5 with figures 3, 7 and 8. Each test quotes what it checks. */
+/**
+ * The extended Raft paper on the log: sections 5.3 to 5.5 with figures 3, 7 and 8. Each test quotes
+ * what it checks.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Append } from '../../node/raft/messages.ts'
@@ -274,7 +277,8 @@ function playFigure8(): { cluster: Cluster; first: ClusterNode; fifth: ClusterNo
     cluster.nodes.map((node) => termsOf(node).at(-1)),
     [2, 2, 1, 1, 1],
   )
-  // (b) n1 crashes, n5 leads term 3 with the votes of n3 and n4, and its entry reaches no other node.
+  // (b) n1 crashes, n5 leads term 3 with the votes of n3 and n4, and its entry reaches no other
+  // node.
   cluster.crash(first)
   cluster.isolate('n2')
   toOnly(() => false)

@@ -1,4 +1,7 @@
-/** What must never go wrong, rule by rule: what the consensus core and the sessions owe. Rule 7 is with the thesis, 9.6. */
+/**
+ * What must never go wrong, rule by rule: what the consensus core and the sessions owe. Rule 7 is
+ * with the thesis, 9.6.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Append, RaftMessage } from '../../node/raft/messages.ts'
@@ -229,7 +232,8 @@ reading(
       frozen.push(flight)
       return true
     }
-    // Its last round and its last Append were answered; the answers lie in its sockets while it stands still.
+    // Its last round and its last Append were answered; the answers lie in its sockets while it
+    // stands still.
     old.raft.readIndex(1)
     assert.ok(old.raft.propose('command', bytesOf('before')).ok)
     cluster.settle()

@@ -1,6 +1,7 @@
 /**
- * Figure 3 of the extended Raft paper: five properties, each watched in the same small worlds, where messages are lost, repeated and
- * reordered, disks are slow and nodes crash. Below them what sections 5.3 to 5.5 say that the tests of replication do not quote.
+ * Figure 3 of the extended Raft paper: five properties, each watched in the same small worlds,
+ * where messages are lost, repeated and reordered, disks are slow and nodes crash. Below them what
+ * sections 5.3 to 5.5 say that the tests of replication do not quote.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -58,7 +59,9 @@ function step(cluster: Cluster, nextText: () => string): void {
   if (flights.length > 60) flights.splice(0, 20)
 }
 
-/** Runs worlds of three and of five nodes; returns how much the property has seen per 100 worlds. */
+/**
+ * Runs worlds of three and of five nodes; returns how much the property has seen per 100 worlds.
+ */
 function holds(property: Property): number {
   let seen = 0
   for (let seed = 1; seed <= WORLDS; seed++) {
@@ -203,7 +206,9 @@ figure3(
   'Leader Completeness: "if a log entry is committed in a given term, then that entry will be present in the logs of the leaders for all higher-numbered terms."',
   () => {
     const checked = holds((cluster) => {
-      /** In order of index, each with the term that was the highest anywhere when it was committed. */
+      /**
+       * In order of index, each with the term that was the highest anywhere when it was committed.
+       */
       const committed: { text: string; knownAt: number }[] = []
       const complete = new Set<string>()
       let count = 0

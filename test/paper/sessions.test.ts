@@ -1,4 +1,7 @@
-/** Ongaro's thesis, 6.3: sessions, their replies, and how they expire; rules 10 and 11 where they speak of it. */
+/**
+ * Ongaro's thesis, 6.3: sessions, their replies, and how they expire; rules 10 and 11 where they
+ * speak of it.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Entry } from '../../node/raft/types.ts'
@@ -109,7 +112,8 @@ sessions(
     const others = cluster.followers()
     write(cluster, leader, { session, sequence: 1 })
     cluster.tick(3)
-    // One clock runs ten times as fast, another one stands still: only the leader's may move log time, by entries that all apply.
+    // One clock runs ten times as fast, another one stands still: only the leader's may move log
+    // time, by entries that all apply.
     const [fast] = others as [ReplicaNode, ReplicaNode]
     const before = cluster.nodes.map(({ replica }) => replica.stateHash.hash)
     for (let i = 0; i < 9; i++) fast.replica.tick()
@@ -172,7 +176,8 @@ logTime(
   () => {
     for (const seed of [1, 2, 3, 4]) {
       const { cluster, leader, session } = start(seed)
-      // Leaders change again and again within one life, one of them after a long sleep in which its peers go on.
+      // Leaders change again and again within one life, one of them after a long sleep in which its
+      // peers go on.
       for (let round = 1; round <= 16; round++) {
         const present = cluster.elect()
         write(cluster, present, { session, sequence: round })

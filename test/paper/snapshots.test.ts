@@ -1,4 +1,7 @@
-/** Log compaction: section 7 and figure 13 of the extended Raft paper, chapter 5 of the thesis. Each test quotes what it checks. */
+/**
+ * Log compaction: section 7 and figure 13 of the extended Raft paper, chapter 5 of the thesis. Each
+ * test quotes what it checks.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { InstallSnapshot } from '../../node/raft/messages.ts'
@@ -82,7 +85,8 @@ section7(
     const [first] = said(cluster, leader).filter(({ to }) => to === 'n2')
     assert.ok(first?.message.type === 'append')
     assert.equal([first.message.prevIndex, first.message.prevTerm], [taken.id.index, taken.id.term])
-    // And on a log that begins behind a snapshot: the right predecessor matches, another one does not.
+    // And on a log that begins behind a snapshot: the right predecessor matches, another one does
+    // not.
     const follower = cluster.node('n3')
     const { term } = leader.raft
     follower.raft.step(leader.peer, offerOf(taken, term))
@@ -233,7 +237,8 @@ figure13('6. the same, when the entries have come while the snapshot was on its 
   assert.equal(saidWhenSaved(cluster, follower), [], 'it is fetched')
   const known = leader.disk.entries.filter((entry) => entry.index > 1)
   const more = entriesOf(term, index + 1, index + 1)
-  // Nothing here says that they are committed, but they are acknowledged: a commit may count on them.
+  // Nothing here says that they are committed, but they are acknowledged: a commit may count on
+  // them.
   follower.raft.step(leader.peer, append(term, [1, 1], [...known, ...more]))
   saidWhenSaved(cluster, follower)
   assert.is(follower.raft.log.commitIndex, 1)

@@ -1,4 +1,7 @@
-/** Ongaro's thesis where it goes beyond the paper: 3.10, 4.2.3, 6.2, 6.4, 9.6 and 10.2.1. Each test quotes what it checks. */
+/**
+ * Ongaro's thesis where it goes beyond the paper: 3.10, 4.2.3, 6.2, 6.4, 9.6 and 10.2.1. Each test
+ * quotes what it checks.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { bytesOf, Cluster, type ClusterNode, termsOf } from '../support/raft/raft-cluster.ts'
@@ -158,7 +161,8 @@ disruption(
     assert.ok(next.raft.term > 7)
     cluster.tick(5)
     for (const node of cluster.nodes) assert.is(node.raft.leader, next.peer)
-    // n3's own entry of term 7 was never committed, but it may win with it; what was committed is there in any case.
+    // n3's own entry of term 7 was never committed, but it may win with it; what was committed is
+    // there in any case.
     if (next !== cluster.node('n3')) assert.is(termsOf(cluster.node('n3'))[index - 1], 2)
   },
 )
@@ -193,7 +197,8 @@ preVote(
       cluster.isolate('n2')
       cluster.tick(3600)
       assert.is(cluster.node('n2').raft.term, term)
-      // It reaches the others before the leader, and its log is as good as theirs: they hear the leader, and refuse.
+      // It reaches the others before the leader, and its log is as good as theirs: they hear the
+      // leader, and refuse.
       cluster.heal()
       cluster.cut.add('n1>n2')
       cluster.cut.add('n2>n1')

@@ -1,6 +1,6 @@
 /**
- * Compiles the test files and all that they import, once for a run. Modules that several files share
- * go into common chunks: a separate bundle for each file takes seven times the CPU time.
+ * Compiles the test files and all that they import, once for a run. Modules that several files
+ * share go into common chunks: a separate bundle for each file takes seven times the CPU time.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * Test files that share a network must not share a topic. Nodes keep dialling the port of a killed member; if a blank node of another
- * file gets that port, it joins the wrong cluster.
+ * Test files that share a network must not share a topic. Nodes keep dialling the port of a killed
+ * member; if a blank node of another file gets that port, it joins the wrong cluster.
  */
 import { rootKeyOf } from '../../protocol/secure/topic.ts'
 

@@ -22,7 +22,10 @@ import { ROOT } from './options.ts'
 import type { Plan } from './plan.ts'
 import type { Time } from './times.ts'
 
-/** How long processes that a test left behind may take to end by themselves once the file's own process is gone. */
+/**
+ * How long processes that a test left behind may take to end by themselves once the file's own
+ * process is gone.
+ */
 const LEFTOVER_GRACE_MS = 2000
 const POLL_MS = 50
 const WRAPPER = join(ROOT, 'test/runner/wrapper.sh')
@@ -31,8 +34,9 @@ const OWN_NETWORK = ['--net', 'env', 'TEST_OWN_NETWORK=true']
 /** For Node's `--import`. */
 export const TYPESCRIPT = new URL('./typescript.mjs', import.meta.url).href
 /**
- * V8 optimizes a function only after fifteen times the usual work: most files end so soon that it would take more time than it saves. For the
- * others it makes no difference. Node 24 has no such option.
+ * V8 optimizes a function only after fifteen times the usual work: most files end so soon that it
+ * would take more time than it saves. For the others it makes no difference. Node 24 has no such
+ * option.
  */
 const FLAGS = process.versions.node.startsWith('20.') ? ['--interrupt-budget=1000000'] : []
 
@@ -40,7 +44,10 @@ export interface Finished extends Time {
   /** As in a shell, it is 128 + N after signal N. It is null if the wrapper was killed too. */
   readonly exitCode: number | null
   readonly timedOut: boolean
-  /** The command lines of the group's processes that were still there after the grace time, and were killed. */
+  /**
+   * The command lines of the group's processes that were still there after the grace time, and were
+   * killed.
+   */
   readonly leftovers: readonly string[]
   /** stdout and stderr as they came. */
   readonly output: string
@@ -63,8 +70,9 @@ function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
 }
 
 /**
- * What a test's process may see. The DHT is private (nothing may leave this machine), data and caches lie in a
- * directory that goes away with the file, and nothing of the caller's own raft-p2p settings leaks in.
+ * What a test's process may see. The DHT is private (nothing may leave this machine), data and
+ * caches lie in a directory that goes away with the file, and nothing of the caller's own raft-p2p
+ * settings leaks in.
  */
 function testEnvironment(directory: string): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('RAFT_P2P_'))
@@ -75,8 +83,8 @@ function testEnvironment(directory: string): NodeJS.ProcessEnv {
     XDG_CACHE_HOME: join(directory, 'cache'),
     XDG_DATA_HOME: join(directory, 'share'),
     NO_COLOR: '1',
-    // With this variable Node 20 reads all certificates at every start, which then takes three times as long. Only npm needs them
-    // (support/process/installed.ts).
+    // With this variable Node 20 reads all certificates at every start, which then takes three
+    // times as long. Only npm needs them (support/process/installed.ts).
     NODE_EXTRA_CA_CERTS: undefined,
     TEST_REGISTRY_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
     TEST_OWN_NETWORK: undefined,
@@ -154,7 +162,9 @@ export async function runFile(
   return { ...end, wallMs, timedOut, leftovers, output }
 }
 
-/** Waits until the group is empty, for at most `graceMs`. Returns the command lines of what is left. */
+/**
+ * Waits until the group is empty, for at most `graceMs`. Returns the command lines of what is left.
+ */
 async function livingAfter(group: number, graceMs: number): Promise<string[]> {
   const deadlineMs = Date.now() + graceMs
   for (;;) {
@@ -164,7 +174,10 @@ async function livingAfter(group: number, graceMs: number): Promise<string[]> {
   }
 }
 
-/** A zombie that its adopter has not reaped yet still answers to signal 0, but it holds nothing: it does not count. */
+/**
+ * A zombie that its adopter has not reaped yet still answers to signal 0, but it holds nothing: it
+ * does not count.
+ */
 function livingIn(group: number): string[] {
   if (!signalGroup(group, 0)) return []
   if (!existsSync('/proc/self/stat')) return [`process group ${group}`]

@@ -1,6 +1,8 @@
 // long
 // timeout: 120 s
-/** Proves that the runner sees every way in which uvu, or a test file, can look as if it had passed. */
+/**
+ * Proves that the runner sees every way in which uvu, or a test file, can look as if it had passed.
+ */
 import { spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'

@@ -1,7 +1,8 @@
 /**
- * `node --import ./test/runner/typescript.mjs FILE.ts` runs a file as tsx does, and starts in half the processor time: tsx also
- * serves what this project never writes, such as `require` and imports without an extension. Compiled files are kept in
- * node_modules/.cache until their source changes. JavaScript, because it runs before anything can compile it.
+ * `node --import ./test/runner/typescript.mjs FILE.ts` runs a file as tsx does, and starts in half
+ * the processor time: tsx also serves what this project never writes, such as `require` and imports
+ * without an extension. Compiled files are kept in node_modules/.cache until their source changes.
+ * JavaScript, because it runs before anything can compile it.
  */
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, readFileSync, renameSync, statSync, utimesSync, writeFileSync } from 'node:fs'
@@ -12,7 +13,8 @@ import { isMainThread } from 'node:worker_threads'
 
 const CACHE = fileURLToPath(new URL('../../node_modules/.cache/typescript', import.meta.url))
 
-// Node reads this file twice: for `--import`, and once more in the thread that calls `load`. A bundle needs no such thread.
+// Node reads this file twice: for `--import`, and once more in the thread that calls `load`. A
+// bundle needs no such thread.
 if (isMainThread) {
   process.setSourceMapsEnabled(true)
   if (!process.argv[1]?.endsWith('.mjs')) register(import.meta.url)

@@ -1,13 +1,17 @@
 /**
- * Decides whether a test file passed. uvu ends with exit code 0 when a `before` hook throws, when `after.each` throws,
- * when a test rejects with `undefined` and when `.run()` is forgotten, so the exit code alone proves nothing: the file
- * must print exactly one summary with Passed = Total > 0. Pure.
+ * Decides whether a test file passed. uvu ends with exit code 0 when a `before` hook throws, when
+ * `after.each` throws, when a test rejects with `undefined` and when `.run()` is forgotten, so the
+ * exit code alone proves nothing: the file must print exactly one summary with Passed = Total > 0.
+ * Pure.
  */
 import { patience } from '../support/patience.ts'
 import type { Plan } from './plan.ts'
 import type { Finished } from './run-file.ts'
 
-/** Reasons for which a test may be skipped in CI. Anything else skipped there is a failure: it would go unseen. */
+/**
+ * Reasons for which a test may be skipped in CI. Anything else skipped there is a failure: it would
+ * go unseen.
+ */
 export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(network namespaces|namespaces of process ids): not permitted here$/,
   /^tmpfs mount: not permitted here$/,
@@ -46,7 +50,10 @@ export interface Verdict {
   readonly shortened: readonly string[]
   /** Empty when the file passed. */
   readonly problems: readonly string[]
-  /** Each test that failed and the first lines of its error; the end of the output when no test says what went wrong. */
+  /**
+   * Each test that failed and the first lines of its error; the end of the output when no test says
+   * what went wrong.
+   */
   readonly reasons: readonly string[]
 }
 

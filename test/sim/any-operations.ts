@@ -1,6 +1,7 @@
 /**
- * Operations of every type and with every step that protocol/kv/operation-table.ts has, for the clients of a world. They stay on keys of
- * their own and name no lease that exists, so only the model judges them.
+ * Operations of every type and with every step that protocol/kv/operation-table.ts has, for the
+ * clients of a world. They stay on keys of their own and name no lease that exists, so only the
+ * model judges them.
  */
 import fc from 'fast-check'
 import type { Condition } from '../../protocol/protocol.ts'

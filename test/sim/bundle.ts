@@ -1,7 +1,8 @@
 /**
- * A program of the simulator as one plain JavaScript file in a temporary directory. A loader that translates each module by itself keeps the names of
- * functions by a call for each function that is made, and a world makes many millions: as one file it lives half as long again in the
- * same processor time.
+ * A program of the simulator as one plain JavaScript file in a temporary directory. A loader that
+ * translates each module by itself keeps the names of functions by a call for each function that is
+ * made, and a world makes many millions: as one file it lives half as long again in the same
+ * processor time.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,18 +13,23 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 
-/** One worker is one core: threads that help it to collect garbage would take that from the others. */
+/**
+ * One worker is one core: threads that help it to collect garbage would take that from the others.
+ */
 const HEAP = ['--single-threaded-gc', '--min-semi-space-size=64', '--max-semi-space-size=64']
 /**
- * The first seconds are spent in the interpreter and in compilers: with baseline code and feedback from the start, 300 seeds need
- * 3 to 8 % less.
+ * The first seconds are spent in the interpreter and in compilers: with baseline code and feedback
+ * from the start, 300 seeds need 3 to 8 % less.
  */
 const CODE = ['--always-sparkplug', '--no-lazy-feedback-allocation', '--enable-source-maps']
 /** What the test runner tells V8 holds here too: in a test a worker lives only a few worlds. */
 const OF_RUNNER = process.execArgv.filter((option) => option.startsWith('--interrupt-budget'))
 
 export interface Bundle {
-  /** Starts the program and yields each line that it prints, as JSON. A caller that leaves its loop ends the program. */
+  /**
+   * Starts the program and yields each line that it prints, as JSON. A caller that leaves its loop
+   * ends the program.
+   */
   run<Line>(args: readonly string[]): AsyncGenerator<Line>
   remove(): void
 }

@@ -1,6 +1,7 @@
 /**
- * A second cluster at the end of some worlds, whose nodes are embedded in busy programs: each turn of their event loops takes 20 ms. It has
- * the limits of production and a calm network, so that a stated load must be served within a stated time.
+ * A second cluster at the end of some worlds, whose nodes are embedded in busy programs: each turn
+ * of their event loops takes 20 ms. It has the limits of production and a calm network, so that a
+ * stated load must be served within a stated time.
  */
 
 import type { ServiceRequest } from '../../node/service.ts'
@@ -141,7 +142,10 @@ export class BusyCluster {
     await this.#form()
   }
 
-  /** Under load a node asks to leave, and may lose a link at that moment. It hears `success` exactly if it does leave. */
+  /**
+   * Under load a node asks to leave, and may lose a link at that moment. It hears `success` exactly
+   * if it does leave.
+   */
   readonly #leave = async (): Promise<void> => {
     const { timeline, dice, globals, until, hasFailed, count } = this.#world
     const processes = this.#processes

@@ -17,7 +17,10 @@ import { SimWorld } from './world.ts'
 
 const CLI = fileURLToPath(new URL('./cli.ts', import.meta.url))
 const SEEDS_AT_ONCE = 8
-/** For tests of what the command prints: the first worlds of a process cost several times as much as later ones. */
+/**
+ * For tests of what the command prints: the first worlds of a process cost several times as much as
+ * later ones.
+ */
 const SMALL = ['--nodes', '3', '--preset', 'lite']
 
 function simulate(...args: string[]) {

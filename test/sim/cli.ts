@@ -1,5 +1,6 @@
 /**
- * `npm run sim -- ...`: runs worlds, one seed or many, on all cores, and says what was found and what was reached.
+ * `npm run sim -- ...`: runs worlds, one seed or many, on all cores, and says what was found and
+ * what was reached.
  *
  *   --seed N              one world; its options are printed first
  *   --seeds A..B          these worlds
@@ -13,7 +14,8 @@
  *   --findings-max N      stop after so many findings; default 3
  *   --no-record           findings are not written to seeds.txt
  *
- * Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness (of the first finding).
+ * Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness (of the first
+ * finding).
  */
 import { randomInt } from 'node:crypto'
 import { writeFileSync } from 'node:fs'

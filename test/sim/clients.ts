@@ -1,7 +1,8 @@
 /**
- * Clients of a simulated cluster: each has a session, a few requests under way, and patience that ends. They talk to the nodes as the
- * client library does: a write is numbered and encoded once, and sent again, the very same bytes, to another node when its fate is
- * unknown. What they saw becomes the history; what they were told is compared with the model at once.
+ * Clients of a simulated cluster: each has a session, a few requests under way, and patience that
+ * ends. They talk to the nodes as the client library does: a write is numbered and encoded once,
+ * and sent again, the very same bytes, to another node when its fate is unknown. What they saw
+ * becomes the history; what they were told is compared with the model at once.
  */
 
 import type { ServiceAnswer, ServiceRequest } from '../../node/service.ts'
@@ -76,7 +77,10 @@ const DECODER = new TextDecoder()
 const HOP_US_MAX = 2000
 const RETRY_US_MAX = 300_000
 const LANES = 1024
-/** Of true time, what passes at least while the fastest clock of a world counts a whole (options.ts: clockPpmSpread). */
+/**
+ * Of true time, what passes at least while the fastest clock of a world counts a whole (options.ts:
+ * clockPpmSpread).
+ */
 const FASTEST_CLOCK = 0.8
 const NOTHING = new Uint8Array(0)
 
@@ -136,7 +140,10 @@ export class Client {
   readonly #outstanding = new Map<number, Call>()
   readonly #underWay = new Map<Call, { process: SimProcess; lost: () => void }>()
   readonly #refused: Call[] = []
-  /** When the last write of this session was sent that is known to have reached it: it was used no earlier. */
+  /**
+   * When the last write of this session was sent that is known to have reached it: it was used no
+   * earlier.
+   */
   #usedUs = 0
   #at: SimProcess | null = null
 
@@ -189,7 +196,7 @@ export class Client {
     }
   }
 
-  // --- deciding what to do ------------------------------------------------------------------------------------------
+  // --- deciding what to do -----------------------------------------------------------------------
 
   #act(): void {
     const { dice, options } = this.#world
@@ -306,7 +313,7 @@ export class Client {
     return next
   }
 
-  // --- sending ------------------------------------------------------------------------------------------------------
+  // --- sending -----------------------------------------------------------------------------------
 
   #begin(what: What, sequence: number, request: ServiceRequest, id = ''): void {
     const call: Call = {
@@ -353,7 +360,8 @@ export class Client {
       this.#world.count('client: no answer')
       this.#failed(call, true)
     }
-    // The node answers in time or not; a client that hears nothing for twice that long gives the connection up.
+    // The node answers in time or not; a client that hears nothing for twice that long gives the
+    // connection up.
     const patience = timeline.after(2 * options.timeoutMs * 1000, lost)
     this.#underWay.set(call, { process, lost })
     timeline.after(dice.between(10, HOP_US_MAX), () => {
@@ -375,13 +383,14 @@ export class Client {
 
   #giveUp(call: Call): void {
     if (call.kind === 'openSession') this.#opening = false
-    // What was never in doubt certainly had no effect: it says nothing, and is looked for at the end.
+    // What was never in doubt certainly had no effect: it says nothing, and is looked for at the
+    // end.
     if (call.doubt) this.#note(call, 'unknown', null)
     else if (call.id !== '') this.#refused.push(call)
     this.#end(call)
   }
 
-  // --- answers ------------------------------------------------------------------------------------------------------
+  // --- answers -----------------------------------------------------------------------------------
 
   #answered(call: Call, answer: ServiceAnswer): void {
     if (!answer.ok) {
@@ -452,7 +461,8 @@ export class Client {
     const { oracle } = this.#world
     const { status, body: result } = decodeOutcome(body)
     const isLost = status === 'expired' && this.#world.lives !== null
-    // Where there is little room the cluster gives up replies that a client may still want, and takes no more names.
+    // Where there is little room the cluster gives up replies that a client may still want, and
+    // takes no more names.
     const isUnknown = status === 'forgotten' && this.#world.hasQuota
     const isRefused = status === 'full' && this.#world.hasQuota
     if (status !== 'done' && !isLost && !isUnknown && !isRefused) {
@@ -480,8 +490,9 @@ export class Client {
   }
 
   /**
-   * The session is gone, or a named write came too late to be told from its repeat: it was not run now. No clock of the cluster may
-   * have made it so before its life was over, as true time goes by.
+   * The session is gone, or a named write came too late to be told from its repeat: it was not run
+   * now. No clock of the cluster may have made it so before its life was over, as true time goes
+   * by.
    */
   #expired(call: Call): void {
     const { lives, timeline, oracle } = this.#world
@@ -493,7 +504,8 @@ export class Client {
       }
       this.#session = null
     }
-    // What ran before stays in doubt for the client; what never ran is told apart only by the model.
+    // What ran before stays in doubt for the client; what never ran is told apart only by the
+    // model.
     if (oracle.model.ranAt(call.id) === undefined && !call.doubt) this.#refused.push(call)
     else this.#note(call, 'unknown', null)
     this.#end(call)

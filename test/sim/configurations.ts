@@ -1,7 +1,8 @@
 /**
- * What the members were, in every log and in what is committed: each configuration must follow from the one before it, there is
- * never a second one that is not committed, and no member id is given twice (rules 5 and 14). It also knows whose disks
- * a commit or an election needs. Nothing of change.ts is used: the rules are told a second time.
+ * What the members were, in every log and in what is committed: each configuration must follow from
+ * the one before it, there is never a second one that is not committed, and no member id is given
+ * twice (rules 5 and 14). It also knows whose disks a commit or an election needs. Nothing of
+ * change.ts is used: the rules are told a second time.
  */
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import { majority } from '../../node/raft/quorum.ts'
@@ -44,7 +45,10 @@ export class Configurations {
     return this.newest?.record.removed?.includes(storageId) === true
   }
 
-  /** An entry that no log held before has come into one, behind the configuration `before` of that log. */
+  /**
+   * An entry that no log held before has come into one, behind the configuration `before` of that
+   * log.
+   */
   entered(entry: Entry, before: KnownConfiguration | null, committedIndex: Index): void {
     const known = knownOf(entry)
     if (entry.index > committedIndex) this.#open.push(known)
@@ -78,8 +82,9 @@ export class Configurations {
   }
 
   /**
-   * What may have been in force when the entry at `index` was counted, in a log whose newest configuration up to there is `at`: that
-   * one, or the next, which can only have been appended when `at` was committed.
+   * What may have been in force when the entry at `index` was counted, in a log whose newest
+   * configuration up to there is `at`: that one, or the next, which can only have been appended
+   * when `at` was committed.
    */
   inForce(index: Index, at: KnownConfiguration): readonly Configuration[] {
     const { configuration } = at.record

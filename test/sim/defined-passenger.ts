@@ -1,6 +1,7 @@
 /**
- * A machine of `defineMachine` that rides in the state machine of a world. Each operation is also the seed of a random command for it, so
- * it goes through the same restarts, snapshots and comparisons of hashes. A plain deep copy checks each result and state.
+ * A machine of `defineMachine` that rides in the state machine of a world. Each operation is also
+ * the seed of a random command for it, so it goes through the same restarts, snapshots and
+ * comparisons of hashes. A plain deep copy checks each result and state.
  */
 
 import { defineMachine } from '../../node/machines/define-machine.ts'

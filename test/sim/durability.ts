@@ -1,6 +1,6 @@
 /**
- * What every machine has promised to keep: the log as its disk confirmed it, batch by batch. It watches the production log from
- * outside, and knows after each restart what must have come back.
+ * What every machine has promised to keep: the log as its disk confirmed it, batch by batch. It
+ * watches the production log from outside, and knows after each restart what must have come back.
  */
 
 import type { StorageError } from '../../directory/storage-error.ts'
@@ -17,11 +17,15 @@ export class DurableLog {
   /** A snapshot stands for everything up to here. */
   #base: EntryId = NONE
   #entries: Entry[] = []
-  /** The log was told that what lies at or before it may go: any part of it may come back after a restart. */
+  /**
+   * The log was told that what lies at or before it may go: any part of it may come back after a
+   * restart.
+   */
   #compactedTo: Index = 0
   /**
-   * Handed to the disk since the last confirmation: at most one of them may be there. One that found no room may lie whole where
-   * the next one was to be written (docs/internals/wal.md); nobody was told of it, so that nothing depends on it.
+   * Handed to the disk since the last confirmation: at most one of them may be there. One that
+   * found no room may lie whole where the next one was to be written (docs/internals/wal.md);
+   * nobody was told of it, so that nothing depends on it.
    */
   #doubts: Save[] = []
 
@@ -33,7 +37,10 @@ export class DurableLog {
     return this.#base.index + this.#entries.length
   }
 
-  /** This disk has the entry at `index`, of that term, in its log or in the snapshot before it, which holds what is committed. */
+  /**
+   * This disk has the entry at `index`, of that term, in its log or in the snapshot before it,
+   * which holds what is committed.
+   */
   holds(index: Index, term: Term | undefined): boolean {
     if (index < this.#base.index) return true
     const own = index === this.#base.index ? this.#base : this.entryAt(index)

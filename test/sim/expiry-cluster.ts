@@ -1,6 +1,7 @@
 /**
- * A further cluster at the end of some worlds, with a calm network, in which one key at a time expires by its `ttlMs` or its lease. It is
- * judged by true time: never early, whatever happens, and late only by what docs/guide/keys.md allows.
+ * A further cluster at the end of some worlds, with a calm network, in which one key at a time
+ * expires by its `ttlMs` or its lease. It is judged by true time: never early, whatever happens,
+ * and late only by what docs/guide/keys.md allows.
  */
 
 import { KvMachine } from '../../node/state/kv/kv.ts'

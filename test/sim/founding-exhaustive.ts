@@ -1,10 +1,12 @@
 /**
- * Walks every interleaving of founding to its end, for the worlds of test/support/founding/founding-worlds.ts and the planted bugs:
+ * Walks every interleaving of founding to its end, for the worlds of
+ * test/support/founding/founding-worlds.ts and the planted bugs:
  *
  *   npx tsx test/sim/founding-exhaustive.ts [--world TEXT] [--minutes M] [--list]
  *
- * `--world` takes the worlds whose name contains the text; `--minutes` is the longest time for one world. Exit code 1 on
- * a violation, with its shortest trace, or when a planted bug is not found; 0 also when a world was cut short.
+ * `--world` takes the worlds whose name contains the text; `--minutes` is the longest time for one
+ * world. Exit code 1 on a violation, with its shortest trace, or when a planted bug is not found; 0
+ * also when a world was cut short.
  */
 import { parseArgs } from 'node:util'
 import { plantedBugs, plantedInFour } from '../support/founding/founding-bugs.ts'

@@ -1,7 +1,8 @@
 /**
- * A small cluster on calm links, which hostile clients send whatever the gateway lets through. Then every node writes a snapshot, all are killed,
- * and each must come back from its snapshot with the state that it had. Nothing is asked about the answers: what clients see is the matter
- * of world.ts.
+ * A small cluster on calm links, which hostile clients send whatever the gateway lets through. Then
+ * every node writes a snapshot, all are killed, and each must come back from its snapshot with the
+ * state that it had. Nothing is asked about the answers: what clients see is the matter of
+ * world.ts.
  */
 
 import { encodeChangeRequest } from '../../node/members/change-request.ts'
@@ -108,7 +109,7 @@ export class FuzzWorld {
     this.#restart()
   }
 
-  // --- what is sent -------------------------------------------------------------------------------------------------
+  // --- what is sent ------------------------------------------------------------------------------
 
   #openSession(): void {
     const { key, frame } = this.#client.opening()
@@ -146,7 +147,7 @@ export class FuzzWorld {
     this.#ask(this.#dice.pick(this.#machines), change, () => {})
   }
 
-  // --- restarts from snapshots --------------------------------------------------------------------------------------
+  // --- restarts from snapshots -------------------------------------------------------------------
 
   #restart(): void {
     const before = this.#machines.map((machine) => this.#replica(machine).stateHash.hash)
@@ -190,7 +191,7 @@ export class FuzzWorld {
     this.#found('start', `${machine.options.name} does not start: ${why}`)
   }
 
-  // --- watching -----------------------------------------------------------------------------------------------------
+  // --- watching ----------------------------------------------------------------------------------
 
   #hooks(): MachineHooks {
     return {

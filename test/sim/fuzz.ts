@@ -1,6 +1,6 @@
 /**
- * `npm run sim:fuzz -- ...`: hostile clients send any sequence of admitted frames to a simulated cluster, and every node is restarted from its
- * snapshot.
+ * `npm run sim:fuzz -- ...`: hostile clients send any sequence of admitted frames to a simulated
+ * cluster, and every node is restarted from its snapshot.
  *
  *   --minutes M           fresh worlds until the time is over; default 1
  *   --seed N              this world alone
@@ -8,7 +8,8 @@
  *   --json                one JSON object at the end and nothing else
  *   --no-record           a finding is not written to seeds.txt
  *
- * It stops at the first finding. Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness.
+ * It stops at the first finding. Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness,
+ * 12 correctness.
  */
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'

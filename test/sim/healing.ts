@@ -1,6 +1,7 @@
 /**
- * The kind half of a world: everything is mended, for all or only for as many as a majority needs, and then there must be progress
- * within a bound. What is asked here is liveness; what must never be false is asked by the oracle all the time.
+ * The kind half of a world: everything is mended, for all or only for as many as a majority needs,
+ * and then there must be progress within a bound. What is asked here is liveness; what must never
+ * be false is asked by the oracle all the time.
  */
 import { type PeerId, peerIdOf } from '../../node/raft/types.ts'
 import type { Replica } from '../../node/replica/replica.ts'
@@ -88,7 +89,10 @@ export class Healing {
     if (!hasFailed()) await this.#restartFromSnapshots()
   }
 
-  /** In the cruel half most states that go wrong are cured by a restart before the members have compared them. */
+  /**
+   * In the cruel half most states that go wrong are cured by a restart before the members have
+   * compared them.
+   */
   #corruptOne(members: readonly SimMachine[]): void {
     const { options, corruption, oracle, count } = this.#world
     if (options.faults.corruptState === 0 || members.length === 0) return
@@ -97,7 +101,10 @@ export class Healing {
     if (corruption.strike(machine, voters)) count('kind: a state goes wrong', 1)
   }
 
-  /** All voters but a few are gone for a while: each member that is left must say so and refuse at once, and then go on. */
+  /**
+   * All voters but a few are gone for a while: each member that is left must say so and refuse at
+   * once, and then go on.
+   */
   async #loseQuorum(): Promise<void> {
     const { options, oracle, hasFailed, count } = this.#world
     const configuration = oracle.configurations.newest?.record.configuration
@@ -169,7 +176,10 @@ export class Healing {
     if (!hasFailed()) await this.#waitFor(() => this.#disagreement())
   }
 
-  /** A state that is wrong is noticed where hashes are noted, which is every few entries: one more is written each time. */
+  /**
+   * A state that is wrong is noticed where hashes are noted, which is every few entries: one more
+   * is written each time.
+   */
   #unnoticed(): string | null {
     const { corruption, oracle } = this.#world
     const members = this.#core.filter((machine) => this.#memberOn(machine) !== null)
@@ -197,8 +207,8 @@ export class Healing {
   }
 
   /**
-   * Everybody who can be, or as few as can decide whatever configuration is in some log. Those that founded nothing yet need each
-   * other.
+   * Everybody who can be, or as few as can decide whatever configuration is in some log. Those that
+   * founded nothing yet need each other.
    */
   #chooseCore(): SimMachine[] {
     const { options, machines, roster } = this.#world
@@ -212,8 +222,8 @@ export class Healing {
   }
 
   /**
-   * A change that had its answers when the world became kind may come into a log only now; then whoever it needs must live, or nobody
-   * could ever decide again.
+   * A change that had its answers when the world became kind may come into a log only now; then
+   * whoever it needs must live, or nobody could ever decide again.
    */
   #widen(): void {
     const { roster, count } = this.#world
@@ -256,7 +266,10 @@ export class Healing {
     throw new SimFailure('liveness', 'start', `${machine.options.name} does not start: ${text}`)
   }
 
-  /** Null: all members in the core follow one leader, have applied the same, the others know what they are, and no client waits. */
+  /**
+   * Null: all members in the core follow one leader, have applied the same, the others know what
+   * they are, and no client waits.
+   */
   #disagreement(): string | null {
     const leaders = new Set<string>()
     const { newest } = this.#world.oracle.configurations
@@ -283,12 +296,14 @@ export class Healing {
     const isRemoved = roster.removed.has(machine.index)
     if (process === null || runtime === null) return isRemoved ? null : `${name} is not running`
     if (oracle.configurations.isRemoved(process.storageId)) {
-      // When most voters that it knew are gone too, nobody can confirm it: then its operator must hear of it.
+      // When most voters that it knew are gone too, nobody can confirm it: then its operator must
+      // hear of it.
       const isTold = runtime.status().alarms.some(({ kind }) => kind === 'removal-unconfirmed')
       return isTold ? null : `${name} was removed, and runs without an alarm`
     }
     if (runtime.clusterId === null) {
-      // Under the key of a founder a blank disk may have to wait for its operator (docs/internals/founding.md, F7 and F8).
+      // Under the key of a founder a blank disk may have to wait for its operator
+      // (docs/internals/founding.md, F7 and F8).
       return roster.keptKeys.has(machine.index) ? null : `${name} belongs to no cluster`
     }
     const replica = this.#memberOn(machine)
@@ -340,7 +355,10 @@ export class Healing {
     return isMember ? replica : null
   }
 
-  /** A write through this node, asked again where it is refused or cut off: a client would do the same. */
+  /**
+   * A write through this node, asked again where it is refused or cut off: a client would do the
+   * same.
+   */
   async #probe(machine: SimMachine): Promise<void> {
     const { timeline, until, hasFailed } = this.#world
     let answered = false

@@ -1,6 +1,7 @@
 /**
- * What clients of a cluster saw: one record for each operation, and the JSON lines by which a history leaves the process, so
- * that an outside checker can judge the same run. linearizable.ts judges it here.
+ * What clients of a cluster saw: one record for each operation, and the JSON lines by which a
+ * history leaves the process, so that an outside checker can judge the same run. linearizable.ts
+ * judges it here.
  */
 
 const OPERATIONS = ['put', 'get', 'cas', 'append', 'delete'] as const
@@ -19,20 +20,23 @@ const FIELDS = [
 const NS_PER_US = 1000n
 
 /**
- * One client operation on one key, as the client saw it. Times are integers of one clock; unit: microseconds of virtual time.
+ * One client operation on one key, as the client saw it. Times are integers of one clock; unit:
+ * microseconds of virtual time.
  *
- * Each key is a register of its own, absent at first. `append` concatenates `value` to the present value, absent counts as
- * empty. `cas` compares with `expected` and writes `value` in one step.
+ * Each key is a register of its own, absent at first. `append` concatenates `value` to the present
+ * value, absent counts as empty. `cas` compares with `expected` and writes `value` in one step.
  *
- * - `ok`: it took effect, or observed `output`, at one moment between call and return. An ok `cas` succeeded.
- * - `unknown`: it may have taken effect at any one moment after the call, however late, or never; a timeout is not a failure. An
- *   unknown `get` says nothing and is dropped.
- * - `fail`: a `cas` made its comparison between call and return, and it failed: at that moment the value was not `expected`.
- *   Every other operation certainly had no effect and is dropped.
+ * - `ok`: it took effect, or observed `output`, at one moment between call and return. An ok `cas`
+ *   succeeded.
+ * - `unknown`: it may have taken effect at any one moment after the call, however late, or never; a
+ *   timeout is not a failure. An unknown `get` says nothing and is dropped.
+ * - `fail`: a `cas` made its comparison between call and return, and it failed: at that moment the
+ *   value was not `expected`. Every other operation certainly had no effect and is dropped.
  *
- * Call and return are part of the interval: one operation precedes another only if it returned in an earlier microsecond than
- * the other was called in. A client that calls at the very time of its last return has lost that order in its history.
- * The client itself is a label for the reader; it orders nothing, so one client may have several calls under way.
+ * Call and return are part of the interval: one operation precedes another only if it returned in
+ * an earlier microsecond than the other was called in. A client that calls at the very time of its
+ * last return has lost that order in its history. The client itself is a label for the reader; it
+ * orders nothing, so one client may have several calls under way.
  */
 export interface Operation {
   readonly client: number
@@ -50,7 +54,9 @@ export interface Operation {
   readonly output: string | null
 }
 
-/** A history that means nothing. `line` counts from 1, also in a history that was never in a file. */
+/**
+ * A history that means nothing. `line` counts from 1, also in a history that was never in a file.
+ */
 export class HistoryError extends Error {
   readonly code: 'bad-json' | 'bad-field'
   readonly line: number
@@ -64,8 +70,9 @@ export class HistoryError extends Error {
 }
 
 /**
- * One JSON object a line: {client, op, key, value, expected, call_ns, return_ns, status, output}. Times are decimal strings of
- * nanoseconds, because they outgrow what a JSON number carries; return_ns is null when the outcome is unknown.
+ * One JSON object a line: {client, op, key, value, expected, call_ns, return_ns, status, output}.
+ * Times are decimal strings of nanoseconds, because they outgrow what a JSON number carries;
+ * return_ns is null when the outcome is unknown.
  */
 export function writeHistory(history: readonly Operation[]): string {
   return history.map((operation) => `${writeOperation(operation)}\n`).join('')
@@ -82,7 +89,10 @@ function nanoseconds(us: number): string {
   return String(BigInt(us) * NS_PER_US)
 }
 
-/** Reads what `writeHistory` wrote; empty lines are skipped. Throws HistoryError at the first line that is not an operation. */
+/**
+ * Reads what `writeHistory` wrote; empty lines are skipped. Throws HistoryError at the first line
+ * that is not an operation.
+ */
 export function readHistory(text: string): Operation[] {
   const history: Operation[] = []
   for (const [index, source] of text.split('\n').entries()) {

@@ -1,6 +1,7 @@
 /**
- * Frames of a client that has a token to write and means harm: every field takes its extremes, and numbers that lie beside those which the cluster
- * uses itself. What the gateway would refuse is left out by the code of the gateway.
+ * Frames of a client that has a token to write and means harm: every field takes its extremes, and
+ * numbers that lie beside those which the cluster uses itself. What the gateway would refuse is
+ * left out by the code of the gateway.
  */
 import { createHash } from 'node:crypto'
 import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
@@ -32,7 +33,9 @@ const EXTREMES = [
 ]
 const U32_EXTREMES = EXTREMES.filter((value) => value < 2 ** 32)
 const NOTHING = new Uint8Array(0)
-/** Where the three numbers of a command lie: behind version and kind, and behind the session key. */
+/**
+ * Where the three numbers of a command lie: behind version and kind, and behind the session key.
+ */
 const NUMBERS_AT = {
   session: 2,
   sequence: 10 + SESSION_KEY_BYTES,
@@ -114,7 +117,10 @@ export class HostileClient {
     return frame
   }
 
-  /** More writes than a session keeps answers of, so that some are forgotten: the first one has an extreme sequence. */
+  /**
+   * More writes than a session keeps answers of, so that some are forgotten: the first one has an
+   * extreme sequence.
+   */
   flood(session: OwnSession): Uint8Array {
     const operation = encodeKvOperation({
       type: 'delete',

@@ -1,6 +1,7 @@
 /**
- * What the committed log means, told a second time and as simply as possible: every reply ever given, and all versions
- * of every key. Nothing of the production machine or its sessions is used, only the codec of commands.
+ * What the committed log means, told a second time and as simply as possible: every reply ever
+ * given, and all versions of every key. Nothing of the production machine or its sessions is used,
+ * only the codec of commands.
  */
 
 import type { Entry, Index } from '../../node/raft/types.ts'
@@ -70,7 +71,10 @@ export class Model {
   /** The id of every operation that was applied, with the index of its first time. */
   readonly #ran = new Map<string, Index>()
   readonly #keys = new Map<string, ModelKey>()
-  /** The time entries that moved log time by half a life at least: sessions and names know no others. */
+  /**
+   * The time entries that moved log time by half a life at least: sessions and names know no
+   * others.
+   */
   readonly #times: { readonly index: Index; readonly ms: number }[] = []
   readonly #etcdAnswers = new Map<string, readonly Uint8Array[]>()
   readonly #lives: ModelLives
@@ -78,7 +82,10 @@ export class Model {
   /** Events that stand in the versions. */
   #noted = 0
   #lastSession = 0
-  /** An eighth of the limit on the state, for all replies together, and as much for names: docs/internals/sessions.md. */
+  /**
+   * An eighth of the limit on the state, for all replies together, and as much for names:
+   * docs/internals/sessions.md.
+   */
   #shareBytes = SHARE_BYTES_MAX
 
   constructor(lives: ModelLives) {
@@ -107,7 +114,10 @@ export class Model {
     return this.#etcdAnswers.get(wordOf(operation)) ?? []
   }
 
-  /** Where an operation took effect; undefined: nowhere yet. The id is `session/sequence`, or the name of a keyed one. */
+  /**
+   * Where an operation took effect; undefined: nowhere yet. The id is `session/sequence`, or the
+   * name of a keyed one.
+   */
   ranAt(id: string): Index | undefined {
     return this.#ran.get(id)
   }
@@ -200,7 +210,10 @@ export class Model {
     this.#forgetReplies()
   }
 
-  /** Sessions with many replies lose their oldest ones: half as many may stay, until a quarter of the room is free. */
+  /**
+   * Sessions with many replies lose their oldest ones: half as many may stay, until a quarter of
+   * the room is free.
+   */
   #forgetReplies(): void {
     const living = () => {
       return [...this.#sessions.values()].filter(

@@ -1,6 +1,7 @@
 /**
- * What the clients of a world do beyond one key: transactions over pairs of keys, counters and leases. Every answer is compared with the
- * model by clients.ts. Here stands what a client can judge by itself, and what the judge of histories learns of each key.
+ * What the clients of a world do beyond one key: transactions over pairs of keys, counters and
+ * leases. Every answer is compared with the model by clients.ts. Here stands what a client can
+ * judge by itself, and what the judge of histories learns of each key.
  */
 
 import type { Dice } from '../../node/testing/dice.ts'
@@ -23,7 +24,9 @@ import type { Operation } from './history.ts'
 /** What one write tells the judge about one key. */
 type Note = Pick<Operation, 'op' | 'key' | 'value' | 'expected' | 'status' | 'output'>
 
-/** One write and what its answer means; null: its fate is unknown. `callUs`: when it was first sent. */
+/**
+ * One write and what its answer means; null: its fate is unknown. `callUs`: when it was first sent.
+ */
 export interface Work {
   readonly operation: Uint8Array
   readonly told: (
@@ -36,7 +39,10 @@ const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder()
 const condition = { type: 'none' } as const
 const PAIRS = 2
-/** Of true time, what passes at least while the fastest clock of a world counts a whole (options.ts: clockPpmSpread). */
+/**
+ * Of true time, what passes at least while the fastest clock of a world counts a whole (options.ts:
+ * clockPpmSpread).
+ */
 const FASTEST_CLOCK = 0.8
 
 function put(key: string, value: string, lease = 0): KvOperation {
@@ -49,8 +55,8 @@ function get(key: string): TransactionStep {
 }
 
 /**
- * A counter as the judge knows it: as many ones as it counts. An increment by 1 is then an append, and one whose result is known a
- * comparison that held.
+ * A counter as the judge knows it: as many ones as it counts. An increment by 1 is then an append,
+ * and one whose result is known a comparison that held.
  */
 export function unary(value: string | null): string | null {
   return value === null ? null : '1'.repeat(Number(value))
@@ -116,7 +122,10 @@ export class MultiKeyWork {
     }
   }
 
-  /** Only transactions write these keys, always both of them and the same value. Half of them only if the first is absent. */
+  /**
+   * Only transactions write these keys, always both of them and the same value. Half of them only
+   * if the first is absent.
+   */
   #writePair([first, second]: readonly [string, string], value: string): Work {
     const absent: Comparison = {
       key: ENCODER.encode(first),

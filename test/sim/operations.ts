@@ -9,7 +9,10 @@ import {
 
 const ENCODER = new TextEncoder()
 
-/** As the gateway makes it from a request with an Idempotency-Key; the name and the request have no more to them here. */
+/**
+ * As the gateway makes it from a request with an Idempotency-Key; the name and the request have no
+ * more to them here.
+ */
 export function keyedCommand(
   name: { readonly client: number; readonly number: number; readonly accepted: number },
   operation: Uint8Array,

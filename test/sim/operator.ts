@@ -1,6 +1,7 @@
 /**
- * Somebody who changes the members while the world is cruel: admits who waits, promotes, demotes, replaces and removes, through
- * whatever node is at hand, as `raft-p2p members` does. What a change has led to is compared with what is committed.
+ * Somebody who changes the members while the world is cruel: admits who waits, promotes, demotes,
+ * replaces and removes, through whatever node is at hand, as `raft-p2p members` does. What a change
+ * has led to is compared with what is committed.
  */
 
 import { type ChangeRequest, encodeChangeRequest } from '../../node/members/change-request.ts'
@@ -159,7 +160,8 @@ export class Operator {
     ) as ChangeResult
     const known = this.#world.oracle.configurations.committedAt(configIndex)
     if (known === undefined) {
-      // Whoever applied it died before its turn was over, and the oracle hears of it from the next who does.
+      // Whoever applied it died before its turn was over, and the oracle hears of it from the next
+      // who does.
       if (triesLeft > 0)
         this.#world.timeline.after(RECHECK_US, () => this.#check(answer, triesLeft - 1))
       return

@@ -1,7 +1,7 @@
 /**
- * What a seed decides before anything happens: how large the world is, how bad its network and disks are, which faults exist in it
- * and how often they come. Each probability is itself drawn, so that every seed is another kind of bad day (swarm testing). Integers
- * only.
+ * What a seed decides before anything happens: how large the world is, how bad its network and
+ * disks are, which faults exist in it and how often they come. Each probability is itself drawn, so
+ * that every seed is another kind of bad day (swarm testing). Integers only.
  */
 
 import type { AutopilotDefaults } from '../../node/replica/autopilot-driver.ts'
@@ -12,7 +12,10 @@ import { Dice } from '../../node/testing/dice.ts'
 import type { Weather } from '../../node/testing/sim-network.ts'
 import type { ModelLives } from './model.ts'
 
-/** `apps`: as `default`, with applications in each world. `hosts`: as `apps`, and they also host stateful functions. */
+/**
+ * `apps`: as `default`, with applications in each world. `hosts`: as `apps`, and they also host
+ * stateful functions.
+ */
 export const PRESETS = ['lite', 'default', 'apps', 'hosts', 'hell'] as const
 export type Preset = (typeof PRESETS)[number]
 
@@ -80,7 +83,9 @@ export interface ClientOptions {
   readonly deletePpt: number
   /** Of the writes, those that go without a session and under a name of their own. */
   readonly keyedPpt: number
-  /** Of all operations, those beyond one key: transactions, counters, leases (multi-key-work.ts). */
+  /**
+   * Of all operations, those beyond one key: transactions, counters, leases (multi-key-work.ts).
+   */
   readonly widePpt: number
 }
 
@@ -160,7 +165,10 @@ export interface SimOptions {
   /** Chance that two machines cannot reach each other at first, for up to `strangersUsMax`. */
   readonly strangersPpm: number
   readonly strangersUsMax: number
-  /** Before this nothing fails, so that half of the worlds see their trouble as a cluster and not while founding one. */
+  /**
+   * Before this nothing fails, so that half of the worlds see their trouble as a cluster and not
+   * while founding one.
+   */
   readonly calmUs: number
   readonly faultUsMin: number
   readonly faultUsMax: number
@@ -196,12 +204,16 @@ export function drawOptions(seed: number, preset: Preset, nodes: number | null =
   return {
     ...options,
     limits: { ...options.limits, ...drawSnapshotLimits(dice, options) },
-    // A restart cures a state that went wrong only as long as it is made anew from the log: a snapshot of it would stay wrong.
+    // A restart cures a state that went wrong only as long as it is made anew from the log: a
+    // snapshot of it would stay wrong.
     faults: { ...options.faults, corruptState: 0 },
   }
 }
 
-/** In half of the worlds applied entries leave memory so soon that a follower which was away gets them from the leader's disk. */
+/**
+ * In half of the worlds applied entries leave memory so soon that a follower which was away gets
+ * them from the leader's disk.
+ */
 function withLogOnDisk(options: SimOptions, dice: Dice): SimOptions {
   if (dice.below(2) === 0) return options
   return { ...options, limits: { ...options.limits, appliedBytesMax: dice.pick([0, 2000]) } }
@@ -211,7 +223,8 @@ function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptio
   const dice = new Dice(seed)
   const severity = { lite: 1, default: 2, apps: 2, hosts: 2, hell: 4 }[preset]
   const expect = nodes ?? dice.pick([1, 2, 3, 3, 3, 4, 5, 5, 5, 5])
-  // In some worlds founding itself is what is tried: as many blank nodes as there may be, and trouble from the first moment on.
+  // In some worlds founding itself is what is tried: as many blank nodes as there may be, and
+  // trouble from the first moment on.
   const isFounding = nodes === null && expect > 1 && dice.below(6) === 0
   const extra = nodes === null && dice.below(3) === 0 ? dice.below(expect) : 0
   // An fsync that takes longer than a tick, for as long as the world stands.
@@ -256,7 +269,8 @@ function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptio
     faults: isFounding ? foundingFaults(drawFaults(dice, preset)) : drawFaults(dice, preset),
   }
   const members = drawMembers(new Dice(seed + MEMBERS_DICE), preset, nodes)
-  // Where voters may become fewer than three, one whose state went wrong may be all that are left (seed 901).
+  // Where voters may become fewer than three, one whose state went wrong may be all that are left
+  // (seed 901).
   const isSafe = !members.operator.works && (members.autopilot?.maxVoters ?? 3) >= 3
   const faults = isSafe ? options.faults : { ...options.faults, corruptState: 0 }
   return withLogTime({ ...options, ...members, faults }, new Dice(seed + LOG_TIME_DICE))
@@ -283,7 +297,9 @@ const APPS_DICE = 0xa995
 const SOUND_PPM_MAX = 50_000
 const APP_PPM_MAX = 20_000
 
-/** In half of the worlds sessions and keys live for seconds, and some writes go without a session. */
+/**
+ * In half of the worlds sessions and keys live for seconds, and some writes go without a session.
+ */
 function withLogTime(options: SimOptions, dice: Dice): SimOptions {
   if (dice.below(2) === 0) return options
   const sessionTtlMs = dice.magnitude(1000, 30_000)
@@ -299,12 +315,16 @@ function withLogTime(options: SimOptions, dice: Dice): SimOptions {
 function withHostility(options: SimOptions, dice: Dice): SimOptions {
   const strangerUsMax = dice.below(4) === 0 ? dice.magnitude(SECOND_US / 4, 4 * SECOND_US) : null
   const spoiledPpm = dice.below(4) === 0 ? dice.pick([100_000, 400_000, 900_000]) : 0
-  // Where a disk needs a tenth of a second for an entry, nobody catches up in time without a snapshot, or with more to write.
+  // Where a disk needs a tenth of a second for an entry, nobody catches up in time without a
+  // snapshot, or with more to write.
   const isSlow = options.diskUsMin >= SLOW_DISK_US
   return isSlow ? options : { ...options, strangerUsMax, spoiledPpm }
 }
 
-/** In some worlds the state may take so little that it is full for much of the time, and replies are given up. */
+/**
+ * In some worlds the state may take so little that it is full for much of the time, and replies are
+ * given up.
+ */
 function withQuota(options: SimOptions, dice: Dice): SimOptions {
   if (dice.below(6) !== 0) return options
   const maxStateBytes = dice.pick([4, 8, 16, 64]) * 1024
@@ -346,7 +366,9 @@ export function drawWeather(dice: Dice, severity: number): Weather {
   }
 }
 
-/** Half of the worlds have the limits of production; in the others batches split and windows fill. */
+/**
+ * Half of the worlds have the limits of production; in the others batches split and windows fill.
+ */
 function drawLimits(dice: Dice): Partial<RuntimeLimits> {
   const hashes = { hashEveryEntries: 16, hashesKept: 16 }
   if (dice.below(2) === 0) return hashes
@@ -362,9 +384,13 @@ function drawLimits(dice: Dice): Partial<RuntimeLimits> {
   }
 }
 
-/** Nodes take snapshots all the time, and keep so little of their logs that whoever was away needs one. */
+/**
+ * Nodes take snapshots all the time, and keep so little of their logs that whoever was away needs
+ * one.
+ */
 function drawSnapshotLimits(dice: Dice, { diskUsMin }: SimOptions): Partial<RuntimeLimits> {
-  // A slow disk reads 8 chunks a second, and two snapshots of a megabyte must fit into the kind phase.
+  // A slow disk reads 8 chunks a second, and two snapshots of a megabyte must fit into the kind
+  // phase.
   const chunkBytesMin = diskUsMin >= SLOW_DISK_US ? 4000 : 1000
   return {
     snapshotEntries: dice.pick([2, 10, 30, 60, 200, 200]),
@@ -390,7 +416,8 @@ function drawClients(dice: Dice, preset: Preset): ClientOptions {
   const isReading = dice.below(5) === 0
   const isBusy = preset === 'hell' || isReading || dice.below(3) === 0
   const depthMax = dice.pick([1, 1, 1, 4, 16])
-  // Whoever asks for much at once asks less often, so that a busy world is one of many clients and not of many entries.
+  // Whoever asks for much at once asks less often, so that a busy world is one of many clients and
+  // not of many entries.
   const pauseUsMax = isBusy
     ? depthMax * dice.magnitude(SECOND_US / 4, 2 * SECOND_US)
     : dice.magnitude(SECOND_US, 20 * SECOND_US)
@@ -450,7 +477,10 @@ function drawFaults(dice: Dice, preset: Preset): Record<FaultKind, number> {
   return weights
 }
 
-/** Founding is a matter of milliseconds: only where messages take longer are two offers under way at once. */
+/**
+ * Founding is a matter of milliseconds: only where messages take longer are two offers under way at
+ * once.
+ */
 function slowly(weather: Weather, dice: Dice): Weather {
   if (dice.below(2) === 0) return weather
   return {

@@ -1,7 +1,9 @@
 /**
- * The checks that look at every node at once (paper, figure 3; docs/internals/simulation.md): one leader a term, log matching, leader
- * completeness, state machine safety, a committed prefix that never changes and lies on a majority of disks (in a joint configuration
- * of both halves), leaders with the votes of such a majority, equal state hashes, one cluster. It is asked after each turn of each process, and does work only for what has changed there since.
+ * The checks that look at every node at once (paper, figure 3; docs/internals/simulation.md): one
+ * leader a term, log matching, leader completeness, state machine safety, a committed prefix that
+ * never changes and lies on a majority of disks (in a joint configuration of both halves), leaders
+ * with the votes of such a majority, equal state hashes, one cluster. It is asked after each turn
+ * of each process, and does work only for what has changed there since.
  */
 
 import { checkDeeply } from '../../node/raft/checks.ts'
@@ -24,7 +26,10 @@ interface KnownEntry {
 
 interface Committed {
   readonly entry: Entry
-  /** The highest term anywhere when it was first known to be committed: every leader of a later one has it. */
+  /**
+   * The highest term anywhere when it was first known to be committed: every leader of a later one
+   * has it.
+   */
   readonly knownAt: Term
 }
 
@@ -202,7 +207,8 @@ export class Oracle {
       if (forgot) wrong('restart', `${name} forgot its term or its vote of term ${term}`)
     }
     const { stableIndex } = raft.log
-    // While a snapshot is being installed the disk still has the log of before, which is not in memory any more.
+    // While a snapshot is being installed the disk still has the log of before, which is not in
+    // memory any more.
     if (raft.log.unsavedBase !== null || stableIndex === 0) return
     if (!durable.holds(stableIndex, raft.log.termAt(stableIndex))) {
       wrong('stable', `entry ${stableIndex} counts as saved, and is not on the disk of ${name}`)
@@ -236,7 +242,8 @@ export class Oracle {
     for (let at = this.#committed.length - 1; at >= 0; at--) {
       const { entry, knownAt } = this.#committed[at] as Committed
       if (knownAt >= term) continue
-      // Everything up to the base is in a snapshot, whose last entry was compared with what is committed.
+      // Everything up to the base is in a snapshot, whose last entry was compared with what is
+      // committed.
       if (entry.index <= log.base.index) return
       // Log matching, checked for every entry, makes the last one speak for all before it.
       if (log.termAt(entry.index) !== entry.term) {
@@ -278,7 +285,10 @@ export class Oracle {
     return (raft.log.entryAt(index) ?? this.#durable(raft.self)?.entryAt(index)) as Entry
   }
 
-  /** A log begins behind what is committed, and nowhere else; what lies before is known from when it was committed. */
+  /**
+   * A log begins behind what is committed, and nowhere else; what lies before is known from when it
+   * was committed.
+   */
   #checkBase(process: SimProcess, { base }: RaftLog, cursor: Cursor): void {
     const { name } = process.machine.options
     if (this.#committed[base.index - 1]?.entry.term !== base.term) {

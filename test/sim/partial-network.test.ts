@@ -1,6 +1,9 @@
 // long
 // timeout: 300 s
-/** The client library and watches in a partly broken network, in virtual time: production nodes, gateways and clients, one fault at a time. */
+/**
+ * The client library and watches in a partly broken network, in virtual time: production nodes,
+ * gateways and clients, one fault at a time.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../client/client.ts'
@@ -226,7 +229,8 @@ for (const who of VICTIMS) {
       inLab(who === 'leader and follower' ? 5 : 3, async (lab) => {
         const fault = lab.plan(who, manner)
         const cutOff = fault.victims.map((node) => lab.stream(node))
-        // A deaf leader keeps its followers until it steps down. Only then does the election begin, and all may be out of touch too long.
+        // A deaf leader keeps its followers until it steps down. Only then does the election begin,
+        // and all may be out of touch too long.
         const isDeaf = manner === 'inbound' && who.startsWith('leader')
         const healthy = isDeaf ? [] : fault.majority.map((node) => lab.stream(node))
         await lab.run(lab.dice.between(1000, 7000))

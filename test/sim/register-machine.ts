@@ -1,4 +1,7 @@
-/** The state machine of the simulated worlds: the key-value machine of production, whose state and snapshots can be made wrong. */
+/**
+ * The state machine of the simulated worlds: the key-value machine of production, whose state and
+ * snapshots can be made wrong.
+ */
 
 import type { Sliced } from '../../base/pure/slices.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
@@ -101,7 +104,10 @@ export class RegisterMachine implements StateMachine {
     return this.#items.query(query)
   }
 
-  /** From here on the state is another than that of the same log elsewhere, in a place that no client asks for. */
+  /**
+   * From here on the state is another than that of the same log elsewhere, in a place that no
+   * client asks for.
+   */
   corrupt(): void {
     this.#isCorrupt = true
   }

@@ -1,13 +1,17 @@
 /**
- * What must follow from `members remove --revoke`: the old secret opens no node that has applied the removal or starts with it in its
- * log, the removed member never holds the next secret, and that secret comes, whichever node was asked and whichever leads.
+ * What must follow from `members remove --revoke`: the old secret opens no node that has applied
+ * the removal or starts with it in its log, the removed member never holds the next secret, and
+ * that secret comes, whichever node was asked and whichever leads.
  */
 import type { Index, Term } from '../../node/raft/types.ts'
 import type { SimProcess } from '../../node/testing/sim-machine.ts'
 import type { KnownConfiguration } from './configurations.ts'
 import { wrong } from './failure.ts'
 
-/** The operator gives this reason, so that the check does not rely on how the cluster notes the intent. */
+/**
+ * The operator gives this reason, so that the check does not rely on how the cluster notes the
+ * intent.
+ */
 export const REVOKING_REASON = 'a theft'
 
 interface Revocation {

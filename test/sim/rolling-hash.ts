@@ -1,4 +1,7 @@
-/** A hash over everything that happened, in order: two runs of a seed that differ anywhere end with different ones. */
+/**
+ * A hash over everything that happened, in order: two runs of a seed that differ anywhere end with
+ * different ones.
+ */
 export class RollingHash {
   #a = 0x811c9dc5
   #b = 0x2545f491

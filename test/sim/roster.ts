@@ -1,6 +1,7 @@
 /**
- * Which machine is whom: the replica that lives on each disk, what each disk has confirmed, which ones are damaged or empty, and what
- * may still be lost without the cluster losing its quorum for good.
+ * Which machine is whom: the replica that lives on each disk, what each disk has confirmed, which
+ * ones are damaged or empty, and what may still be lost without the cluster losing its quorum for
+ * good.
  */
 import type { PeerId } from '../../node/raft/types.ts'
 import type { LogStorage } from '../../node/storage/storage.ts'
@@ -11,7 +12,10 @@ import { DurableLog } from './durability.ts'
 export class Roster {
   /** Machines whose disk is damaged for good: they must refuse to start, or come back unharmed. */
   readonly ruined = new Set<number>()
-  /** Those of them with a damaged snapshot: their logs open, and they may still find out that it is needed. */
+  /**
+   * Those of them with a damaged snapshot: their logs open, and they may still find out that it is
+   * needed.
+   */
   readonly rotten = new Map<number, () => void>()
   /** Machines whose node was removed from the cluster and has stopped. */
   readonly removed = new Set<number>()
@@ -46,7 +50,8 @@ export class Roster {
   watch(process: SimProcess, how: 'create' | 'open', log: LogStorage): LogStorage {
     const { index } = process
     const known = this.#peers[index] ?? null
-    // It had lost its identity with its log, and is somebody else now: what the one before had confirmed stays true of that one.
+    // It had lost its identity with its log, and is somebody else now: what the one before had
+    // confirmed stays true of that one.
     if (known !== null && known !== process.peer) {
       this.#disks[index] = new DurableLog(process.machine.options.name)
     }
@@ -54,7 +59,8 @@ export class Roster {
     this.#peers[index] = process.peer
     this.#byPeer.set(process.peer, disk)
     const watched = disk.watch(how, log)
-    // It came back with all that it had confirmed: nothing was lost, and it may even become the only voter (seed 1557451536).
+    // It came back with all that it had confirmed: nothing was lost, and it may even become the
+    // only voter (seed 1557451536).
     if (!this.rotten.has(index)) this.ruined.delete(index)
     return watched
   }
@@ -82,8 +88,8 @@ export class Roster {
   }
 
   /**
-   * These voters are needed from now on. One with a damaged snapshot looked well and may have come to vote: what the world has done to it
-   * would be one disk too many.
+   * These voters are needed from now on. One with a damaged snapshot looked well and may have come
+   * to vote: what the world has done to it would be one disk too many.
    */
   restore(halves: readonly Half[]): void {
     const needed = new Set(halves.flat())

@@ -1,6 +1,7 @@
 /**
- * A hostile client in a world full of faults. It uses the extremes of every field and guesses the sessions of others. Nothing is asked about its
- * answers: the other clients must not notice it, and all members must make the same of what it writes.
+ * A hostile client in a world full of faults. It uses the extremes of every field and guesses the
+ * sessions of others. Nothing is asked about its answers: the other clients must not notice it, and
+ * all members must make the same of what it writes.
  */
 import type { Dice } from '../../node/testing/dice.ts'
 import type { SimProcess } from '../../node/testing/sim-machine.ts'

@@ -1,6 +1,7 @@
 /**
- * The programs around the nodes send each other data over member streams, in both directions at once, and read it slowly. A reader gets
- * all bytes or an error, and an error only when its transfer met a fault.
+ * The programs around the nodes send each other data over member streams, in both directions at
+ * once, and read it slowly. A reader gets all bytes or an error, and an error only when its
+ * transfer met a fault.
  */
 import type { Duplex } from 'node:stream'
 import type { RuntimeParts } from '../../node/runtime/parts.ts'
@@ -12,7 +13,10 @@ import { App, type AppHost } from './apps/app.ts'
 import { pause } from './apps/app-context.ts'
 import { wrong } from './failure.ts'
 
-/** Each transfer sends other parts of it. Its period is prime, so that a piece in the wrong place shows. */
+/**
+ * Each transfer sends other parts of it. Its period is prime, so that a piece in the wrong place
+ * shows.
+ */
 const DATA = Buffer.alloc(
   4 * WINDOW_BYTES,
   Uint8Array.from({ length: 251 }, (_, at) => at),

@@ -1,6 +1,7 @@
 /**
- * Runs seeds one after the other until its share is done or its time is over, and tells what it found in JSON lines: a tally about
- * once a second, and at the end. Started by cli.ts, one for each core.
+ * Runs seeds one after the other until its share is done or its time is over, and tells what it
+ * found in JSON lines: a tally about once a second, and at the end. Started by cli.ts, one for each
+ * core.
  */
 import { drawOptions, type Preset } from './options.ts'
 import { addResult, emptyTally, type Tally } from './tally.ts'

@@ -1,6 +1,7 @@
 /**
- * One simulated world: machines that run the production node, a network and disks that fail, clients that write and read, and the
- * checks that watch all of it. First cruel, then kind: nothing false may ever happen, and after healing there must be progress.
+ * One simulated world: machines that run the production node, a network and disks that fail,
+ * clients that write and read, and the checks that watch all of it. First cruel, then kind: nothing
+ * false may ever happen, and after healing there must be progress.
  */
 
 import { listenToMarks } from '../../base/pure/marks.ts'
@@ -226,7 +227,8 @@ export class SimWorld {
       listenToMarks(null)
     }
     for (const [name, count] of this.#marks) this.#count(`mark ${name}`, count)
-    // Chance that does not come from the seed may change only bytes of the state, and not the order of events.
+    // Chance that does not come from the seed may change only bytes of the state, and not the order
+    // of events.
     for (const hash of this.#oracle.stateHashes) this.#hash.addText(hash)
     const { kind, check, message: what } = this.#failure ?? {}
     return {
@@ -241,7 +243,7 @@ export class SimWorld {
     }
   }
 
-  // --- two phases ---------------------------------------------------------------------------------------------------
+  // --- two phases --------------------------------------------------------------------------------
 
   async #live(): Promise<void> {
     const { options, timeline } = this
@@ -363,7 +365,7 @@ export class SimWorld {
     else if (!verdict.ok) wrong('linearizable', explain(verdict))
   }
 
-  // --- who is who ---------------------------------------------------------------------------------------------------
+  // --- who is who --------------------------------------------------------------------------------
 
   #makeMachine(
     { index, name }: { readonly index: number; readonly name: string },
@@ -458,7 +460,10 @@ export class SimWorld {
     this.#stopped.set(storageId, machine.options.name)
   }
 
-  /** Asked at the end: who stopped may have been the first and only one that knew, and have died of it (seed 4228498691, hell). */
+  /**
+   * Asked at the end: who stopped may have been the first and only one that knew, and have died of
+   * it (seed 4228498691, hell).
+   */
   #checkRemoved(): void {
     for (const [storageId, name] of this.#stopped) {
       if (this.#oracle.configurations.isRemoved(storageId)) continue
@@ -481,7 +486,10 @@ export class SimWorld {
     return serving
   }
 
-  /** A minority may lose what it has, and only while no change of the members is under way that nobody sees yet. */
+  /**
+   * A minority may lose what it has, and only while no change of the members is under way that
+   * nobody sees yet.
+   */
   #mayLose(machine: SimMachine): boolean {
     if (!this.#roster.isFounded || this.#operator.isAsking) return false
     // Whoever a change needs has said that it lives, and must not be a liar.
@@ -508,7 +516,7 @@ export class SimWorld {
     return best
   }
 
-  // --- watching -----------------------------------------------------------------------------------------------------
+  // --- watching ----------------------------------------------------------------------------------
 
   #turned(process: SimProcess): void {
     this.#hash.add(this.timeline.nowUs, process.index)
@@ -541,7 +549,10 @@ export class SimWorld {
     return at !== null && at.index > log.commitIndex && isJoint(at.record.configuration)
   }
 
-  /** What a message promises must be on the sender's disk by now (rules 1 and 2), whether or not a crash comes to show it. */
+  /**
+   * What a message promises must be on the sender's disk by now (rules 1 and 2), whether or not a
+   * crash comes to show it.
+   */
   #sent(from: SimProcess, to: SimProcess, frames: readonly PeerFrame[]): void {
     const durable = this.#roster.disk(from.index)
     for (const frame of frames) {

@@ -53,7 +53,9 @@ export class Scene {
     return node
   }
 
-  /** A healthy cluster of n1, n2 and n3, in which n1 leads. Starts those that were never started. */
+  /**
+   * A healthy cluster of n1, n2 and n3, in which n1 leads. Starts those that were never started.
+   */
   async found(): Promise<void> {
     for (const name of ['n1', 'n2', 'n3']) if (!this.#nodes.has(name)) this.start(name)
     await this.healthy()

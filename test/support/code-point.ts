@@ -1,6 +1,7 @@
 /**
- * Any code point but half a surrogate pair, for `fc.string({ unit: codePoint })`. fast-check's own `unit: 'binary'` does the same, and takes
- * more than a second of each process that uses it to build a table of all code points.
+ * Any code point but half a surrogate pair, for `fc.string({ unit: codePoint })`. fast-check's own
+ * `unit: 'binary'` does the same, and takes more than a second of each process that uses it to
+ * build a table of all code points.
  */
 import fc from 'fast-check'
 
@@ -19,5 +20,8 @@ export const codePoint = fc.nat(0x10ffff - SURROGATES).map(
   },
 )
 
-/** A letter, digit, sign or space of any script, in place of `unit: 'grapheme'`, which is slow to set up too. */
+/**
+ * A letter, digit, sign or space of any script, in place of `unit: 'grapheme'`, which is slow to
+ * set up too.
+ */
 export const printable = codePoint.filter((char) => /[\p{L}\p{N}\p{P}\p{S}\p{Zs}]/u.test(char))

@@ -1,4 +1,6 @@
-/** A state machine that is not the key-value store, as somebody who embeds a node would write one. */
+/**
+ * A state machine that is not the key-value store, as somebody who embeds a node would write one.
+ */
 import type { StateMachine } from '../../node/state/machine.ts'
 
 /** Adds up the bytes that it is given. */

@@ -1,6 +1,7 @@
 /**
- * Sends requests to a node and holds each of them against the node's own OpenAPI document: path, parameters, bodies, statuses and headers.
- * What the document does not say is an error, in what is sent and in what comes back.
+ * Sends requests to a node and holds each of them against the node's own OpenAPI document: path,
+ * parameters, bodies, statuses and headers. What the document does not say is an error, in what is
+ * sent and in what comes back.
  */
 import type { ValidateFunction } from 'ajv'
 import { Ajv2020 } from 'ajv/dist/2020.js'
@@ -54,7 +55,10 @@ export class DescribedNode {
   readonly #token: string
   readonly #paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>
   readonly #ajv = new Ajv2020({ strict: true, allowUnionTypes: true })
-  /** The names of the operations that were called, such as `PUT /v1/kv/{key}`, with the statuses they gave. */
+  /**
+   * The names of the operations that were called, such as `PUT /v1/kv/{key}`, with the statuses
+   * they gave.
+   */
   readonly called = new Map<string, Set<number>>()
 
   static async open(url: string, token: string): Promise<DescribedNode> {
@@ -170,7 +174,10 @@ export class DescribedNode {
   }
 }
 
-/** Answers may get new fields, so the document leaves objects open. Here a field that it does not have is an error. */
+/**
+ * Answers may get new fields, so the document leaves objects open. Here a field that it does not
+ * have is an error.
+ */
 function closedObjects(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(closedObjects)
   if (typeof value !== 'object' || value === null) return value

@@ -1,6 +1,7 @@
 /**
- * etcd's requests on the model of the key-value machine, as simply as possible: a request runs on a copy of the items, and a past state is
- * made by replaying all events. It shares the codec with the machine, and nothing else.
+ * etcd's requests on the model of the key-value machine, as simply as possible: a request runs on a
+ * copy of the items, and a past state is made by replaying all events. It shares the codec with the
+ * machine, and nothing else.
  */
 import type { ByteWriter } from '../../protocol/bytes.ts'
 import type {

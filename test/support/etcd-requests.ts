@@ -1,4 +1,7 @@
-/** Seeded requests of etcd, of every kind: for the comparison with a real etcd, the model, the simulator and the fuzzing. */
+/**
+ * Seeded requests of etcd, of every kind: for the comparison with a real etcd, the model, the
+ * simulator and the fuzzing.
+ */
 import type { Store } from '../../node/gateway/requests/store.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type {

@@ -1,4 +1,6 @@
-/** A gateway on loopback with a LocalService behind it, and the few ways in which tests talk to it. */
+/**
+ * A gateway on loopback with a LocalService behind it, and the few ways in which tests talk to it.
+ */
 
 import {
   request as httpRequest,

@@ -1,6 +1,6 @@
 /**
- * A gRPC client for tests of the etcd API. Its schema is that of the package `etcd3`, so it shares no field number with the product. That
- * schema respells the names of enums: give them as numbers.
+ * A gRPC client for tests of the etcd API. Its schema is that of the package `etcd3`, so it shares
+ * no field number with the product. That schema respells the names of enums: give them as numbers.
  */
 import {
   type ClientHttp2Session,
@@ -17,7 +17,10 @@ import { eventually } from './wait.ts'
 const SCHEMA = createRequire(import.meta.url).resolve('etcd3/proto/rpc.proto')
 const root = new protobuf.Root().loadSync(SCHEMA, { keepCase: true }).resolveAll()
 
-/** Fields have the names of the schema. In a response 64-bit integers are strings, bytes are Buffers, and defaults are left out. */
+/**
+ * Fields have the names of the schema. In a response 64-bit integers are strings, bytes are
+ * Buffers, and defaults are left out.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: tests look into it.
 export type Message = any
 

@@ -1,4 +1,7 @@
-/** Random operations, queries and answers of the key-value machine, of every kind, and their codecs: for the tables of the tests. */
+/**
+ * Random operations, queries and answers of the key-value machine, of every kind, and their codecs:
+ * for the tables of the tests.
+ */
 import fc from 'fast-check'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import {
@@ -147,7 +150,10 @@ function stepsAmong(arbitraries: object): fc.Arbitrary<TransactionStep>[] {
   })
 }
 
-/** On several keys or none, of every type in the table. Steps that write one key twice are left out, because they are malformed. */
+/**
+ * On several keys or none, of every type in the table. Steps that write one key twice are left out,
+ * because they are malformed.
+ */
 export function wideOperations(
   parts: Omit<OperationParts, 'condition'>,
 ): fc.Arbitrary<MultiKeyOperation> {
@@ -239,7 +245,10 @@ export const kvItem: fc.Arbitrary<KvItem> = fc.record({
   mediaType: fc.oneof(fc.constant(''), mediaType),
 })
 
-/** The fields of a refused answer, of one that is not, and nothing but the reason when the operation was malformed. */
+/**
+ * The fields of a refused answer, of one that is not, and nothing but the reason when the operation
+ * was malformed.
+ */
 function answers<T extends object>(
   fields: { readonly [Name in keyof T]: fc.Arbitrary<T[Name]> },
   malformed: NoInfer<T>,

@@ -1,6 +1,7 @@
 /**
- * What the key-value machine does, told a second time and as simply as possible: a Map of items, a Map of leases and a list of all events
- * ever. It shares the codec of operations with the machine, and nothing else.
+ * What the key-value machine does, told a second time and as simply as possible: a Map of items, a
+ * Map of leases and a list of all events ever. It shares the codec of operations with the machine,
+ * and nothing else.
  */
 
 import { orNull } from '../../protocol/bytes.ts'
@@ -141,7 +142,9 @@ export class KvModel {
     }
   }
 
-  /** Whether the replicated history has dropped a change of one of these keys from this revision on. */
+  /**
+   * Whether the replicated history has dropped a change of one of these keys from this revision on.
+   */
   hasLost(isWanted: (key: Uint8Array) => boolean, from: number): boolean {
     return this.events.some(
       ({ item }) =>

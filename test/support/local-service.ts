@@ -1,6 +1,6 @@
 /**
- * A Service without a cluster: the real machine and the real sessions, every command committed at once. What a gateway can
- * meet (no leader, slow answers) is set by hand.
+ * A Service without a cluster: the real machine and the real sessions, every command committed at
+ * once. What a gateway can meet (no leader, slow answers) is set by hand.
  */
 
 import { answerOf } from '../../node/replica/answers.ts'

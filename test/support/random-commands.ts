@@ -1,4 +1,7 @@
-/** A command that does random things to a JSON state, and the same function on a plain deep copy to compare a machine with. */
+/**
+ * A command that does random things to a JSON state, and the same function on a plain deep copy to
+ * compare a machine with.
+ */
 import { Dice } from '../../node/testing/dice.ts'
 
 type Container = Record<string, unknown>
@@ -32,7 +35,10 @@ export const RANDOM_COMMANDS = {
   queries: { all: (state: unknown): unknown => state },
 }
 
-/** Reads, moves, aliases and changes parts of the state. Returns what it saw, with references to the state. */
+/**
+ * Reads, moves, aliases and changes parts of the state. Returns what it saw, with references to the
+ * state.
+ */
 export function scramble(state: unknown, seed: number, argument: unknown): unknown {
   const dice = new Dice(seed)
   const seen: unknown[] = []

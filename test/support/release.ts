@@ -1,6 +1,6 @@
 /**
- * The real releases: each is its commit, built with its own lock file and its own build script. The result is kept among the caches of this
- * checkout, so only the first test pays for it.
+ * The real releases: each is its commit, built with its own lock file and its own build script. The
+ * result is kept among the caches of this checkout, so only the first test pays for it.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
@@ -35,7 +35,10 @@ export function releaseCli(release: Release): string {
   return join(folderOf(release), 'dist/node/raft-p2p.cjs')
 }
 
-/** Builds it if need be. Where the history lacks the commit, as in a shallow clone, it prints the reason to skip and returns false. */
+/**
+ * Builds it if need be. Where the history lacks the commit, as in a shallow clone, it prints the
+ * reason to skip and returns false.
+ */
 export function haveRelease(release: Release): boolean {
   const [folder, { commit }] = [folderOf(release), RELEASES[release]]
   if (existsSync(folder)) return true
@@ -75,7 +78,10 @@ export function importRelease<Module>(release: Release, path: string): Promise<M
   return import(pathToFileURL(join(folderOf(release), 'dist', path)).href)
 }
 
-/** Unpacks a folder of the release's examples/ into `place`, where it imports the release, and returns its path. */
+/**
+ * Unpacks a folder of the release's examples/ into `place`, where it imports the release, and
+ * returns its path.
+ */
 export function releaseExample(release: Release, name: string, place: string): string {
   const { commit } = RELEASES[release]
   const source = execFileSync('git', ['archive', commit, `examples/${name}`], { cwd: ROOT })

@@ -1,4 +1,7 @@
-/** A shell on streams, with the real client behind it, a real gateway and a service without a cluster. */
+/**
+ * A shell on streams, with the real client behind it, a real gateway and a service without a
+ * cluster.
+ */
 import { PassThrough } from 'node:stream'
 import { runShell, type ShellOptions } from '../../cli/shell/shell.ts'
 import { type Client, connect } from '../../client/node.ts'

@@ -1,6 +1,7 @@
 /**
- * `npm test` is the short run: every kind of test is in it, and tests that repeat something repeat it less often.
- * `npm run test:all` is the long run. What a file does less of in the short run it says here; the runner prints it at the end.
+ * `npm test` is the short run: every kind of test is in it, and tests that repeat something repeat
+ * it less often. `npm run test:all` is the long run. What a file does less of in the short run it
+ * says here; the runner prints it at the end.
  */
 export const IS_SHORT_RUN = process.env.TEST_RUN === 'short'
 

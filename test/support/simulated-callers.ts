@@ -1,6 +1,7 @@
 /**
- * Callers of locks, `once` and `schedule` in simulated time: the model of the key-value machine, and processes that use it, each with a clock
- * and a client of its own. A process can be frozen, as by SIGSTOP, and cut off from the cluster.
+ * Callers of locks, `once` and `schedule` in simulated time: the model of the key-value machine,
+ * and processes that use it, each with a clock and a client of its own. A process can be frozen, as
+ * by SIGSTOP, and cut off from the cluster.
  */
 
 import type { CallOptions, ListOptions, PutOptions } from '../../client/client.ts'
@@ -108,7 +109,10 @@ export class SimulatedProcess implements Clock {
   /** It does nothing, and learns nothing, until it is thawed. */
   isFrozen = false
   isCutOff = false
-  /** Called for each write that was applied. True: its answer is lost, and the call fails with `maybeApplied`. */
+  /**
+   * Called for each write that was applied. True: its answer is lost, and the call fails with
+   * `maybeApplied`.
+   */
   losesAnswer = (_operation: Uint8Array): boolean => false
   /** How many reads it has made. */
   reads = 0

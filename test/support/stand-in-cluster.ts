@@ -1,6 +1,7 @@
 /**
- * Nodes for the client's tests: real WebSockets, the real state machine and the real session table, but one shared state instead of
- * consensus, so that a test can decide what each node answers, when it drops a connection, and who leads.
+ * Nodes for the client's tests: real WebSockets, the real state machine and the real session table,
+ * but one shared state instead of consensus, so that a test can decide what each node answers, when
+ * it drops a connection, and who leads.
  */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
@@ -23,8 +24,9 @@ import {
 import { patience } from './patience.ts'
 
 /**
- * What a node does with one request. `dropAfter` runs it and cuts the connection instead of answering; `ignore` neither
- * runs nor answers it; an error code refuses it without running it, `no-quorum` as a node that reaches too few voters does.
+ * What a node does with one request. `dropAfter` runs it and cuts the connection instead of
+ * answering; `ignore` neither runs nor answers it; an error code refuses it without running it,
+ * `no-quorum` as a node that reaches too few voters does.
  */
 export type Verdict = 'serve' | 'dropBefore' | 'dropAfter' | 'ignore' | 'no-quorum' | ErrorCode
 

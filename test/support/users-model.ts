@@ -1,4 +1,7 @@
-/** What the table of users does, told a second time. It knows users with prefix grants, and no roles. */
+/**
+ * What the table of users does, told a second time. It knows users with prefix grants, and no
+ * roles.
+ */
 import {
   CHANGE_OUTCOMES,
   type ChangeOutcome,

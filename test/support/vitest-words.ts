@@ -1,6 +1,7 @@
 /**
- * The words of vitest that the test suite of Keyv uses, said with uvu: so it runs as it is published, under the one runner. It lists vitest and
- * a database as dependencies and never loads them, so `overrides` in package.json put a small package in their place.
+ * The words of vitest that the test suite of Keyv uses, said with uvu: so it runs as it is
+ * published, under the one runner. It lists vitest and a database as dependencies and never loads
+ * them, so `overrides` in package.json put a small package in their place.
  */
 import type { Test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** Runs modules on workerd, the runtime of Cloudflare Workers, which is the reference for deployed functions. It uses loopback only. */
+/**
+ * Runs modules on workerd, the runtime of Cloudflare Workers, which is the reference for deployed
+ * functions. It uses loopback only.
+ */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** No source file imports itself by way of others, not even for types: each can be read after those that it imports. */
+/**
+ * No source file imports itself by way of others, not even for types: each can be read after those
+ * that it imports.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { importsOf, projectFiles, read } from './source.ts'

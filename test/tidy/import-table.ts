@@ -1,7 +1,8 @@
 /**
- * The import table of ARCHITECTURE.md, read as rules: the page cannot say one thing and the code do another. A row is
- * `| files | may import | types only |`; every entry is in backticks: a file, a folder (`node/raft/`), a module of Node, or `node:*`.
- * `node/{raft,state}/` stands for two entries. A file belongs to the first row that names it and may always import within that row.
+ * The import table of ARCHITECTURE.md, read as rules: the page cannot say one thing and the code do
+ * another. A row is `| files | may import | types only |`; every entry is in backticks: a file, a
+ * folder (`node/raft/`), a module of Node, or `node:*`. `node/{raft,state}/` stands for two
+ * entries. A file belongs to the first row that names it and may always import within that row.
  */
 import type { Import } from './source.ts'
 

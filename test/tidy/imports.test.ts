@@ -1,4 +1,7 @@
-/** Who may import whom, and what pure code may never touch. The rules are the table in ARCHITECTURE.md. */
+/**
+ * Who may import whom, and what pure code may never touch. The rules are the table in
+ * ARCHITECTURE.md.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { matches, readTable, refusal, rowOf } from './import-table.ts'
@@ -13,7 +16,9 @@ const files = projectFiles()
 const code = files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts'))
 const rows = readTable(read('ARCHITECTURE.md'))
 
-/** What node/tsconfig.pure.json compiles without any environment, and all that it imports of ours. */
+/**
+ * What node/tsconfig.pure.json compiles without any environment, and all that it imports of ours.
+ */
 function pureFiles(): string[] {
   const { include } = JSON.parse(read('node/tsconfig.pure.json')) as { include: string[] }
   const patterns = include.map((entry) => {

@@ -1,4 +1,6 @@
-/** Pages that stay true: ARCHITECTURE.md names only what is in the code, and no link leads nowhere. */
+/**
+ * Pages that stay true: ARCHITECTURE.md names only what is in the code, and no link leads nowhere.
+ */
 import { dirname, join, normalize } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

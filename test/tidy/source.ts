@@ -1,4 +1,7 @@
-/** Reads the project's own files for the tidy tests: which there are, what they import, what is code in them. */
+/**
+ * Reads the project's own files for the tidy tests: which there are, what they import, what is code
+ * in them.
+ */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'

@@ -1,4 +1,7 @@
-/** Intervals and deadlines use the monotonic clock. Each reading of the wall clock in the product is listed here, with its reason. */
+/**
+ * Intervals and deadlines use the monotonic clock. Each reading of the wall clock in the product is
+ * listed here, with its reason.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'

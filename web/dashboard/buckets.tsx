@@ -1,4 +1,7 @@
-/** The Buckets view: buckets, each member's share of the chunks, and missing copies. It never asks for an object's content, which could be a hostile page. */
+/**
+ * The Buckets view: buckets, each member's share of the chunks, and missing copies. It never asks
+ * for an object's content, which could be a hostile page.
+ */
 import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { CHECK_FILES, objectsOf, survivalText } from '../../diagnosis/objects.ts'

@@ -1,4 +1,6 @@
-/** A chart of two lines over time. The legend shows their newest values, or those under the pointer. */
+/**
+ * A chart of two lines over time. The legend shows their newest values, or those under the pointer.
+ */
 import 'uplot/dist/uPlot.min.css'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import Plot from 'uplot'
@@ -49,7 +51,10 @@ export function Chart({ lines, points }: { lines: readonly Line[]; points: reado
   )
 }
 
-/** A canvas cannot use CSS variables, so each redraw reads its colours from the computed style of DOM elements. */
+/**
+ * A canvas cannot use CSS variables, so each redraw reads its colours from the computed style of
+ * DOM elements.
+ */
 function optionsFor(frame: HTMLElement): Plot.Options {
   const style = getComputedStyle(frame)
   const axis = {
@@ -59,7 +64,8 @@ function optionsFor(frame: HTMLElement): Plot.Options {
   }
   const lines = [...frame.querySelectorAll('.legend')].map((legend, at): Plot.Series => {
     const stroke = () => getComputedStyle(legend).color
-    // Points are drawn too, because a single write in a quiet cluster has no neighbour to draw a line to.
+    // Points are drawn too, because a single write in a quiet cluster has no neighbour to draw a
+    // line to.
     const points = { show: true, size: 3, width: 0, fill: stroke }
     return { stroke, width: 1.5, dash: at === 0 ? [] : [4, 3], points }
   })

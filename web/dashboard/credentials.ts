@@ -1,6 +1,7 @@
 /**
- * The token of this browser tab, and the node addresses that it may be sent to. A sign-in URL carries both, and replaces both together: otherwise a
- * URL from a stranger could make the tab send its existing token to the stranger's address.
+ * The token of this browser tab, and the node addresses that it may be sent to. A sign-in URL
+ * carries both, and replaces both together: otherwise a URL from a stranger could make the tab send
+ * its existing token to the stranger's address.
  */
 
 export interface Credentials {
@@ -13,7 +14,10 @@ export interface Credentials {
 export const NO_CREDENTIALS: Credentials = { token: null, addresses: [] }
 const STORAGE_KEY = 'raft-p2p'
 
-/** Returns the HTTP address of a node without a trailing slash, or null when `url` is not a WebSocket or HTTP URL. */
+/**
+ * Returns the HTTP address of a node without a trailing slash, or null when `url` is not a
+ * WebSocket or HTTP URL.
+ */
 export function addressOf(url: string | null): string | null {
   const http = url?.replace(/^ws/, 'http') ?? ''
   if (!/^https?:\/\//.test(http) || !URL.canParse(http)) return null
@@ -30,7 +34,10 @@ export function parseCredentials(text: string): Credentials | null {
   return { token, addresses: urls.flatMap((url) => addressOf(url) ?? []) }
 }
 
-/** Reads the credentials from the URL fragment and removes them from the address bar, where a screenshot or a bookmark would keep them. */
+/**
+ * Reads the credentials from the URL fragment and removes them from the address bar, where a
+ * screenshot or a bookmark would keep them.
+ */
 export function takeLinkCredentials(): Credentials | null {
   const given = parseCredentials(location.hash.slice(1))
   if (given !== null) history.replaceState(null, '', location.pathname)
@@ -45,7 +52,10 @@ export function storedCredentials(): Credentials {
   }
 }
 
-/** Uses sessionStorage, not a cookie: a browser sends cookies to all ports of a host, and with the requests of other pages too. */
+/**
+ * Uses sessionStorage, not a cookie: a browser sends cookies to all ports of a host, and with the
+ * requests of other pages too.
+ */
 export function storeCredentials({ token, addresses }: Credentials): void {
   const fields = new URLSearchParams({ token: token ?? '', nodes: addresses.join(',') })
   try {

@@ -79,8 +79,8 @@ export function Problem({ text }: { text: string | null }) {
 }
 
 /**
- * Shows a command with a copy button. The clipboard API exists only on localhost and HTTPS; elsewhere there is no button, and a click selects the
- * text.
+ * Shows a command with a copy button. The clipboard API exists only on localhost and HTTPS;
+ * elsewhere there is no button, and a click selects the text.
  */
 export function Command({ text }: { text: string }) {
   const [copied, setCopied] = useState<string | null>(null)

@@ -1,6 +1,7 @@
 /**
- * Shows the deployed functions. Each is a signed JSON record in a key of the store (functions/store/record.ts). Any client with a write token can
- * overwrite those records, and the page checks no signature. So a record may hold anything.
+ * Shows the deployed functions. Each is a signed JSON record in a key of the store
+ * (functions/store/record.ts). Any client with a write token can overwrite those records, and the
+ * page checks no signature. So a record may hold anything.
  */
 import { useMemo, useState } from 'preact/hooks'
 import { decodeJsonObject } from '../../base/json.ts'
@@ -77,18 +78,23 @@ export function Functions({ store }: { store: Store }) {
   )
 }
 
-/** A record holds the code of its function and may be large, so it is read again only when its revision has changed. */
+/**
+ * A record holds the code of its function and may be large, so it is read again only when its
+ * revision has changed.
+ */
 async function readAll(client: Client, known: Map<string, Deployed>, options: ReadOptions) {
   const all: Deployed[] = []
   for await (const { key, revision } of client.list(PREFIX, { ...options, keysOnly: true })) {
     const name = key.slice(PREFIX.length)
-    // Unusual names are skipped, because the name becomes part of a command that a person copies into a shell.
+    // Unusual names are skipped, because the name becomes part of a command that a person copies
+    // into a shell.
     if (!/^[a-z0-9][a-z0-9-]*$/.test(name)) continue
     let deployed = known.get(name)
     if (deployed?.revision !== revision) {
       const sealed = (await client.getBytes(key, options)) ?? toBytes('')
       const stored = decodeJsonObject(sealed.subarray(sealed.indexOf(LINE_FEED) + 1))
-      // If the record has a `later` object, its fields override the outer ones, which exist for hosts of version 0.1.0.
+      // If the record has a `later` object, its fields override the outer ones, which exist for
+      // hosts of version 0.1.0.
       const record = stored && { ...stored, ...(stored.later as object) }
       deployed = { name, revision, record }
       known.set(name, deployed)

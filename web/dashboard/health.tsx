@@ -25,7 +25,8 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
   }
   if (status === null) return <Banner tone="muted" headline="Connecting" summary="" />
   const { health, nextFailure, findings } = diagnose(status)
-  // A critical finding turns the banner red even while the cluster has a quorum, because data is in danger.
+  // A critical finding turns the banner red even while the cluster has a quorum, because data is in
+  // danger.
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
   return (
     <Banner
@@ -90,9 +91,13 @@ function Alarm({ finding: { severity, problem, since, steps } }: { finding: Find
   )
 }
 
-/** Offers to poll the other members too, so that the page keeps working when the node that served it fails. */
+/**
+ * Offers to poll the other members too, so that the page keeps working when the node that served it
+ * fails.
+ */
 export function Reach({ cluster }: { cluster: LiveCluster }) {
-  // Only addresses with the page's own scheme are offered, because a page from an https: address cannot call http: ones.
+  // Only addresses with the page's own scheme are offered, because a page from an https: address
+  // cannot call http: ones.
   const addresses = cluster.unasked.value.filter((one) => one.startsWith(location.protocol))
   if (addresses.length === 0) return null
   if (!cluster.hasToken) {

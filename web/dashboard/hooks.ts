@@ -12,7 +12,10 @@ export const CHANGES_MAX = 100
 export interface Store {
   readonly client: Client
   readonly role: ClientRole
-  /** Whether the cluster has a leader. Without one, the views use stale reads, and the page shows a warning. */
+  /**
+   * Whether the cluster has a leader. Without one, the views use stale reads, and the page shows a
+   * warning.
+   */
   readonly hasLeader: boolean
 }
 
@@ -66,7 +69,8 @@ export function useChanges(
   useEffect(() => {
     const ended = new AbortController()
     let changes: readonly Change[] = []
-    // Changes are drawn on a timer, because a cluster changes keys faster than a browser draws them.
+    // Changes are drawn on a timer, because a cluster changes keys faster than a browser draws
+    // them.
     const timer = setInterval(() => setValue(changes), DRAW_EVERY_MS)
     const follow = async (): Promise<void> => {
       for await (const { type, key, value, revision } of watch(ended.signal)) {

@@ -1,6 +1,6 @@
 /**
- * The panel of one key: its value and its history. Each write is conditional on the revision that the user saw, so the page never overwrites
- * another client's change.
+ * The panel of one key: its value and its history. Each write is conditional on the revision that
+ * the user saw, so the page never overwrites another client's change.
  */
 import { useMemo, useState } from 'preact/hooks'
 import type { Client, KvItem, Step } from '../../client/client.ts'
@@ -14,7 +14,10 @@ import { ChangedValue } from './watch.tsx'
 const EMPTY = new Uint8Array(0)
 const CONFLICT = 'Another client has changed this key first. Discard your edit to see its value.'
 
-/** `base` is the item that the user saw, or null when the key was absent. A null `value` deletes the key. */
+/**
+ * `base` is the item that the user saw, or null when the key was absent. A null `value` deletes the
+ * key.
+ */
 type Write = (base: KvItem | null, value: Uint8Array | null) => void
 
 interface Draft {

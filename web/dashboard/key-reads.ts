@@ -13,8 +13,8 @@ export interface Branch {
 }
 
 /**
- * Reads up to `limit` keys and folders directly below `prefix`. It skips over each folder, so even one with a million keys normally costs one
- * request.
+ * Reads up to `limit` keys and folders directly below `prefix`. It skips over each folder, so even
+ * one with a million keys normally costs one request.
  */
 export async function readLevel(
   client: Client,
@@ -45,8 +45,8 @@ export async function* historyOf(
   { key, revision }: { readonly key: Uint8Array; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent> {
-  // The watch starts at the oldest revision in the history. A busy cluster may compact that revision first, so the fallbacks are the key's last
-  // change, and then its present value.
+  // The watch starts at the oldest revision in the history. A busy cluster may compact that
+  // revision first, so the fallbacks are the key's last change, and then its present value.
   for (const from of [await oldestRemembered(client, key, revision, signal), revision]) {
     try {
       yield* client.watch({ key }, { from, signal })
@@ -58,8 +58,8 @@ export async function* historyOf(
 }
 
 /**
- * Finds by binary search the oldest revision from which all changes of the key are known. `newest` is its last change, so each probing watch
- * returns at once.
+ * Finds by binary search the oldest revision from which all changes of the key are known. `newest`
+ * is its last change, so each probing watch returns at once.
  */
 async function oldestRemembered(
   client: Client,

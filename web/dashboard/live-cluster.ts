@@ -1,6 +1,7 @@
 /**
- * Polls the node that served the page, and each node that may get the token, for status and metrics. Each node has its own loop, so a frozen node
- * delays no other. None of these requests needs a leader.
+ * Polls the node that served the page, and each node that may get the token, for status and
+ * metrics. Each node has its own loop, so a frozen node delays no other. None of these requests
+ * needs a leader.
  */
 import { batch, computed, signal } from '@preact/signals'
 import { Client, type NodeStatus } from '../../client/client.ts'
@@ -13,7 +14,10 @@ import { steadyNowMs } from './steady-clock.ts'
 const STATUS_EVERY_MS = 500
 const METRICS_EVERY_MS = 1000
 const ANSWER_MS_MAX = 3000
-/** After this time a status counts as overdue, so that the last status of a frozen node does not hide what the other nodes report. */
+/**
+ * After this time a status counts as overdue, so that the last status of a frozen node does not
+ * hide what the other nodes report.
+ */
 const OVERDUE_MS = 750
 const POINTS_MAX = 300
 const EVENTS_MAX = 100
@@ -24,7 +28,10 @@ export interface ClusterEvent {
 }
 
 export class LiveCluster {
-  /** The last status from the node that `bestInformed` chose, normally the leader. It stays when no node answers. */
+  /**
+   * The last status from the node that `bestInformed` chose, normally the leader. It stays when no
+   * node answers.
+   */
   readonly status = signal<NodeStatus | null>(null)
   readonly role = signal<ClientRole>('read')
   /** The time since which no node has answered; null while any does. */
@@ -34,7 +41,10 @@ export class LiveCluster {
   readonly points = signal<readonly Point[]>([])
   /** The changes of members, links and leader that the page has seen, the newest first. */
   readonly events = signal<readonly ClusterEvent[]>([])
-  /** The client for keys and watches. It is created at the first answer, and again when addresses are added or the cluster changes. */
+  /**
+   * The client for keys and watches. It is created at the first answer, and again when addresses
+   * are added or the cluster changes.
+   */
   readonly client = signal<Client | null>(null)
   /** The last status from each address, or null if it gave no status of this cluster. */
   readonly #answers = signal<ReadonlyMap<string, NodeStatus | null>>(new Map())
@@ -95,7 +105,10 @@ export class LiveCluster {
     this.client.value?.close()
   }
 
-  /** Starts polling the addresses that may get the token: those that the user allowed and, as in the client library, members' TLS addresses. */
+  /**
+   * Starts polling the addresses that may get the token: those that the user allowed and, as in the
+   * client library, members' TLS addresses.
+   */
   #followAllowed(): void {
     const { token, addresses } = this.#credentials
     const secure = this.unasked.value.filter((address) => address.startsWith('https:'))
@@ -133,8 +146,8 @@ export class LiveCluster {
     const status = Array.isArray(given?.members) ? given : null
     if (status !== null && performance.now() - askedMs > OVERDUE_MS) this.#overdue.add(status)
     batch(() => {
-      // The node that served the page decides which cluster is shown, also when `recover` gives it a new id. Statuses of other clusters are
-      // dropped.
+      // The node that served the page decides which cluster is shown, also when `recover` gives it
+      // a new id. Statuses of other clusters are dropped.
       const clusterId = (isHome && status?.clusterId) || this.status.value?.clusterId
       const answers = new Map(this.#answers.value).set(address, status)
       for (const [other, one] of answers) {

@@ -1,4 +1,6 @@
-/** Locks, semaphores and elections with their queues (client/coordination/locks.ts), and the leases. */
+/**
+ * Locks, semaphores and elections with their queues (client/coordination/locks.ts), and the leases.
+ */
 import type { Claimant, Queue } from '../../client/client.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
 import { Card, Command, numberText, Problem, Table } from './elements.tsx'

@@ -1,4 +1,7 @@
-/** The dashboard (docs/guide/dashboard.md): signs in, and shows the view that the URL fragment names. */
+/**
+ * The dashboard (docs/guide/dashboard.md): signs in, and shows the view that the URL fragment
+ * names.
+ */
 import '../theme.css'
 import './dashboard.css'
 import { signal } from '@preact/signals'

@@ -1,4 +1,7 @@
-/** The Members view, with admin actions such as promote and remove. Each action shows a dry run before the user confirms it. */
+/**
+ * The Members view, with admin actions such as promote and remove. Each action shows a dry run
+ * before the user confirms it.
+ */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'
@@ -28,8 +31,8 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
   const { findings } = diagnose(status)
   const columns: Columns = {
     Member: ({ name, link }) => {
-      // Findings are matched to members by name, so members that share a name get no warning tag. After a lost disk, the healthy new member has
-      // the name of the old one.
+      // Findings are matched to members by name, so members that share a name get no warning tag.
+      // After a lost disk, the healthy new member has the name of the old one.
       const isUnique = status.members.filter((one) => one.name === name).length === 1
       const fault =
         isUnique && link !== 'down' && findings.find(({ members }) => members.includes(name))
@@ -39,7 +42,8 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
         </>
       )
     },
-    // The id is shown because findings name members by it, and member 2 need not be the node called n2.
+    // The id is shown because findings name members by it, and member 2 need not be the node called
+    // n2.
     Id: ({ memberId }) => memberId,
     Role: ({ isLeader, role }) => (isLeader ? 'leader' : role === 'voter' ? role : 'stand-by'),
     [`Link from ${status.name}`]: (member) => (

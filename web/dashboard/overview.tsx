@@ -1,4 +1,6 @@
-/** The first view: the nodes drawn as a ring, the figures of the log, recent events, and the charts. */
+/**
+ * The first view: the nodes drawn as a ring, the figures of the log, recent events, and the charts.
+ */
 
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { missingLink } from '../../diagnosis/links.ts'
@@ -76,8 +78,8 @@ function LogFigures({ status }: { status: NodeStatus }) {
 }
 
 /**
- * Returns the table columns for writes, reads and fsync time. Members report to each other, so the columns also cover the members that the page
- * does not poll.
+ * Returns the table columns for writes, reads and fsync time. Members report to each other, so the
+ * columns also cover the members that the page does not poll.
  */
 function loadColumns({ reports }: NodeStatus): Columns {
   const of = (member: MemberStatus) => reports?.find(({ memberId }) => memberId === member.memberId)
@@ -99,7 +101,10 @@ function ringNode(member: MemberStatus, cluster: LiveCluster): RingNode {
   return { id: String(memberId), name, role, term: own?.term ?? null, note }
 }
 
-/** A link is drawn as down if either end reports it down. It is not drawn at all if there is no report from either end. */
+/**
+ * A link is drawn as down if either end reports it down. It is not drawn at all if there is no
+ * report from either end.
+ */
 function ringLinks(status: NodeStatus): RingLink[] {
   return status.members.flatMap((from, at) =>
     status.members.slice(at + 1).flatMap((to): RingLink[] => {

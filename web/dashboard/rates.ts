@@ -30,8 +30,8 @@ const KEPT_MS = 120_000
 
 export class Rates {
   /**
-   * The last scrape of each node process, keyed by its identity and start time. An address would not do as the key: counters reset at a restart, and
-   * a proxy hides which node answers.
+   * The last scrape of each node process, keyed by its identity and start time. An address would
+   * not do as the key: counters reset at a restart, and a proxy hides which node answers.
    */
   readonly #scrapes = new Map<string, Scrape>()
 
@@ -81,7 +81,10 @@ function meanMs(samples: Samples, histogram: string): number | null {
   return count === 0 ? null : ((samples.get(`${histogram}_sum`) ?? 0) * 1000) / count
 }
 
-/** Estimates the 99th percentile as Prometheus does: linearly within a bucket, and never above the highest bound. */
+/**
+ * Estimates the 99th percentile as Prometheus does: linearly within a bucket, and never above the
+ * highest bound.
+ */
 function p99Ms(samples: Samples, histogram: string): number | null {
   const rank = 0.99 * (samples.get(`${histogram}_count`) ?? 0)
   if (rank === 0) return null

@@ -14,7 +14,8 @@ export function SignIn(props: { hadToken: boolean; onSignIn: (given: Credentials
   const submit = (event: Event): void => {
     event.preventDefault()
     const given = parseCredentials(text.trim().split('#')[1] ?? `token=${text.trim()}`)
-    // The addresses in a pasted URL are dropped, because it may be from another machine, where 127.0.0.1 means something else.
+    // The addresses in a pasted URL are dropped, because it may be from another machine, where
+    // 127.0.0.1 means something else.
     if (given !== null) props.onSignIn({ token: given.token, addresses: [] })
     else setProblem('This is neither a token nor a link with one.')
   }

@@ -2,8 +2,9 @@
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 
 /**
- * Chooses the status to show: one that knows the leader of the highest term, preferably that leader's own. Example: n1 is cut off and still leads
- * term 2, while n2 follows n3 in term 3. The page believes n2. Without any leader it believes the node that reaches the most voters.
+ * Chooses the status to show: one that knows the leader of the highest term, preferably that
+ * leader's own. Example: n1 is cut off and still leads term 2, while n2 follows n3 in term 3. The
+ * page believes n2. Without any leader it believes the node that reaches the most voters.
  */
 export function bestInformed(statuses: readonly NodeStatus[]): NodeStatus | null {
   const leaderTerm = ({ leaderId, term }: NodeStatus) => (leaderId === null ? -1 : term)
@@ -44,8 +45,8 @@ function memberChanges(before: NodeStatus, now: NodeStatus): string[] {
     if (was?.role !== role) return `${name} is a ${role === 'voter' ? 'voter' : 'stand-by'} now`
     if ((was.link === 'down') === (link === 'down')) return []
     if (link === 'down') return `${now.name} has no link to ${name}`
-    // A member counts as back only if the new status comes from that member, or from the node that had reported the link as down. Any other
-    // node may just not have noticed the lost link yet.
+    // A member counts as back only if the new status comes from that member, or from the node that
+    // had reported the link as down. Any other node may just not have noticed the lost link yet.
     return before.nodeId === now.nodeId || link === 'self' ? `${name} is back` : []
   })
   return [...changes, ...[...left.values()].map(({ name }) => `${name} has left`)]

@@ -1,4 +1,7 @@
-/** The Users view: lists the named users, adds them, and changes their grants and tokens. It needs the admin role. */
+/**
+ * The Users view: lists the named users, adds them, and changes their grants and tokens. It needs
+ * the admin role.
+ */
 import { useState } from 'preact/hooks'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'

@@ -4,13 +4,17 @@ export const FORMATS = ['Text', 'JSON', 'Hex'] as const
 export type Format = (typeof FORMATS)[number]
 
 const PREVIEW_BYTES_MAX = 160
-/** Indentation stops at this depth, or the text of a deeply nested value would grow with the square of its size. */
+/**
+ * Indentation stops at this depth, or the text of a deeply nested value would grow with the square
+ * of its size.
+ */
 const INDENT_DEPTH_MAX = 16
 const STRICT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /**
- * Returns null for Text and JSON if the bytes are not UTF-8, for Text if they have control characters other than tab and line feed, and for JSON if
- * they do not parse. JSON is re-indented, so its white space changes.
+ * Returns null for Text and JSON if the bytes are not UTF-8, for Text if they have control
+ * characters other than tab and line feed, and for JSON if they do not parse. JSON is re-indented,
+ * so its white space changes.
  */
 export function formatValue(bytes: Uint8Array, format: Format): string | null {
   if (format === 'Hex') return hexOf(bytes).replace(/(.{47}) /g, '$1\n')
@@ -37,8 +41,8 @@ export function bestFormat(bytes: Uint8Array): Format {
 }
 
 /**
- * Formats bytes as one line: as text with control and format characters escaped, so that they are visible, or in hex if they are not UTF-8.
- * Different keys can still get the same label.
+ * Formats bytes as one line: as text with control and format characters escaped, so that they are
+ * visible, or in hex if they are not UTF-8. Different keys can still get the same label.
  */
 export function labelOf(bytes: Uint8Array): string {
   const text = decode(bytes)

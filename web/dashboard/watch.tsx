@@ -5,7 +5,8 @@ import { CHANGES_MAX, type Change, type Store, useChanges } from './hooks.ts'
 
 export function Watch({ store: { client } }: { store: Store }) {
   const [text, setText] = useState('')
-  // The prefix is wrapped in a new object at each click on Watch, so that a failed watch restarts even if the prefix is the same.
+  // The prefix is wrapped in a new object at each click on Watch, so that a failed watch restarts
+  // even if the prefix is the same.
   const [wanted, setWanted] = useState({ prefix: '' })
   const [started, setStarted] = useState<object | null>(null)
   const [paused, setPaused] = useState<readonly Change[] | null>(null)

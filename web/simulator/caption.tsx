@@ -1,4 +1,7 @@
-/** The text above the cluster: the current scene while a story (a scripted, narrated run) plays, or else the state of the cluster in a sentence. */
+/**
+ * The text above the cluster: the current scene while a story (a scripted, narrated run) plays, or
+ * else the state of the cluster in a sentence.
+ */
 import { FAULTS } from '../../node/testing/scenario/faults.ts'
 import type { Stage } from '../../node/testing/scenario/stage.ts'
 import { STORIES, type StoryName } from '../../node/testing/scenario/stories.ts'

@@ -3,7 +3,10 @@ import { seconds } from '../../node/testing/scenario/journal.ts'
 import type { Props } from './player.ts'
 
 const SPEEDS = [0.02, 0.05, 0.15, 0.4, 1, 4]
-/** The slider's range grows in steps of this size. If it grew continuously, the thumb would stay at its end. */
+/**
+ * The slider's range grows in steps of this size. If it grew continuously, the thumb would stay at
+ * its end.
+ */
 const SPAN_MS = 5000
 
 const ICONS = {

@@ -11,7 +11,10 @@ import type { Props } from './player.ts'
 
 type Choice = readonly [verb: Verb, label: string, help: string]
 
-/** The alternative actions of each button, such as Freeze and Thaw. A button offers the first one that would change the selected node. */
+/**
+ * The alternative actions of each button, such as Freeze and Thaw. A button offers the first one
+ * that would change the selected node.
+ */
 const BUTTONS: readonly (readonly [Choice, ...Choice[]])[] = [
   [
     ['cut', 'Cut power', 'Unsynced data may be lost, and no link closes'],

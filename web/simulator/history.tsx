@@ -1,4 +1,6 @@
-/** The recent calls of each client as bars in time, and whether all answers so far are linearizable. */
+/**
+ * The recent calls of each client as bars in time, and whether all answers so far are linearizable.
+ */
 import { CLIENTS } from '../../node/testing/scenario/clients.ts'
 import type { CounterCall } from '../../node/testing/scenario/counter-history.ts'
 import type { Props } from './player.ts'

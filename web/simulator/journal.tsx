@@ -1,4 +1,7 @@
-/** The latest events of the simulated run, newest first. A click on a line rewinds the simulation to that event. */
+/**
+ * The latest events of the simulated run, newest first. A click on a line rewinds the simulation to
+ * that event.
+ */
 import { useMemo } from 'preact/hooks'
 import { seconds } from '../../node/testing/scenario/journal.ts'
 import type { Props } from './player.ts'

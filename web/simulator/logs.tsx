@@ -1,4 +1,6 @@
-/** The newest entries of each log as a row, drawn as in the Raft paper: the term above the command. */
+/**
+ * The newest entries of each log as a row, drawn as in the Raft paper: the term above the command.
+ */
 import { signal } from '@preact/signals'
 import { unreachable } from '../../base/pure/assert.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -9,7 +11,10 @@ import { decodeCommand } from '../../protocol/protocol.ts'
 import type { Props } from './player.ts'
 
 const CELL_PX = 41
-/** The width reserved for the columns of the node's name and of x, the counter that the simulated clients increment. */
+/**
+ * The width reserved for the columns of the node's name and of x, the counter that the simulated
+ * clients increment.
+ */
 const MARGINS_PX = 70
 /** Terms that follow each other get hues far apart. */
 const HUES = [20, 215, 266, 168, 65, 320]

@@ -1,4 +1,7 @@
-/** The simulator page (docs/guide/simulator.md): its layout, its keyboard shortcuts, and the animation loop. */
+/**
+ * The simulator page (docs/guide/simulator.md): its layout, its keyboard shortcuts, and the
+ * animation loop.
+ */
 import './node-globals.ts'
 import '../theme.css'
 import './page.css'
@@ -13,7 +16,10 @@ import { Player, type Props } from './player.ts'
 import { Share } from './share.tsx'
 import { Stories, showStories } from './stories.tsx'
 
-/** One animation frame counts for at most this much real time, so that a tab that was hidden resumes where it was. */
+/**
+ * One animation frame counts for at most this much real time, so that a tab that was hidden resumes
+ * where it was.
+ */
 const FRAME_MS_MAX = 100
 
 function Page({ player }: Props) {

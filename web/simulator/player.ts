@@ -1,6 +1,7 @@
 /**
- * The state of the simulator page: a scenario (a seed and timed actions, which fully determine a run), its playback, and the clock that drives it.
- * A story is a scripted scenario, and a scene is one narrated moment of it. A button never touches the cluster. It adds an action to the scenario,
+ * The state of the simulator page: a scenario (a seed and timed actions, which fully determine a
+ * run), its playback, and the clock that drives it. A story is a scripted scenario, and a scene is
+ * one narrated moment of it. A button never touches the cluster. It adds an action to the scenario,
  * so that the page's URL always repeats the run.
  */
 import { signal } from '@preact/signals'
@@ -18,9 +19,15 @@ import {
 } from '../../node/testing/scenario/scenario.ts'
 import type { Stage } from '../../node/testing/scenario/stage.ts'
 
-/** A page without a scenario in its URL starts at this simulated time, at which the logs already have entries. */
+/**
+ * A page without a scenario in its URL starts at this simulated time, at which the logs already
+ * have entries.
+ */
 const OPENING_MS = 2500
-/** While fast-forwarding to the next scene, the speed is the remaining time divided by this, so it slows down as the scene nears. */
+/**
+ * While fast-forwarding to the next scene, the speed is the remaining time divided by this, so it
+ * slows down as the scene nears.
+ */
 const HURRY_MS = 700
 const HURRY_SPEED_MIN = 0.08
 /** "Step forward" runs to the next message or journal line, but at most for this simulated time. */
@@ -75,7 +82,10 @@ export class Player {
     this.seek(stopMs ?? 0)
   }
 
-  /** Performs the actions in the next simulated millisecond, and discards all actions that were planned from then on. */
+  /**
+   * Performs the actions in the next simulated millisecond, and discards all actions that were
+   * planned from then on.
+   */
   act(...wanted: readonly Omit<Action, 'atMs'>[]): void {
     const atMs = this.stage.nowMs + 1
     const added = wanted.map((action) => ({ ...action, atMs }))
@@ -124,7 +134,10 @@ export class Player {
     this.stopAt(playback.stage.nowMs)
   }
 
-  /** Fast-forwards to the next scene, which the caller passes. It jumps there at once if already fast-forwarding, or if reduced motion is preferred. */
+  /**
+   * Fast-forwards to the next scene, which the caller passes. It jumps there at once if already
+   * fast-forwarding, or if reduced motion is preferred.
+   */
   goToScene({ atMs }: Line): void {
     if (calm.matches || this.motion.value === 'hurrying') this.stopAt(atMs)
     else this.motion.value = 'hurrying'

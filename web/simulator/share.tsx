@@ -79,7 +79,8 @@ function Copyable({ name, text }: { name: string; text: string }) {
       await navigator.clipboard.writeText(text)
       copied.value = text
     } catch {
-      // A page from a plain http address has no clipboard API, so the text is selected for copying by hand.
+      // A page from a plain http address has no clipboard API, so the text is selected for copying
+      // by hand.
       if (shown.current !== null) getSelection()?.selectAllChildren(shown.current)
     }
   }

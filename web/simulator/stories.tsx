@@ -1,4 +1,7 @@
-/** The list of stories: scripted runs that illustrate the figures of the Raft paper. Each is a hyperlink that starts it. */
+/**
+ * The list of stories: scripted runs that illustrate the figures of the Raft paper. Each is a
+ * hyperlink that starts it.
+ */
 import { formatScenario } from '../../node/testing/scenario/scenario.ts'
 import { STORIES, type StoryName } from '../../node/testing/scenario/stories.ts'
 import type { Props } from './player.ts'

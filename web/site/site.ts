@@ -11,7 +11,10 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const INDEX = 'docs/README.md'
 const SIMULATOR = 'dist/web/simulator.html'
 const STYLES = ['web/theme.css', 'web/site/site.css']
-/** Files of these types are copied unchanged. Any other file that is not Markdown becomes a page that shows its text. */
+/**
+ * Files of these types are copied unchanged. Any other file that is not Markdown becomes a page
+ * that shows its text.
+ */
 const COPIED = /\.(png|svg|css|html|json)$/
 
 /** Turns a file of the repository into a link from the present page, and adds it to the site. */
@@ -23,7 +26,8 @@ const read = (source: string): Buffer => readFileSync(join(ROOT, source))
 export function makeSite(): Map<string, string | Buffer> {
   const files = new Map<string, string | Buffer>()
   const sources = new Set(['README.md'])
-  // Iteration over a Set includes items added meanwhile, so this loop also visits the files that `linkTo` adds.
+  // Iteration over a Set includes items added meanwhile, so this loop also visits the files that
+  // `linkTo` adds.
   for (const source of sources) {
     const path = pathOf(source)
     const linkTo: LinkTo = (target) => {
@@ -82,7 +86,10 @@ function render(markdown: string, resolve: (href: string) => string): string {
   return marked.parse(markdown, { async: false }).replace(/<(pre|table)>/g, '<$1 tabindex="0">')
 }
 
-/** Makes the anchor of a heading as repository hosts such as GitHub do, so that the same link works there and on the site. */
+/**
+ * Makes the anchor of a heading as repository hosts such as GitHub do, so that the same link works
+ * there and on the site.
+ */
 function anchorOf(html: string): string {
   return withoutTags(html)
     .toLowerCase()
@@ -94,7 +101,10 @@ function withoutTags(html: string): string {
   return html.replace(/<[^>]*>/g, '')
 }
 
-/** Builds the navigation from each second-level heading of docs/README.md, and the link that begins each table row. */
+/**
+ * Builds the navigation from each second-level heading of docs/README.md, and the link that begins
+ * each table row.
+ */
 function navigation(present: string, linkTo: LinkTo): string {
   const lines = read(INDEX)
     .toString()

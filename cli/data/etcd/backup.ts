@@ -1,4 +1,7 @@
-/** Encodes a state machine that belongs to no cluster yet as a backup file (docs/internals/snapshots.md). */
+/**
+ * Encodes a state machine that belongs to no cluster yet as a backup file
+ * (docs/internals/snapshots.md).
+ */
 import { randomBytes } from 'node:crypto'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { encodeConfigurationRecord } from '../../../node/raft/configuration.ts'
@@ -13,7 +16,10 @@ import {
 import { LIMITS } from '../../../options/config.ts'
 import type { Settings } from '../../../options/settings.ts'
 
-/** A configuration must have a voter. `snapshot restore` replaces this placeholder member with the restored node. */
+/**
+ * A configuration must have a voter. `snapshot restore` replaces this placeholder member with the
+ * restored node.
+ */
 const PLACEHOLDER = {
   memberId: 1,
   nodeKey: '0'.repeat(64),

@@ -1,4 +1,7 @@
-/** A gRPC client for unary calls to one member of an etcd. etcd's JSON gateway would not do, because it cannot authenticate by client certificate. */
+/**
+ * A gRPC client for unary calls to one member of an etcd. etcd's JSON gateway would not do, because
+ * it cannot authenticate by client certificate.
+ */
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2'
 import type { SecureContext } from 'node:tls'
 import { encodeMessage, PREFIX_BYTES } from '../../../node/gateway/etcd/codec.ts'
@@ -18,7 +21,9 @@ const METHODS = {
 } as const
 type Method = keyof typeof METHODS
 
-/** These errors are recognised by their text, because etcd gives most of them a general status code. */
+/**
+ * These errors are recognised by their text, because etcd gives most of them a general status code.
+ */
 const NEEDS_TOKEN = /user name is empty|invalid auth token|revision of auth store is old/
 const DENIED = /user name is empty|user name not found|authentication failed|permission denied/
 
@@ -56,7 +61,10 @@ export class EtcdConnection {
     }
   }
 
-  /** Makes a call, and repeats it once with a new token if the old one has expired. Rejects with CommandError. */
+  /**
+   * Makes a call, and repeats it once with a new token if the old one has expired. Rejects with
+   * CommandError.
+   */
   async call<Response>(method: Method, request: object = {}): Promise<Response> {
     try {
       return await this.#send(method, request)

@@ -1,4 +1,7 @@
-/** `raft-p2p snapshot from-etcd <file>`: reads a running etcd into memory, and writes a backup for `snapshot restore` if every check has passed. */
+/**
+ * `raft-p2p snapshot from-etcd <file>`: reads a running etcd into memory, and writes a backup for
+ * `snapshot restore` if every check has passed.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { sizeText } from '../../../diagnosis/finding.ts'
 import { stateLimits } from '../../../node/state/state-limits.ts'
@@ -70,7 +73,10 @@ export const fromEtcd: Run = async (invocation) => {
   ])
 }
 
-/** A backup holds the replicated settings, so this command takes the flags for them that a new cluster would get from its first `join`. */
+/**
+ * A backup holds the replicated settings, so this command takes the flags for them that a new
+ * cluster would get from its first `join`.
+ */
 function settingsOf(invocation: Invocation) {
   const flags = Object.fromEntries(
     REPLICATED_SETTINGS.map(flagOf).map((flag) => [flag, invocation.flags[flag]]),
@@ -107,7 +113,10 @@ async function copy(invocation: Invocation, etcd: EtcdConnection): Promise<Impor
   return imported
 }
 
-/** Describes what has changed, or returns null. The end of a lease without keys does not count, because the copy of that lease expires too. */
+/**
+ * Describes what has changed, or returns null. The end of a lease without keys does not count,
+ * because the copy of that lease expires too.
+ */
 function changeBetween(before: Inventory, after: Inventory): string | null {
   if (after.revision !== before.revision)
     return `its revision went from ${before.revision} to ${after.revision}`
@@ -131,7 +140,10 @@ function requireRoom(bytes: number, maxStateBytes: number): void {
   )
 }
 
-/** Returns one line for each kind of finding. A line lists its largest item first, because the limit must be raised to that size. */
+/**
+ * Returns one line for each kind of finding. A line lists its largest item first, because the limit
+ * must be raised to that size.
+ */
 function linesOf(findings: readonly Finding[]): string[] {
   return Object.entries(FINDINGS).flatMap(([kind, text]) => {
     const all = findings

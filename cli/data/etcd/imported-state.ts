@@ -1,4 +1,7 @@
-/** Builds a key-value state from etcd's data. It must never omit anything, or change its meaning, without a finding that names it. */
+/**
+ * Builds a key-value state from etcd's data. It must never omit anything, or change its meaning,
+ * without a finding that names it.
+ */
 import { Keyspace } from '../../../node/state/kv/keyspace.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { IMPORTED_LEASE_OWNER, LEASES_MAX } from '../../../node/state/kv/leases.ts'
@@ -17,7 +20,10 @@ import {
 import { CommandError } from '../../command.ts'
 import { wordFor } from '../../output/words.ts'
 
-/** The message for each kind of finding. The names of the affected keys, users or roles are printed after it. */
+/**
+ * The message for each kind of finding. The names of the affected keys, users or roles are printed
+ * after it.
+ */
 export const FINDINGS = {
   'unsupported-key': `a key may have at most ${KEY_BYTES_CEILING} bytes and a value ${VALUE_BYTES_CEILING}, so these keys cannot be carried`,
   'unsupported-account':
@@ -46,7 +52,10 @@ export class ImportedState {
   readonly findings: Finding[] = []
   readonly #revision: number
 
-  /** Creates a state without keys at etcd's revision. Each lease begins its full TTL anew, as it does in etcd after an election. */
+  /**
+   * Creates a state without keys at etcd's revision. Each lease begins its full TTL anew, as it
+   * does in etcd after an election.
+   */
   constructor(revision: number, granted: readonly { id: bigint; ttlMs: number }[]) {
     if (granted.length > LEASES_MAX) {
       const message = `a cluster holds at most ${LEASES_MAX} leases, but etcd has ${granted.length}`
@@ -64,7 +73,10 @@ export class ImportedState {
     this.#dropHistory()
   }
 
-  /** Adds a role or a user. Roles must come first: a user is added without those of its roles that were left out. */
+  /**
+   * Adds a role or a user. Roles must come first: a user is added without those of its roles that
+   * were left out.
+   */
   addAccount(account: UserChange): void {
     const { of, name } = account
     const roles = (account.roles ?? []).filter(
@@ -104,7 +116,10 @@ export class ImportedState {
     })
   }
 
-  /** Resets to etcd's revision with an empty history. `Keyspace.put` records each key as the newest change, but keys do not arrive by revision. */
+  /**
+   * Resets to etcd's revision with an empty history. `Keyspace.put` records each key as the newest
+   * change, but keys do not arrive by revision.
+   */
   #dropHistory(): void {
     this.#keyspace.revision = this.#revision
     this.#keyspace.history.restart(this.#revision)

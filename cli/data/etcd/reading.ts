@@ -1,4 +1,7 @@
-/** Reads the keys, leases, roles and users of an etcd. Only keys can be read at a fixed revision; the rest is read in its current state. */
+/**
+ * Reads the keys, leases, roles and users of an etcd. Only keys can be read at a fixed revision;
+ * the rest is read in its current state.
+ */
 import type { Long } from 'protobufjs'
 import { ACCESS, keysOfPermission } from '../../../node/gateway/etcd/permissions.ts'
 import {
@@ -13,8 +16,9 @@ import { type Grant, ROOT_ROLE, type UserChange } from '../../../protocol/users.
 import type { EtcdConnection } from './connection.ts'
 
 /**
- * For each page etcd counts all remaining keys, so small pages are slow. It also builds a page in memory, and cannot limit its bytes. So the
- * number of keys doubles after a page below PAGE_BYTES, and halves after a larger one.
+ * For each page etcd counts all remaining keys, so small pages are slow. It also builds a page in
+ * memory, and cannot limit its bytes. So the number of keys doubles after a page below PAGE_BYTES,
+ * and halves after a larger one.
  */
 const PAGE_KEYS = { min: 125, max: 8000 }
 const PAGE_BYTES = 16 * 1024 * 1024
@@ -41,7 +45,8 @@ export interface Inventory {
 }
 
 export async function readInventory(etcd: EtcdConnection): Promise<Inventory> {
-  // This linearizable read comes first, so that the member knows every lease that a key of this revision names.
+  // This linearizable read comes first, so that the member knows every lease that a key of this
+  // revision names.
   const { header, count } = await etcd.call<RangeResponse>('KV/Range', {
     ...ALL_KEYS,
     countOnly: true,
@@ -109,7 +114,10 @@ async function readAccounts(etcd: EtcdConnection): Promise<UserChange[]> {
   return [...(await mapConcurrently(roles, readRole)), ...(await mapConcurrently(users, readUser))]
 }
 
-/** A role in etcd can have several permissions for one range, which add up. In raft-p2p a range has one grant, so they are merged. */
+/**
+ * A role in etcd can have several permissions for one range, which add up. In raft-p2p a range has
+ * one grant, so they are merged.
+ */
 function grantsOf(permissions: readonly Permission[]): Grant[] {
   const grants = new Map<string, Grant>()
   for (const { permType, key, rangeEnd } of permissions) {

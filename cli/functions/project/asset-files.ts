@@ -1,4 +1,7 @@
-/** Reads a project's folder of static assets into blobs (the files' contents, named by hash) and a manifest that maps each URL path to its blob. */
+/**
+ * Reads a project's folder of static assets into blobs (the files' contents, named by hash) and a
+ * manifest that maps each URL path to its blob.
+ */
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, join } from 'node:path'
@@ -17,12 +20,15 @@ const MIB = 1024 * 1024
 /** The limits on file size and file count are the same as Cloudflare's. */
 const FILE_BYTES_MAX = 25 * MIB
 const FILES_MAX = 20_000
-/** The limit on a function's assets in total. Every member holds up to five versions of them in memory. */
+/**
+ * The limit on a function's assets in total. Every member holds up to five versions of them in
+ * memory.
+ */
 const TOTAL_BYTES_MAX = 128 * MIB
 const IGNORE_FILE = '.assetsignore'
 /**
- * Files that are not served, unless a `!` line in .assetsignore brings them back. Some of them hold secrets, which wrangler would publish with
- * `"directory": "."`.
+ * Files that are not served, unless a `!` line in .assetsignore brings them back. Some of them hold
+ * secrets, which wrangler would publish with `"directory": "."`.
  */
 const NEVER_SERVED = [
   `/${IGNORE_FILE}`,

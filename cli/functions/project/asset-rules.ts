@@ -1,4 +1,7 @@
-/** The files `_redirects` and `_headers` among the assets. As in wrangler, an invalid line gets a warning and is skipped. */
+/**
+ * The files `_redirects` and `_headers` among the assets. As in wrangler, an invalid line gets a
+ * warning and is skipped.
+ */
 import {
   expressionOf,
   type HeaderRule,
@@ -34,7 +37,8 @@ export function headerRules(text: string, file: string, warnings: string[]): Hea
   let rule: HeaderRule | null = null
   eachLine(text, file, warnings, (line) => {
     if (ADDRESS.test(line)) {
-      // Reset `rule` first: if `patternOf` throws, the header lines that follow in the file must not be added to the previous rule.
+      // Reset `rule` first: if `patternOf` throws, the header lines that follow in the file must
+      // not be added to the previous rule.
       rule = null
       rule = { pattern: patternOf(line), set: [], unset: [] }
       rules.push(rule)

@@ -6,7 +6,10 @@ import { checkSize, compile, type Job, needsTranspiling } from './compile.ts'
 import { ruleModules } from './module-rules.ts'
 
 export interface Bundle extends Source {
-  /** The text of the main module, if it is a JavaScript ES module that needs no other file and no `cloudflare:` module. Otherwise null. */
+  /**
+   * The text of the main module, if it is a JavaScript ES module that needs no other file and no
+   * `cloudflare:` module. Otherwise null.
+   */
   readonly plain: string | null
   readonly warnings: readonly string[]
 }
@@ -26,12 +29,16 @@ export async function bundle(job: Job): Promise<Bundle> {
     only?.format === 'esm' &&
     !only.imports.some(({ path }) => path.startsWith('cloudflare:')) &&
     !needsTranspiling(main.path) &&
-    // Test that the text parses as plain JavaScript: a `.js` file may contain JSX, which needs the bundler.
+    // Test that the text parses as plain JavaScript: a `.js` file may contain JSX, which needs the
+    // bundler.
     (await esbuild.transform(main.text).catch(() => null)) !== null
   return { code, sourceMap, plain: isPlain ? main.text : null, warnings }
 }
 
-/** Resolves `net` to `node:net` and so on, like the flag nodejs_compat. The `isBuiltin` test drops the npm packages that Bun lists as built-ins. */
+/**
+ * Resolves `net` to `node:net` and so on, like the flag nodejs_compat. The `isBuiltin` test drops
+ * the npm packages that Bun lists as built-ins.
+ */
 function builtins(alias: Readonly<Record<string, string>>): Plugin {
   const names = builtinModules.filter((name) => isBuiltin(`node:${name}`) && !(name in alias))
   return {

@@ -1,4 +1,7 @@
-/** Reads the two ways in which a wrangler file declares Durable Object classes: `migrations` and `exports`. classes.ts applies them. */
+/**
+ * Reads the two ways in which a wrangler file declares Durable Object classes: `migrations` and
+ * `exports`. classes.ts applies them.
+ */
 import { type Kind, matching, oneOf, type Table, TEXT } from './wrangler-file.ts'
 
 export interface NewClass {

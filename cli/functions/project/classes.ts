@@ -1,6 +1,6 @@
 /**
- * Decides under which storage key each Durable Object class keeps its data. A deployed class leaves the result only by an explicit deletion, and a
- * key is never given out twice.
+ * Decides under which storage key each Durable Object class keeps its data. A deployed class leaves
+ * the result only by an explicit deletion, and a key is never given out twice.
  *
  *     migration           classes and their keys      retired keys
  *     v1: new A           A: A
@@ -21,7 +21,9 @@ export const NO_CLASSES: Classes = { classes: [], migrationTag: null }
 export const HOW_TO_END_A_CLASS =
   'To keep its data under a new name, add a migration with "renamed_classes"; to give the data up, one with "deleted_classes". In "exports", use the state "renamed" or "deleted"'
 
-/** Whether two versions keep the same classes under the same keys, and have retired the same keys. */
+/**
+ * Whether two versions keep the same classes under the same keys, and have retired the same keys.
+ */
 export function haveSameClasses(one: Bindings, other: Bindings): boolean {
   const keysOf = ({ workerd }: Bindings): unknown => [
     new Map(workerd?.classes.map(({ className, storageKey }) => [className, storageKey])),
@@ -30,7 +32,10 @@ export function haveSameClasses(one: Bindings, other: Bindings): boolean {
   return isDeepStrictEqual(keysOf(one), keysOf(other))
 }
 
-/** Returns the classes of the next version. `bound` names the classes that have a binding. Adds to `warnings`, and throws UsageError. */
+/**
+ * Returns the classes of the next version. `bound` names the classes that have a binding. Adds to
+ * `warnings`, and throws UsageError.
+ */
 export function nextClasses(
   deployed: Classes,
   { migrations, classExports }: Lifecycle,
@@ -64,11 +69,15 @@ export function nextClasses(
   }
 }
 
-/** Applies the migrations after `deployedTag`. As in wrangler, that is all of them if the file no longer has this tag. */
+/**
+ * Applies the migrations after `deployedTag`. As in wrangler, that is all of them if the file no
+ * longer has this tag.
+ */
 function migrate(ledger: Ledger, all: readonly Migration[], deployedTag: string | null): void {
   const appliedCount = all.findIndex(({ tag }) => tag === deployedTag) + 1
   const isTagLost = deployedTag !== null && appliedCount === 0
-  // A class that was deployed without a migration may get one later. Without the deployed tag, such a migration is more likely an old one.
+  // A class that was deployed without a migration may get one later. Without the deployed tag, such
+  // a migration is more likely an old one.
   const adoptable = new Set(isTagLost ? [] : ledger.live.keys())
   const hint = isTagLost
     ? `The deployed version is at the migration "${deployedTag}", which the file lacks: put it back`
@@ -106,12 +115,16 @@ function migrate(ledger: Ledger, all: readonly Migration[], deployedTag: string 
   }
 }
 
-/** Brings the classes to the state that `exports` declares. An entry for a rename or deletion that has already happened changes nothing. */
+/**
+ * Brings the classes to the state that `exports` declares. An entry for a rename or deletion that
+ * has already happened changes nothing.
+ */
 function reconcile(ledger: Ledger, entries: readonly ClassExport[]): void {
   for (const { state, className } of entries) if (state === 'deleted') ledger.delete(className)
   const wanted = entries.filter((entry) => entry.state === 'created')
   for (const { className, hasSql } of wanted) {
-    // The loop also visits the names that it appends, and so follows a chain of renames back to the first name.
+    // The loop also visits the names that it appends, and so follows a chain of renames back to the
+    // first name.
     const names = [className]
     for (const name of names) {
       for (const one of entries)

@@ -1,4 +1,7 @@
-/** Reads the keys of a wrangler file for services that exist only at Cloudflare. They get a warning, and do not block a deploy. */
+/**
+ * Reads the keys of a wrangler file for services that exist only at Cloudflare. They get a warning,
+ * and do not block a deploy.
+ */
 import { type Table, TEXT } from './wrangler-file.ts'
 
 /** A binding that throws when it is used. */

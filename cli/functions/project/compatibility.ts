@@ -6,8 +6,8 @@ import { UsageError } from '../../command.ts'
 export type Dated = Compatibility & { readonly date: string }
 
 /**
- * Flags whose behaviour the built-in engine implements or always has. For example, its functions always have Node's modules, and always fetch
- * other sites over the network.
+ * Flags whose behaviour the built-in engine implements or always has. For example, its functions
+ * always have Node's modules, and always fetch other sites over the network.
  */
 const BUILT_IN_FLAGS =
   /^(nodejs_|enable_nodejs_|assets_navigation_|global_fetch_strictly_public$|enable_request_signal$|(no_)?websocket_standard_binary_type$)/
@@ -21,7 +21,10 @@ export function builtInWarnings({ flags }: Compatibility, file: string): string[
     .map((flag) => `${file}: the compatibility flag "${flag}" has no effect`)
 }
 
-/** Returns a date that the pinned workerd takes, with the flags. Adds to `warnings`, and throws UsageError. */
+/**
+ * Returns a date that the pinned workerd takes, with the flags. Adds to `warnings`, and throws
+ * UsageError.
+ */
 export function workerdCompatibility(
   given: Compatibility,
   file: string,
@@ -41,7 +44,10 @@ export function workerdCompatibility(
   return { date: WORKERD_DATE, flags }
 }
 
-/** In `v1`, workerd has some `node:` modules. `v2` adds Node's globals and imports without the prefix, and wrangler polyfills the other modules. */
+/**
+ * In `v1`, workerd has some `node:` modules. `v2` adds Node's globals and imports without the
+ * prefix, and wrangler polyfills the other modules.
+ */
 export function nodeModeOf(compatibility: Dated): 'none' | 'v1' | 'v2' {
   const hasNode = hasFlag(compatibility, 'nodejs_compat', NODE_BY_DEFAULT_SINCE)
   const v2Since = hasNode ? NODE_V2_SINCE : NODE_BY_DEFAULT_SINCE

@@ -1,4 +1,7 @@
-/** Runs esbuild with the settings that wrangler gives it and that both engines share, and formats its messages. */
+/**
+ * Runs esbuild with the settings that wrangler gives it and that both engines share, and formats
+ * its messages.
+ */
 import { isBuiltin } from 'node:module'
 import { dirname, extname, join, relative, resolve } from 'node:path'
 import type { BuildFailure, BuildOptions, Loader, Message, Metafile, Plugin } from 'esbuild'
@@ -8,11 +11,17 @@ import { CommandError, UsageError } from '../../command.ts'
 import type { Rules } from './module-rules.ts'
 import type { Touch } from './wrangler-file.ts'
 
-/** Paths in the source map and in `esbuild` are relative to `root`. Only workerd uses the optional fields. */
+/**
+ * Paths in the source map and in `esbuild` are relative to `root`. Only workerd uses the optional
+ * fields.
+ */
 export interface BundleOptions extends Rules {
   readonly esbuild: BuildOptions
   readonly noBundle?: boolean
-  /** Whether all files under `baseDirectory` that match a rule become modules. The default folder is that of the main module. */
+  /**
+   * Whether all files under `baseDirectory` that match a rule become modules. The default folder is
+   * that of the main module.
+   */
   readonly findsModules?: boolean
   readonly baseDirectory?: string
 }
@@ -126,7 +135,10 @@ function oversized(what: string): UsageError {
   return new UsageError(`${what}; a function has at most ${BUNDLE_BYTES_MAX} bytes of code`)
 }
 
-/** An esbuild plugin that supplies the main module, which may be a pipe or UTF-16, and reports the files that are read. */
+/**
+ * An esbuild plugin that supplies the main module, which may be a pipe or UTF-16, and reports the
+ * files that are read.
+ */
 function sourceFiles({ main, touch }: Job): Plugin {
   return {
     name: 'source files',
@@ -159,7 +171,10 @@ function failureOf({ errors, message }: BuildFailure, root: string): CommandErro
   return new UsageError(lines.join('\n'), lacking.length > 0 ? hint : null)
 }
 
-/** Formats an esbuild message as `src/index.ts:3:7: text`, followed by the source line, unless it is long, and a caret under the column. */
+/**
+ * Formats an esbuild message as `src/index.ts:3:7: text`, followed by the source line, unless it is
+ * long, and a caret under the column.
+ */
 function describe({ location, text }: Message, root: string): string {
   if (location === null) return text
   const { file, line, lineText } = location

@@ -1,6 +1,7 @@
 /**
- * Interprets the keys of a wrangler file, the configuration of a Cloudflare Workers project. A key that is neither used nor known to be safe to
- * ignore is refused by name, unless its value is empty.
+ * Interprets the keys of a wrangler file, the configuration of a Cloudflare Workers project. A key
+ * that is neither used nor known to be safe to ignore is refused by name, unless its value is
+ * empty.
  */
 import { dirname, resolve } from 'node:path'
 import { distance } from '../../../base/options/nearest.ts'
@@ -19,7 +20,10 @@ import {
 } from './workerd-config.ts'
 import { type Kind, LIST, oneOf, SWITCH, Table, TEXT, TEXTS, tableOf } from './wrangler-file.ts'
 
-/** A parsed wrangler file. Paths are absolute, except `file` and the esbuild options in `bundling`, which are relative to its `root`. */
+/**
+ * A parsed wrangler file. Paths are absolute, except `file` and the esbuild options in `bundling`,
+ * which are relative to its `root`.
+ */
 export interface Config {
   readonly file: string
   readonly name: string | null
@@ -34,7 +38,10 @@ export interface Config {
   readonly workerd: WorkerdConfig
   readonly databases: readonly Database[]
   readonly unavailable: readonly Unavailable[]
-  /** `crons` and `hosts` are null if the file does not set them. A deploy then keeps those of the current version. */
+  /**
+   * `crons` and `hosts` are null if the file does not set them. A deploy then keeps those of the
+   * current version.
+   */
   readonly crons: readonly Cron[] | null
   readonly hosts: readonly string[] | null
   readonly compatibility: Compatibility
@@ -43,7 +50,10 @@ export interface Config {
   readonly warnings: readonly string[]
 }
 
-/** Keys that are ignored. They concern Cloudflare's account, network and tools, or files that wrangler or Vite generate. */
+/**
+ * Keys that are ignored. They concern Cloudflare's account, network and tools, or files that
+ * wrangler or Vite generate.
+ */
 const HARMLESS =
   `$schema account_id workers_dev preview_urls previews observability logpush placement
   upload_source_maps send_metrics dependencies_instrumentation keep_vars compliance_region legacy_env env
@@ -78,7 +88,10 @@ const WORKER_FIRST: Kind<boolean | string[]> = {
     SWITCH.has(one) || (TEXTS.has(one) && one.every((rule) => /^!?\//.test(rule))),
 }
 
-/** Reads a wrangler file. `environment` selects a section of its `env`, and `deployedAs` is the function's name if the command gives one. Throws UsageError. */
+/**
+ * Reads a wrangler file. `environment` selects a section of its `env`, and `deployedAs` is the
+ * function's name if the command gives one. Throws UsageError.
+ */
 export function configOf(
   file: string,
   environment: string | null,

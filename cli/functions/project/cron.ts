@@ -1,6 +1,7 @@
 /**
- * Validates the cron expressions of `--cron` and of a wrangler file, and translates the latter from Cloudflare's dialect, which follows Quartz:
- * weekdays go from 1 (Sunday) to 7, `6L` is the month's last Friday, `5/15` means every 15 starting at 5, and a range may wrap around.
+ * Validates the cron expressions of `--cron` and of a wrangler file, and translates the latter from
+ * Cloudflare's dialect, which follows Quartz: weekdays go from 1 (Sunday) to 7, `6L` is the month's
+ * last Friday, `5/15` means every 15 starting at 5, and a range may wrap around.
  */
 import { Cron as Croner } from 'croner'
 import { ticksOf } from '../../../client/coordination/ticks.ts'

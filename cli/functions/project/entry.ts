@@ -62,8 +62,9 @@ export function entryOf(request: EntryRequest): Entry {
 }
 
 /**
- * A module takes the nearest wrangler file, as with `wrangler deploy FILE`. It stays alone, with a warning, if that file is another module's or is
- * unusable: a small function may lie in the folder of an unrelated project. With `--env`, the user clearly means the file.
+ * A module takes the nearest wrangler file, as with `wrangler deploy FILE`. It stays alone, with a
+ * warning, if that file is another module's or is unusable: a small function may lie in the folder
+ * of an unrelated project. With `--env`, the user clearly means the file.
  */
 function moduleEntry({ path: main, name, environment, touch }: EntryRequest): Entry {
   const file = wranglerFileAbove(main, touch)
@@ -89,7 +90,8 @@ function moduleEntry({ path: main, name, environment, touch }: EntryRequest): En
 /** Searches from the module's folder up to the root of its package or repository. */
 function wranglerFileAbove(main: string, touch: Touch): string | null {
   if (/^\/(dev\/(stdin|fd)|proc)\b/.test(main)) return null
-  // A wrangler file can run a build command, so a stranger's file in a shared folder such as /tmp does not count.
+  // A wrangler file can run a build command, so a stranger's file in a shared folder such as /tmp
+  // does not count.
   const owners = [process.getuid?.(), ownerOf(main)]
   for (let folder = dirname(resolve(main)); ; folder = dirname(folder)) {
     const paths = WRANGLER_NAMES.map((name) => join(folder, name))
@@ -101,7 +103,10 @@ function wranglerFileAbove(main: string, touch: Touch): string | null {
   }
 }
 
-/** Returns the module in a script such as `wrangler deploy --minify src/index.ts`, if the scripts agree on one. */
+/**
+ * Returns the module in a script such as `wrangler deploy --minify src/index.ts`, if the scripts
+ * agree on one.
+ */
 function mainInScripts(root: string, touch: Touch): string | null {
   const file = join(root, 'package.json')
   touch(file)

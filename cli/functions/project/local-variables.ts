@@ -12,7 +12,10 @@ import type { Touch } from './wrangler-file.ts'
 /** Matches a line `NAME=value`, with the further lines of a quoted value. */
 const ASSIGNMENT = /^[^#=\r\n]+=[ \t]*("[^"]*"|'[^']*'|`[^`]*`)?[^\n]*/gm
 
-/** Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`, preferring the variant for the environment. */
+/**
+ * Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`,
+ * preferring the variant for the environment.
+ */
 export function localVariables(
   folders: readonly string[],
   environment: string | null,

@@ -28,13 +28,17 @@ const DEFAULT_RULES: readonly ModuleRule[] = [
   { type: 'Data', globs: ['**/*.bin'] },
   { type: 'CompiledWasm', globs: ['**/*.wasm', '**/*.wasm?module'] },
 ]
-/** These mark a resolution that the plugin itself has asked for, and the imports of a module that it has generated. */
+/**
+ * These mark a resolution that the plugin itself has asked for, and the imports of a module that it
+ * has generated.
+ */
 const NESTED = Symbol('nested')
 const EXTERNAL = Symbol('external')
 
 /**
- * An esbuild plugin for text, data and WebAssembly files. As in wrangler, a glob is matched against the import specifier, and `*` crosses slashes.
- * Failing that, it is matched against the file's path like a line of .gitignore, on which projects for raft-p2p 0.2.0 may rely.
+ * An esbuild plugin for text, data and WebAssembly files. As in wrangler, a glob is matched against
+ * the import specifier, and `*` crosses slashes. Failing that, it is matched against the file's
+ * path like a line of .gitignore, on which projects for raft-p2p 0.2.0 may rely.
  */
 export function ruleModules(
   { root, rules }: Rules,
@@ -87,7 +91,10 @@ export function ruleModules(
   }
 }
 
-/** Finds the files under `base` that match a rule, for `find_additional_modules`. Here `*` stays within one path segment, as in wrangler. */
+/**
+ * Finds the files under `base` that match a rule, for `find_additional_modules`. Here `*` stays
+ * within one path segment, as in wrangler.
+ */
 export function additionalFiles(
   { root, rules }: Rules,
   base: string,
@@ -98,7 +105,8 @@ export function additionalFiles(
       rules.slice(0, at).every((one) => one.type !== type || one.fallthrough),
     )
     .flatMap(({ type, globs }) => globs.map((glob) => ({ type, pattern: pathPattern(glob) })))
-  // A folder of this name in a framework's output holds modules of the function, but the project's installed packages do not.
+  // A folder of this name in a framework's output holds modules of the function, but the project's
+  // installed packages do not.
   const packages = existsSync(join(root, 'package.json')) ? join(root, 'node_modules') : null
   const found = new Map<string, ModuleRule['type']>()
   const visit = (folder: string): void => {
@@ -134,7 +142,10 @@ function isFileType(type: string | undefined): type is FileType {
   return type === 'Text' || type === 'Data' || type === 'CompiledWasm'
 }
 
-/** Returns a module that holds the file. It does without `Buffer`, which a service worker on workerd cannot import. */
+/**
+ * Returns a module that holds the file. It does without `Buffer`, which a service worker on workerd
+ * cannot import.
+ */
 function inlined(path: string, type: 'Data' | 'CompiledWasm'): string {
   return `function bytesOf(text) {
       const bytes = new Uint8Array(text.length)

@@ -1,6 +1,7 @@
 /**
- * An esbuild plugin for `nodejs_compat` on workerd. Cloudflare's preset for unenv says which of Node's modules workerd has at a compatibility date,
- * and unenv supplies the others. wrangler uses the same two packages.
+ * An esbuild plugin for `nodejs_compat` on workerd. Cloudflare's preset for unenv says which of
+ * Node's modules workerd has at a compatibility date, and unenv supplies the others. wrangler uses
+ * the same two packages.
  */
 import { createRequire } from 'node:module'
 import type { Plugin } from 'esbuild'
@@ -36,7 +37,8 @@ export async function nodePolyfills({ date, flags }: Dated): Promise<Plugin> {
         path: fileOf(path),
       }))
 
-      // The project's own aliases take precedence, and the package `debug` works on workerd as it is.
+      // The project's own aliases take precedence, and the package `debug` works on workerd as it
+      // is.
       const kept = ['debug', ...Object.keys(initialOptions.alias ?? {})]
       const names = Object.keys(alias).filter((name) => !kept.includes(name))
       onResolve({ filter: new RegExp(`^(${names.map(literal).join('|')})$`) }, ({ path, kind }) => {
@@ -46,7 +48,8 @@ export async function nodePolyfills({ date, flags }: Dated): Promise<Plugin> {
         const native = target.replace(/^(node:)?/, 'node:')
         return isModule ? { path: native, external: true } : { path: native, namespace: 'native' }
       })
-      // An ES module on workerd has no `require`, so a CommonJS module in between imports what is required.
+      // An ES module on workerd has no `require`, so a CommonJS module in between imports what is
+      // required.
       onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
         contents: /^unenv\/(npm|mock)\//.test(alias[path] as string)
           ? `import * as all from '${path}'

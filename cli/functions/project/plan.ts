@@ -1,4 +1,7 @@
-/** The first step of a build, which is the same for both engines: it reads and checks the project, and runs its build command. It needs no cluster. */
+/**
+ * The first step of a build, which is the same for both engines: it reads and checks the project,
+ * and runs its build command. It needs no cluster.
+ */
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
@@ -75,7 +78,10 @@ function checkBindings(config: Config): void {
 /** A shell searches these folders when no PATH is set. */
 const PATH_DEFAULT = '/usr/local/bin:/usr/bin:/bin'
 
-/** Returns the PATH with the project's programs first, as `npm run` does. Build commands expect that, because wrangler is started that way. */
+/**
+ * Returns the PATH with the project's programs first, as `npm run` does. Build commands expect
+ * that, because wrangler is started that way.
+ */
 function pathFor(cwd: string): string {
   // A stranger's programs in a shared folder such as /tmp do not count.
   const owners = [process.getuid?.(), ownerOf(cwd)]
@@ -88,7 +94,10 @@ function pathFor(cwd: string): string {
   }
 }
 
-/** Runs the project's build command. Its output goes to stderr, so that stdout holds only the result of `--json`. */
+/**
+ * Runs the project's build command. Its output goes to stderr, so that stdout holds only the result
+ * of `--json`.
+ */
 function runBuildCommand(
   { command, cwd, watched }: NonNullable<Config['build']>,
   touch: Touch,

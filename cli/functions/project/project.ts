@@ -1,4 +1,7 @@
-/** Builds a function's version from a plan (plan.ts): first the code for an engine, then the record's fields, which depend on the deployed version. */
+/**
+ * Builds a function's version from a plan (plan.ts): first the code for an engine, then the
+ * record's fields, which depend on the deployed version.
+ */
 import { encodeJson } from '../../../base/json.ts'
 import { type BlobId, idOfBlob } from '../../../functions/store/blobs.ts'
 import {
@@ -45,7 +48,8 @@ export interface Code {
 }
 
 /**
- * The limit on code that is stored inside the function's record, after JSON escaping. The record, with its secrets, must fit into a value of 1 MiB.
+ * The limit on code that is stored inside the function's record, after JSON escaping. The record,
+ * with its secrets, must fit into a value of 1 MiB.
  */
 const ESCAPED_CODE_BYTES_MAX = 980_000
 const ASSETS_ONLY = 'export default { fetch: (request, env) => env.ASSETS.fetch(request) }'
@@ -125,7 +129,10 @@ function hasBindings({ vars, kv, assets, workerd }: Bindings): boolean {
   return names.length > 0 || assets !== null || isStateful(workerd)
 }
 
-/** A small single module that needs no bundling goes into the function's record as it is, so that machines with raft-p2p 0.1.0 run it too. */
+/**
+ * A small single module that needs no bundling goes into the function's record as it is, so that
+ * machines with raft-p2p 0.1.0 run it too.
+ */
 function fitsInRecord({ source, compatibility }: Code): boolean {
   return (
     compatibility === undefined &&

@@ -1,4 +1,7 @@
-/** Makes the modules that workerd loads, as wrangler does: a bundle or the unchanged main module, and the files that stay separate. */
+/**
+ * Makes the modules that workerd loads, as wrangler does: a bundle or the unchanged main module,
+ * and the files that stay separate.
+ */
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
@@ -78,7 +81,10 @@ async function bundled(
   })
 }
 
-/** Compiles a main module that is deployed unchanged, to learn its exports. Other modules matter only if it has an `export *`. */
+/**
+ * Compiles a main module that is deployed unchanged, to learn its exports. Other modules matter
+ * only if it has an `export *`.
+ */
 function inspected(job: Job): Promise<Compiled> {
   const hasStar = /\bexport\s*\*/.test(job.main.text)
   const plugin: Plugin = {
@@ -111,7 +117,10 @@ function encodingOf(type: WorkerdModule['type']): BufferEncoding {
   return type === 'data' || type === 'wasm' ? 'base64' : 'utf8'
 }
 
-/** The modules beside the main one. Those that `find_additional_modules` finds are named by their paths, and other imported files by their hashes. */
+/**
+ * The modules beside the main one. Those that `find_additional_modules` finds are named by their
+ * paths, and other imported files by their hashes.
+ */
 class SeparateFiles {
   readonly mainName: string
   readonly #byPath = new Map<string, WorkerdModule>()
@@ -140,7 +149,10 @@ class SeparateFiles {
     return this.#specifierOf(this.#keep(path, type, join(dirname(this.mainName), name)))
   }
 
-  /** An esbuild plugin that keeps the found modules out of the bundle, so that each is evaluated once. */
+  /**
+   * An esbuild plugin that keeps the found modules out of the bundle, so that each is evaluated
+   * once.
+   */
   plugin(): Plugin {
     const found = new Map(this.#byPath)
     return {
@@ -154,7 +166,10 @@ class SeparateFiles {
     }
   }
 
-  /** The modules are sorted, because esbuild resolves in parallel and equal projects must give equal blobs. */
+  /**
+   * The modules are sorted, because esbuild resolves in parallel and equal projects must give equal
+   * blobs.
+   */
   modules(): WorkerdModule[] {
     const byName = new Map([...this.#byPath.values()].map((one) => [one.name, one]))
     return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1))

@@ -1,4 +1,7 @@
-/** Reads the bindings of a wrangler file that only workerd provides. class-config.ts reads the lifecycle of Durable Object classes. */
+/**
+ * Reads the bindings of a wrangler file that only workerd provides. class-config.ts reads the
+ * lifecycle of Durable Object classes.
+ */
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { isFunctionName } from '../../../functions/store/record.ts'
@@ -30,7 +33,10 @@ export interface WorkerdConfig extends Lifecycle {
 type Entry = readonly [name: string, binding: WorkerdBinding]
 /** A string in place of a binding describes what is unavailable. */
 type Declared = Entry | Unavailable
-/** The function's name, and the name in the wrangler file. A binding to either one means this function. */
+/**
+ * The function's name, and the name in the wrangler file. A binding to either one means this
+ * function.
+ */
 type OwnNames = readonly string[]
 
 const NAME = matching(/./, 'a string that is not empty')
@@ -195,7 +201,10 @@ function workflowBinding(entry: Table, own: OwnNames, all: Map<string, Workflow>
   return [name, { type: 'workflow', workflow }]
 }
 
-/** Returns the Workflow's name. Several bindings and an entry of `exports` may describe the same Workflow. */
+/**
+ * Returns the Workflow's name. Several bindings and an entry of `exports` may describe the same
+ * Workflow.
+ */
 function addWorkflow(all: Map<string, Workflow>, entry: Table, className: string): string {
   entry.withoutEffect(['concurrency', 'schedules', 'default_retention', 'jurisdiction'])
   const name = entry.required('name', NAME)

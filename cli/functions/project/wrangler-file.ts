@@ -1,4 +1,7 @@
-/** Finds and parses a project's wrangler.jsonc, wrangler.json or wrangler.toml. config.ts gives the keys their meaning. */
+/**
+ * Finds and parses a project's wrangler.jsonc, wrangler.json or wrangler.toml. config.ts gives the
+ * keys their meaning.
+ */
 
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -10,7 +13,10 @@ import { UsageError } from '../../command.ts'
 
 /** In wrangler's order of precedence. */
 export const WRANGLER_NAMES = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
-/** Cloudflare's Vite plugin generates a wrangler file for its output, and stores the path in this file. That wrangler file then takes precedence. */
+/**
+ * Cloudflare's Vite plugin generates a wrangler file for its output, and stores the path in this
+ * file. That wrangler file then takes precedence.
+ */
 const REDIRECT = '.wrangler/deploy/config.json'
 
 /** Called before a file or folder is read, so that `dev` can watch it. */
@@ -76,7 +82,10 @@ export function oneOf<const T extends string | number>(...words: readonly T[]): 
   return { name: `one of ${words.join(', ')}`, has: (one): one is T => words.includes(one as T) }
 }
 
-/** An object in a wrangler file. It records which keys were read, so that the caller can refuse the unread ones instead of ignoring them. */
+/**
+ * An object in a wrangler file. It records which keys were read, so that the caller can refuse the
+ * unread ones instead of ignoring them.
+ */
 export class Table {
   readonly values: Readonly<Record<string, unknown>>
   readonly #file: string
@@ -167,7 +176,10 @@ export class Table {
     return this.ignore(Object.keys(this.values))
   }
 
-  /** Returns the unread keys, including nested ones. Empty values are skipped, because generated files list unused features that way. */
+  /**
+   * Returns the unread keys, including nested ones. Empty values are skipped, because generated
+   * files list unused features that way.
+   */
   unread(): string[] {
     const own = Object.keys(this.values).filter(
       (key) => !this.#read.has(key) && !asksNothing(this.values[key]),

@@ -1,6 +1,7 @@
 /**
- * How `env.kv` inside workerd calls the client in the host. A connection of workerd cannot outlive its request, so each call is one HTTP request. Its
- * answer is a stream of messages, one per line. Both sides use this file.
+ * How `env.kv` inside workerd calls the client in the host. A connection of workerd cannot outlive
+ * its request, so each call is one HTTP request. Its answer is a stream of messages, one per line.
+ * Both sides use this file.
  */
 
 /** The methods of the client that a function has, each with the position of its options. */
@@ -21,7 +22,10 @@ export type ToHost = { readonly id: string } & (
   | { readonly type: 'returned' | 'threw'; readonly value: unknown }
 )
 
-/** `work` grants a lock, and `lost` aborts its signal. `rethrow` ends a call with what its work has thrown. */
+/**
+ * `work` grants a lock, and `lost` aborts its signal. `rethrow` ends a call with what its work has
+ * thrown.
+ */
 export interface FromHost {
   readonly type: 'begun' | 'item' | 'work' | 'lost' | 'result' | 'error' | 'rethrow'
   readonly value?: unknown
@@ -38,7 +42,10 @@ export function messageIn(line: string): unknown {
   return untagged(JSON.parse(line))
 }
 
-/** Every array in the result is a tag and its content, so no value of the caller can be taken for a tag. */
+/**
+ * Every array in the result is a tag and its content, so no value of the caller can be taken for a
+ * tag.
+ */
 function tagged(value: unknown): unknown {
   if (value === undefined || typeof value === 'function') return ['undefined']
   if (typeof value === 'number' && !Number.isFinite(value)) return ['number', `${value}`]

@@ -1,4 +1,7 @@
-/** Runs the calls of `env.kv`, `env.lock` and `env.once` for a function on workerd. A call ends, and frees its lock, when the function's request is gone. */
+/**
+ * Runs the calls of `env.kv`, `env.lock` and `env.once` for a function on workerd. A call ends, and
+ * frees its lock, when the function's request is gone.
+ */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { readStreamBytes } from '../../../base/text/read.ts'

@@ -1,4 +1,7 @@
-/** Serves the bindings of one workerd process that lead out of it: to the cluster's keys, and to other functions of this host. */
+/**
+ * Serves the bindings of one workerd process that lead out of it: to the cluster's keys, and to
+ * other functions of this host.
+ */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -30,7 +33,9 @@ export interface BindingsParts {
   readonly log: (line: string) => void
 }
 
-/** Listens on a Unix socket. Returns a function that closes it, and releases the function's locks. */
+/**
+ * Listens on a Unix socket. Returns a function that closes it, and releases the function's locks.
+ */
 export async function serveBindings(path: string, parts: BindingsParts): Promise<() => void> {
   const { name, targets, functions, gate } = parts
   let opened: Client | undefined
@@ -116,7 +121,9 @@ async function reach(
   return called.wake((process) => use(process, target.entry))
 }
 
-/** workerd builds the error of a KV call from the status line, and that of a queue from a header. */
+/**
+ * workerd builds the error of a KV call from the status line, and that of a queue from a header.
+ */
 function fail(outgoing: ServerResponse, { message }: Error): void {
   if (outgoing.headersSent) return void outgoing.destroy()
   const [, status = '503', text = message] = /^KV \w+ failed: (\d+) (.*)/.exec(message) ?? []

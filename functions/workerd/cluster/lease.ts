@@ -1,9 +1,12 @@
 /**
- * The lease under which this host's stateful instances are registered. Other hosts take an instance's objects over once it has ended.
+ * The lease under which this host's stateful instances are registered. Other hosts take an
+ * instance's objects over once it has ended.
  *
- * Example: n1 is cut off, its lease expires, and n2 takes a counter over and increments it. workerd on n1 still has the old value in memory, and
- * would answer reads with it. So n1 lets an answer out only while the lease cannot have expired: its age counts from when the last successful
- * renewal was sent. During a slow election the gate only pauses, because a renewal that succeeds proves that nobody has taken over.
+ * Example: n1 is cut off, its lease expires, and n2 takes a counter over and increments it. workerd
+ * on n1 still has the old value in memory, and would answer reads with it. So n1 lets an answer out
+ * only while the lease cannot have expired: its age counts from when the last successful renewal
+ * was sent. During a slow election the gate only pauses, because a renewal that succeeds proves
+ * that nobody has taken over.
  */
 import type { Client } from '../../../client/client.ts'
 import type { Clock } from '../../../client/coordination/clock.ts'

@@ -1,8 +1,10 @@
 /**
- * One instance's place in its function's workerd cluster: its address, its registration, and its part in a deploy.
+ * One instance's place in its function's workerd cluster: its address, its registration, and its
+ * part in a deploy.
  *
- * An RPC call to an object that is moving fails. So for a deploy all hosts start the new version, hold new requests, let the open ones end, stop
- * the old version, and continue when all objects are released. Each wait is bounded, so that a slow host cannot stop the others.
+ * An RPC call to an object that is moving fails. So for a deploy all hosts start the new version,
+ * hold new requests, let the open ones end, stop the old version, and continue when all objects are
+ * released. Each wait is bounded, so that a slow host cannot stop the others.
  */
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -44,12 +46,17 @@ export class Membership {
     return this.#peers.lease
   }
 
-  /** Whether some machine cannot reach the instance, because another program has its address there. */
+  /**
+   * Whether some machine cannot reach the instance, because another program has its address there.
+   */
   get isBlocked(): boolean {
     return this.#peers.blocked.includes(this.#instance.address)
   }
 
-  /** Registers the instance before its process starts, and returns the address that its peers dial. `peerPort` is where the process listens. */
+  /**
+   * Registers the instance before its process starts, and returns the address that its peers dial.
+   * `peerPort` is where the process listens.
+   */
   async join(peerPort: Promise<number>): Promise<string> {
     const peers = this.#peers
     const { name } = this.#instance
@@ -72,7 +79,10 @@ export class Membership {
     throw new Error(`an instance needs a free loopback port, but ${ADDRESS_TRIES_MAX} were in use`)
   }
 
-  /** Announces that the process runs. If it replaces one of this host, this waits until the other hosts can switch too. */
+  /**
+   * Announces that the process runs. If it replaces one of this host, this waits until the other
+   * hosts can switch too.
+   */
   async ready(): Promise<void> {
     await this.#announce(STAGES.ready)
     const hasSuccessor = ({ member }: Instance): boolean =>
@@ -91,7 +101,10 @@ export class Membership {
     if (this.#isSuccessor) await this.#peers.until(() => this.#older.length === 0, HOLD_MS_MAX)
   }
 
-  /** Calls `stop` once no host has an open request to this version, and announces when the objects are released. */
+  /**
+   * Calls `stop` once no host has an open request to this version, and announces when the objects
+   * are released.
+   */
   async handOver(isDrained: () => boolean, stop: () => void): Promise<void> {
     const peers = this.#peers
     const { version, address } = this.#instance
@@ -114,7 +127,10 @@ export class Membership {
     await this.#announce(STAGES.left)
   }
 
-  /** Call it only after the process has ended, because the other hosts then take its objects over. It never rejects. */
+  /**
+   * Call it only after the process has ended, because the other hosts then take its objects over.
+   * It never rejects.
+   */
   async leave(): Promise<void> {
     const { name, address } = this.#instance
     while (!this.lease.ended.aborted) {
@@ -125,7 +141,8 @@ export class Membership {
         await pause(RETRY_MS)
       }
     }
-    // The port is freed last, so that no other instance of this host has the address while its key is removed.
+    // The port is freed last, so that no other instance of this host has the address while its key
+    // is removed.
     this.#tunnel?.close()
     this.#peers.leave(name)
   }

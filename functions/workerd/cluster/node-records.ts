@@ -1,4 +1,7 @@
-/** The records in which workerd's instances renew their own leases of 20 s. Expiring a record lets the others take its objects over at once. */
+/**
+ * The records in which workerd's instances renew their own leases of 20 s. Expiring a record lets
+ * the others take its objects over at once.
+ */
 import { decodeJsonObject } from '../../../base/json.ts'
 import type { Client } from '../../../client/client.ts'
 import { getFile, listFiles, putFile } from '../files.ts'
@@ -37,13 +40,17 @@ export class NodeRecords {
     return records.filter(({ isExpired }) => !isExpired)
   }
 
-  /** An instance registers before it writes its record. So the registry must be read after the records, or a new instance would count as dead. */
+  /**
+   * An instance registers before it writes its record. So the registry must be read after the
+   * records, or a new instance would count as dead.
+   */
   async expireAllBut(registered: () => Promise<readonly string[]>): Promise<void> {
     const records = await this.live()
     const addresses = await registered()
     for (const { key, text, address } of records) {
       if (addresses.includes(address)) continue
-      // The text is edited, because the record has an integer that is too large for a JavaScript number.
+      // The text is edited, because the record has an integer that is too large for a JavaScript
+      // number.
       const expired = text.replace(/("expires_ms"\s*:\s*)\d+/, (_, field) => `${field}0`)
       await putFile(this.#client(), { bucket: this.#bucket, key }, Buffer.from(expired))
     }

@@ -1,4 +1,7 @@
-/** Follows the instances of all hosts, while this host has a stateful one. It keeps a tunnel to each, and expires the records of those that are gone. */
+/**
+ * Follows the instances of all hosts, while this host has a stateful one. It keeps a tunnel to
+ * each, and expires the records of those that are gone.
+ */
 import { hostname, networkInterfaces } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
@@ -13,7 +16,10 @@ import { openTunnel, type Tunnel } from './tunnel.ts'
 /** The lease outlasts a normal election. */
 const LEASE_ELECTIONS = 3
 const LEASE_MS_MIN = 3000
-/** Without any change, records and taken ports are checked at this interval: an instance that lost its lease while starting may write its record late. */
+/**
+ * Without any change, records and taken ports are checked at this interval: an instance that lost
+ * its lease while starting may write its record late.
+ */
 const RECHECK_MS = 5000
 const RETRY_MS = 100
 const POLL_MS = 10
@@ -60,7 +66,10 @@ export class Peers {
     return known.records
   }
 
-  /** The last instance releases the lease, so that a cluster without stateful functions writes no renewals. */
+  /**
+   * The last instance releases the lease, so that a cluster without stateful functions writes no
+   * renewals.
+   */
   leave(name: string): void {
     const known = this.#functions.get(name)
     if (known !== undefined && --known.count === 0) this.#functions.delete(name)
@@ -118,13 +127,17 @@ export class Peers {
     await this.#updateTunnels([])
   }
 
-  /** An address in use is served by another host of this machine, if there is one. Otherwise its instance must move. */
+  /**
+   * An address in use is served by another host of this machine, if there is one. Otherwise its
+   * instance must move.
+   */
   async #reportBlocked(instances: readonly Instance[]): Promise<void> {
     const others = instances.filter(({ member }) => member !== this.member)
     if (others.some(({ machine }) => machine === this.machine)) return
     await this.#updateTunnels(instances)
     const unreached = others.filter((one) => !this.#tunnels.has(routeOf(one)))
-    // A host that is just starting or stopping may have the address without being registered, so only the second failure counts.
+    // A host that is just starting or stopping may have the address without being registered, so
+    // only the second failure counts.
     for (const { address } of unreached) {
       if (this.#unreached.includes(address)) await this.registry.block(address, this.lease.id)
     }

@@ -1,9 +1,15 @@
-/** The list of the running instances of stateful functions. Each is a key under its host's lease, and its address is unique in the cluster. */
+/**
+ * The list of the running instances of stateful functions. Each is a key under its host's lease,
+ * and its address is unique in the cluster.
+ */
 import type { Client } from '../../../client/client.ts'
 import { decrypt, encrypt } from '../../store/cipher.ts'
 import { FUNCTIONS_PREFIX } from '../../store/record.ts'
 
-/** The stages of an instance, in their order. `drained` has no open request, and `left` has handed its objects over. */
+/**
+ * The stages of an instance, in their order. `drained` has no open request, and `left` has handed
+ * its objects over.
+ */
 export const STAGES = { starting: 0, ready: 1, drained: 2, left: 3 } as const
 
 export interface Instance {
@@ -30,13 +36,19 @@ export class Registry {
   readonly #client: () => Client
   readonly #sharedKey: string
 
-  /** Values are encrypted with `sharedKey`, so that a write token cannot make the hosts open tunnels. */
+  /**
+   * Values are encrypted with `sharedKey`, so that a write token cannot make the hosts open
+   * tunnels.
+   */
   constructor(client: () => Client, sharedKey: string) {
     this.#client = client
     this.#sharedKey = sharedKey
   }
 
-  /** Writes the key if it still has this revision, or with 0 if it is absent. Returns the new revision, or null. */
+  /**
+   * Writes the key if it still has this revision, or with 0 if it is absent. Returns the new
+   * revision, or null.
+   */
   async put(instance: Instance, lease: number, revision: number): Promise<number | null> {
     const key = PREFIX + instance.address
     const outcome = await this.#client().txn({

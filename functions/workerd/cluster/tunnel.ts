@@ -1,6 +1,7 @@
 /**
- * workerd requires that all instances dial a peer by the same address. So each instance gets a random loopback address, and every machine listens
- * on it: the instance's own host forwards to the process, and the others forward over the member links.
+ * workerd requires that all instances dial a peer by the same address. So each instance gets a
+ * random loopback address, and every machine listens on it: the instance's own host forwards to the
+ * process, and the others forward over the member links.
  */
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
@@ -11,7 +12,10 @@ import { type Gate, gated } from '../../host/gate.ts'
 /** These ports lie below the ephemeral ranges, and below Kubernetes' node ports. */
 const PORTS = [23_000, 25_000] as const
 
-/** Only Linux answers on all of 127.0.0.0/8, and a cluster may mix systems. So the instances differ by port. */
+/**
+ * Only Linux answers on all of 127.0.0.0/8, and a cluster may mix systems. So the instances differ
+ * by port.
+ */
 export function randomAddress(): string {
   return `127.0.0.1:${randomInt(...PORTS)}`
 }
@@ -21,7 +25,10 @@ export interface Tunnel {
   close(): void
 }
 
-/** Joins each connection to `address` with one that `dial` opens. Resolves with null if the address is in use. */
+/**
+ * Joins each connection to `address` with one that `dial` opens. Resolves with null if the address
+ * is in use.
+ */
 export async function openTunnel(
   address: string,
   dial: () => Promise<Socket>,

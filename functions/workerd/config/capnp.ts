@@ -8,7 +8,10 @@ export interface Struct {
 }
 type Value = string | number | boolean | Uint8Array | Struct | readonly Value[]
 
-/** Only such text is written as a literal. Any other goes into a file of its own, so nothing needs to be escaped. */
+/**
+ * Only such text is written as a literal. Any other goes into a file of its own, so nothing needs
+ * to be escaped.
+ */
 const PLAIN = /^[\w ./:@=-]{0,200}$/
 
 /** Writes the configuration into an empty folder, and returns the path of its main file. */

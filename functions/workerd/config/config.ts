@@ -1,4 +1,7 @@
-/** The configuration of one workerd process. Its paths are relative to the process's private folder, and it listens only on Unix sockets there. */
+/**
+ * The configuration of one workerd process. Its paths are relative to the process's private folder,
+ * and it listens only on Unix sockets there.
+ */
 import { PEER_HEADER } from '../../caller.ts'
 import type { WorkerdSource } from '../../store/source.ts'
 import type { WorkerdBindings } from '../../store/workerd-bindings.ts'
@@ -11,7 +14,10 @@ import { APP, insideCode, ON_DISK, servicesFor, withProps, workflowService } fro
 
 export interface Plan {
   readonly config: Struct
-  /** The name of the socket for each entry: `default`, an exported entrypoint, or `queueEntry(NAME)`. */
+  /**
+   * The name of the socket for each entry: `default`, an exported entrypoint, or
+   * `queueEntry(NAME)`.
+   */
   readonly sockets: ReadonlyMap<string, string>
   /** What the host serves on HOST_SOCKET, by the name in TARGET_HEADER or in a CONNECT request. */
   readonly targets: ReadonlyMap<string, Target>
@@ -19,7 +25,9 @@ export interface Plan {
 
 export const FOLDERS = { assets: 'assets', objects: 'objects', cache: 'cache' } as const
 export const HOST_SOCKET = 'host'
-/** workerd overwrites this header, so a function cannot reach the target of a binding that it lacks. */
+/**
+ * workerd overwrites this header, so a function cannot reach the target of a binding that it lacks.
+ */
 export const TARGET_HEADER = 'x-raft-p2p-target'
 /** A CONNECT request for this host opens an RPC connection to an entry. */
 export const RPC_HOST = 'rpc'

@@ -1,4 +1,7 @@
-/** What a function on workerd may connect to: the internet and the LAN, but not its own machine, whose node trusts local callers. */
+/**
+ * What a function on workerd may connect to: the internet and the LAN, but not its own machine,
+ * whose node trusts local callers.
+ */
 import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { rootCertificates } from 'node:tls'

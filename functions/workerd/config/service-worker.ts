@@ -1,9 +1,15 @@
-/** A service worker has no modules, so it cannot have the bindings of inside/extension.ts. Its script makes them itself, from their inner bindings. */
+/**
+ * A service worker has no modules, so it cannot have the bindings of inside/extension.ts. Its
+ * script makes them itself, from their inner bindings.
+ */
 import type { Struct } from './capnp.ts'
 import { EXTENSION } from './env.ts'
 import { insideCode } from './services.ts'
 
-/** Returns the worker's script and bindings. The added code stands at the end, so that stack traces keep their lines. */
+/**
+ * Returns the worker's script and bindings. The added code stands at the end, so that stack traces
+ * keep their lines.
+ */
 export function serviceWorkerOf(script: string, env: readonly Struct[]): Struct {
   const steps: string[] = []
   const bindings = env.flatMap((binding): Struct[] => {

@@ -1,4 +1,7 @@
-/** The services that workerd bundles: D1, R2, Queues, Workflows and rate limits. Each `uniqueKey` and `path` names stored data, and must never change. */
+/**
+ * The services that workerd bundles: D1, R2, Queues, Workflows and rate limits. Each `uniqueKey`
+ * and `path` names stored data, and must never change.
+ */
 import { readFileSync } from 'node:fs'
 import type { WorkerdBinding, WorkerdBindings } from '../../store/workerd-bindings.ts'
 import { WORKERD_DATE } from '../binary.ts'

@@ -1,4 +1,7 @@
-/** Runs inside workerd beside a function, and answers the host: pings, triggers and requests for a database. */
+/**
+ * Runs inside workerd beside a function, and answers the host: pings, triggers and requests for a
+ * database.
+ */
 
 interface Env {
   readonly APP: {

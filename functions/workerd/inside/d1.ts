@@ -1,4 +1,7 @@
-/** Runs inside workerd. It is workerd's D1 service, whose databases also answer `raft-p2p d1`. That uses `fetch`, because an RPC message has at most 32 MiB. */
+/**
+ * Runs inside workerd. It is workerd's D1 service, whose databases also answer `raft-p2p d1`. That
+ * uses `fetch`, because an RPC message has at most 32 MiB.
+ */
 import { D1Database as Bundled } from 'workerd-d1'
 import type { DatabaseRequest } from '../database-requests.ts'
 import { dump, quotedName } from './sql-dump.ts'
@@ -38,7 +41,8 @@ export class D1Database extends Bundled {
     const applied = exists ? [...sql.exec(`SELECT name FROM ${table}`).raw()].flat() : []
     if (wanted.type === 'applied') return applied
     if (applied.includes(wanted.name)) return false
-    // The columns are wrangler's, so that a database that was exported from Cloudflare keeps its history.
+    // The columns are wrangler's, so that a database that was exported from Cloudflare keeps its
+    // history.
     const columns =
       'id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE, applied_at TIMESTAMP DEFAULT CURRENT_TIMESTAMP NOT NULL'
     this.#execute(`CREATE TABLE IF NOT EXISTS ${table} (${columns}); ${wanted.sql}`)

@@ -1,7 +1,13 @@
-/** Runs inside workerd, and writes a database as SQL. workerd's own export rounds integers beyond 2^53, and changes a text that has both a line break and `\n`. */
+/**
+ * Runs inside workerd, and writes a database as SQL. workerd's own export rounds integers beyond
+ * 2^53, and changes a text that has both a line break and `\n`.
+ */
 import type { Sql } from 'workerd-d1'
 
-/** A statement of D1 has at most 100 kB, and hex doubles the bytes. Larger values are assembled in the table PIECES. */
+/**
+ * A statement of D1 has at most 100 kB, and hex doubles the bytes. Larger values are assembled in
+ * the table PIECES.
+ */
 const STATEMENT_BYTES_MAX = 40_000
 const PIECES = 'raft_p2p_export_pieces'
 const TEXT = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -47,7 +53,8 @@ function* rowsOf(sql: Sql, name: string): Generator<string> {
   const columns = [...sql.exec(`PRAGMA table_info(${table})`).raw()].map((row) =>
     quotedName(`${row[1]}`),
   )
-  // SQLite itself prints the numbers, which keeps all their digits. Text and blobs are read as bytes, after the four letters of their type.
+  // SQLite itself prints the numbers, which keeps all their digits. Text and blobs are read as
+  // bytes, after the four letters of their type.
   const cells = columns.map(
     (one) =>
       `iif(typeof(${one}) IN ('text', 'blob'), CAST(typeof(${one}) || ${one} AS BLOB), quote(${one}))`,
@@ -79,7 +86,10 @@ function* rowsOf(sql: Sql, name: string): Generator<string> {
   }
 }
 
-/** Hex is needed for a NUL, which would end the statement, for carriage returns, which editors change, and for invalid UTF-8. */
+/**
+ * Hex is needed for a NUL, which would end the statement, for carriage returns, which editors
+ * change, and for invalid UTF-8.
+ */
 function textOf(bytes: Uint8Array): string {
   const text = TEXT.decode(bytes)
   return /[\0\r\ufffd]/.test(text)

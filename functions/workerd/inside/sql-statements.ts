@@ -1,6 +1,9 @@
 /** Splits SQL into statements, because workerd limits the whole text of a call to 100 kB. */
 
-/** Matches a comment, a quoted text or name, a word, or any other character. An unclosed quote is left for SQLite to refuse. */
+/**
+ * Matches a comment, a quoted text or name, a word, or any other character. An unclosed quote is
+ * left for SQLite to refuse.
+ */
 const TOKEN =
   /(--[^\r\n]*(?:\r\n?)?|\/\*[\s\S]*?(?:\*\/|$))|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$]+|\S/g
 const TRIGGER = /^(EXPLAIN )?CREATE (TEMP |TEMPORARY )?TRIGGER\b/i

@@ -1,7 +1,9 @@
 /**
- * Decides which callers may use the node, and in which role. By default a local program of the node's own user may read and write without a token.
- * Only the kernel can tell that. The request itself can only disqualify its caller: Origin and Sec-Fetch-Site reveal a web page in a local
- * browser, Host reveals DNS rebinding, and forwarding headers reveal a proxy. Nothing here may look at the path or log a token.
+ * Decides which callers may use the node, and in which role. By default a local program of the
+ * node's own user may read and write without a token. Only the kernel can tell that. The request
+ * itself can only disqualify its caller: Origin and Sec-Fetch-Site reveal a web page in a local
+ * browser, Host reveals DNS rebinding, and forwarding headers reveal a proxy. Nothing here may look
+ * at the path or log a token.
  */
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
@@ -15,7 +17,10 @@ import type { IsSameUser } from './same-user.ts'
 export interface AccessOptions extends TokenEpochs {
   /** Whether local programs of the node's own user need a token too. */
   readonly requireToken: boolean
-  /** Names under which this node is addressed besides the loopback ones: its bound and advertised hosts. */
+  /**
+   * Names under which this node is addressed besides the loopback ones: its bound and advertised
+   * hosts.
+   */
   readonly hosts?: readonly string[]
 }
 
@@ -25,13 +30,20 @@ export interface Caller {
   readonly user?: User
   /** The Origin to name in CORS headers, or null when the request has none. */
   readonly origin: string | null
-  /** The epoch of the caller's token or ticket. Absent when it sent neither, or the accepted tokens were configured without an epoch. */
+  /**
+   * The epoch of the caller's token or ticket. Absent when it sent neither, or the accepted tokens
+   * were configured without an epoch.
+   */
   readonly epoch?: number
-  /** Set when the caller sent no token and runs as the node's user, so it could read the admin token in the data directory. */
+  /**
+   * Set when the caller sent no token and runs as the node's user, so it could read the admin token
+   * in the data directory.
+   */
   readonly isSameUser?: true
   /**
-   * Set when the caller watches with a ticket. Returns a signed extension of the ticket's lifetime, to append to the id of each server-sent event.
-   * The browser sends the last id back when it reconnects (tickets.ts).
+   * Set when the caller watches with a ticket. Returns a signed extension of the ticket's lifetime,
+   * to append to the id of each server-sent event. The browser sends the last id back when it
+   * reconnects (tickets.ts).
    */
   readonly idSuffix?: () => string
 }
@@ -39,13 +51,19 @@ export interface Caller {
 /** The parts of a request that the access rules look at. */
 export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion' | 'method'>
 
-/** Resolves with the caller, or with the refusal to answer with. With `takesAnyCertificate`, a certificate that names no user has the write role. */
+/**
+ * Resolves with the caller, or with the refusal to answer with. With `takesAnyCertificate`, a
+ * certificate that names no user has the write role.
+ */
 export type Access = (
   request: Asking,
   takesAnyCertificate?: boolean,
 ) => Caller | Refusal | Promise<Caller | Refusal>
 
-/** The caller, judged by the request alone. `proved` means that it sent a valid token. Otherwise the kernel must confirm that it is the node's user. */
+/**
+ * The caller, judged by the request alone. `proved` means that it sent a valid token. Otherwise the
+ * kernel must confirm that it is the node's user.
+ */
 export type ClaimedCaller = { readonly caller: Caller; readonly proved: boolean }
 
 export const TOKEN_EXPIRED =
@@ -66,7 +84,10 @@ export function whyExpired(
   return epoch === valid.epoch || epoch === valid.earlier?.epoch ? null : TOKEN_EXPIRED
 }
 
-/** Whether the caller is a user that has lost its credentials, or the root role by which it was admitted as an administrator. */
+/**
+ * Whether the caller is a user that has lost its credentials, or the root role by which it was
+ * admitted as an administrator.
+ */
 export function isLockedOut({
   role,
   user,
@@ -90,7 +111,10 @@ export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody 
 
 export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Access {
   const claimOf = createClaims(options)
-  /** Sockets known to belong to the node's user. The owner of a connection never changes, so the result is cached. */
+  /**
+   * Sockets known to belong to the node's user. The owner of a connection never changes, so the
+   * result is cached.
+   */
   const ofSameUser = new WeakSet<Asking['socket']>()
   return (request) => {
     const claim = claimOf(request)
@@ -170,7 +194,10 @@ function knownTokens(tokens: Tokens, epoch: number | undefined): KnownToken[] {
   return given.map((role) => ({ role, epoch, digest: sha256(tokens[role]) }))
 }
 
-/** Lowers `admin` to `write`, which is the most that a token of the previous epoch allows during its grace period. */
+/**
+ * Lowers `admin` to `write`, which is the most that a token of the previous epoch allows during its
+ * grace period.
+ */
 export function withoutAdmin(role: ClientRole): ClientRole {
   return role === 'admin' ? 'write' : role
 }
@@ -180,7 +207,10 @@ function tokenNeeded(reason: string): Refusal {
   return refuse('unauthorised', `a token is needed, because ${reason}: ${advice}`)
 }
 
-/** The token that a request carries, or null. A malformed Authorization header gives '', which is then refused as a wrong token. */
+/**
+ * The token that a request carries, or null. A malformed Authorization header gives '', which is
+ * then refused as a wrong token.
+ */
 export function tokenOf(request: Asking): string | null {
   const { authorization } = request.headers
   if (authorization !== undefined) return /^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? ''
@@ -193,11 +223,15 @@ export function subprotocolsOf(request: Asking): string[] {
   return (request.headers['sec-websocket-protocol'] ?? '').split(',').map((one) => one.trim())
 }
 
-/** Returns why a request looks remote or proxied. Returns null if it came over loopback, with HTTP/1.1 and without forwarding headers. */
+/**
+ * Returns why a request looks remote or proxied. Returns null if it came over loopback, with
+ * HTTP/1.1 and without forwarding headers.
+ */
 function whyNotLocal(request: Asking): string | null {
   if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
-  // Any version but HTTP/1.1 counts as proxied: nginx before 1.29.7 proxies with HTTP/1.0 by default, which hardly any client uses. A later nginx
-  // that runs as the node's user is not detected: it looks like any local program.
+  // Any version but HTTP/1.1 counts as proxied: nginx before 1.29.7 proxies with HTTP/1.0 by
+  // default, which hardly any client uses. A later nginx that runs as the node's user is not
+  // detected: it looks like any local program.
   if (request.httpVersion !== '1.1') return `it is sent with HTTP/${request.httpVersion}`
   return Object.keys(request.headers).some(isOfProxy) ? 'a proxy has passed the request on' : null
 }
@@ -223,11 +257,17 @@ export function isLoopbackHost(hostname: string): boolean {
 
 const FOREIGN_PAGE = 'a web page of another origin may not call this node without a token'
 
-/** Creates a function that returns why a request without a token may come from a foreign web page, or null. */
+/**
+ * Creates a function that returns why a request without a token may come from a foreign web page,
+ * or null.
+ */
 function createWhyForeignPage(ownHosts: readonly string[]): (request: Asking) => string | null {
   const hosts = new Set(ownHosts.map((host) => hostnameOf(host) ?? host))
   const isOwn = (url: URL): boolean => isLoopbackHost(nameIn(url)) || hosts.has(nameIn(url))
-  /** Caches the last Host header that named this node, because parsing a URL costs more than all other checks together. */
+  /**
+   * Caches the last Host header that named this node, because parsing a URL costs more than all
+   * other checks together.
+   */
   let last: { readonly header: string; readonly url: URL } | null = null
   return (request) => {
     const header = request.headers.host ?? ''
@@ -238,7 +278,8 @@ function createWhyForeignPage(ownHosts: readonly string[]): (request: Asking) =>
       }
       last = { header, url }
     }
-    // Only browsers send this header, even when they omit Origin. `none` means that a person typed the address.
+    // Only browsers send this header, even when they omit Origin. `none` means that a person typed
+    // the address.
     const from = request.headers['sec-fetch-site'] ?? 'none'
     const { origin } = request.headers
     if (from !== 'none' && from !== 'same-origin') return FOREIGN_PAGE

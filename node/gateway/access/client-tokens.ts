@@ -1,4 +1,7 @@
-/** The tokens of clients: derived from the topic and, after the first `token rotate`, from the secret of the cluster too. */
+/**
+ * The tokens of clients: derived from the topic and, after the first `token rotate`, from the
+ * secret of the cluster too.
+ */
 
 import type { DerivedTopic } from '../../../options/topic.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
@@ -11,11 +14,15 @@ export type Tokens = Readonly<Record<ClientRole, string>>
 export interface TokenEpochs {
   readonly tokens: Tokens
   readonly epoch?: number
-  /** The tokens of the epoch before, during their grace period. They give no admin role, because an administrator could undo the rotation. */
+  /**
+   * The tokens of the epoch before, during their grace period. They give no admin role, because an
+   * administrator could undo the rotation.
+   */
   readonly earlier?: { readonly epoch: number; readonly tokens: Tokens } | null
   /**
-   * A key derived from the epoch's secret. Clients that connected with the topic get it, and need topic and key to reconnect. It is null in epoch 0,
-   * and after a revocation, when connected clients must not get it.
+   * A key derived from the epoch's secret. Clients that connected with the topic get it, and need
+   * topic and key to reconnect. It is null in epoch 0, and after a revocation, when connected
+   * clients must not get it.
    */
   readonly clientKey?: Uint8Array | null
 }
@@ -38,8 +45,9 @@ export function clientTokens(
 }
 
 /**
- * Returns the epoch of a client that has proved the topic: the current one, or else the previous one, if the client has that epoch's `clientKey` or
- * the epoch needs none. Returns null otherwise, and the client must be refused.
+ * Returns the epoch of a client that has proved the topic: the current one, or else the previous
+ * one, if the client has that epoch's `clientKey` or the epoch needs none. Returns null otherwise,
+ * and the client must be refused.
  */
 export function epochOfClient(
   { present, earlier }: ClientAccess,

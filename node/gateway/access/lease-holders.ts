@@ -1,13 +1,18 @@
 /**
- * Ends leases as soon as the process that holds them is gone, before their TTL expires. A client says which leases may end with its process, or
- * once further processes such as its child are gone too. This is what makes it safe:
+ * Ends leases as soon as the process that holds them is gone, before their TTL expires. A client
+ * says which leases may end with its process, or once further processes such as its child are gone
+ * too. This is what makes it safe:
  *
- * - A closed connection proves nothing. The kernel must say that every named process is gone. A frozen process is not.
- * - The kernel must have said before that the client's process has the client's end of this very connection open. So the process is on this
- *   machine, and client and node mean the same process by that pid.
+ * - A closed connection proves nothing. The kernel must say that every named process is gone. A
+ *   frozen process is not.
+ * - The kernel must have said before that the client's process has the client's end of this very
+ *   connection open. So the process is on this machine, and client and node mean the same process
+ *   by that pid.
  * - A client that lies can only end leases, and each client that may write can do that anyway.
- * - A client never withdraws its permission to end a lease with its process. So it does no harm if a node notices the exit late.
- * - The process's requests on this connection were passed on to the node's runtime before the lease ends.
+ * - A client never withdraws its permission to end a lease with its process. So it does no harm if
+ *   a node notices the exit late.
+ * - The process's requests on this connection were passed on to the node's runtime before the lease
+ *   ends.
  */
 import type { Socket } from 'node:net'
 import type { User } from '../requests/users/user-service.ts'
@@ -25,7 +30,10 @@ export interface HeldLease {
 export interface Told {
   readonly pid: number
   readonly held: readonly HeldLease[]
-  /** The leases that have ended. With a list here, `held` adds to the earlier reports; without one it replaces them. A 0.1.0 client omits it. */
+  /**
+   * The leases that have ended. With a list here, `held` adds to the earlier reports; without one
+   * it replaces them. A 0.1.0 client omits it.
+   */
   readonly ended: readonly number[] | null | undefined
 }
 
@@ -36,13 +44,17 @@ export interface LeaseHoldersParts {
   readonly revoke: (lease: number, user?: User) => void
 }
 
-/** LEASES_MAX limits the leases in one report, HELD_MAX those remembered for one connection, and OTHERS_MAX the further pids of one lease. */
+/**
+ * LEASES_MAX limits the leases in one report, HELD_MAX those remembered for one connection, and
+ * OTHERS_MAX the further pids of one lease.
+ */
 const LEASES_MAX = 1_000
 const HELD_MAX = 1_000
 const OTHERS_MAX = 16
 /**
- * A process closes its connections shortly before it exits, but it may also live on, frozen or connected to another node. So the node polls with
- * exponential backoff, and after MONITOR_MS_MAX leaves the lease to its TTL.
+ * A process closes its connections shortly before it exits, but it may also live on, frozen or
+ * connected to another node. So the node polls with exponential backoff, and after MONITOR_MS_MAX
+ * leaves the lease to its TTL.
  */
 const POLL_MS_MIN = 5
 const POLL_MS_MAX = 5_000
@@ -56,7 +68,10 @@ export class LeaseHolders {
     this.#parts = parts
   }
 
-  /** Creates the LeaseHolder for a new client connection. Its leases are revoked as `user`, who thus cannot end those of another. */
+  /**
+   * Creates the LeaseHolder for a new client connection. Its leases are revoked as `user`, who thus
+   * cannot end those of another.
+   */
   open(socket: Socket, user?: User): LeaseHolder {
     return new LeaseHolder(socket, this.#parts, (held) => this.#monitor(held, user))
   }
@@ -77,7 +92,8 @@ export class LeaseHolders {
       for (const identity of new Set(left.flatMap(({ processes }) => processes))) {
         if (await this.#parts.processes.isGone(identity)) gone.add(identity)
       }
-      // Requests that the process sent on other connections may still be in this node's socket buffers. Let the event loop read them first.
+      // Requests that the process sent on other connections may still be in this node's socket
+      // buffers. Let the event loop read them first.
       await new Promise((resolve) => setImmediate(resolve))
       if (this.#isClosed) return
       const isOver = ({ processes }: Bound) => processes.every((one) => gone.has(one))
@@ -99,7 +115,9 @@ export class LeaseHolder {
   readonly #socket: Socket
   readonly #parts: LeaseHoldersParts
   readonly #monitor: (held: readonly Bound[]) => Promise<void>
-  /** The process at the other end. It is looked up once, for the first pid that the client names. */
+  /**
+   * The process at the other end. It is looked up once, for the first pid that the client names.
+   */
   #owner: Promise<ProcessIdentity | null> | null = null
   #others = new Map<number, ProcessIdentity>()
   readonly #held = new Map<number, Bound>()
@@ -116,7 +134,10 @@ export class LeaseHolder {
     this.#monitor = monitor
   }
 
-  /** Records a report. Resolves with false when this node cannot see the process, so that only the TTL ends its leases. */
+  /**
+   * Records a report. Resolves with false when this node cannot see the process, so that only the
+   * TTL ends its leases.
+   */
   tell({ pid, held, ended }: Told): Promise<boolean> {
     this.#owner ??= this.#findOwner(pid)
     const owner = this.#owner
@@ -130,18 +151,23 @@ export class LeaseHolder {
         const found = others.map((one) => this.#others.get(one))
         const known = found.filter((one) => one !== undefined)
         this.#held.delete(lease)
-        // Leave the lease to its TTL if one of its processes could not be identified: the node could not tell when that one is gone.
+        // Leave the lease to its TTL if one of its processes could not be identified: the node
+        // could not tell when that one is gone.
         if (known.length === found.length)
           this.#held.set(lease, { lease, processes: [own, ...known] })
       }
-      // Above HELD_MAX, forget leases of this report, which then end by their TTL. Keep the older leases, which are the ones that hold the locks.
+      // Above HELD_MAX, forget leases of this report, which then end by their TTL. Keep the older
+      // leases, which are the ones that hold the locks.
       for (const { lease } of held) if (this.#held.size > HELD_MAX) this.#held.delete(lease)
       return true
     })
     return this.#telling
   }
 
-  /** Starts to monitor the processes. Call it once the connection has ended and all its requests were passed on to the runtime. */
+  /**
+   * Starts to monitor the processes. Call it once the connection has ended and all its requests
+   * were passed on to the runtime.
+   */
   closed(): void {
     void this.#telling.then(() => this.#monitor([...this.#held.values()]))
   }
@@ -153,12 +179,15 @@ export class LeaseHolder {
     const { findPeerSocket, processes } = this.#parts
     const peer = await findPeerSocket(this.#socket)
     if (peer === null || !(await processes.owns(pid, peer.inode))) return null
-    // Identify the process after the socket check. If its pid was reused in between, the node monitors the new process. That is safe: a lease then
-    // ends late, never early.
+    // Identify the process after the socket check. If its pid was reused in between, the node
+    // monitors the new process. That is safe: a lease then ends late, never early.
     return processes.identify(pid)
   }
 
-  /** Identifies the process behind each pid. A pid without a process keeps the identity that it had in the previous report. */
+  /**
+   * Identifies the process behind each pid. A pid without a process keeps the identity that it had
+   * in the previous report.
+   */
   async #meet(pids: readonly number[]): Promise<void> {
     const met = new Map<number, ProcessIdentity>()
     for (const pid of new Set(pids)) {
@@ -169,7 +198,10 @@ export class LeaseHolder {
   }
 }
 
-/** Parses `{ pid, leases: [[lease, ...others], ...], ended?: [lease, ...] | null }`. Returns null when it is malformed or too long. */
+/**
+ * Parses `{ pid, leases: [[lease, ...others], ...], ended?: [lease, ...] | null }`. Returns null
+ * when it is malformed or too long.
+ */
 export function readHeldLeases(args: unknown): Told | null {
   const { pid, leases, ended } = (args ?? {}) as Readonly<Record<string, unknown>>
   const isEnded = Array.isArray(ended) && ended.length <= LEASES_MAX && ended.every(isCount)

@@ -1,6 +1,7 @@
 /**
- * Finds the socket at the other end of a loopback connection in the kernel's tables of TCP sockets: which user it belongs to, and its
- * inode. In every unclear case the answer is null: without tables (macOS, a sandbox), without a matching line, or with several sockets.
+ * Finds the socket at the other end of a loopback connection in the kernel's tables of TCP sockets:
+ * which user it belongs to, and its inode. In every unclear case the answer is null: without tables
+ * (macOS, a sandbox), without a matching line, or with several sockets.
  */
 import { open } from 'node:fs/promises'
 import type { Socket } from 'node:net'
@@ -17,16 +18,21 @@ export type FindPeerSocket = (socket: Socket) => Promise<PeerSocket | null>
 
 const TABLES = ['/proc/net/tcp', '/proc/net/tcp6']
 const READ_BYTES = 64 * 1024
-/** Hundreds of connections can wait for the same read. This many of them go on in one event-loop turn. */
+/**
+ * Hundreds of connections can wait for the same read. This many of them go on in one event-loop
+ * turn.
+ */
 const CONNECTIONS_PER_TURN = 16
 /**
- * The table is not read atomically: a line can be missed when its neighbour disappears during the read, which is common in a flood of connections.
- * So a missing line causes another read, up to this many in all. Another user's connection has a line too, and needs no second read.
+ * The table is not read atomically: a line can be missed when its neighbour disappears during the
+ * read, which is common in a flood of connections. So a missing line causes another read, up to
+ * this many in all. Another user's connection has a line too, and needs no second read.
  */
 const ATTEMPTS_MAX = 8
 /**
- * Matches a line, `sl: local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode`. A line with inode 0 belongs to a socket that its
- * process has closed, and the kernel shows user 0 for it, whichever user it had. So it does not match.
+ * Matches a line, `sl: local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode`. A
+ * line with inode 0 belongs to a socket that its process has closed, and the kernel shows user 0
+ * for it, whichever user it had. So it does not match.
  */
 const OPEN_SOCKET = /: ([0-9A-F:]+ [0-9A-F:]+) [0-9A-F]{2} \S+ \S+ \S+ +(\d+) +\d+ +([1-9]\d*) /g
 
@@ -46,7 +52,8 @@ export function createFindPeerSocket(readTables = readSystemTables): FindPeerSoc
       const index = await fresh()
       await turns.wait(TURN_BYTES / CONNECTIONS_PER_TURN)
       const [found, ...others] = ends.flatMap((form) => index.get(form) ?? [])
-      // Check this after the read: as long as this connection was open, no other process could have had the peer's port.
+      // Check this after the read: as long as this connection was open, no other process could have
+      // had the peer's port.
       if (!isConnected(socket)) return null
       if (found === undefined) continue
       // The kernel may show the same socket twice when others come and go during the read.
@@ -86,8 +93,8 @@ async function* readSystemTables(): AsyncIterable<string> {
 }
 
 /**
- * Coalesces reads: one runs at a time, and serves every connection that asked before it began. So a flood of connections never causes
- * concurrent reads.
+ * Coalesces reads: one runs at a time, and serves every connection that asked before it began. So a
+ * flood of connections never causes concurrent reads.
  */
 function shareReads(read: () => Promise<SocketIndex>): () => Promise<SocketIndex> {
   let running: Promise<SocketIndex> = Promise.resolve(new Map())
@@ -102,7 +109,10 @@ function shareReads(read: () => Promise<SocketIndex>): () => Promise<SocketIndex
   }
 }
 
-/** Scans the tables piece by piece, once for all waiting connections. They can have megabytes, because a closed connection stays in them for a minute. */
+/**
+ * Scans the tables piece by piece, once for all waiting connections. They can have megabytes,
+ * because a closed connection stays in them for a minute.
+ */
 async function indexSockets(pieces: AsyncIterable<string>): Promise<SocketIndex> {
   const index = new Map<string, PeerSocket[]>()
   let rest = ''
@@ -119,17 +129,24 @@ async function indexSockets(pieces: AsyncIterable<string>): Promise<SocketIndex>
   return index
 }
 
-/** Returns the ways in which the tables may write the two ends of the peer's socket, or null without IP addresses. */
+/**
+ * Returns the ways in which the tables may write the two ends of the peer's socket, or null without
+ * IP addresses.
+ */
 function endsOfPeer(socket: Socket): string[] | null {
   const { remoteAddress, remotePort, localAddress, localPort } = socket
   const peer = endIn(remoteAddress, remotePort)
   const own = endIn(localAddress, localPort)
   if (peer === null || own === null) return null
-  // An IPv4 connection may be listed in either table: in tcp, or in tcp6 with IPv4-mapped addresses if the peer uses an IPv6 socket.
+  // An IPv4 connection may be listed in either table: in tcp, or in tcp6 with IPv4-mapped addresses
+  // if the peer uses an IPv6 socket.
   return peer.flatMap((one, form) => (own[form] === undefined ? [] : `${one} ${own[form]}`))
 }
 
-/** Returns the ways in which the tables may write an address with its port: two for IPv4, one for `::1`, and null for any other address. */
+/**
+ * Returns the ways in which the tables may write an address with its port: two for IPv4, one for
+ * `::1`, and null for any other address.
+ */
 function endIn(address: string | undefined, port: number | undefined): string[] | null {
   if (address === undefined || port === undefined) return null
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
@@ -148,8 +165,9 @@ function word(bytes: readonly number[]): string {
 }
 
 /**
- * A paused socket does not notice that its peer has reset the connection, and then another process may already have the peer's port. So this asks
- * the kernel with getpeername. Bun's sockets lack that call, so there any socket that is not destroyed counts as connected.
+ * A paused socket does not notice that its peer has reset the connection, and then another process
+ * may already have the peer's port. So this asks the kernel with getpeername. Bun's sockets lack
+ * that call, so there any socket that is not destroyed counts as connected.
  */
 function isConnected(socket: Socket): boolean {
   if (socket.destroyed) return false

@@ -1,4 +1,7 @@
-/** Inspects other processes on this machine through /proc, so it works only on Linux. When in doubt, a process counts as alive. */
+/**
+ * Inspects other processes on this machine through /proc, so it works only on Linux. When in doubt,
+ * a process counts as alive.
+ */
 import { readdir, readFile, readlink } from 'node:fs/promises'
 
 /** Identifies a process. The kernel may reuse a pid, but not with the same start time. */
@@ -9,7 +12,10 @@ export interface ProcessIdentity {
 }
 
 export interface Processes {
-  /** Returns whether the process is in this node's pid namespace and has the socket with this inode open. */
+  /**
+   * Returns whether the process is in this node's pid namespace and has the socket with this inode
+   * open.
+   */
   owns(pid: number, inode: number): Promise<boolean>
   /** Returns null when the kernel shows no such process. */
   identify(pid: number): Promise<ProcessIdentity | null>
@@ -21,7 +27,8 @@ const NAMESPACE = 'ns/pid'
 export const SYSTEM_PROCESSES: Processes = {
   async owns(pid, inode) {
     try {
-      // In a container, /proc may show the pids of the host. Then it says nothing about the pid that the client named.
+      // In a container, /proc may show the pids of the host. Then it says nothing about the pid
+      // that the client named.
       if ((await readlink('/proc/self')) !== String(process.pid)) return false
       const own = await readlink(`/proc/self/${NAMESPACE}`)
       if ((await readlink(`/proc/${pid}/${NAMESPACE}`)) !== own) return false
@@ -44,7 +51,8 @@ export const SYSTEM_PROCESSES: Processes = {
 
   async isGone({ pid, start }) {
     try {
-      // Signal 0 comes first: the kernel may hide the status of other users' processes, but not that they exist.
+      // Signal 0 comes first: the kernel may hide the status of other users' processes, but not
+      // that they exist.
       process.kill(pid, 0)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ESRCH') return true
@@ -56,13 +64,17 @@ export const SYSTEM_PROCESSES: Processes = {
 
 interface Status {
   readonly start: string
-  /** Whether the process is a zombie with no other thread. Another thread could still finish a write after the main thread has ended. */
+  /**
+   * Whether the process is a zombie with no other thread. Another thread could still finish a write
+   * after the main thread has ended.
+   */
   readonly hasEnded: boolean
 }
 
 async function readStatus(pid: number): Promise<Status | null> {
   const text = await readFile(`/proc/${pid}/stat`, 'latin1').catch(() => '')
-  // The name of the program stands in parentheses and may contain anything, so the fields are counted from the last ")".
+  // The name of the program stands in parentheses and may contain anything, so the fields are
+  // counted from the last ")".
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
   const [state, threads, start] = [fields[0], fields[17], fields[19]]
   if (state === undefined || start === undefined) return null

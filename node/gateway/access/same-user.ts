@@ -1,6 +1,7 @@
 /**
- * Answers one question about a loopback connection: does the process at its other end run as the same user as this node? The kernel
- * says so (peer-socket.ts). In every unclear case the answer is no.
+ * Answers one question about a loopback connection: does the process at its other end run as the
+ * same user as this node? The kernel says so (peer-socket.ts). In every unclear case the answer is
+ * no.
  */
 import type { Socket } from 'node:net'
 import { createFindPeerSocket, type FindPeerSocket } from './peer-socket.ts'
@@ -14,8 +15,9 @@ export interface SameUserOptions {
 }
 
 /**
- * The kernel shows this number for every user that this node's user namespace does not know. A node with this uid therefore matches no caller.
- * `/proc/sys/kernel/overflowuid` could name another number; in practice it is never changed.
+ * The kernel shows this number for every user that this node's user namespace does not know. A node
+ * with this uid therefore matches no caller. `/proc/sys/kernel/overflowuid` could name another
+ * number; in practice it is never changed.
  */
 const UNKNOWN_UID = 65_534
 

@@ -1,12 +1,15 @@
 /**
- * An EventSource cannot send a token, so it watches with a ticket: an expiry time on the wall clock, signed with the read token. So every node can
- * check it without any state, and it becomes invalid when the tokens of its epoch do.
+ * An EventSource cannot send a token, so it watches with a ticket: an expiry time on the wall
+ * clock, signed with the read token. So every node can check it without any state, and it becomes
+ * invalid when the tokens of its epoch do.
  *
- * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same URL, perhaps hours later. So the stream
- * appends a renewal, which is a later signed expiry time, to the id of its server-sent events. The browser sends the last id back in
- * Last-Event-ID. A renewal counts only together with its ticket.
+ * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same
+ * URL, perhaps hours later. So the stream appends a renewal, which is a later signed expiry time,
+ * to the id of its server-sent events. The browser sends the last id back in Last-Event-ID. A
+ * renewal counts only together with its ticket.
  *
- * The ticket of a named user has that user's generation and name as a suffix, which the signature covers too.
+ * The ticket of a named user has that user's generation and name as a suffix, which the signature
+ * covers too.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { type Refusal, refuse } from '../requests/refusal.ts'
@@ -22,8 +25,9 @@ export const RENEWAL_MARK = '~'
 
 const SIGNATURE_CHARS = 22
 /**
- * Matches a ticket: `<expiry>.<signature>`, and for a named user the suffix `.<generation>.<base64url name>`. A signature covers the expiry time and
- * a `subject`: for a ticket that suffix, and for a renewal the whole ticket that it renews.
+ * Matches a ticket: `<expiry>.<signature>`, and for a named user the suffix
+ * `.<generation>.<base64url name>`. A signature covers the expiry time and a `subject`: for a
+ * ticket that suffix, and for a renewal the whole ticket that it renews.
  */
 const TICKET = /^([^.]*\.[^.]*)(\.(\d{1,10})\.([\w-]+))?$/
 
@@ -32,7 +36,10 @@ interface Signer {
   readonly key: string
 }
 
-/** Issues a ticket for `epoch`, or for the current epoch if that is undefined. Throws a Refusal when that epoch has no valid read token. */
+/**
+ * Issues a ticket for `epoch`, or for the current epoch if that is undefined. Throws a Refusal when
+ * that epoch has no valid read token.
+ */
 export function issueTicket(
   valid: TokenEpochs,
   epoch: number | undefined,

@@ -1,6 +1,7 @@
 /**
- * Authenticates named users, on top of the rules of access.ts. A caller is identified by the first of these that applies: a token, a client
- * certificate, running as the node's OS user, an address in a network of `--network-user`.
+ * Authenticates named users, on top of the rules of access.ts. A caller is identified by the first
+ * of these that applies: a token, a client certificate, running as the node's OS user, an address
+ * in a network of `--network-user`.
  */
 import { createHmac } from 'node:crypto'
 import { BlockList, isIP, type Socket } from 'node:net'
@@ -26,8 +27,8 @@ import {
 } from './access.ts'
 
 /**
- * A password is exchanged for a login token: this prefix, the user's name in base64url, a dot and a signature. The token is not stored: any node can
- * recompute it from the user's record.
+ * A password is exchanged for a login token: this prefix, the user's name in base64url, a dot and a
+ * signature. The token is not stored: any node can recompute it from the user's record.
  */
 const LOGIN_PREFIX = 'login.'
 /** The most User objects that are kept for reuse. */
@@ -48,8 +49,9 @@ export class UserAccess {
   readonly #parts: UserAccessParts
   readonly #users = new Map<string, User>()
   /**
-   * The latest linearizable read of the users, and the queued one that has not started yet, if any. Unauthenticated callers can trigger these reads,
-   * so only one runs at a time, and all callers that arrive meanwhile share the next.
+   * The latest linearizable read of the users, and the queued one that has not started yet, if any.
+   * Unauthenticated callers can trigger these reads, so only one runs at a time, and all callers
+   * that arrive meanwhile share the next.
    */
   #reading: Promise<unknown> = Promise.resolve()
   #nextReading: Promise<UserDirectory | Refusal> | null = null
@@ -74,7 +76,10 @@ export class UserAccess {
     return judged instanceof Promise ? judged.then(orByNetwork) : orByNetwork(judged)
   }
 
-  /** Returns a login token, or null for a wrong name or password. A valid role or user token given as the password is returned as is, for any name. */
+  /**
+   * Returns a login token, or null for a wrong name or password. A valid role or user token given
+   * as the password is returned as is, for any name.
+   */
   async logIn(name: string, password: string): Promise<string | null> {
     if (knowsToken(this.#parts.options(), password)) return password
     const users = await this.#readUsers()
@@ -89,7 +94,10 @@ export class UserAccess {
     return matches && user !== null ? this.#loginTokenOf(user) : null
   }
 
-  /** Returns the User of this name and generation (the version of its credentials), without checking that it exists or is still valid. */
+  /**
+   * Returns the User of this name and generation (the version of its credentials), without checking
+   * that it exists or is still valid.
+   */
   userOf(name: string, generation: number): User {
     const key = `${generation} ${name}`
     if (this.#users.size >= CACHED_MAX) this.#users.clear()
@@ -98,7 +106,10 @@ export class UserAccess {
     return user
   }
 
-  /** Returns the caller that `find` returns. On null this node may merely lag, so it catches up and tries again before it refuses with `reason`. */
+  /**
+   * Returns the caller that `find` returns. On null this node may merely lag, so it catches up and
+   * tries again before it refuses with `reason`.
+   */
   orCaughtUp(find: () => Caller | null, reason: string): Judged | Promise<Judged> {
     return (
       find() ??
@@ -118,7 +129,8 @@ export class UserAccess {
     return this.orCaughtUp(() => {
       const user = this.#holderOf(token)
       const caller = user && this.#callerOf(user.name, user.generation, origin)
-      // A login token can be forged from a member's stolen disk, so tie the caller to the epoch: its connections then end when that epoch does.
+      // A login token can be forged from a member's stolen disk, so tie the caller to the epoch:
+      // its connections then end when that epoch does.
       const epoch = token.startsWith(LOGIN_PREFIX) ? this.#parts.options().epoch : undefined
       return caller && epoch !== undefined ? { ...caller, epoch } : caller
     }, 'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced')
@@ -131,7 +143,10 @@ export class UserAccess {
     return user?.passwordHash && isSameText(token, this.#loginTokenOf(user)) ? user : null
   }
 
-  /** Signs with the admin token, so that the password hash alone cannot forge a login token. A change of either one invalidates the login token. */
+  /**
+   * Signs with the admin token, so that the password hash alone cannot forge a login token. A
+   * change of either one invalidates the login token.
+   */
   #loginTokenOf({ name, generation, passwordHash }: Account): string {
     const signature = createHmac('sha256', this.#parts.options().tokens.admin).update(
       `login ${generation} ${passwordHash} ${name}`,
@@ -140,7 +155,8 @@ export class UserAccess {
   }
 
   #byCertificate(request: Asking, takesAny: boolean): Judged | Promise<Judged> | null {
-    // A browser sends its client certificate on behalf of any web page, so the certificate of a browser's request is ignored.
+    // A browser sends its client certificate on behalf of any web page, so the certificate of a
+    // browser's request is ignored.
     const name = isOfBrowser(request) ? null : commonNameOf(request.socket)
     if (name === null) return null
     if (!isName(name)) return takesAny ? { role: 'write', origin: null } : null
@@ -158,8 +174,8 @@ export class UserAccess {
     )?.name
     if (name === undefined || isOfBrowser(request) || Object.keys(headers).some(isOfProxy))
       return null
-    // Guard against DNS rebinding: a page's same-origin GET or HEAD has no Origin header, so only a foreign Host reveals it. Every other request of a
-    // page has an Origin, and was excluded above.
+    // Guard against DNS rebinding: a page's same-origin GET or HEAD has no Origin header, so only a
+    // foreign Host reveals it. Every other request of a page has an Origin, and was excluded above.
     const host = hostnameOf(headers.host ?? '') ?? ''
     const isOwn =
       isIP(host.replace(/^\[|\]$/g, '')) !== 0 ||
@@ -205,11 +221,15 @@ function isOfBrowser({ headers }: Asking): boolean {
   return headers.origin !== undefined || headers['sec-fetch-site'] !== undefined
 }
 
-/** Returns the common name of a client certificate that the client CA accepts, '' if it has no name, and null without such a certificate. */
+/**
+ * Returns the common name of a client certificate that the client CA accepts, '' if it has no name,
+ * and null without such a certificate.
+ */
 function commonNameOf(socket: Socket): string | null {
   const secure = socket as Partial<TLSSocket>
   if (secure.authorized !== true) return null
-  // Deno forgets in a resumed TLS session that the certificate was refused, so on Deno a resumed session is treated as having no certificate.
+  // Deno forgets in a resumed TLS session that the certificate was refused, so on Deno a resumed
+  // session is treated as having no certificate.
   if ('Deno' in globalThis && secure.isSessionReused?.() !== false) return null
   // A resumed TLS session is `authorized` even with no certificate.
   const certificate = secure.getPeerCertificate?.()

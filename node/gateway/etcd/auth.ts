@@ -1,4 +1,7 @@
-/** etcd's Auth service, on the users and roles that all APIs share. Authentication is always enabled. */
+/**
+ * etcd's Auth service, on the users and roles that all APIs share. Authentication is always
+ * enabled.
+ */
 import { type Grant, ROOT_ROLE, type UserChange } from '../../../protocol/users.ts'
 import type { Account } from '../../service.ts'
 import { Refusal } from '../requests/refusal.ts'

@@ -1,13 +1,20 @@
-/** Authenticates callers of the etcd API by the rules of every other route (access/access.ts). A client certificate that names no user gives the write role. */
+/**
+ * Authenticates callers of the etcd API by the rules of every other route (access/access.ts). A
+ * client certificate that names no user gives the write role.
+ */
 import { type Access, type Asking, type Caller, USER_REVOKED } from '../access/access.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { INVALID_TOKEN, NO_CREDENTIALS, PERMISSION_DENIED } from './status.ts'
 
-/** Rejects with a Status or a Refusal. etcd's clients send their token without "Bearer", in the header `token` or `authorization`. */
+/**
+ * Rejects with a Status or a Refusal. etcd's clients send their token without "Bearer", in the
+ * header `token` or `authorization`.
+ */
 export async function callerOf(access: Access, asking: Asking): Promise<Caller> {
   const { socket, httpVersion } = asking
   const { token, authorization, ...headers } = asking.headers
-  // A header that was sent twice, as by python-etcd3, arrives joined by a comma. The first value counts.
+  // A header that was sent twice, as by python-etcd3, arrives joined by a comma. The first value
+  // counts.
   const given = (token || authorization)
     ?.toString()
     .replace(/,.*/, '')

@@ -6,7 +6,10 @@ import { Status } from './status.ts'
 
 const ALARM_GET = 0
 const NO_SPACE = { name: 'NOSPACE', number: 1 }
-/** etcd's alarms by the kind of the node's alarm. `quota` is left out: it is raised before writes are refused, and would fail health checks. */
+/**
+ * etcd's alarms by the kind of the node's alarm. `quota` is left out: it is raised before writes
+ * are refused, and would fail health checks.
+ */
 const ALARMS = new Map([
   ['disk-full', NO_SPACE],
   ['divergence', { name: 'CORRUPT', number: 2 }],

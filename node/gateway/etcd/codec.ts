@@ -1,4 +1,7 @@
-/** Encodes and decodes etcd's messages, as protobuf and as the JSON of etcd's gateway. It limits how many fields a request may decode into. */
+/**
+ * Encodes and decodes etcd's messages, as protobuf and as the JSON of etcd's gateway. It limits how
+ * many fields a request may decode into.
+ */
 import protobuf, { type Field, type Type } from 'protobufjs'
 import protojson from 'protobufjs/ext/protojson.js'
 import type { GatewayLimits } from '../limits.ts'
@@ -11,14 +14,23 @@ export const PREFIX_BYTES = 5
 const SMALL_REQUEST_BYTES = 4096
 const KEPT_WRITER_BYTES_MAX = 64 * 1024
 const FIELDS_MAX = 50_000
-/** The protobuf fields allowed per unit of `stepsMax`: enough for a transaction's comparison and one operation in each of its two branches. */
+/**
+ * The protobuf fields allowed per unit of `stepsMax`: enough for a transaction's comparison and one
+ * operation in each of its two branches.
+ */
 const FIELDS_PER_STEP = 32
-/** Matches a JSON string (even an unterminated one), a brace, or a number, which `JSON.parse` might round. */
+/**
+ * Matches a JSON string (even an unterminated one), a brace, or a number, which `JSON.parse` might
+ * round.
+ */
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}]|-?\d[\d.eE+-]*/gs
 
 type Limits = Pick<GatewayLimits, 'stepsMax'>
 
-/** Limits the number of decoded fields. Two bytes can create an object, so the size of a message does not bound its cost. */
+/**
+ * Limits the number of decoded fields. Two bytes can create an object, so the size of a message
+ * does not bound its cost.
+ */
 class CountingReader extends protobuf.Reader {
   fieldsLeft = 0
 
@@ -28,7 +40,10 @@ class CountingReader extends protobuf.Reader {
   }
 }
 
-/** Returns the size limit of a request. Only unary methods that need a role carry stored values, so all others get a small limit. */
+/**
+ * Returns the size limit of a request. Only unary methods that need a role carry stored values, so
+ * all others get a small limit.
+ */
 export function requestBytesMax(method: Method, limits: GatewayLimits): number {
   if (method.role === null) return SMALL_REQUEST_BYTES
   return method.unary ? limits.frameBytesMax : SMALL_REQUEST_BYTES + 2 * limits.keyBytesMax
@@ -47,7 +62,10 @@ export function decodeMessage(type: Type, bytes: Uint8Array, { stepsMax }: Limit
   }
 }
 
-/** The writer is reused, because a new one would grow its buffer twice even for the smallest value. It is replaced after a large message. */
+/**
+ * The writer is reused, because a new one would grow its buffer twice even for the smallest value.
+ * It is replaced after a large message.
+ */
 let writer = protobuf.Writer.create()
 
 /** Encodes a message with gRPC's prefix. */
@@ -63,7 +81,10 @@ export function encodeMessage(type: Type, message: object): Uint8Array {
   }
 }
 
-/** Decodes the JSON messages that a body holds one after the other. Unknown fields are ignored, as in etcd. Throws a Status or a Refusal. */
+/**
+ * Decodes the JSON messages that a body holds one after the other. Unknown fields are ignored, as
+ * in etcd. Throws a Status or a Refusal.
+ */
 export function decodeJsonMessages(type: Type, body: Uint8Array, limits: Limits): object[] {
   requireBoundedJson(body, limits)
   let depth = 0
@@ -85,7 +106,10 @@ export function decodeJsonMessages(type: Type, body: Uint8Array, limits: Limits)
   return encoded.map((bytes) => decodeMessage(type, bytes, limits))
 }
 
-/** Converts a message to JSON, with the schema's field names and without defaults. The library's printer is ten times slower at base64. */
+/**
+ * Converts a message to JSON, with the schema's field names and without defaults. The library's
+ * printer is ten times slower at base64.
+ */
 export function jsonOf(type: Type, message: object): object {
   const json: Record<string, unknown> = {}
   for (const field of type.fieldsArray) {

@@ -1,6 +1,6 @@
 /**
- * The etcd API v3 (docs/guide/etcd.md): gRPC and its JSON gateway, as a front end of the store. The gateway loads this file, and with it
- * the protobuf library, at the first such request (lazy.ts).
+ * The etcd API v3 (docs/guide/etcd.md): gRPC and its JSON gateway, as a front end of the store. The
+ * gateway loads this file, and with it the protobuf library, at the first such request (lazy.ts).
  */
 import type { Socket } from 'node:net'
 import type { Service } from '../../service.ts'
@@ -45,7 +45,10 @@ export class EtcdFrontEnd {
   }
 }
 
-/** Returns the builder of a response's `header` field. `service.status()` is costly, so the cluster and member ids are cached once both exist. */
+/**
+ * Returns the builder of a response's `header` field. `service.status()` is costly, so the cluster
+ * and member ids are cached once both exist.
+ */
 function headersOf(service: Service): Backend['header'] {
   let clusterId: { readonly low: number; readonly high: number; toString(): string } | null = null
   let memberId: number | null = null

@@ -1,4 +1,7 @@
-/** One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses and then at most one status. */
+/**
+ * One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses
+ * and then at most one status.
+ */
 import { BULK_BYTES_MIN } from '../../../base/turn-budget.ts'
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
@@ -17,7 +20,10 @@ import { Status, statusOf } from './status.ts'
 
 const HEADERS = encodeHeaders({ ':status': '200', 'content-type': 'application/grpc' })
 const SUCCESS = encodeHeaders({ 'grpc-status': '0' })
-/** The most characters of a status message. Percent-encoded, they still fit the 8 KiB that clients accept as trailers. */
+/**
+ * The most characters of a status message. Percent-encoded, they still fit the 8 KiB that clients
+ * accept as trailers.
+ */
 const STATUS_TEXT_MAX = 800
 const INCOMPLETE = new Status('internal', 'grpc: the stream ended inside a message')
 const DEADLINE_EXCEEDED = new Status('deadlineExceeded', 'context deadline exceeded')
@@ -34,7 +40,10 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** What the calls of one connection share. */
 export interface CallParts extends FrontParts {
-  /** The read-budget account of all unary calls. Each streaming call has its own account, so that its unread responses block no other call. */
+  /**
+   * The read-budget account of all unary calls. Each streaming call has its own account, so that
+   * its unread responses block no other call.
+   */
   readonly reader: Reader
   readonly intake: Intake
   readonly address: string | undefined
@@ -48,11 +57,17 @@ export class GrpcCall implements StreamListener {
   caller: Caller | null = null
   readonly #parts: CallParts
   readonly #messages: MessageReader
-  /** The state is `held` until the caller is admitted, and while a large request waits for the connection's memory budget (`Intake`, inbox.ts). */
+  /**
+   * The state is `held` until the caller is admitted, and while a large request waits for the
+   * connection's memory budget (`Intake`, inbox.ts).
+   */
   #state: 'held' | 'receiving' | 'running' | 'finished' = 'held'
   #call: Call | null = null
   #rpc: StreamRpc | null = null
-  /** Frees what the call holds: its reservation in the `Intake` or, for a streaming call, its own `Reader`. */
+  /**
+   * Frees what the call holds: its reservation in the `Intake` or, for a streaming call, its own
+   * `Reader`.
+   */
   #release: (() => void) | null = null
   /** Wakes the handler of a streaming call that waits for its next request. */
   #wake: (() => void) | null = null
@@ -75,7 +90,10 @@ export class GrpcCall implements StreamListener {
     return this.#state === 'running'
   }
 
-  /** Fails the call when the time in its `grpc-timeout` header has passed. That is a number and a unit, such as `500m`. */
+  /**
+   * Fails the call when the time in its `grpc-timeout` header has passed. That is a number and a
+   * unit, such as `500m`.
+   */
   setDeadline(timeout: string): void {
     const [, amount, unit = ''] = /^(\d{1,8})(.)$/.exec(timeout) ?? []
     const ms = Math.ceil(Number(amount) * Number(UNITS_MS[unit]))
@@ -101,7 +119,10 @@ export class GrpcCall implements StreamListener {
     this.#finish(encodeHeaders({ 'grpc-status': String(code), 'grpc-message': text.trim() }))
   }
 
-  /** Ends the call, because its credentials have expired. A unary call whose handler is already running may finish, unless it waits for a lock. */
+  /**
+   * Ends the call, because its credentials have expired. A unary call whose handler is already
+   * running may finish, unless it waits for a lock.
+   */
   expire(reason: string): void {
     if (this.#call === null) this.fail(refuse('unauthorised', reason))
     else this.#call.expire(refuse('unauthorised', reason))
@@ -147,7 +168,8 @@ export class GrpcCall implements StreamListener {
 
   #reserve(bytes: number): void {
     this.#state = 'held'
-    // Resume in a microtask, so that `#release` is set by then, and so that no call begins while another one is ending.
+    // Resume in a microtask, so that `#release` is set by then, and so that no call begins while
+    // another one is ending.
     this.#release = this.#parts.intake.reserve(bytes, () => queueMicrotask(() => this.#receive()))
   }
 
@@ -225,7 +247,10 @@ export class GrpcCall implements StreamListener {
     void this.#rpc.run(handler, this.#requests())
   }
 
-  /** Yields the requests of a streaming call. The client's flow-control window is refilled only while the handler waits for a request. */
+  /**
+   * Yields the requests of a streaming call. The client's flow-control window is refilled only
+   * while the handler waits for a request.
+   */
   async *#requests(): AsyncIterable<object> {
     const { stream } = this
     const messages = this.#messages

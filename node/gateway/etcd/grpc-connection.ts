@@ -1,4 +1,7 @@
-/** One HTTP/2 connection of a gRPC client: who calls, how many calls it may have, and when it is closed. */
+/**
+ * One HTTP/2 connection of a gRPC client: who calls, how many calls it may have, and when it is
+ * closed.
+ */
 import type { Socket } from 'node:net'
 import { ChurnMap } from '../../../base/churn-map.ts'
 import { type Caller, whyExpired } from '../access/access.ts'
@@ -14,9 +17,15 @@ import { grpcMethod } from './methods.ts'
 import { type FrontParts, requireRole } from './rpc.ts'
 import { STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 
-/** HTTP/2 streams allowed beyond the limit of calls, so that the first excess calls get an error status. A client queues the rest. */
+/**
+ * HTTP/2 streams allowed beyond the limit of calls, so that the first excess calls get an error
+ * status. A client queues the rest.
+ */
 const SPARE_STREAMS = 256
-/** The most open calls of Authenticate and of health checks on a connection that has not shown valid credentials yet. */
+/**
+ * The most open calls of Authenticate and of health checks on a connection that has not shown valid
+ * credentials yet.
+ */
 const STRANGERS_MAX = 64
 const TIMEOUT = 'grpc-timeout'
 const NOT_GRPC = encodeHeaders({ ':status': '415' })
@@ -36,14 +45,26 @@ export class GrpcConnection {
   readonly #socket: Socket
   readonly #parts: CallParts
   readonly #session: Http2Session
-  /** The open calls, each with the counter of `#open` that it counts in, or null before its admission. */
+  /**
+   * The open calls, each with the counter of `#open` that it counts in, or null before its
+   * admission.
+   */
   readonly #calls = new ChurnMap<GrpcCall, Kind | null>()
-  /** The last headers that were authenticated, and the result. Most clients send the same with every call. */
+  /**
+   * The last headers that were authenticated, and the result. Most clients send the same with every
+   * call.
+   */
   #known: Judged | null = null
-  /** The numbers of admitted calls that are open. `stranger` counts the calls that need no credentials. */
+  /**
+   * The numbers of admitted calls that are open. `stranger` counts the calls that need no
+   * credentials.
+   */
   readonly #open = { unary: 0, streaming: 0, stranger: 0 }
   #isProved = false
-  /** The calls whose handler was not running at the last `#check`: their request was incomplete, or their response had not left. */
+  /**
+   * The calls whose handler was not running at the last `#check`: their request was incomplete, or
+   * their response had not left.
+   */
   #stalled: readonly { readonly call: GrpcCall; readonly sentBytes: number }[] = []
 
   /** The socket's next bytes are the client's preface. */
@@ -61,7 +82,8 @@ export class GrpcConnection {
     }
     const checking = setInterval(() => this.#check(), limits.silenceMsMax)
     const proving = setTimeout(() => this.#isProved || this.#sendAway(), limits.headerTimeoutMs)
-    // The port keeps half-closed connections open, as HTTP/1.1 needs. HTTP/2 has no use for them, so close it here.
+    // The port keeps half-closed connections open, as HTTP/1.1 needs. HTTP/2 has no use for them,
+    // so close it here.
     socket.on('end', () => socket.destroy())
     socket.on('close', () => {
       clearInterval(checking)
@@ -75,7 +97,10 @@ export class GrpcConnection {
     })
   }
 
-  /** Called after the tokens or users have changed. Drops the cached authentication, and expires the calls whose credentials became invalid. */
+  /**
+   * Called after the tokens or users have changed. Drops the cached authentication, and expires the
+   * calls whose credentials became invalid.
+   */
   renewTokens(tokens: TokenEpochs): void {
     this.#known = null
     for (const call of this.#calls.keys()) {
@@ -84,7 +109,10 @@ export class GrpcConnection {
     }
   }
 
-  /** Sends GOAWAY, so that the client starts no more calls on this connection. The connection ends with its last call. */
+  /**
+   * Sends GOAWAY, so that the client starts no more calls on this connection. The connection ends
+   * with its last call.
+   */
   drain(): void {
     this.#session.drain()
   }
@@ -146,7 +174,8 @@ export class GrpcConnection {
     }
     const socket = this.#socket
     this.#parts.connections.asked(socket)
-    // The access rules take HTTP/1.0 as a sign of a proxy. Such a proxy cannot forward gRPC, so report 1.1, which they accept.
+    // The access rules take HTTP/1.0 as a sign of a proxy. Such a proxy cannot forward gRPC, so
+    // report 1.1, which they accept.
     const asking = {
       headers: { ...Object.fromEntries(headers), host: headers.get(':authority') },
       socket,
@@ -158,14 +187,18 @@ export class GrpcConnection {
     judged.then(
       (caller) => Object.assign(known, { caller }),
       (error: unknown) => {
-        // Cache only a rejection of the credentials (a Status). Another failure, such as a failed lookup of the user, may be temporary.
+        // Cache only a rejection of the credentials (a Status). Another failure, such as a failed
+        // lookup of the user, may be temporary.
         if (!(error instanceof Status)) this.#known = null
       },
     )
     return judged
   }
 
-  /** Checks the caller's role and the limits on calls and clients, and returns whether the call counts as unary or streaming. Throws a Status. */
+  /**
+   * Checks the caller's role and the limits on calls and clients, and returns whether the call
+   * counts as unary or streaming. Throws a Status.
+   */
   #admit({ method }: GrpcCall, caller: Caller): Kind {
     const { limits, shares } = this.#parts
     const open = this.#open
@@ -182,7 +215,10 @@ export class GrpcConnection {
     return 'stranger'
   }
 
-  /** Ends a connection that answers no ping, and calls whose request has not arrived, or whose response has not advanced, since the last check. */
+  /**
+   * Ends a connection that answers no ping, and calls whose request has not arrived, or whose
+   * response has not advanced, since the last check.
+   */
   #check(): void {
     if (!this.#session.ping()) return void this.#socket.destroy()
     for (const { call, sentBytes } of this.#stalled) {
@@ -202,7 +238,10 @@ export class GrpcConnection {
     this.#cutLater()
   }
 
-  /** Destroys the socket after `lingerMs`, unless an unauthenticated client authenticates in the meantime. */
+  /**
+   * Destroys the socket after `lingerMs`, unless an unauthenticated client authenticates in the
+   * meantime.
+   */
   #cutLater(): void {
     const wasProved = this.#isProved
     const cut = () => (wasProved || !this.#isProved) && this.#socket.destroy()
@@ -210,7 +249,10 @@ export class GrpcConnection {
   }
 }
 
-/** Returns whether the headers are equal apart from the path and the timeout, which change from call to call. */
+/**
+ * Returns whether the headers are equal apart from the path and the timeout, which change from call
+ * to call.
+ */
 function haveSameClaim(known: RequestHeaders, given: RequestHeaders): boolean {
   if (given === known) return true
   for (const name of given.keys()) {

@@ -1,17 +1,29 @@
-/** The requests of gRPC streams: cuts the bytes of a stream into messages, and bounds the memory that a connection's requests take in total. */
+/**
+ * The requests of gRPC streams: cuts the bytes of a stream into messages, and bounds the memory
+ * that a connection's requests take in total.
+ */
 import { PREFIX_BYTES } from './codec.ts'
 import { Status, TOO_MANY_REQUESTS } from './status.ts'
 
-/** A message up to this size needs no reservation in the memory budget (`Intake`), because the limit on streams bounds their total. */
+/**
+ * A message up to this size needs no reservation in the memory budget (`Intake`), because the limit
+ * on streams bounds their total.
+ */
 const SMALL_BYTES = 4096
-/** The most streams that may wait for the Intake. Each buffers up to its flow-control window of 64 KiB. */
+/**
+ * The most streams that may wait for the Intake. Each buffers up to its flow-control window of 64
+ * KiB.
+ */
 const WAITING_MAX = 512
 const GROWTH = 3
 const NOTHING = Buffer.alloc(0)
 
 export class MessageReader {
   readonly #bytesMax: number
-  /** A copy of the received bytes, since a small view would keep the socket's whole read buffer in memory. */
+  /**
+   * A copy of the received bytes, since a small view would keep the socket's whole read buffer in
+   * memory.
+   */
   #bytes: Buffer = NOTHING
   #from = 0
   #to = 0
@@ -37,7 +49,9 @@ export class MessageReader {
     this.#to += chunk.length
   }
 
-  /** Returns the next complete message, or null when more bytes must arrive first. Throws a Status. */
+  /**
+   * Returns the next complete message, or null when more bytes must arrive first. Throws a Status.
+   */
   take(): Buffer | null {
     if (this.missingBytes > 0) return null
     this.announcedBytes ??= this.#announced()
@@ -53,7 +67,10 @@ export class MessageReader {
     return message
   }
 
-  /** Grows the buffer in proportion to what has arrived, so that announcing a large message allocates nothing. */
+  /**
+   * Grows the buffer in proportion to what has arrived, so that announcing a large message
+   * allocates nothing.
+   */
   #grow(neededBytes: number): void {
     const kept = this.#to - this.#from
     const { missingBytes } = this
@@ -76,8 +93,9 @@ export class MessageReader {
 }
 
 /**
- * The memory budget for the large unary requests of one connection. A request reserves its announced size, and keeps it until its stream closes.
- * While it waits for room, its flow-control window is not refilled.
+ * The memory budget for the large unary requests of one connection. A request reserves its
+ * announced size, and keeps it until its stream closes. While it waits for room, its flow-control
+ * window is not refilled.
  */
 export class Intake {
   #freeBytes: number
@@ -91,7 +109,10 @@ export class Intake {
     return bytes > SMALL_BYTES
   }
 
-  /** Calls `begin` when there is room, now or later. The returned function gives the room back; call it once. Throws if too many wait. */
+  /**
+   * Calls `begin` when there is room, now or later. The returned function gives the room back; call
+   * it once. Throws if too many wait.
+   */
   reserve(bytes: number, begin: () => void): () => void {
     if (this.#waiting.size >= WAITING_MAX) throw TOO_MANY_REQUESTS
     const wish = { bytes, begin }

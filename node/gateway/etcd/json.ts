@@ -1,4 +1,7 @@
-/** etcd's JSON gateway: `POST /v3/...`, from the handlers that serve gRPC. Other paths go to probes.ts. */
+/**
+ * etcd's JSON gateway: `POST /v3/...`, from the handlers that serve gRPC. Other paths go to
+ * probes.ts.
+ */
 import type { Caller } from '../access/access.ts'
 import { corsHeaders } from '../http/wire/browsers.ts'
 import type { Exchange } from '../http/wire/exchange.ts'
@@ -72,7 +75,10 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
   if (response !== null) exchange.reply({ status: 200, headers: JSON_HEADERS, body: response })
 }
 
-/** Sends a response in chunks. If it cannot be completed, the connection is cut, so that the client notices the truncation. */
+/**
+ * Sends a response in chunks. If it cannot be completed, the connection is cut, so that the client
+ * notices the truncation.
+ */
 async function sendLong(
   exchange: Exchange,
   method: Method,
@@ -92,19 +98,28 @@ async function sendLong(
   return null
 }
 
-/** Recognises Patroni's request for the members. Versions before 4.1.1 send it before they authenticate, and do not start without an answer. */
+/**
+ * Recognises Patroni's request for the members. Versions before 4.1.1 send it before they
+ * authenticate, and do not start without an answer.
+ */
 function isPatroniStarting({ request }: Exchange, path: string): boolean {
   return path === 'cluster/member/list' && /^Patroni\//.test(request.headers['user-agent'] ?? '')
 }
 
-/** Answers with one member, at the address that the caller has used, so that a caller without credentials learns nothing new. */
+/**
+ * Answers with one member, at the address that the caller has used, so that a caller without
+ * credentials learns nothing new.
+ */
 function echoMember(exchange: Exchange): void {
   const { socket, headers } = exchange.request
   const url = `${'encrypted' in socket ? 'https' : 'http'}://${headers.host}`
   exchange.json({ members: [{ clientURLs: [url] }] })
 }
 
-/** Streams one line of JSON per response. An error before the first one is thrown, so that it gets its HTTP status. */
+/**
+ * Streams one line of JSON per response. An error before the first one is thrown, so that it gets
+ * its HTTP status.
+ */
 async function serveStream(
   parts: FrontParts,
   exchange: Exchange,

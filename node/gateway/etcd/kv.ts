@@ -15,7 +15,10 @@ import { requireRole, type Unary, type UnaryRpc } from './rpc.ts'
 import { bigintOf, fieldBytes, keyValueOf, NO_BYTES, numberOf, type Requests } from './schema.ts'
 import { KEY_NOT_FOUND, TOO_MANY_OPS } from './status.ts'
 
-/** The deepest nesting of transactions. Each one takes two levels of a protobuf message, and protobuf libraries stop at 100. */
+/**
+ * The deepest nesting of transactions. Each one takes two levels of a protobuf message, and
+ * protobuf libraries stop at 100.
+ */
 const TXN_DEPTH_MAX = 32
 
 /** The field that holds a comparison's numeric operand, indexed by its `target`. */
@@ -100,7 +103,10 @@ function txnOf(given: Requests['TxnRequest'], depth: number): TxnRequest {
   }
 }
 
-/** Converts a comparison. If its operand is for another field than `target`, such as a `version` with the target MOD, it counts as zero or empty. */
+/**
+ * Converts a comparison. If its operand is for another field than `target`, such as a `version`
+ * with the target MOD, it counts as zero or empty.
+ */
 function compareOf(given: Requests['Compare']): Compare {
   const { result, target, operand } = given
   const field = OPERANDS[target]

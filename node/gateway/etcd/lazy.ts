@@ -1,10 +1,17 @@
-/** Loads the etcd front end at its first use, so that a node without etcd clients pays nothing for it. */
+/**
+ * Loads the etcd front end at its first use, so that a node without etcd clients pays nothing for
+ * it.
+ */
 import type { Target } from '../http/wire/request-target.ts'
 import type { EtcdFrontEnd, EtcdParts } from './front-end.ts'
 
-/** Returns whether a request is for etcd's JSON gateway or probes. Patroni first tries `/v3beta`, the prefix of an older etcd. */
+/**
+ * Returns whether a request is for etcd's JSON gateway or probes. Patroni first tries `/v3beta`,
+ * the prefix of an older etcd.
+ */
 export function belongsToEtcd({ path, query }: Target): boolean {
-  // The node's own HTTP API has `/readyz` too, and released programs rely on its body. Only etcd's query parameters select etcd's version.
+  // The node's own HTTP API has `/readyz` too, and released programs rely on its body. Only etcd's
+  // query parameters select etcd's version.
   if (path === '/readyz') return query.has('verbose') || query.has('exclude')
   return /^\/(v3(beta)?\/|version$|health$|livez$|(livez|readyz)\/\w+$)/.test(path)
 }

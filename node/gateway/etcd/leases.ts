@@ -3,7 +3,10 @@ import type { LeaseIds, LeaseStatus, Long } from '../../../protocol/etcd/message
 import type { Rpc, Streaming, Unary } from './rpc.ts'
 import { bigintOf, int64Of, numberOf, type Requests } from './schema.ts'
 
-/** A keep-alive stream, which may renew many leases, is not read while more renewals than this are pending. They overlap to share a log entry. */
+/**
+ * A keep-alive stream, which may renew many leases, is not read while more renewals than this are
+ * pending. They overlap to share a log entry.
+ */
 const RENEWALS_MAX = 128
 
 type LeaseRequest = Requests['LeaseRequest']

@@ -1,6 +1,7 @@
 /**
- * The Lock and Election services. Each caller writes `<name>/<lease in hex>` under its lease, and the oldest key holds the lock. etcd's client
- * libraries use the same keys when they implement a lock themselves, so their locks and those of this service exclude each other.
+ * The Lock and Election services. Each caller writes `<name>/<lease in hex>` under its lease, and
+ * the oldest key holds the lock. etcd's client libraries use the same keys when they implement a
+ * lock themselves, so their locks and those of this service exclude each other.
  */
 import {
   COMPARE_RESULT,
@@ -89,7 +90,10 @@ export const observe: Streaming<Requests['LeaderRequest']> = async (rpc, request
   }
 }
 
-/** Sends each value of the election's present leader, or of the next one. Returns when that leader's key is deleted, or `eventsAfter` ends. */
+/**
+ * Sends each value of the election's present leader, or of the next one. Returns when that leader's
+ * key is deleted, or `eventsAfter` ends.
+ */
 async function observeLeader(rpc: StreamRpc, oldest: RangeRequest): Promise<void> {
   const send = (kv: KeyValue, revision: number): Promise<void> => {
     rpc.send({ header: rpc.backend.header(revision), kv: keyValueOf(kv) })
@@ -106,7 +110,9 @@ async function observeLeader(rpc: StreamRpc, oldest: RangeRequest): Promise<void
   }
 }
 
-/** Joins the queue, or finds the position that this lease already has, and waits until it is first. */
+/**
+ * Joins the queue, or finds the position that this lease already has, and waits until it is first.
+ */
 async function acquire(
   rpc: Rpc,
   request: Requests['CampaignRequest'],
@@ -126,7 +132,8 @@ async function acquire(
   }
   const newestTwo = { ...oldestOf(name), sortOrder: SORT_ORDER.descend, limit: 2, keysOnly: true }
   const joining = [putOf(key, value, lease), own, newestTwo]
-  // This write is awaited even if the client disconnects, because the key that it creates must then be removed below.
+  // This write is awaited even if the client disconnects, because the key that it creates must then
+  // be removed below.
   let state = await anyway(rpc, rpc.call, (caller) =>
     transact(caller, [hasValue], [own, newestTwo], joining),
   )
@@ -148,18 +155,23 @@ async function acquire(
       }
     }
   } catch (error) {
-    // After an error the caller may retry on another node with the same lease and key. A late delete must not release a lock that it gets there,
-    // so the key is deleted only while the key ahead of it exists: until then it cannot hold the lock. A disconnected caller needs no such guard.
+    // After an error the caller may retry on another node with the same lease and key. A late
+    // delete must not release a lock that it gets there, so the key is deleted only while the key
+    // ahead of it exists: until then it cannot hold the lock. A disconnected caller needs no such
+    // guard.
     const guards = rpc.call.isOver ? [claim] : ahead && [claim, ahead]
     if (guards !== undefined) void withdraw(rpc, key, guards)
     throw error
   }
 }
 
-/** Deletes the caller's key if all `guards` still exist. If this fails, the key ends with its lease. */
+/**
+ * Deletes the caller's key if all `guards` still exist. If this fails, the key ends with its lease.
+ */
 async function withdraw(rpc: Rpc, key: Uint8Array, guards: readonly EtcdClaim[]): Promise<void> {
   const remove = (caller: Caller) => transact(caller, guards.map(stands), [deletionOf(key)])
-  // Delete as the node, not as the user: the wait may have failed because the user lost access to this key.
+  // Delete as the node, not as the user: the wait may have failed because the user lost access to
+  // this key.
   await anyway(rpc, { user: undefined }, remove).catch(() => {})
 }
 
@@ -172,7 +184,10 @@ function anyway<T>(
   return backend.store.detached(as, (call) => work({ backend, call }))
 }
 
-/** Yields the events of a key or key range after `revision`. Ends at a revision that was compacted away, or whose events exceed one read. */
+/**
+ * Yields the events of a key or key range after `revision`. Ends at a revision that was compacted
+ * away, or whose events exceed one read.
+ */
 async function* eventsAfter(
   { backend, call }: Caller,
   { key, rangeEnd }: Span,
@@ -221,7 +236,10 @@ function deletionOf(key: Uint8Array): KvRequest {
   return { type: 'deleteRange', key, rangeEnd: NO_BYTES, prevKv: false }
 }
 
-/** Returns the request for the oldest key under `<name>/`. The range ends at `<name>0`, since "0" is the byte after "/". */
+/**
+ * Returns the request for the oldest key under `<name>/`. The range ends at `<name>0`, since "0" is
+ * the byte after "/".
+ */
 function oldestOf(name: Uint8Array): RangeRequest {
   const [key, rangeEnd] = ['/', '0'].map((end) => Buffer.concat([name, Buffer.from(end)]))
   const all = rangeOf({ key, rangeEnd } as Span)

@@ -1,6 +1,7 @@
 /**
- * Encodes a response that has LongLists in its repeated fields, part by part, to the same bytes as codec.ts would give for the whole. The protobuf
- * library encodes every field and chunk. This file only writes the nesting around them.
+ * Encodes a response that has LongLists in its repeated fields, part by part, to the same bytes as
+ * codec.ts would give for the whole. The protobuf library encodes every field and chunk. This file
+ * only writes the nesting around them.
  */
 import protobuf, { type Field, type Type, type Writer } from 'protobufjs'
 import { invariant } from '../../../base/pure/assert.ts'
@@ -12,10 +13,16 @@ const LENGTH_DELIMITED = 2
 /** A writer that has encoded more than this is not kept. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024
 
-/** One writer serves all pieces, because a new one allocates three times the size of a large value as it grows. Only copies of its bytes leave it. */
+/**
+ * One writer serves all pieces, because a new one allocates three times the size of a large value
+ * as it grows. Only copies of its bytes leave it.
+ */
 let idleWriter: Writer | null = null
 
-/** Yields a message with gRPC's prefix. Protobuf puts each length before its content, so the lists are encoded twice: first only to be measured. */
+/**
+ * Yields a message with gRPC's prefix. Protobuf puts each length before its content, so the lists
+ * are encoded twice: first only to be measured.
+ */
 export function* protobufParts(type: Type, message: object): Parts {
   const sizes = new Map<object, number>()
   const prefix = Buffer.alloc(PREFIX_BYTES)
@@ -30,7 +37,10 @@ export function* protobufParts(type: Type, message: object): Parts {
   invariant(left === 0, 'a long list yields the same elements at each reading')
 }
 
-/** A submessage in a field that holds a LongList at some depth, and so cannot be encoded in one piece. */
+/**
+ * A submessage in a field that holds a LongList at some depth, and so cannot be encoded in one
+ * piece.
+ */
 interface Nested {
   readonly field: Field
   readonly message: object
@@ -69,7 +79,10 @@ function* encoded(
   }
 }
 
-/** Encodes each field and chunk as a message of its own. Protobuf reads concatenated messages as one. */
+/**
+ * Encodes each field and chunk as a message of its own. Protobuf reads concatenated messages as
+ * one.
+ */
 function* piecesOf<Piece>(
   type: Type,
   message: object,
@@ -83,7 +96,10 @@ function* piecesOf<Piece>(
   }
 }
 
-/** Returns what `take` makes of the encoded message. `take` must keep neither the writer nor a view of its buffer. */
+/**
+ * Returns what `take` makes of the encoded message. `take` must keep neither the writer nor a view
+ * of its buffer.
+ */
 function encodePiece<Piece>(type: Type, message: object, take: (writer: Writer) => Piece): Piece {
   const writer = idleWriter ?? protobuf.Writer.create()
   // A writer whose encoding throws is left in an unknown state, and is dropped.

@@ -21,7 +21,10 @@ const LOCAL_RANGE = {
   ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
 }
 
-/** Sends an ordinary backup as fast as the client reads it, and then the trailer that etcdctl expects. */
+/**
+ * Sends an ordinary backup as fast as the client reads it, and then the trailer that etcdctl
+ * expects.
+ */
 export const snapshot: Streaming<object> = async (rpc) => {
   const backup = await rpc.call.ask<Backup | ErrorBody>('read', (answer) =>
     (rpc.call.user ?? rpc.backend).service.backup(answer),
@@ -67,8 +70,9 @@ export const moveLeader: Unary<Requests['MoveLeaderRequest']> = async (rpc, { ta
 }
 
 /**
- * Hashes this node's keys at one revision. It reads them as a client would, so grants apply and large pages run in slices. A page that exceeds
- * the size limit of a response is read again with fewer keys.
+ * Hashes this node's keys at one revision. It reads them as a client would, so grants apply and
+ * large pages run in slices. A page that exceeds the size limit of a response is read again with
+ * fewer keys.
  */
 export const hashKv: Unary<Requests['HashKVRequest']> = async (rpc, request) => {
   const { store, header } = rpc.backend
@@ -91,7 +95,8 @@ export const hashKv: Unary<Requests['HashKVRequest']> = async (rpc, request) => 
       limit /= 4
     }
   }
-  // The hash covers no history, so compaction never changes it. So `compactRevision` is always -1, as in etcd before its first compaction.
+  // The hash covers no history, so compaction never changes it. So `compactRevision` is always -1,
+  // as in etcd before its first compaction.
   const hash = hashed.hash.digest().readUInt32BE()
   return rpc.encode({ header: shown, hash, compactRevision: -1, hashRevision: revision })
 }

@@ -1,4 +1,7 @@
-/** The methods of the etcd API: gRPC path, paths in the JSON gateway, required role and handler. An unsupported one says what to use instead. */
+/**
+ * The methods of the etcd API: gRPC path, paths in the JSON gateway, required role and handler. An
+ * unsupported one says what to use instead.
+ */
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import * as auth from './auth.ts'
 import * as cluster from './cluster.ts'

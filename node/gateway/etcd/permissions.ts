@@ -1,4 +1,7 @@
-/** Converts the permissions of etcd's roles to grants, for the Auth service and for `snapshot from-etcd`. */
+/**
+ * Converts the permissions of etcd's roles to grants, for the Auth service and for
+ * `snapshot from-etcd`.
+ */
 import type { Grant } from '../../../protocol/users.ts'
 import { type Bytes, fieldBytes } from './schema.ts'
 

@@ -1,4 +1,7 @@
-/** etcd's probes, which are open to every caller: `/version`, `/health`, `/livez`, `/readyz` and the service grpc.health.v1. */
+/**
+ * etcd's probes, which are open to every caller: `/version`, `/health`, `/livez`, `/readyz` and the
+ * service grpc.health.v1.
+ */
 import type { Service } from '../../service.ts'
 import type { Exchange } from '../http/wire/exchange.ts'
 import { alarmsOf } from './cluster.ts'
@@ -10,7 +13,10 @@ const IGNORED_BODY_BYTES_MAX = 1024
 const SERVING = 1
 const SERVICE_UNKNOWN = 3
 
-/** The checks of a probe under etcd's names. Each has the reason for its failure, or null if it passes. */
+/**
+ * The checks of a probe under etcd's names. Each has the reason for its failure, or null if it
+ * passes.
+ */
 type Checks = Readonly<Record<string, string | null>>
 
 export async function answerProbe(
@@ -29,7 +35,8 @@ export async function answerProbe(
     const headers = { 'content-type': 'application/json' }
     return exchange.reply({ status: reason === '' ? 200 : 503, headers, body })
   }
-  // `/livez` always passes: a restart would not help a node that is waiting for the cluster to form, or loading its snapshot.
+  // `/livez` always passes: a restart would not help a node that is waiting for the cluster to
+  // form, or loading its snapshot.
   const checks = probe === 'livez' ? { serializable_read: null } : readinessChecks(service)
   const [status, body] = reportChecks(checks, only, query)
   exchange.reply({ status, headers: { 'content-type': 'text/plain; charset=utf-8' }, body })
@@ -44,7 +51,10 @@ function whyUnhealthy(service: Service, query: URLSearchParams): string {
   return service.status().leaderId === null ? 'RAFT NO LEADER' : reason
 }
 
-/** Returns the alarms that fail a probe. CORRUPT counts only on a node that is not ready: if n2 diverges, the healthy leader n1 raises it too. */
+/**
+ * Returns the alarms that fail a probe. CORRUPT counts only on a node that is not ready: if n2
+ * diverges, the healthy leader n1 raises it too.
+ */
 function ownAlarms(service: Service): string[] {
   const names = alarmsOf(service.status()).map(({ name }) => name)
   return names.filter((name) => name !== 'CORRUPT' || !service.readiness().ready)

@@ -1,6 +1,7 @@
 /**
- * gRPC server reflection, with which tools such as grpcurl need no proto file. It describes one file with all messages of schema.ts, and one
- * file for each service of the method table. It is loaded at its first use.
+ * gRPC server reflection, with which tools such as grpcurl need no proto file. It describes one
+ * file with all messages of schema.ts, and one file for each service of the method table. It is
+ * loaded at its first use.
  */
 import descriptor from 'protobufjs/ext/descriptor.js'
 import type { Method, Streaming } from './rpc.ts'
@@ -11,7 +12,10 @@ const NOT_FOUND = { errorResponse: { errorCode: 5, errorMessage: 'no such file o
 
 type Request = Requests['ReflectionRequest']
 
-/** Returns the handler that describes these methods. Their keys are gRPC paths such as `/etcdserverpb.KV/Range`. */
+/**
+ * Returns the handler that describes these methods. Their keys are gRPC paths such as
+ * `/etcdserverpb.KV/Range`.
+ */
 export function reflectionOf(methods: ReadonlyMap<string, Method>): Streaming<Request> {
   const services = servicesOf(methods)
   const messages = encodeFile({ ...root.toDescriptor('proto3').file[0], name: MESSAGES_FILE })

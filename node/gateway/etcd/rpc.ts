@@ -13,7 +13,10 @@ import type { RequestShares } from '../requests/request-shares.ts'
 import type { Store } from '../requests/store.ts'
 import { PERMISSION_DENIED } from './status.ts'
 
-/** While the client has not read this many bytes of a stream's responses, the handler gets no further request, and `room` waits. */
+/**
+ * While the client has not read this many bytes of a stream's responses, the handler gets no
+ * further request, and `room` waits.
+ */
 const UNREAD_BYTES_MAX = 256 * 1024
 
 /** What all handlers share. */
@@ -115,7 +118,10 @@ export class StreamRpc implements Rpc {
   #resolveOver = (): void => {}
   #waiting: (() => void)[] = []
   #unreadBytes = 0
-  /** The write queue while a long response is being sent: first the write in progress, then those that wait for it. */
+  /**
+   * The write queue while a long response is being sent: first the write in progress, then those
+   * that wait for it.
+   */
   readonly #backlog: (() => Promise<void> | void)[] = []
   #isOver = false
 
@@ -140,7 +146,10 @@ export class StreamRpc implements Rpc {
     return this.#unreadBytes < UNREAD_BYTES_MAX && this.#backlog.length === 0
   }
 
-  /** Runs the handler. It gets the next request only while fewer than UNREAD_BYTES_MAX of its responses are unread. */
+  /**
+   * Runs the handler. It gets the next request only while fewer than UNREAD_BYTES_MAX of its
+   * responses are unread.
+   */
   async run(
     handler: Streaming<never>,
     requests: AsyncIterable<object> | Iterable<object>,
@@ -176,7 +185,10 @@ export class StreamRpc implements Rpc {
     else this.#backlog.push(write)
   }
 
-  /** Sends responses that may hold LongLists, as fast as the client reads. At an undefined element the event loop may run. Later sends queue behind. */
+  /**
+   * Sends responses that may hold LongLists, as fast as the client reads. At an undefined element
+   * the event loop may run. Later sends queue behind.
+   */
   sendLong(responses: Iterable<object | undefined>): void {
     const { encodeLong, writeLong } = this.#parts
     function* parts(): Parts {
@@ -206,7 +218,10 @@ export class StreamRpc implements Rpc {
     }
   }
 
-  /** Ends the stream, with success if there is no `error`, and cancels what its calls wait for. Idempotent. */
+  /**
+   * Ends the stream, with success if there is no `error`, and cancels what its calls wait for.
+   * Idempotent.
+   */
   end(error?: unknown): void {
     if (this.#isOver) return
     this.#isOver = true

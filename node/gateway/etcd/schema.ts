@@ -1,6 +1,7 @@
 /**
- * The messages of etcd's API v3 that this node serves, with etcd's field names and numbers, and their types as protobufjs decodes them.
- * Most fields that the node never sets or reads are left out.
+ * The messages of etcd's API v3 that this node serves, with etcd's field names and numbers, and
+ * their types as protobufjs decodes them. Most fields that the node never sets or reads are left
+ * out.
  */
 import protobuf, { type Long, type Type } from 'protobufjs'
 import type { KeyValue } from '../../../protocol/etcd/messages.ts'
@@ -120,7 +121,10 @@ export function messageType(name: string): Type {
   return root.lookupType(name)
 }
 
-/** protobufjs decodes an absent bytes field as an empty array. `fieldBytes` converts it to a Uint8Array. */
+/**
+ * protobufjs decodes an absent bytes field as an empty array. `fieldBytes` converts it to a
+ * Uint8Array.
+ */
 export type Bytes = Uint8Array | readonly never[]
 
 interface Span {
@@ -213,7 +217,10 @@ export function bigintOf({ low, high }: Long): bigint {
   return low === 0 && high === 0 ? 0n : (BigInt(high) << 32n) + BigInt(low >>> 0)
 }
 
-/** Converts a bigint to a number or a decimal string for a 64-bit field, because the encoder would write a bigint as 0. */
+/**
+ * Converts a bigint to a number or a decimal string for a 64-bit field, because the encoder would
+ * write a bigint as 0.
+ */
 export function int64Of(value: bigint): number | string {
   const number = Number(value)
   return Number.isSafeInteger(number) ? number : String(value)

@@ -1,10 +1,15 @@
-/** Errors as etcd's clients know them: a gRPC status code and a text. Clients compare the texts that begin with `etcdserver:`, letter by letter. */
+/**
+ * Errors as etcd's clients know them: a gRPC status code and a text. Clients compare the texts that
+ * begin with `etcdserver:`, letter by letter.
+ */
 import type { EtcdReason } from '../../../protocol/etcd/messages.ts'
 import type { ErrorCode } from '../../../protocol/protocol.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { isDenial } from '../requests/users/user-service.ts'
 
-/** Each gRPC status that the node uses, with its number, and its HTTP status in the JSON gateway. */
+/**
+ * Each gRPC status that the node uses, with its number, and its HTTP status in the JSON gateway.
+ */
 const CODES = {
   unknown: [2, 500],
   invalidArgument: [3, 400],
@@ -65,7 +70,10 @@ const CODES_OF_REASONS: Readonly<Partial<Record<EtcdReason, Code>>> = {
   'too-much-work': 'resourceExhausted',
 }
 
-/** Maps each error code of the node to etcd's own error where there is one, and otherwise to a gRPC code that goes with the node's message. */
+/**
+ * Maps each error code of the node to etcd's own error where there is one, and otherwise to a gRPC
+ * code that goes with the node's message.
+ */
 const MEANINGS: Readonly<Record<ErrorCode, Status | Code>> = {
   'bad-request': 'invalidArgument',
   unauthorised: INVALID_TOKEN,
@@ -90,7 +98,10 @@ const MEANINGS: Readonly<Record<ErrorCode, Status | Code>> = {
   quota: NO_SPACE,
 }
 
-/** Converts anything that a handler has thrown into a Status. Unexpected errors are reported to `failed`. */
+/**
+ * Converts anything that a handler has thrown into a Status. Unexpected errors are reported to
+ * `failed`.
+ */
 export function statusOf(thrown: unknown, failed: (error: unknown) => void): Status {
   if (thrown instanceof Status) return thrown
   if (!(thrown instanceof Refusal)) {

@@ -1,4 +1,7 @@
-/** The Watch service: many watches on one stream. Each is a cursor into the history, so events do not pile up for a slow client. */
+/**
+ * The Watch service: many watches on one stream. Each is a cursor into the history, so events do
+ * not pile up for a slow client.
+ */
 
 import { type LongList, longList } from '../../../base/pure/long-list.ts'
 import type { WatchEvent } from '../../../protocol/etcd/messages.ts'
@@ -14,9 +17,15 @@ import { Status } from './status.ts'
 const NO_WATCH = -1
 const FILTER = { noPut: 0, noDelete: 1 }
 const EVENT_TYPE = { put: 0, delete: 1 }
-/** The interval of notifications for watches with `progress_notify`. Kubernetes' installers set etcd to this interval. */
+/**
+ * The interval of notifications for watches with `progress_notify`. Kubernetes' installers set etcd
+ * to this interval.
+ */
 const PROGRESS_MS = 5000
-/** Watches with `fragment` get their events in responses of at most this size, unless one event is larger. gRPC clients accept 4 MiB by default. */
+/**
+ * Watches with `fragment` get their events in responses of at most this size, unless one event is
+ * larger. gRPC clients accept 4 MiB by default.
+ */
 const FRAGMENT_BYTES = 1024 * 1024
 /** An upper bound on the encoded size of an event without its keys and values. */
 const EVENT_BYTES = 100
@@ -112,7 +121,10 @@ class Watchers {
     return this.#rpc.backend.store.etcd.revision
   }
 
-  /** Opens a watch. For an invalid or denied request it sends a `canceled` response and returns null. Any other error is thrown, and ends the stream. */
+  /**
+   * Opens a watch. For an invalid or denied request it sends a `canceled` response and returns
+   * null. Any other error is thrown, and ends the stream.
+   */
   async #open(request: Requests['WatchCreateRequest']): Promise<EtcdWatch | null> {
     const rpc = this.#rpc
     try {
@@ -136,8 +148,9 @@ class Watchers {
   }
 
   /**
-   * Returns the error that ends the stream. Go's client gives up its watches at the message "no leader", but resumes them on any endpoint after
-   * other messages. So "no leader" is sent only to a client that asked for it (`requiresLeader`), and every other error becomes `unavailable`.
+   * Returns the error that ends the stream. Go's client gives up its watches at the message "no
+   * leader", but resumes them on any endpoint after other messages. So "no leader" is sent only to
+   * a client that asked for it (`requiresLeader`), and every other error becomes `unavailable`.
    */
   #endOf(error: ErrorBody): Error {
     const isWanted = this.#rpc.requiresLeader && error.code === 'no-leader'
@@ -152,7 +165,8 @@ class Watchers {
   async #readDue(): Promise<void> {
     const rpc = this.#rpc
     this.#isReading = true
-    // This may be called from the answer to a read. Wait for a microtask, so that the next read does not re-enter the read scheduler.
+    // This may be called from the answer to a read. Wait for a microtask, so that the next read
+    // does not re-enter the read scheduler.
     await null
     for (const watcher of this.#due) {
       if (!rpc.hasRoom) await rpc.room()
@@ -186,7 +200,10 @@ class Watchers {
     for (const part of fragmentsOf([events])) if (part) this.#send(revision, { watchId, ...part })
   }
 
-  /** Yields the responses for one large revision, and none if the watch's filters leave no event. It yields undefined where it can pause. */
+  /**
+   * Yields the responses for one large revision, and none if the watch's filters leave no event. It
+   * yields undefined where it can pause.
+   */
   *#responsesOf(
     watcher: Watcher,
     events: LongList<WatchEvent>,
@@ -214,7 +231,10 @@ class Watchers {
     }
   }
 
-  /** A progress response promises that all watches have had every event up to its revision, and none beyond. So it waits until they have caught up. */
+  /**
+   * A progress response promises that all watches have had every event up to its revision, and none
+   * beyond. So it waits until they have caught up.
+   */
   #answerProgress(): void {
     if (!this.#isProgressAsked) return
     const revision = this.#revision
@@ -227,7 +247,8 @@ class Watchers {
     if (!this.#rpc.hasRoom) return
     const revision = this.#revision
     for (const watcher of this.#byId.values()) {
-      // Only a watch that is exactly at this revision is notified: the client resumes after the revision that it was last told.
+      // Only a watch that is exactly at this revision is notified: the client resumes after the
+      // revision that it was last told.
       const isDue = watcher.wantsProgress && watcher.isQuiet && watcher.watch.progress === revision
       if (isDue) this.#send(revision, { watchId: int64Of(watcher.id) })
       watcher.isQuiet = true
@@ -254,7 +275,10 @@ function eventOf({ type, kv, prevKv }: WatchEvent): object {
   return { type: EVENT_TYPE[type], kv: keyValueOf(kv), prevKv: prevKv && keyValueOf(prevKv) }
 }
 
-/** Groups the events into responses of FRAGMENT_BYTES, of which all but the last have `fragment`. It yields undefined after each chunk. */
+/**
+ * Groups the events into responses of FRAGMENT_BYTES, of which all but the last have `fragment`. It
+ * yields undefined after each chunk.
+ */
 function* fragmentsOf(
   chunks: Iterable<readonly WatchEvent[]>,
 ): Generator<{ readonly fragment: boolean; readonly events: object[] } | undefined> {

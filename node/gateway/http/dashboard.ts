@@ -1,6 +1,6 @@
 /**
- * Serves the dashboard (docs/guide/dashboard.md). It is served without authentication, so neither the file
- * nor a header may say anything about the cluster.
+ * Serves the dashboard (docs/guide/dashboard.md). It is served without authentication, so neither
+ * the file nor a header may say anything about the cluster.
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -11,7 +11,9 @@ interface Page {
   readonly body: Uint8Array
 }
 
-/** The fallback page, since an application that bundles the node may leave the dashboard's file out. */
+/**
+ * The fallback page, since an application that bundles the node may leave the dashboard's file out.
+ */
 const WITHOUT_FILE: Page = {
   headers: { 'content-type': 'text/plain; charset=utf-8' },
   body: Buffer.from('raft-p2p: the file of the dashboard cannot be read. See /v1/status\n'),
@@ -25,7 +27,8 @@ export async function sendDashboard(exchange: Exchange): Promise<void> {
     return WITHOUT_FILE
   })
   const { headers, body } = await page
-  // Use `stream`: with `reply` the page would count against the read budget, which unauthenticated callers could then use up.
+  // Use `stream`: with `reply` the page would count against the read budget, which unauthenticated
+  // callers could then use up.
   exchange.stream({ headers, sizeBytes: body.length, next: (give) => give(body), close() {} })
 }
 
@@ -50,7 +53,8 @@ function policyFor(html: string): string {
     `script-src ${hashOf('script')}`,
     `style-src ${hashOf('style')}`,
     'img-src data:',
-    // Any host is allowed, because the page asks other members too, and a list of their addresses would show them to strangers.
+    // Any host is allowed, because the page asks other members too, and a list of their addresses
+    // would show them to strangers.
     'connect-src http: https: ws: wss:',
     "base-uri 'none'",
     "form-action 'none'",

@@ -1,4 +1,7 @@
-/** Finds the handler of each HTTP request, and checks role and cluster before it runs (docs/reference/http.md). */
+/**
+ * Finds the handler of each HTTP request, and checks role and cluster before it runs
+ * (docs/reference/http.md).
+ */
 import type { IncomingMessage } from 'node:http'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
@@ -38,9 +41,14 @@ import { parseTarget } from './wire/request-target.ts'
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']
 
 interface Route {
-  /** The role that the route needs. Null opens it to every caller, for answers that reveal nothing. */
+  /**
+   * The role that the route needs. Null opens it to every caller, for answers that reveal nothing.
+   */
   readonly role: ClientRole | null
-  /** Set for the routes of the store. Even with the admin role, their requests cannot take the last client slots, which are kept for operators. */
+  /**
+   * Set for the routes of the store. Even with the admin role, their requests cannot take the last
+   * client slots, which are kept for operators.
+   */
   readonly isData?: boolean
   run(exchange: Exchange): Promise<void> | void
 }
@@ -70,7 +78,10 @@ const DOCUMENT_HEADERS = {
   'access-control-allow-origin': '*',
 }
 
-/** This path is answered even without a free client slot, because metrics matter most when the node is at its client limit. */
+/**
+ * This path is answered even without a free client slot, because metrics matter most when the node
+ * is at its client limit.
+ */
 const METRICS_PATH = '/metrics'
 const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }
 
@@ -137,7 +148,8 @@ export function createDispatch(parts: RouteParts): Dispatch {
 
   const find: FindRoute = (method, path) => {
     if (path.startsWith(KEY_PATH)) return routes.get(KEY_ROUTE)?.get(method) ?? null
-    // Only a key may be percent-encoded, so any other path with a "%" has no route. Outside keys, "#" and what follows it are ignored.
+    // Only a key may be percent-encoded, so any other path with a "%" has no route. Outside keys,
+    // "#" and what follows it are ignored.
     if (path.includes('%')) return null
     return routes.get(path.split('#', 1)[0] ?? '')?.get(method) ?? null
   }
@@ -148,7 +160,8 @@ export function createDispatch(parts: RouteParts): Dispatch {
     } catch (error) {
       if (!(error instanceof Refusal)) parts.failed(error)
       const refusal = error instanceof Refusal ? error : new Refusal(errorBodyOf(error))
-      // These two errors can occur before the caller is known, and reveal nothing about the cluster. A web page must be able to read them.
+      // These two errors can occur before the caller is known, and reveal nothing about the
+      // cluster. A web page must be able to read them.
       if (refusal.body.code === 'unauthorised' || refusal.body.code === 'bad-request') {
         exchange.header(corsHeaders(exchange.request))
       }
@@ -157,7 +170,10 @@ export function createDispatch(parts: RouteParts): Dispatch {
   }
 }
 
-/** Routes one request. It creates no promise unless it must wait, because promises are a large part of the cost of a get. */
+/**
+ * Routes one request. It creates no promise unless it must wait, because promises are a large part
+ * of the cost of a get.
+ */
 function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void | Promise<void> {
   const { request } = exchange
   const method = request.method ?? ''
@@ -185,7 +201,8 @@ function serveCaller(
 ): void | Promise<void> {
   const { request } = exchange
   if (caller instanceof Refusal) throw caller
-  // While authentication was pending, the client may have gone, or the node may have answered that it is stopping.
+  // While authentication was pending, the client may have gone, or the node may have answered that
+  // it is stopping.
   if (exchange.answered) return
   exchange.identify(caller)
   exchange.header(corsHeaders(request))
@@ -204,7 +221,8 @@ function serveCaller(
 }
 
 async function serveWrite(route: DeclaredRoute, exchange: Exchange): Promise<void> {
-  // Wait for a microtask: a body that came with the head is parsed only after the `request` event has returned.
+  // Wait for a microtask: a body that came with the head is parsed only after the `request` event
+  // has returned.
   await null
   const { request } = exchange
   const undecodable = exchange.hasBody ? unknownCoding(request.headers) : null
@@ -225,7 +243,10 @@ function answerUnrouted(find: FindRoute, exchange: Exchange): void {
   exchange.refuse(refusal, { status: 405, headers: { allow: allowed.join(', ') } })
 }
 
-/** Answers a CORS preflight, which cannot carry a token. The request itself is checked when it comes. */
+/**
+ * Answers a CORS preflight, which cannot carry a token. The request itself is checked when it
+ * comes.
+ */
 function answerPreflight(exchange: Exchange): void {
   if (exchange.request.headers.origin !== undefined) {
     exchange.header({

@@ -1,6 +1,7 @@
 /**
- * One request of a front end while it is under way: what it waits for, and its account in the read budget (read-scheduler.ts). It waits for one
- * thing at a time, and each wait rejects with a Refusal when the call is given up.
+ * One request of a front end while it is under way: what it waits for, and its account in the read
+ * budget (read-scheduler.ts). It waits for one thing at a time, and each wait rejects with a
+ * Refusal when the call is given up.
  */
 import type { Ask, Effect, ServiceAnswer } from '../../service.ts'
 import type { Reader, ReadScheduler } from './read-scheduler.ts'
@@ -17,22 +18,37 @@ export interface CallOptions {
   readonly address?: string | undefined
   /** Ends the connection of a client that does not take its answers. */
   readonly cutOff: () => void
-  /** A read-budget account shared by the calls of one connection. `Call.end` leaves it open, and a call that uses it cannot use `inSlices`. */
+  /**
+   * A read-budget account shared by the calls of one connection. `Call.end` leaves it open, and a
+   * call that uses it cannot use `inSlices`.
+   */
   readonly reader?: Reader
-  /** The idempotency key as the client sent it. A write validates it, and runs once however often it is sent with this key. */
+  /**
+   * The idempotency key as the client sent it. A write validates it, and runs once however often it
+   * is sent with this key.
+   */
   readonly idempotencyKey?: string | undefined
-  /** Wraps a request to the state machine in a tracing span. `effect` says whether it reads or writes. */
+  /**
+   * Wraps a request to the state machine in a tracing span. `effect` says whether it reads or
+   * writes.
+   */
   readonly traced?: ((effect: Effect, ask: Ask) => Ask) | undefined
 }
 
 export class Call {
-  /** The named user whose grants limit the call. It is undefined for a caller with a role on all keys, and before the caller is known. */
+  /**
+   * The named user whose grants limit the call. It is undefined for a caller with a role on all
+   * keys, and before the caller is known.
+   */
   user: User | undefined
   /** The client's address, for log messages. */
   readonly address: string | undefined
   #expired: Refusal | null = null
   #isOpenEnded = false
-  /** The call's account in the read budget. The front end reports to it the answer bytes that it queues, and those that have left the process. */
+  /**
+   * The call's account in the read budget. The front end reports to it the answer bytes that it
+   * queues, and those that have left the process.
+   */
   readonly reader: Reader
   readonly idempotencyKey: string | undefined
   readonly #traced: CallOptions['traced']
@@ -71,18 +87,27 @@ export class Call {
     return true
   }
 
-  /** Declares that the call may wait without a time limit, as for a lock. Such a call ends when its credentials expire. */
+  /**
+   * Declares that the call may wait without a time limit, as for a lock. Such a call ends when its
+   * credentials expire.
+   */
   becomeOpenEnded(): void {
     this.#isOpenEnded = true
   }
 
-  /** Records that the caller's credentials have expired. This aborts only an open-ended call (`becomeOpenEnded`); any other still finishes. */
+  /**
+   * Records that the caller's credentials have expired. This aborts only an open-ended call
+   * (`becomeOpenEnded`); any other still finishes.
+   */
   expire(refusal: Refusal): void {
     this.#expired = refusal
     if (this.#isOpenEnded) this.abandon(refusal)
   }
 
-  /** Ends the call once its answer has left or its client has gone. It must be called for every call. */
+  /**
+   * Ends the call once its answer has left or its client has gone. It must be called for every
+   * call.
+   */
   end(): void {
     this.#isOver = true
     if (this.#ownsReader) this.reader.end()
@@ -90,13 +115,19 @@ export class Call {
     this.#ended?.(refuse('closing', GONE))
   }
 
-  /** Sets the one listener for the end of the call. If the call is over already, the listener is called at once. */
+  /**
+   * Sets the one listener for the end of the call. If the call is over already, the listener is
+   * called at once.
+   */
   onEnd(ended: ((refusal: Refusal) => void) | null): void {
     this.#ended = ended
     if (this.#isOver) ended?.(refuse('closing', GONE))
   }
 
-  /** Sends a request with `start`, and waits for its answer. If the client goes or the node closes, it cancels the request and rejects. */
+  /**
+   * Sends a request with `start`, and waits for its answer. If the client goes or the node closes,
+   * it cancels the request and rejects.
+   */
   ask<T>(effect: Effect, start: (answer: (answer: T) => void) => () => void): Promise<T> {
     return this.wait((resolve, _reject, onAbandon) => {
       const cancel = start(resolve)
@@ -110,8 +141,8 @@ export class Call {
   }
 
   /**
-   * Calls `read` when the read budget allows, and charges `sizeOf` its answer. If the answer does not fit, `read` is called again later. With the
-   * effect `write`, a refusal says `maybeApplied`.
+   * Calls `read` when the read budget allows, and charges `sizeOf` its answer. If the answer does
+   * not fit, `read` is called again later. With the effect `write`, a refusal says `maybeApplied`.
    */
   whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): T | Promise<T> {
     if (this.#isOver || !this.reader.isFree) return this.#waitForRoom(effect, read, sizeOf)
@@ -137,7 +168,10 @@ export class Call {
     }, maybeApplied)
   }
 
-  /** Runs `work` in the read budget, over several turns if needed. `work` yields the byte count of each short slice (read-scheduler.ts). */
+  /**
+   * Runs `work` in the read budget, over several turns if needed. `work` yields the byte count of
+   * each short slice (read-scheduler.ts).
+   */
   inSlices(work: Generator<number, void>): Promise<void> {
     return this.wait((resolve, reject, onAbandon) => {
       function* guarded(): Generator<number, void> {
@@ -158,13 +192,19 @@ export class Call {
     return this.wait((resolve) => this.reader.queueBulk(sizeBytes, resolve), false)
   }
 
-  /** Runs `work`, a conversion of `sizeBytes` from or to the front end's format: at once if that is small, and otherwise in the read budget. */
+  /**
+   * Runs `work`, a conversion of `sizeBytes` from or to the front end's format: at once if that is
+   * small, and otherwise in the read budget.
+   */
   convert<T>(effect: Effect, sizeBytes: number, work: () => T): T | Promise<T> {
     if (sizeBytes <= BRIEF_BYTES_MAX) return work()
     return this.whenRoom(effect, work, () => sizeBytes)
   }
 
-  /** Waits until `start` resolves or rejects. If the call is abandoned first, the refusal carries `maybeApplied`. */
+  /**
+   * Waits until `start` resolves or rejects. If the call is abandoned first, the refusal carries
+   * `maybeApplied`.
+   */
   wait<T>(
     start: (
       resolve: (value: T) => void,

@@ -3,8 +3,9 @@ import type { ClaimRequest, ClaimStatus, ErrorBody } from '../../../protocol/pro
 import type { Service } from '../../service.ts'
 
 /**
- * Calls `answer` once with the claim's status or an error, and returns a function that cancels. While the status is `waiting`, the answer is held
- * back until that changes or the poll times out. It comes at once, even if `waiting`, when `mayWait` is false or too many polls wait on this node.
+ * Calls `answer` once with the claim's status or an error, and returns a function that cancels.
+ * While the status is `waiting`, the answer is held back until that changes or the poll times out.
+ * It comes at once, even if `waiting`, when `mayWait` is false or too many polls wait on this node.
  */
 export function answerClaimPoll(
   service: Service,

@@ -1,6 +1,7 @@
 /**
- * Writes under an idempotency key: the cluster, and not this node, remembers the key with the request and its answer, so that the
- * same request may come again through any node, after any failure, and runs once while the key is remembered. It needs no session.
+ * Writes under an idempotency key: the cluster, and not this node, remembers the key with the
+ * request and its answer, so that the same request may come again through any node, after any
+ * failure, and runs once while the key is remembered. It needs no session.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -13,13 +14,22 @@ import type { Service } from '../../service.ts'
 import type { Call } from './call.ts'
 import { errorBody, Refusal, refuse } from './refusal.ts'
 
-/** The longest idempotency key. It fits a UUID of 36 characters, and also a name made of a few fields. */
+/**
+ * The longest idempotency key. It fits a UUID of 36 characters, and also a name made of a few
+ * fields.
+ */
 export const IDEMPOTENCY_KEY_CHARS_MAX = 255
 
-/** Matches a quoted String of RFC 9651, which the IETF draft of the Idempotency-Key header asks for. Parameters after it are ignored. */
+/**
+ * Matches a quoted String of RFC 9651, which the IETF draft of the Idempotency-Key header asks for.
+ * Parameters after it are ignored.
+ */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"(?:; *[a-z*][\w.*-]*(?:=[^;, ]+)?)*$/
 
-/** Parses the header, in which `"a"` and `a` are the same key. An invalid key is refused: ignoring it would let a retry run twice. */
+/**
+ * Parses the header, in which `"a"` and `a` are the same key. An invalid key is refused: ignoring
+ * it would let a retry run twice.
+ */
 function nameOf(given: string): string {
   const unquoted = QUOTED.exec(given)?.[1]?.replace(/\\(.)/g, '$1')
   const name = unquoted ?? (/^[\x21-\x7e]+$/.test(given) ? given : '')
@@ -30,7 +40,10 @@ function nameOf(given: string): string {
   )
 }
 
-/** Returns the state machine's result. A repeat of the same request under the same key gets the result of the first run. */
+/**
+ * Returns the state machine's result. A repeat of the same request under the same key gets the
+ * result of the first run.
+ */
 export async function writeKeyed(
   service: Pick<Service, 'request' | 'timeMoves'>,
   call: Call,

@@ -1,13 +1,22 @@
-/** Counts the requests of a message, or the steps of a transaction, before they are decoded: a few megabytes could become a million objects. */
+/**
+ * Counts the requests of a message, or the steps of a transaction, before they are decoded: a few
+ * megabytes could become a million objects.
+ */
 import { ByteReader } from '../../../protocol/bytes.ts'
 import { readComparison } from '../../../protocol/kv/comparisons.ts'
 import { OPERATIONS } from '../../../protocol/protocol.ts'
 import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 
-/** A message or operation below this size passes uncounted: counting its items would cost more than it can save. */
+/**
+ * A message or operation below this size passes uncounted: counting its items would cost more than
+ * it can save.
+ */
 const COUNTED_BYTES_MIN = 16 * 1024
 
-/** Returns whether a WebSocket message holds more than MESSAGE_REQUESTS_MAX requests. A short one gives false. Throws MalformedError. */
+/**
+ * Returns whether a WebSocket message holds more than MESSAGE_REQUESTS_MAX requests. A short one
+ * gives false. Throws MalformedError.
+ */
 export function hasTooManyRequests(message: Uint8Array): boolean {
   if (message.length < COUNTED_BYTES_MIN) return false
   const reader = new ByteReader(message)
@@ -18,7 +27,10 @@ export function hasTooManyRequests(message: Uint8Array): boolean {
   return false
 }
 
-/** Returns true for a transaction with a list longer than `stepsMax`. A short operation is not counted, and gives false. Throws MalformedError. */
+/**
+ * Returns true for a transaction with a list longer than `stepsMax`. A short operation is not
+ * counted, and gives false. Throws MalformedError.
+ */
 export function hasTooManySteps(operation: Uint8Array, stepsMax: number): boolean {
   if (operation.length < COUNTED_BYTES_MIN || operation[0] !== OPERATIONS.transaction.code) {
     return false

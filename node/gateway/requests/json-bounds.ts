@@ -4,10 +4,16 @@ import type { GatewayLimits } from '../limits.ts'
 import { refuse } from './refusal.ts'
 
 const VALUES_MAX = 50_000
-/** The JSON values allowed per unit of `stepsMax`: enough for a transaction's comparison and one operation in each of its two branches. */
+/**
+ * The JSON values allowed per unit of `stepsMax`: enough for a transaction's comparison and one
+ * operation in each of its two branches.
+ */
 const VALUES_PER_STEP = 24
 
-/** Throws a Refusal when the JSON is nested too deeply or has too many values. What passes may still be malformed. */
+/**
+ * Throws a Refusal when the JSON is nested too deeply or has too many values. What passes may still
+ * be malformed.
+ */
 export function requireBoundedJson(
   json: Uint8Array,
   { stepsMax }: Pick<GatewayLimits, 'stepsMax'>,

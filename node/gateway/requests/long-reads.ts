@@ -1,9 +1,11 @@
 /**
- * Runs the work on answers that are too large for one turn: selecting a million keys, and encoding them while the client reads. Each such answer
- * is a job. In every event-loop turn one job gets one short slice of time, round-robin, so a small request never waits long for them.
+ * Runs the work on answers that are too large for one turn: selecting a million keys, and encoding
+ * them while the client reads. Each such answer is a job. In every event-loop turn one job gets one
+ * short slice of time, round-robin, so a small request never waits long for them.
  *
- * Jobs have a memory budget of their own, apart from the read budget (read-scheduler.ts), so a slow reader holds up no small answer. A job holds
- * its selection, a little unread output, and the old version of whatever is overwritten in its range meanwhile.
+ * Jobs have a memory budget of their own, apart from the read budget (read-scheduler.ts), so a slow
+ * reader holds up no small answer. A job holds its selection, a little unread output, and the old
+ * version of whatever is overwritten in its range meanwhile.
  */
 import type { Sliced } from '../../../base/pure/slices.ts'
 import type { LongRead, Service } from '../../service.ts'
@@ -13,7 +15,10 @@ import { type Refusal, refuse } from './refusal.ts'
 export const LONG_READ_LIMITS = {
   /** The running jobs of one connection. Further ones wait. */
   longReadsMax: 4,
-  /** The memory limit of all jobs together. Above half of it, only one large job at a time selects keys. Above the limit, jobs are aborted. */
+  /**
+   * The memory limit of all jobs together. Above half of it, only one large job at a time selects
+   * keys. Above the limit, jobs are aborted.
+   */
   longReadBytesMax: 128 * 1024 * 1024,
   /** A job is aborted when its client has read nothing for this long. */
   longReadIdleMsMax: 60_000,
@@ -21,7 +26,10 @@ export const LONG_READ_LIMITS = {
 
 type Limits = Readonly<typeof LONG_READ_LIMITS> & { readonly stuckMsMax: number }
 
-/** A slice of time ends after this long, or after this many steps on a clock that is too coarse to tell. */
+/**
+ * A slice of time ends after this long, or after this many steps on a clock that is too coarse to
+ * tell.
+ */
 const SLICE_MS = 0.5
 const SLICE_STEPS = 256
 /** A job makes no further output while its client has this much to read. */
@@ -30,10 +38,16 @@ const UNREAD_BYTES_MAX = 256 * 1024
 const LARGE_JOB_BYTES = 4 * 1024 * 1024
 const MEASURE_EVERY_MS = 250
 
-/** The parts of an encoded answer. An undefined part sends nothing, and lets the job yield to the event loop if its slice is over. */
+/**
+ * The parts of an encoded answer. An undefined part sends nothing, and lets the job yield to the
+ * event loop if its slice is over.
+ */
 export type Parts = Iterable<Uint8Array | undefined>
 
-/** Hands bytes to a connection, which calls `taken` with the size of each piece that has left the process. */
+/**
+ * Hands bytes to a connection, which calls `taken` with the size of each piece that has left the
+ * process.
+ */
 export type Write = (bytes: Uint8Array, taken: (bytes: number) => void) => void
 
 export class LongReads {
@@ -56,8 +70,9 @@ export class LongReads {
   }
 
   /**
-   * Calls `work` in the first slice of a new job. The job's methods reject with a Refusal once it is aborted, or the call has ended. `heldBytes` is the
-   * memory that `work` already holds, which counts even while the job waits to run.
+   * Calls `work` in the first slice of a new job. The job's methods reject with a Refusal once it
+   * is aborted, or the call has ended. `heldBytes` is the memory that `work` already holds, which
+   * counts even while the job waits to run.
    */
   async run<Result>(
     call: Call,
@@ -116,7 +131,10 @@ export class LongReads {
     })
   }
 
-  /** Enforces the idle and memory limits. Over the memory limit it aborts jobs of stalled clients first, then the largest, but always spares one. */
+  /**
+   * Enforces the idle and memory limits. Over the memory limit it aborts jobs of stalled clients
+   * first, then the largest, but always spares one.
+   */
   #measure(): void {
     const { longReadBytesMax, longReadIdleMsMax, stuckMsMax } = this.#limits
     const all = [...this.#byConnection.values()].flat()
@@ -157,7 +175,10 @@ export class Job {
   #sliceEndMs = 0
   #stepsLeft = 0
   #unreadBytes = 0
-  /** While the job waits for its client to read: when that wait began, or the client last read. Otherwise null. */
+  /**
+   * While the job waits for its client to read: when that wait began, or the client last read.
+   * Otherwise null.
+   */
   #stalledSinceMs: number | null = null
 
   constructor(wantsTime: () => void) {

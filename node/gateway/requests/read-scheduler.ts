@@ -1,14 +1,17 @@
 /**
- * The read budget: decides when a read may run, over all clients of the node. A read of 20 bytes may answer with a megabyte, so the limits count
- * answers: the bytes made and the time spent in one turn of the event loop, the bytes that one client has not read, and those that all clients
- * have not read. A read that finds no room waits. Clients are served round-robin, one read each.
+ * The read budget: decides when a read may run, over all clients of the node. A read of 20 bytes
+ * may answer with a megabyte, so the limits count answers: the bytes made and the time spent in one
+ * turn of the event loop, the bytes that one client has not read, and those that all clients have
+ * not read. A read that finds no room waits. Clients are served round-robin, one read each.
  *
- * Work that is too long for one turn, such as the JSON of a list, is a job of short slices. Jobs run one after the other, so that only one
- * unfinished answer is in memory. A job starts on what is left of the turn's budget. In later turns the waiting reads run first, and then the
- * budget is renewed once more for the slices, so a small read does not wait for a job to end.
+ * Work that is too long for one turn, such as the JSON of a list, is a job of short slices. Jobs
+ * run one after the other, so that only one unfinished answer is in memory. A job starts on what is
+ * left of the turn's budget. In later turns the waiting reads run first, and then the budget is
+ * renewed once more for the slices, so a small read does not wait for a job to end.
  *
- * Example, with `turnBytesMax` 4 MiB and `readerBytesMax` 1 MiB. Every answer has 2 MiB, and the time limit is not reached.
- * Clients A, B and C ask for the reads a1, a2, b1 and c1. Sizes are in MiB:
+ * Example, with `turnBytesMax` 4 MiB and `readerBytesMax` 1 MiB. Every answer has 2 MiB, and the
+ * time limit is not reached. Clients A, B and C ask for the reads a1, a2, b1 and c1. Sizes are in
+ * MiB:
  *
  *   event               runs    turn  unread A B C  queue  why
  *   A asks a1           a1      2            2 0 0  -
@@ -23,31 +26,60 @@ import { Chain, type Link } from '../../../base/pure/chain.ts'
 import { TurnQueue } from '../../../base/turn-queue.ts'
 
 export const READ_LIMITS = {
-  /** No further read or slice begins once this many bytes were produced on a turn's budget. This bounds how long reads can delay a heartbeat. */
+  /**
+   * No further read or slice begins once this many bytes were produced on a turn's budget. This
+   * bounds how long reads can delay a heartbeat.
+   */
   turnBytesMax: 4 * 1024 * 1024,
-  /** A turn's budget also ends this long after its first read or slice. Bytes alone miss the CPU time of many small items or a user's query. */
+  /**
+   * A turn's budget also ends this long after its first read or slice. Bytes alone miss the CPU
+   * time of many small items or a user's query.
+   */
   turnMsMax: 5,
-  /** The reads of a client wait while it has this many unread bytes. A job in slices does not check this limit. */
+  /**
+   * The reads of a client wait while it has this many unread bytes. A job in slices does not check
+   * this limit.
+   */
   readerBytesMax: 1024 * 1024,
-  /** While the clients together have this many unread bytes, only small answers are made, and only for clients with little unread. */
+  /**
+   * While the clients together have this many unread bytes, only small answers are made, and only
+   * for clients with little unread.
+   */
   unreadBytesMax: 64 * 1024 * 1024,
-  /** The room for those small answers, beyond `unreadBytesMax`. When it is used up too, all reads wait. */
+  /**
+   * The room for those small answers, beyond `unreadBytesMax`. When it is used up too, all reads
+   * wait.
+   */
   reserveBytes: 16 * 1024 * 1024,
-  /** The reserve serves only answers up to this size, and only clients with fewer unread bytes than this. */
+  /**
+   * The reserve serves only answers up to this size, and only clients with fewer unread bytes than
+   * this.
+   */
   smallBytesMax: 16 * 1024,
-  /** Memory of the reads that wait. Beyond it, a client with more than an equal share is refused. */
+  /**
+   * Memory of the reads that wait. Beyond it, a client with more than an equal share is refused.
+   */
   waitingBytesMax: 32 * 1024 * 1024,
-  /** After `unreadBytesMax` was reached, clients that left their answers unread for this long are disconnected, until half of that limit is free. */
+  /**
+   * After `unreadBytesMax` was reached, clients that left their answers unread for this long are
+   * disconnected, until half of that limit is free.
+   */
   stuckMsMax: 2000,
 }
 
 type ReadLimits = Readonly<typeof READ_LIMITS>
 
-/** The fixed cost of a read, charged to the turn when it runs and to `waitingBytesMax` while it waits. */
+/**
+ * The fixed cost of a read, charged to the turn when it runs and to `waitingBytesMax` while it
+ * waits.
+ */
 const READ_BYTES = 1024
 const CHECKS_PER_STUCK = 4
 
-/** Answers a read, and returns the bytes that it has handled. If the answer is larger than `bytesMax`, it sends nothing and returns null. */
+/**
+ * Answers a read, and returns the bytes that it has handled. If the answer is larger than
+ * `bytesMax`, it sends nothing and returns null.
+ */
 export type RunRead = (bytesMax: number) => number | null
 
 interface Waiting {
@@ -57,15 +89,24 @@ interface Waiting {
   isLarge: boolean
 }
 
-/** Returns false while the state must not be read, and then calls `resume` once it may (`Service.isReadable`). */
+/**
+ * Returns false while the state must not be read, and then calls `resume` once it may
+ * (`Service.isReadable`).
+ */
 type IsReadable = (resume: () => void) => boolean
 
-/** Each step is a slice of about a millisecond, and yields the bytes that it has made. It must not throw. */
+/**
+ * Each step is a slice of about a millisecond, and yields the bytes that it has made. It must not
+ * throw.
+ */
 export type Slices = Iterator<number, void>
 
 export class ReadScheduler {
   readonly limits: ReadLimits
-  /** The large requests of all clients wait here, because a write costs far more per byte than a read. */
+  /**
+   * The large requests of all clients wait here, because a write costs far more per byte than a
+   * read.
+   */
   readonly bulk = new TurnQueue()
   readonly #now: () => number
   readonly #isReadable: IsReadable
@@ -96,14 +137,20 @@ export class ReadScheduler {
     return this.#unreadBytes
   }
 
-  /** Opens an account for a client or one HTTP exchange. `cutOff` closes its connection. Call `Reader.end` when the connection is gone. */
+  /**
+   * Opens an account for a client or one HTTP exchange. `cutOff` closes its connection. Call
+   * `Reader.end` when the connection is gone.
+   */
   open(cutOff: () => void): Reader {
     const reader = new Reader(this, cutOff, this.#now)
     reader.link = this.#readers.add(reader)
     return reader
   }
 
-  /** Returns whether a read of this client may run now. Only Reader calls this method and the public ones below. */
+  /**
+   * Returns whether a read of this client may run now. Only Reader calls this method and the public
+   * ones below.
+   */
   isFreeFor(reader: Reader): boolean {
     return (
       this.#queue.size === 0 && this.#hasRoom() && reader.unreadBytes < this.limits.readerBytesMax
@@ -177,7 +224,8 @@ export class ReadScheduler {
   }
 
   #serve(): void {
-    // A reader that was served moves to the end of the queue, where the loop meets it again. A blocked one keeps its position.
+    // A reader that was served moves to the end of the queue, where the loop meets it again. A
+    // blocked one keeps its position.
     for (const reader of this.#queue) {
       const bytesMax = this.#roomFor(reader)
       if (bytesMax === 0) continue
@@ -190,7 +238,10 @@ export class ReadScheduler {
     }
   }
 
-  /** Makes a read whose answer did not fit into the reserve wait for ordinary room. Returns the bytes to charge for the attempt. */
+  /**
+   * Makes a read whose answer did not fit into the reserve wait for ordinary room. Returns the
+   * bytes to charge for the attempt.
+   */
   #putBack(reader: Reader, read: Waiting): number {
     read.isLarge = true
     reader.waiting.unshift(read)
@@ -199,7 +250,10 @@ export class ReadScheduler {
     return this.limits.smallBytesMax
   }
 
-  /** Runs slices until the budget is spent. The first one runs without a check, so that a job always makes progress. */
+  /**
+   * Runs slices until the budget is spent. The first one runs without a check, so that a job always
+   * makes progress.
+   */
   #serveSlices(): void {
     for (const [reader, slices] of this.#sliced) {
       while (this.#sliced.has(reader)) {
@@ -215,7 +269,8 @@ export class ReadScheduler {
 
   run(work: () => number): void {
     this.#turnEndMs ??= this.#now() + this.limits.turnMsMax
-    // Schedule the renewal of the budget first: it is needed even if nothing waits, and even if the work throws.
+    // Schedule the renewal of the budget first: it is needed even if nothing waits, and even if the
+    // work throws.
     this.#schedule()
     this.#turnBytes += READ_BYTES
     const answerBytes = work()
@@ -227,7 +282,8 @@ export class ReadScheduler {
     this.#scheduled = true
     setImmediate(() => {
       this.#scheduled = false
-      // Decide before the reads run whether slices may run. Otherwise reads that keep refilling `unreadBytesMax` would starve the slices.
+      // Decide before the reads run whether slices may run. Otherwise reads that keep refilling
+      // `unreadBytesMax` would starve the slices.
       const maySlice = this.#sliced.size > 0 && this.#unreadBytes < this.limits.unreadBytesMax
       this.#renewBudget()
       if (this.#queue.size > 0) this.#serve()
@@ -242,7 +298,10 @@ export class ReadScheduler {
     this.#turnEndMs = null
   }
 
-  /** Starts a timer that disconnects clients that have stopped reading, so that their unread answers do not block the others. */
+  /**
+   * Starts a timer that disconnects clients that have stopped reading, so that their unread answers
+   * do not block the others.
+   */
   #scheduleCutOff(): void {
     if (this.#cutOffTimer !== null) return
     const { stuckMsMax, unreadBytesMax } = this.limits
@@ -263,7 +322,9 @@ export class ReadScheduler {
 export class Reader {
   readonly #scheduler: ReadScheduler
   readonly cutOff: () => void
-  /** The reads that wait, oldest first. This field and the next two are maintained by ReadScheduler. */
+  /**
+   * The reads that wait, oldest first. This field and the next two are maintained by ReadScheduler.
+   */
   readonly waiting: Waiting[] = []
   link: Link<Reader> | null = null
   waitingBytes = 0
@@ -280,8 +341,8 @@ export class Reader {
   }
 
   /**
-   * Calls `run`, now or when there is room. Returns false, and never calls it, when too many reads wait.
-   * Once the account is closed, `run` is not called either, but the result is true.
+   * Calls `run`, now or when there is room. Returns false, and never calls it, when too many reads
+   * wait. Once the account is closed, `run` is not called either, but the result is true.
    */
   ask(queryBytes: number, run: RunRead): boolean {
     return (
@@ -295,7 +356,10 @@ export class Reader {
     return !this.#ended && this.#scheduler.isFreeFor(this)
   }
 
-  /** Runs a read at once, charges it to the budget, and returns its answer. It checks no limit: call it only right after `isFree` was true. */
+  /**
+   * Runs a read at once, charges it to the budget, and returns its answer. It checks no limit: call
+   * it only right after `isFree` was true.
+   */
   runNow<T>(read: () => T, sizeOf: (answer: T) => number): T {
     let answer: T | undefined
     this.#scheduler.run(() => {
@@ -305,17 +369,26 @@ export class Reader {
     return answer as T
   }
 
-  /** Runs the slices, now or later, until they end or the account is closed. An account may have one job: a second would replace the first. */
+  /**
+   * Runs the slices, now or later, until they end or the account is closed. An account may have one
+   * job: a second would replace the first.
+   */
   askInSlices(slices: Slices): void {
     if (!this.#ended) this.#scheduler.askInSlices(this, slices)
   }
 
-  /** Charges received bytes of a large request to the turn. Returns false when the connection should not be read again in this turn. */
+  /**
+   * Charges received bytes of a large request to the turn. Returns false when the connection should
+   * not be read again in this turn.
+   */
   received(bytes: number): boolean {
     return this.#scheduler.received(bytes)
   }
 
-  /** Calls `begin` when it is the turn of a large request that has arrived whole, even if the account is closed by then. */
+  /**
+   * Calls `begin` when it is the turn of a large request that has arrived whole, even if the
+   * account is closed by then.
+   */
   queueBulk(bytes: number, begin: () => void): void {
     this.#scheduler.bulk.run(bytes, begin)
   }

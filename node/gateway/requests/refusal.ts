@@ -45,7 +45,10 @@ export function tooLarge(what: string, length: number, bytesMax: number): Refusa
 
 const SHOWN_CHARS_MAX = 64
 
-/** Refuses a field or parameter with what is required and what was found: `"limit" must be an integer of at least 1, but is 0`. */
+/**
+ * Refuses a field or parameter with what is required and what was found:
+ * `"limit" must be an integer of at least 1, but is 0`.
+ */
 export function invalidField(name: string, required: string, found: unknown): Refusal {
   return refuse('bad-request', `"${name}" must be ${required}, but is ${describeFound(found)}`)
 }
@@ -61,7 +64,10 @@ function describeFound(found: unknown): string {
     : JSON.stringify(found)
 }
 
-/** Refuses a write whose condition does not hold. `revision` is the key's current revision, or 0 when the key is absent. */
+/**
+ * Refuses a write whose condition does not hold. `revision` is the key's current revision, or 0
+ * when the key is absent.
+ */
 export function conditionFailed(revision: number): Refusal {
   if (revision === 0)
     return refuse(
@@ -85,7 +91,10 @@ export function refuseOverloaded(): Refusal {
   return refuse('overloaded', TOO_MANY_CLIENTS)
 }
 
-/** The ErrorBody of a thrown value. An unknown one becomes `internal`, and the answer says nothing about the inside of the node. */
+/**
+ * The ErrorBody of a thrown value. An unknown one becomes `internal`, and the answer says nothing
+ * about the inside of the node.
+ */
 export function errorBodyOf(thrown: unknown): ErrorBody {
   if (thrown instanceof Refusal) return thrown.body
   const message = 'the request failed inside the node; its log says why'

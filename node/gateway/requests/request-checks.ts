@@ -1,6 +1,7 @@
 /**
- * The check of a client's bytes at the boundary, before they are kept or replicated: shape, and the limits on keys and values.
- * The state machine must never be the first to see that a command is malformed or too large.
+ * The check of a client's bytes at the boundary, before they are kept or replicated: shape, and the
+ * limits on keys and values. The state machine must never be the first to see that a command is
+ * malformed or too large.
  */
 import { createHash } from 'node:crypto'
 import { equalBytes, invalidRequestText, MalformedError } from '../../../protocol/bytes.ts'
@@ -26,14 +27,20 @@ import { Refusal, refuse, tooLarge } from './refusal.ts'
 
 export type SizeLimits = Pick<GatewayLimits, 'keyBytesMax' | 'valueBytesMax' | 'stepsMax'>
 
-/** A `keyed` command, one with an idempotency key, holds the hash of that key, then at this offset the hash of the operation, then the operation. */
+/**
+ * A `keyed` command, one with an idempotency key, holds the hash of that key, then at this offset
+ * the hash of the operation, then the operation.
+ */
 const REQUEST_HASH_START = 32
 
 /** The checks on bytes that go to the state machine. Bytes that cause no error are passed on. */
 export interface Checks {
   readonly command: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | Command
   readonly query: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | null
-  /** Returns the error that a client gets instead of this outcome of its command, or null to send the outcome. */
+  /**
+   * Returns the error that a client gets instead of this outcome of its command, or null to send
+   * the outcome.
+   */
   readonly outcome: (bytes: Uint8Array) => ErrorBody | null
 }
 
@@ -46,12 +53,18 @@ export const KEY_VALUE_CHECKS: Checks = {
 
 const CLAIMED = RESULTS.indexOf('claimed')
 
-/** Returns the error for a write that was refused because its key is a protected claim. Byte 0 is the session's status, and byte 1 the result's. */
+/**
+ * Returns the error for a write that was refused because its key is a protected claim. Byte 0 is
+ * the session's status, and byte 1 the result's.
+ */
 function checkOutcome(bytes: Uint8Array): ErrorBody | null {
   return bytes[1] === CLAIMED ? errorOfRefusal('claimed') : null
 }
 
-/** For the state machine of an embedding program. Only that machine knows what its bytes mean, so the gateway checks their size alone. */
+/**
+ * For the state machine of an embedding program. Only that machine knows what its bytes mean, so
+ * the gateway checks their size alone.
+ */
 export const OPAQUE_CHECKS: Checks = {
   command: (bytes, limits) => checkCommand(bytes, limits, requireOpaque),
   query: (bytes, limits) => refusalOf(() => requireSize('a query', bytes, limits.valueBytesMax)),
@@ -80,7 +93,9 @@ export function checkQuery(bytes: Uint8Array, limits: SizeLimits): ErrorBody | n
   return refusalOf(() => requireSizes(decodeKvQuery(bytes), limits))
 }
 
-/** Returns a Refusal when the request names another cluster than this node's, and otherwise null. */
+/**
+ * Returns a Refusal when the request names another cluster than this node's, and otherwise null.
+ */
 export function checkCluster(
   service: Service,
   wanted: string | string[] | undefined,
@@ -99,7 +114,9 @@ export function checkCluster(
   )
 }
 
-/** Runs `check`, and returns its Refusal or MalformedError as an ErrorBody, or null if it passes. */
+/**
+ * Runs `check`, and returns its Refusal or MalformedError as an ErrorBody, or null if it passes.
+ */
 export function refusalOf(check: () => void): ErrorBody | null {
   try {
     check()
@@ -131,7 +148,7 @@ function asRefusal(error: unknown): Refusal {
   throw error
 }
 
-// --- each of these throws a Refusal -----------------------------------------------------------------------------------
+// --- each of these throws a Refusal --------------------------------------------------------------
 
 /** Encodes an operation for the log with `encode`, and checks the result. */
 export function checkedOperation(encode: () => Uint8Array, limits: SizeLimits): Uint8Array {
@@ -192,8 +209,9 @@ function tooManySteps({ stepsMax }: SizeLimits): Refusal {
 }
 
 /**
- * Checks that the second hash in a keyed command is the hash of its operation. Otherwise a client could run an operation of its own under the
- * idempotency key and hash of another client's request, and that request would count as a repeat: answered `done`, and never run.
+ * Checks that the second hash in a keyed command is the hash of its operation. Otherwise a client
+ * could run an operation of its own under the idempotency key and hash of another client's request,
+ * and that request would count as a repeat: answered `done`, and never run.
  */
 function requireHash({ kind, operation }: Command): void {
   if (kind !== 'keyed') return
@@ -213,7 +231,10 @@ function requireValue(value: Uint8Array, limits: SizeLimits): void {
   requireSize('a value', value, limits.valueBytesMax)
 }
 
-/** Checks a prefix or a bound of a range against the size limit of a key. Unlike a key, it may be empty. */
+/**
+ * Checks a prefix or a bound of a range against the size limit of a key. Unlike a key, it may be
+ * empty.
+ */
 export function requireBound(bound: Uint8Array | null, limits: SizeLimits): void {
   requireSize('a key', bound, limits.keyBytesMax)
 }

@@ -1,9 +1,11 @@
 /**
- * Divides the node's limit on open reads and writes among its WebSocket and gRPC clients. Below the limit, a client may take any part of it. At
- * the limit, only clients below an equal share get more.
+ * Divides the node's limit on open reads and writes among its WebSocket and gRPC clients. Below the
+ * limit, a client may take any part of it. At the limit, only clients below an equal share get
+ * more.
  *
- * Example: twenty batch jobs have reached the limit, and another client asks for a lock. That request passes, and further ones of the jobs are
- * refused. Without shares a job would take each slot again as soon as an answer has freed it.
+ * Example: twenty batch jobs have reached the limit, and another client asks for a lock. That
+ * request passes, and further ones of the jobs are refused. Without shares a job would take each
+ * slot again as soon as an answer has freed it.
  */
 export class RequestShares {
   readonly #room: number

@@ -1,4 +1,7 @@
-/** A write on one key whose condition names several revisions. A plain operation can name only one, so the write runs inside a transaction. */
+/**
+ * A write on one key whose condition names several revisions. A plain operation can name only one,
+ * so the write runs inside a transaction.
+ */
 
 import { equalBytes } from '../../../protocol/bytes.ts'
 import {
@@ -14,13 +17,19 @@ import type { Call } from './call.ts'
 import { conditionFailed, refuse } from './refusal.ts'
 import type { Store } from './store.ts'
 
-/** The condition that the key is at one of these revisions, or at none of them. An absent key is at revision 0. */
+/**
+ * The condition that the key is at one of these revisions, or at none of them. An absent key is at
+ * revision 0.
+ */
 export interface RevisionSet {
   readonly type: 'oneOf' | 'noneOf'
   readonly revisions: readonly number[]
 }
 
-/** Works like `Store.writeKey`, with the set as the condition. The operation must have no condition of its own. */
+/**
+ * Works like `Store.writeKey`, with the set as the condition. The operation must have no condition
+ * of its own.
+ */
 export async function writeKeyAt(
   store: Store,
   call: Call,
@@ -38,7 +47,8 @@ export async function writeKeyAt(
   const isAtNone = revisions.map(
     (operand): Comparison => ({ key, target: 'revision', relation: '!=', operand }),
   )
-  // Reads the key's revision with a keys-only list. A `get` would return the value, which may be too large for the result of a transaction.
+  // Reads the key's revision with a keys-only list. A `get` would return the value, which may be
+  // too large for the result of a transaction.
   const look: TransactionStep = { type: 'list', prefix: key, after: null, limit: 1, keysOnly: true }
   const [atNone, atOne] = type === 'noneOf' ? [operation, look] : [look, operation]
   const { succeeded, results } = await store.writeMultiKey(

@@ -1,6 +1,7 @@
 /**
- * Rate-limits the sessions that one connection opens. A client needs one session, and another one after an idle minute. Each opening that passes
- * is stamped with ids of its address and connection: when the cluster has too many sessions, it evicts those of the callers that opened the most
+ * Rate-limits the sessions that one connection opens. A client needs one session, and another one
+ * after an idle minute. Each opening that passes is stamped with ids of its address and connection:
+ * when the cluster has too many sessions, it evicts those of the callers that opened the most
  * (node/state/sessions/sessions.ts).
  */
 import { createHash } from 'node:crypto'
@@ -11,7 +12,10 @@ import { errorBody } from './refusal.ts'
 export const OPENING_LIMITS = {
   /** Sessions that a new connection may open at once. */
   sessionsAtOnce: 8,
-  /** A connection earns one more opening per this time (a token bucket). A client without a leader asks every 4 s, and each try may open one. */
+  /**
+   * A connection earns one more opening per this time (a token bucket). A client without a leader
+   * asks every 4 s, and each try may open one.
+   */
   sessionEveryMs: 5000,
 }
 
@@ -24,7 +28,10 @@ export class SessionOpenings {
   readonly #service: Pick<Service, 'request'>
   readonly #limits: OpeningLimits
   readonly #address: number
-  /** The connection's random id. It becomes part of the replicated state, so it comes from the global `crypto`, which the simulator replaces. */
+  /**
+   * The connection's random id. It becomes part of the replicated state, so it comes from the
+   * global `crypto`, which the simulator replaces.
+   */
   readonly #connection = Number.parseInt(crypto.randomUUID().slice(-2 * NUMBER_BYTES), 16)
   /** Sessions that may be opened now. */
   #left: number
@@ -38,7 +45,10 @@ export class SessionOpenings {
     this.#left = limits.sessionsAtOnce
   }
 
-  /** Passes a command that opens a session to the service, or refuses it as `overloaded` beyond the rate. It answers asynchronously. */
+  /**
+   * Passes a command that opens a session to the service, or refuses it as `overloaded` beyond the
+   * rate. It answers asynchronously.
+   */
   request(
     { command, timeoutMs }: { readonly command: Uint8Array; readonly timeoutMs: number },
     answer: (answer: ServiceAnswer) => void,
@@ -53,7 +63,8 @@ export class SessionOpenings {
     const from = { session: this.#address, sequence: this.#connection }
     const opening = encodeCommand({ ...decodeCommand(command), ...from })
     return this.#service.request({ type: 'command', command: opening, timeoutMs }, (given) => {
-      // No session was opened, so this attempt does not count. Without a leader a client may ask again at any rate.
+      // No session was opened, so this attempt does not count. Without a leader a client may ask
+      // again at any rate.
       if (!given.ok && !given.error.maybeApplied) this.#left++
       answer(given)
     })

@@ -1,7 +1,8 @@
 /**
- * Writes for callers that have no session of their own: requests over HTTP and the etcd API, and the gateway itself. All of them
- * share one session at a time, which is opened when a write needs it. A write that timed out gives up its sequence, so that the cluster
- * can refuse it if it arrives later (section 6.3 of the Raft thesis). Knows nothing of HTTP.
+ * Writes for callers that have no session of their own: requests over HTTP and the etcd API, and
+ * the gateway itself. All of them share one session at a time, which is opened when a write needs
+ * it. A write that timed out gives up its sequence, so that the cluster can refuse it if it arrives
+ * later (section 6.3 of the Raft thesis). Knows nothing of HTTP.
  */
 import { BRIEF_BYTES_MAX, encodeBriefly } from '../../../protocol/bytes.ts'
 import {
@@ -49,7 +50,10 @@ export class SessionWriter {
   readonly #service: Pick<Service, 'request'>
   readonly #options: SessionWriterOptions
   readonly #now: () => number
-  /** The session for the next write. An earlier session is closed in the cluster once its last write is answered. */
+  /**
+   * The session for the next write. An earlier session is closed in the cluster once its last write
+   * is answered.
+   */
   #session: Session | null = null
   /** Gives up the request that opens a session, while one is under way. */
   #cancelOpening: (() => void) | null = null
@@ -65,8 +69,9 @@ export class SessionWriter {
   }
 
   /**
-   * Calls `answer` once, asynchronously, unless the returned function cancels the write first. `operation` must not change until then. An error
-   * is `maybeApplied` when the write may have taken effect.
+   * Calls `answer` once, asynchronously, unless the returned function cancels the write first.
+   * `operation` must not change until then. An error is `maybeApplied` when the write may have
+   * taken effect.
    */
   write(
     request: { readonly operation: Uint8Array; readonly timeoutMs: number },
@@ -96,7 +101,10 @@ export class SessionWriter {
     }
   }
 
-  /** Fails waiting and later writes with `closing`. Writes already sent go on; after them the session is closed in the cluster. Idempotent. */
+  /**
+   * Fails waiting and later writes with `closing`. Writes already sent go on; after them the
+   * session is closed in the cluster. Idempotent.
+   */
   close(): void {
     if (this.#closed) return
     this.#closed = true
@@ -155,7 +163,8 @@ export class SessionWriter {
     this.#cancelOpening = null
     if (this.#closed) return
     if (!answer.ok) {
-      // A write's timeout may be longer than that of one attempt to open a session, so try again. Any other error fails all waiting writes.
+      // A write's timeout may be longer than that of one attempt to open a session, so try again.
+      // Any other error fails all waiting writes.
       if (answer.error.code === 'timeout') {
         if (this.#waiting.size > 0) this.#open()
         return
@@ -203,8 +212,8 @@ export class SessionWriter {
     session.touch(this.#now())
     const outcome = decodeOutcome(answer.body)
     if (outcome.status === 'done') return { ok: true, index: answer.index, body: outcome.body }
-    // The cluster does not know the session any more. The node may have sent the command more than once, so an earlier
-    // copy may have run while the session was still known.
+    // The cluster does not know the session any more. The node may have sent the command more than
+    // once, so an earlier copy may have run while the session was still known.
     if (this.#session === session) this.#session = null
     const message =
       'the cluster forgot this session before it answered; read the data to see whether the write was applied'
@@ -222,7 +231,10 @@ export class SessionWriter {
     if (session !== null) this.#closeIfIdle(session)
   }
 
-  /** Closes a session in the cluster if it has no open write, and does not wait for the answer: a session that stays open expires. */
+  /**
+   * Closes a session in the cluster if it has no open write, and does not wait for the answer: a
+   * session that stays open expires.
+   */
   #closeIfIdle(session: Session): void {
     if (!session.isIdle) return
     const command = encodeCommand(session.closingCommand())

@@ -1,9 +1,11 @@
 /**
- * The key-value store as a front end sees it: typed requests and results, and a Refusal for all that fails. Every check, limit, session and
- * the read budget lie behind it, so a front end only parses and prints. It must never know the protocol of a front end.
+ * The key-value store as a front end sees it: typed requests and results, and a Refusal for all
+ * that fails. Every check, limit, session and the read budget lie behind it, so a front end only
+ * parses and prints. It must never know the protocol of a front end.
  *
- * Results that may be large go to a `print` function of the caller, which runs inside the read budget (read-scheduler.ts). WebSocket clients
- * send requests that are already encoded, in sessions of their own: they share the checks and the budget, and skip this interface.
+ * Results that may be large go to a `print` function of the caller, which runs inside the read
+ * budget (read-scheduler.ts). WebSocket clients send requests that are already encoded, in sessions
+ * of their own: they share the checks and the budget, and skip this interface.
  */
 import { encodeBriefly } from '../../../protocol/bytes.ts'
 import {
@@ -72,7 +74,10 @@ export interface PageRequest {
   readonly consistency: Consistency
 }
 
-/** Formats a page for the client in slices of about a millisecond, and yields the number of bytes that each has made. */
+/**
+ * Formats a page for the client in slices of about a millisecond, and yields the number of bytes
+ * that each has made.
+ */
 export type PrintPage<Page> = (read: Read<Page>) => Iterable<number>
 
 /** A transaction that `Store.checkTransaction` has validated and encoded. */
@@ -127,7 +132,9 @@ export class Store {
     return new Call(this.reads, options)
   }
 
-  /** Runs `work` with a call that no connection owns, and so continues when a client disconnects. */
+  /**
+   * Runs `work` with a call that no connection owns, and so continues when a client disconnects.
+   */
   async detached<T>(
     caller: Pick<CallOptions, 'user' | 'address'>,
     work: (call: Call) => Promise<T>,
@@ -145,7 +152,10 @@ export class Store {
     this.#writer.close()
   }
 
-  /** Runs a put, or another operation on a single key. A condition that does not hold is the refusal `compare-failed`. */
+  /**
+   * Runs a put, or another operation on a single key. A condition that does not hold is the refusal
+   * `compare-failed`.
+   */
   async writeKey(call: Call, operation: KvOperation): Promise<KvResult> {
     const encoded = checkedOperation(() => encodeBriefly(writeKvOperation, operation), this.limits)
     const result = decodeKvResult(await this.#write(call, encoded))
@@ -169,7 +179,8 @@ export class Store {
   }
 
   grantLease(call: Call, wantedMs: number): Promise<LeaseResult> {
-    // A huge TTL cannot be encoded. Clamp it to just above the maximum, so that the check of the encoded operation still refuses it.
+    // A huge TTL cannot be encoded. Clamp it to just above the maximum, so that the check of the
+    // encoded operation still refuses it.
     const ttlMs = Math.min(wantedMs, LEASE_TTL_MS_MAX + 1)
     return this.writeMultiKey(call, { type: 'grantLease', ttlMs }, decodeLeaseResult)
   }
@@ -182,7 +193,10 @@ export class Store {
     return this.writeMultiKey(call, { type: 'revokeLease', lease }, decodeLeaseResult)
   }
 
-  /** Validates and encodes a transaction. The cost grows with its size, so a front end runs this in the same `Call.convert` as its parser. */
+  /**
+   * Validates and encodes a transaction. The cost grows with its size, so a front end runs this in
+   * the same `Call.convert` as its parser.
+   */
   checkTransaction(transaction: Transaction): CheckedTransaction {
     return { encoded: this.#encodeMultiKey(transaction) }
   }
@@ -197,7 +211,10 @@ export class Store {
     return call.convert('write', body.length, () => print(result))
   }
 
-  /** The value is null when the key is absent. The item's bytes never change, but holding them may keep a whole 16 KiB block in memory. */
+  /**
+   * The value is null when the key is absent. The item's bytes never change, but holding them may
+   * keep a whole 16 KiB block in memory.
+   */
   async get(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<KvItem | null>> {
     // `#prepareRead` is inlined here to save a promise, because `get` is the most frequent request.
     const query = { type: 'get', key } as const
@@ -219,7 +236,10 @@ export class Store {
     return { ...given, revision, value: listAt(revision, given.value).items[0] ?? null }
   }
 
-  /** The value is the key's remaining TTL in ms: Infinity when the key does not expire, null when it is absent. */
+  /**
+   * The value is the key's remaining TTL in ms: Infinity when the key does not expire, null when it
+   * is absent.
+   */
   async ttl(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<number | null>> {
     const read = await this.#prepareRead(call, { type: 'ttl', key }, consistency)
     const given = await call.whenRoom('read', read, sizeOfRead)
@@ -291,10 +311,14 @@ export class Store {
     return checkedOperation(() => encodeMultiKeyOperation(operation), this.limits)
   }
 
-  /** Writes under the call's idempotency key if it has one, and otherwise in the node's shared session. Returns the state machine's result. */
+  /**
+   * Writes under the call's idempotency key if it has one, and otherwise in the node's shared
+   * session. Returns the state machine's result.
+   */
   async #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
     const { requestTimeoutMs: timeoutMs } = this.limits
-    // A node that knows no users may merely lag. It catches up, or it would forward a user's write without an envelope.
+    // A node that knows no users may merely lag. It catches up, or it would forward a user's write
+    // without an envelope.
     if (call.user?.isUnchecked) await this.#prepareEncoded(call, new Uint8Array(0), 'linearizable')
     const name = call.idempotencyKey
     if (name !== undefined)
@@ -315,7 +339,10 @@ export class Store {
     return Math.min(limit ?? this.limits.listItemsDefault, this.limits.listItemsMax)
   }
 
-  /** Waits until the query may be answered. The returned function runs the query on the state as it is when that function is called. */
+  /**
+   * Waits until the query may be answered. The returned function runs the query on the state as it
+   * is when that function is called.
+   */
   #prepareRead(
     call: Call,
     query: KvQuery,
@@ -347,7 +374,8 @@ export class Store {
     const service = this.#service
     if (!answer.ok) throw new Refusal(answer.error)
     return () => {
-      // Read the revision and the value synchronously, so that a watch from this revision + 1 misses no change.
+      // Read the revision and the value synchronously, so that a watch from this revision + 1
+      // misses no change.
       const revision = service.revision()
       const given = answer.read?.() ?? answer
       if (!given.ok) throw new Refusal(given.error)
@@ -359,7 +387,10 @@ export class Store {
     }
   }
 
-  /** Reads a page in one step, so that it is of one revision, and then decodes and prints it in slices. */
+  /**
+   * Reads a page in one step, so that it is of one revision, and then decodes and prints it in
+   * slices.
+   */
   async #readPage<Page>(
     call: Call,
     request: {

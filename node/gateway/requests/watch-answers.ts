@@ -1,6 +1,6 @@
 /**
- * Answers watches, for all front ends: reads the changes after a cursor when the read budget allows, and waits when there are none.
- * Between two answers a watch costs nothing but its cursor.
+ * Answers watches, for all front ends: reads the changes after a cursor when the read budget
+ * allows, and waits when there are none. Between two answers a watch costs nothing but its cursor.
  */
 import {
   costOfPush,
@@ -22,10 +22,16 @@ export interface WatchParts {
   readonly scope?: WatchScope
 }
 
-/** Sends encoded Changes without ending the client's request. Returns false if it sent nothing: the caller then sends them as the final answer. */
+/**
+ * Sends encoded Changes without ending the client's request. Returns false if it sent nothing: the
+ * caller then sends them as the final answer.
+ */
 export type Push = (body: Uint8Array) => boolean
 
-/** Returns a Push that sends until `creditBytes`, which the client has granted, are used up or STREAM_MS has passed (protocol/watch-protocol.ts). */
+/**
+ * Returns a Push that sends until `creditBytes`, which the client has granted, are used up or
+ * STREAM_MS has passed (protocol/watch-protocol.ts).
+ */
 export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void): Push {
   const endMs = performance.now() + STREAM_MS
   let leftBytes = creditBytes
@@ -38,8 +44,9 @@ export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void
 }
 
 /**
- * Calls `answer` once, synchronously or later: with changes, with a cursor that has moved on, or with an error. Changes that `push` accepts are sent
- * without calling `answer`, and the watch continues. The cursor's bytes are retained, not copied. Returns a function that cancels.
+ * Calls `answer` once, synchronously or later: with changes, with a cursor that has moved on, or
+ * with an error. Changes that `push` accepts are sent without calling `answer`, and the watch
+ * continues. The cursor's bytes are retained, not copied. Returns a function that cancels.
  */
 export function answerWatch(
   { service, reader, timeoutMs, scope }: WatchParts,
@@ -69,7 +76,8 @@ export function answerWatch(
       const bytes = given.scannedBytes + given.body.length
       const goesOn = given.isIdle ? mayWait : given.isCurrent && !at.isBrief && push?.(given.body)
       if (!goesOn) settle(given)
-      // The watch is over if it was just answered, or if the push disconnected a client that does not read.
+      // The watch is over if it was just answered, or if the push disconnected a client that does
+      // not read.
       if (!isWanted) return bytes
       const idle = cursorAt(at, { from: given.from, skip: at.skip })
       const waiting = service.awaitChange(idle, (from) => {
@@ -100,8 +108,9 @@ export function answerWatch(
 }
 
 /**
- * Calls `done` once: when this node has applied every write that was acknowledged before, or with an error. The error comes before the timeout
- * when the node finds that it is cut off from the cluster. Returns a function that cancels.
+ * Calls `done` once: when this node has applied every write that was acknowledged before, or with
+ * an error. The error comes before the timeout when the node finds that it is cut off from the
+ * cluster. Returns a function that cancels.
  */
 function catchUp(
   { service, timeoutMs }: Omit<WatchParts, 'reader'>,
@@ -112,7 +121,8 @@ function catchUp(
     cancelRead()
     cancelWait?.()
   }
-  // The query is empty and never run: a linearizable read is used only to wait until this node has caught up.
+  // The query is empty and never run: a linearizable read is used only to wait until this node has
+  // caught up.
   const query = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
   const cancelRead = service.request({ ...query, timeoutMs, isDeferred: true }, (given) => {
     cancelWait?.()

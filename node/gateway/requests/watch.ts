@@ -1,4 +1,7 @@
-/** A watch whose cursor the node keeps, for front ends that stream changes. A WebSocket client keeps its own cursor (watch-answers.ts). */
+/**
+ * A watch whose cursor the node keeps, for front ends that stream changes. A WebSocket client keeps
+ * its own cursor (watch-answers.ts).
+ */
 import {
   type Changes,
   decodeChanges,
@@ -15,17 +18,26 @@ const EVENTS_MAX = 1500
 
 export type WatchRequest = Omit<WatchCursor, 'isBrief'>
 
-/** Formats changes as a part of the stream. It runs inside the read budget, so that its time counts towards the turn's limit. */
+/**
+ * Formats changes as a part of the stream. It runs inside the read budget, so that its time counts
+ * towards the turn's limit.
+ */
 export type PrintChanges = (changes: Changes) => Uint8Array
 
 export interface Watch {
   /** The changes that were there at the start; there may be none. */
   readonly first: Uint8Array
-  /** Answers once, with the next part or with the error that ends the watch. Returns a function that cancels. */
+  /**
+   * Answers once, with the next part or with the error that ends the watch. Returns a function that
+   * cancels.
+   */
   readonly next: (answer: (given: Uint8Array | ErrorBody) => void) => () => void
 }
 
-/** Begins a watch. Its first read does not wait for changes, so that a watch that cannot begin is refused before its stream starts. */
+/**
+ * Begins a watch. Its first read does not wait for changes, so that a watch that cannot begin is
+ * refused before its stream starts.
+ */
 export async function beginWatch(
   parts: WatchParts,
   call: Call,
@@ -45,7 +57,10 @@ export async function beginWatch(
   return { first, next }
 }
 
-/** Returns the first EVENTS_MAX of the changes that were read from `start`. The next read finds the others again. */
+/**
+ * Returns the first EVENTS_MAX of the changes that were read from `start`. The next read finds the
+ * others again.
+ */
 function firstOf(changes: Changes, start: WatchPosition): Changes {
   const from = changes.events[EVENTS_MAX]?.item.revision
   if (from === undefined) return changes

@@ -1,4 +1,7 @@
-/** The backup that a client pulls part by part over its connection. A client has one at a time, and it ends with the connection. */
+/**
+ * The backup that a client pulls part by part over its connection. A client has one at a time, and
+ * it ends with the connection.
+ */
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { Backup, Service } from '../../service.ts'
 import { BACKUP_PART_BYTES } from '../limits.ts'
@@ -17,7 +20,10 @@ export class ClientBackup {
     this.#service = service
   }
 
-  /** Opens a new backup. The previous backup is closed, and an earlier `open` that still waits for its snapshot gets an error. */
+  /**
+   * Opens a new backup. The previous backup is closed, and an earlier `open` that still waits for
+   * its snapshot gets an error.
+   */
   open(answer: (info: Backup['info'] | ErrorBody) => void): void {
     this.#release()
     this.#waiting?.(
@@ -36,7 +42,10 @@ export class ClientBackup {
     })
   }
 
-  /** Reads the part at `offset`, one read at a time. An empty part marks the end, and closes the backup. */
+  /**
+   * Reads the part at `offset`, one read at a time. An empty part marks the end, and closes the
+   * backup.
+   */
   read(offset: unknown, answer: (part: Uint8Array | ErrorBody) => void): void {
     const open = this.#open
     if (open === null) {

@@ -1,6 +1,6 @@
 /**
- * One client's WebSocket: frames of protocol/protocol.ts in, answers out. A client may be hostile: what it can make the node keep is
- * bounded by the limits, and a malformed frame ends it.
+ * One client's WebSocket: frames of protocol/protocol.ts in, answers out. A client may be hostile:
+ * what it can make the node keep is bounded by the limits, and a malformed frame ends it.
  */
 
 import { decodeJson, encodeJson } from '../../../base/json.ts'
@@ -47,7 +47,10 @@ import { type Asked, CROWDED, RequestBatches } from './request-batches.ts'
 /** WebSocket close codes. 4401 is HTTP's 401, moved into the range for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const
 const OPERATION_NAME_BYTES_MAX = 256
-/** The size limit of an admin operation's arguments. It fits the longest list of leases that a client may tie to its process. */
+/**
+ * The size limit of an admin operation's arguments. It fits the longest list of leases that a
+ * client may tie to its process.
+ */
 const ARGUMENT_BYTES_MAX = 1024 * 1024
 const UNWATCHED = 'the client has ended this watch'
 /** This error is encoded once, because it is sent very often under overload. */
@@ -78,9 +81,15 @@ export interface AdmittedClient {
   readonly role: ClientRole
   /** The epoch of the token or secret with which the client was admitted. */
   readonly epoch: number | undefined
-  /** The client's address (`originOf`), or a placeholder. Session eviction counts the openings of one origin together (session-openings.ts). */
+  /**
+   * The client's address (`originOf`), or a placeholder. Session eviction counts the openings of
+   * one origin together (session-openings.ts).
+   */
   readonly origin: string
-  /** Revokes the client's leases when its process exits. It is absent when the node cannot know that process. */
+  /**
+   * Revokes the client's leases when its process exits. It is absent when the node cannot know that
+   * process.
+   */
   readonly leaseHolder?: LeaseHolder | undefined
 }
 
@@ -94,7 +103,10 @@ interface ClientParts {
   readonly ended: () => void
 }
 
-/** A request that is not answered yet. It is cancelled when the client disconnects, and refused when the node closes. */
+/**
+ * A request that is not answered yet. It is cancelled when the client disconnects, and refused when
+ * the node closes.
+ */
 interface Pending extends Asked {
   readonly cancel: () => void
 }
@@ -113,7 +125,9 @@ export class ClientConnection {
   readonly #batches: RequestBatches
   readonly #openings: SessionOpenings
   readonly #pending = new Set<Pending>()
-  /** The long polls among `#pending`, by request id: watches, and polls of a lock claim's status. */
+  /**
+   * The long polls among `#pending`, by request id: watches, and polls of a lock claim's status.
+   */
   readonly #polls = new Map<number, Pending>()
   /** The ids of the claim polls. They are limited separately from watches. */
   readonly #claimPolls = new Set<number>()
@@ -161,7 +175,8 @@ export class ClientConnection {
 
   renew({ epoch, earlier, clientKey = null }: TokenEpochs): void {
     if (this.#epoch === undefined || epoch === undefined || this.#epoch === epoch) return
-    // A client that connected with the topic gets the new epoch's key, but only if the client's own epoch is the one just before.
+    // A client that connected with the topic gets the new epoch's key, but only if the client's own
+    // epoch is the one just before.
     if (clientKey !== null && this.#epoch === epoch - 1 && this.#socket.tellKey !== undefined) {
       this.#socket.tellKey(clientKey)
       this.#epoch = epoch
@@ -183,7 +198,10 @@ export class ClientConnection {
     this.#closeIfExpired()
   }
 
-  /** Closes an expired client once its open requests are answered: one of them may be the request that renewed the secret. */
+  /**
+   * Closes an expired client once its open requests are answered: one of them may be the request
+   * that renewed the secret.
+   */
   #closeIfExpired(): void {
     if (this.#expiry !== null && this.#openRequests() === 0)
       this.leave(CLOSE.unauthorised, this.#expiry)
@@ -340,8 +358,9 @@ export class ClientConnection {
     const { service, limits } = this.#parts
     const error = refusalOf(() => requireBound(claim.queue, limits))
     if (error !== null) return this.send(errorAnswer(requestId, error))
-    // A poll whose `places` (permits) is 0 comes from a lock's holder, who wants to learn when it loses the lock. It may wait only while the client
-    // has fewer claim polls than half of `watchesMax`, which leaves the rest for callers that wait for a lock.
+    // A poll whose `places` (permits) is 0 comes from a lock's holder, who wants to learn when it
+    // loses the lock. It may wait only while the client has fewer claim polls than half of
+    // `watchesMax`, which leaves the rest for callers that wait for a lock.
     const mayWait = this.#claimPolls.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
     this.#poll(requestId, (answer) => {
       this.#claimPolls.add(requestId)
@@ -351,7 +370,9 @@ export class ClientConnection {
     })
   }
 
-  /** Registers a long poll. `start` answers once, now or later, and returns a function that cancels. */
+  /**
+   * Registers a long poll. `start` answers once, now or later, and returns a function that cancels.
+   */
   #poll(
     requestId: number,
     start: (answer: (given: { readonly body: Uint8Array } | ErrorBody) => void) => () => void,
@@ -418,8 +439,9 @@ export class ClientConnection {
     const { index, body } = answer
     const refusal = isWrite ? this.#parts.checks.outcome(body) : null
     if (refusal !== null) return this.send(errorAnswer(requestId, refusal))
-    // An answer that would overflow the client's queue is replaced by an error, and the client may ask again. Reads wait for the read budget, so
-    // this happens only to a very large answer, or to the result of a write. An answer about as small as the error is sent anyway.
+    // An answer that would overflow the client's queue is replaced by an error, and the client may
+    // ask again. Reads wait for the read budget, so this happens only to a very large answer, or to
+    // the result of a write. An answer about as small as the error is sent anyway.
     if (
       body.length > 256 &&
       this.#writer.unreadBytes() + body.length > this.#parts.limits.queueBytesMax
@@ -506,7 +528,10 @@ export class ClientConnection {
     )
   }
 
-  /** Records which leases may end with the client's process. Answers whether this node can see that process. */
+  /**
+   * Records which leases may end with the client's process. Answers whether this node can see that
+   * process.
+   */
   #holdLeases(requestId: number, args: unknown): void {
     const read = readHeldLeases(args)
     if (read === null) {
@@ -574,7 +599,10 @@ function isGathered({ type }: Request): boolean {
   return type === 'command' || type === 'query'
 }
 
-/** Returns the role that an admin operation needs. As over HTTP, the read role may read settings and metrics. */
+/**
+ * Returns the role that an admin operation needs. As over HTTP, the read role may read settings and
+ * metrics.
+ */
 function roleFor(name: string): ClientRole {
   if (name === 'config.get' || name === 'metrics') return 'read'
   return name === HOLD_LEASES ? 'write' : 'admin'

@@ -1,6 +1,6 @@
 /**
- * The answers to one WebSocket client: those made together leave in one frame. A client that leaves too many unread is not read from, and
- * one that takes nothing or answers no ping is cut off.
+ * The answers to one WebSocket client: those made together leave in one frame. A client that leaves
+ * too many unread is not read from, and one that takes nothing or answers no ping is cut off.
  */
 import { ByteWriter } from '../../../protocol/bytes.ts'
 import { type Answer, writeAnswer } from '../../../protocol/protocol.ts'
@@ -11,7 +11,10 @@ const INITIAL_FRAME_BYTES = 1024
 /** An allowance for the header of the next answer, added when unread bytes are counted. */
 const ANSWER_OVERHEAD_BYTES = 32
 
-/** The connection of a client: a WebSocket, or the same inside a link (protocol/secure/web-socket-over-channel.ts). */
+/**
+ * The connection of a client: a WebSocket, or the same inside a link
+ * (protocol/secure/web-socket-over-channel.ts).
+ */
 export interface ClientSocket {
   readonly bufferedAmount: number
   on(event: 'message', listener: (frame: Buffer, isBinary: boolean) => void): unknown
@@ -19,7 +22,10 @@ export interface ClientSocket {
   /** `taken` is called when the frame has left. */
   send(frame: Uint8Array, options: { readonly binary: true }, taken: () => void): void
   ping(): void
-  /** After `token rotate`, sends the key that the client needs besides the topic to reconnect. Only sockets inside a link have this method. */
+  /**
+   * After `token rotate`, sends the key that the client needs besides the topic to reconnect. Only
+   * sockets inside a link have this method.
+   */
   tellKey?(key: Uint8Array): void
   pause(): void
   resume(): void
@@ -36,7 +42,10 @@ export class ClientWriter {
   #ended = false
   #paused = false
   #answeredPing = true
-  /** The unread bytes at the last ping, and whether a frame has left since. A client that makes no progress is disconnected. */
+  /**
+   * The unread bytes at the last ping, and whether a frame has left since. A client that makes no
+   * progress is disconnected.
+   */
   #unreadAtPing = 0
   #tookFrame = false
 
@@ -64,14 +73,16 @@ export class ClientWriter {
     const before = this.#frameWriter.length
     writeAnswer(this.#frameWriter, answer)
     this.#reader.sent(this.#frameWriter.length - before)
-    // Large answers were delayed or refused before this point, so only a flood of small unread answers reaches this limit.
+    // Large answers were delayed or refused before this point, so only a flood of small unread
+    // answers reaches this limit.
     if (this.unreadBytes() > 2 * this.#queueBytesMax) this.#reader.cutOff()
   }
 
   ping(): void {
     const unread = this.#socket.bufferedAmount
     const stuck = this.#unreadAtPing > 0 && unread >= this.#unreadAtPing && !this.#tookFrame
-    // A missing pong counts only if nothing was queued ahead of the ping: a client that is still reading earlier answers has not seen the ping.
+    // A missing pong counts only if nothing was queued ahead of the ping: a client that is still
+    // reading earlier answers has not seen the ping.
     if (stuck || (!this.#answeredPing && this.#unreadAtPing === 0)) {
       this.#reader.cutOff()
       return

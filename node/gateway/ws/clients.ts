@@ -1,4 +1,7 @@
-/** All WebSocket clients of the node, and what they share: news of the leader, pings, tokens, reports and the limit on open requests. */
+/**
+ * All WebSocket clients of the node, and what they share: news of the leader, pings, tokens,
+ * reports and the limit on open requests.
+ */
 import { encodeJson } from '../../../base/json.ts'
 import type { Answer } from '../../../protocol/protocol.ts'
 import type { LeaderInfo, Service } from '../../service.ts'
@@ -24,7 +27,10 @@ export class Clients {
   #emptied = (): void => {}
   #tokens: TokenEpochs | null = null
   readonly #pinging: ReturnType<typeof setInterval>
-  /** The status and metrics as JSON, cached for one turn and shared by all clients except named users, whose view depends on their grants. */
+  /**
+   * The status and metrics as JSON, cached for one turn and shared by all clients except named
+   * users, whose view depends on their grants.
+   */
   readonly #reports = new Map<Report, Uint8Array>()
 
   constructor(service: Service, limits: GatewayLimits, checks: Checks, reads: ReadScheduler) {
@@ -67,7 +73,10 @@ export class Clients {
     client.send(leaderAnswer(this.#service.leader(), this.#clients.size))
   }
 
-  /** Applies a renewal of the cluster's secret, or the end of the earlier epoch. Clients whose token is not valid any more are closed. */
+  /**
+   * Applies a renewal of the cluster's secret, or the end of the earlier epoch. Clients whose token
+   * is not valid any more are closed.
+   */
   renew(tokens: TokenEpochs): void {
     this.#tokens = tokens
     for (const client of this.#clients) client.renew(tokens)
@@ -78,7 +87,10 @@ export class Clients {
     for (const client of this.#clients) client.checkUser()
   }
 
-  /** Answers what is pending with `closing` and closes the sockets. `terminate` cuts the clients that do not close. */
+  /**
+   * Answers what is pending with `closing` and closes the sockets. `terminate` cuts the clients
+   * that do not close.
+   */
   close(): void {
     this.#unsubscribe()
     clearInterval(this.#pinging)

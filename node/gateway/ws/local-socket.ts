@@ -1,6 +1,7 @@
 /**
- * A WebSocket between a client and the node of the same process: frames go from one to the other without a socket. Both ends behave like those of
- * a network WebSocket, so that neither client nor gateway can tell the difference.
+ * A WebSocket between a client and the node of the same process: frames go from one to the other
+ * without a socket. Both ends behave like those of a network WebSocket, so that neither client nor
+ * gateway can tell the difference.
  */
 import { EventEmitter } from 'node:events'
 import type { WebSocketConstructor } from '../../../client/connection/connection.ts'
@@ -9,7 +10,10 @@ import type { ClientSocket } from './clients.ts'
 const CLOSE_NORMAL = 1000
 const CLOSE_ABNORMAL = 1006
 
-/** Returns a WebSocket class that ignores its URL and connects to this node. `accept` gets the node's end of each connection. */
+/**
+ * Returns a WebSocket class that ignores its URL and connects to this node. `accept` gets the
+ * node's end of each connection.
+ */
 export function localWebSocket(accept: (socket: ClientSocket) => void): WebSocketConstructor {
   return class extends ClientEnd {
     constructor() {
@@ -56,7 +60,10 @@ interface ClientEvents {
   closed(code: number, reason: string): void
 }
 
-/** The node's end. Like a socket of `ws`, it emits `message` with a Buffer and `isBinary` true, `pong`, and `close` once. */
+/**
+ * The node's end. Like a socket of `ws`, it emits `message` with a Buffer and `isBinary` true,
+ * `pong`, and `close` once.
+ */
 class NodeEnd extends EventEmitter implements ClientSocket {
   readonly bufferedAmount = 0
   readonly #client: ClientEvents
@@ -106,7 +113,10 @@ class NodeEnd extends EventEmitter implements ClientSocket {
     this.end(CLOSE_ABNORMAL, '')
   }
 
-  /** Closes both ends in a later turn. What was sent before still arrives, except for the client's frames while this end is paused. */
+  /**
+   * Closes both ends in a later turn. What was sent before still arrives, except for the client's
+   * frames while this end is paused.
+   */
   end(code: number, reason: string): void {
     if (this.#isEnding) return
     this.#isEnding = true
@@ -117,7 +127,10 @@ class NodeEnd extends EventEmitter implements ClientSocket {
     })
   }
 
-  /** Reads in a later event-loop turn: a client that asks again at each answer must not keep the event loop from its other work. */
+  /**
+   * Reads in a later event-loop turn: a client that asks again at each answer must not keep the
+   * event loop from its other work.
+   */
   #readSoon(): void {
     if (this.#isReading) return
     this.#isReading = true

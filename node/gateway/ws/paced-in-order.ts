@@ -1,4 +1,7 @@
-/** Makes the large messages of a connection wait for their turn, and keeps its later messages and its close behind them. */
+/**
+ * Makes the large messages of a connection wait for their turn, and keeps its later messages and
+ * its close behind them.
+ */
 import { BULK_BYTES_MIN } from '../../../base/turn-budget.ts'
 import type { Reader } from '../requests/read-scheduler.ts'
 

@@ -1,4 +1,7 @@
-/** The fast path: the commands and reads of one WebSocket client go to the service in batches, as the bytes that the client has sent. */
+/**
+ * The fast path: the commands and reads of one WebSocket client go to the service in batches, as
+ * the bytes that the client has sent.
+ */
 import { ByteWriter } from '../../../protocol/bytes.ts'
 import type { Command, Consistency } from '../../../protocol/protocol.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
@@ -31,7 +34,10 @@ interface BatchParts {
   readonly answer: (asked: Asked, answer: ServiceAnswer) => void
 }
 
-/** Commands, or reads of one consistency, that came one after the other in one frame, and go to the service together. */
+/**
+ * Commands, or reads of one consistency, that came one after the other in one frame, and go to the
+ * service together.
+ */
 interface Batch {
   readonly type: 'command' | Consistency
   /** The request ids in batch order. An answered request has ANSWERED instead. */
@@ -48,9 +54,15 @@ interface Batch {
 }
 
 const ANSWERED = -1
-/** The size limit of a batch, since one waiting request keeps the memory of its whole batch. A larger request forms a batch of its own. */
+/**
+ * The size limit of a batch, since one waiting request keeps the memory of its whole batch. A
+ * larger request forms a batch of its own.
+ */
 const BATCH_BYTES_MAX = 8 * 1024
-/** The number of reads whose data is loaded into the CPU cache together, before they run. More would evict each other's data. */
+/**
+ * The number of reads whose data is loaded into the CPU cache together, before they run. More would
+ * evict each other's data.
+ */
 const PREFETCHED = 32
 
 function newBatch(type: Batch['type'], timeoutMs: number): Batch {
@@ -76,13 +88,17 @@ function nothing(): void {}
 
 export class RequestBatches {
   readonly #parts: BatchParts
-  /** The submitted batches, oldest first. This is not a Set, for the reason given in base/churn-map.ts. */
+  /**
+   * The submitted batches, oldest first. This is not a Set, for the reason given in
+   * base/churn-map.ts.
+   */
   #batches: Batch[] = []
   /** The number of unanswered requests in all batches. */
   #openInBatches = 0
   /**
-   * The number of requests that wait for the service. Only these count towards the client's share (request-shares.ts). Reads that wait for the read
-   * budget do not, because a client that leaves its answers unread can delay them indefinitely.
+   * The number of requests that wait for the service. Only these count towards the client's share
+   * (request-shares.ts). Reads that wait for the read budget do not, because a client that leaves
+   * its answers unread can delay them indefinitely.
    */
   #inService = 0
   /** The batch that is being collected from the current frame. */
@@ -97,7 +113,10 @@ export class RequestBatches {
     return this.#openInBatches
   }
 
-  /** Whether the client's share of the node's limit on open requests (request-shares.ts) has room for another one. */
+  /**
+   * Whether the client's share of the node's limit on open requests (request-shares.ts) has room
+   * for another one.
+   */
   hasShare(): boolean {
     return this.#parts.shares.admits(this.#inService)
   }
@@ -133,7 +152,8 @@ export class RequestBatches {
   #gather(type: Batch['type'], request: Gathered): Batch {
     const { length } = request.bytes
     const isFull = (this.#batch?.sizeBytes ?? 0) + length > BATCH_BYTES_MAX
-    // A change of type ends the batch, so a read reaches the service after the writes that precede it.
+    // A change of type ends the batch, so a read reaches the service after the writes that precede
+    // it.
     const isOther = this.#batch?.type !== type || this.#batch.timeoutMs !== request.timeoutMs
     if (isFull || isOther) this.submit()
     this.#batch ??= newBatch(type, request.timeoutMs)
@@ -156,7 +176,8 @@ export class RequestBatches {
     const { service } = this.#parts
     batch.views = []
     batch.decoded = []
-    // A view keeps its whole buffer in memory, so a batch that fills less than half of the buffer is copied.
+    // A view keeps its whole buffer in memory, so a batch that fills less than half of the buffer
+    // is copied.
     const { buffer } = views[0] as Uint8Array
     const fillsFrame = buffer.byteLength <= 2 * sizeBytes
     if (type === 'command') {

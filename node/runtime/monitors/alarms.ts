@@ -18,7 +18,10 @@ export class Alarms {
   readonly #raised = new Map<string, Alarm>()
   readonly #announce: (alarm: Alarm) => void
   readonly #now: () => Date
-  /** The text of `restored-copy` for each member that has lost entries which it had acknowledged, by memberId. The alarm shows the latest. */
+  /**
+   * The text of `restored-copy` for each member that has lost entries which it had acknowledged, by
+   * memberId. The alarm shows the latest.
+   */
   readonly #regressed = new Map<unknown, string>()
 
   constructor(parts: { announce: (alarm: Alarm) => void; now: () => Date }) {
@@ -26,7 +29,10 @@ export class Alarms {
     this.#now = parts.now
   }
 
-  /** Raises and clears the alarms that follow from the present state. `replica` is null while this node is in no cluster. */
+  /**
+   * Raises and clears the alarms that follow from the present state. `replica` is null while this
+   * node is in no cluster.
+   */
   tick(
     parts: {
       readonly nowMs: () => number
@@ -52,7 +58,10 @@ export class Alarms {
     this.show('restored-copy', [...this.#regressed.values()].at(-1) ?? null)
   }
 
-  /** Raises `restored-copy` for a member that lost acknowledged entries (`member.regressed`). It stays until every such member is removed. */
+  /**
+   * Raises `restored-copy` for a member that lost acknowledged entries (`member.regressed`). It
+   * stays until every such member is removed.
+   */
   regressed(fields: Readonly<Record<string, unknown>>): void {
     const detail = restoredCopy(fields)
     this.#regressed.delete(fields.member)
@@ -60,7 +69,10 @@ export class Alarms {
     this.raise('restored-copy', detail)
   }
 
-  /** Why this node makes no links: it runs on a copied data directory, or cannot record its start on disk. Null otherwise. */
+  /**
+   * Why this node makes no links: it runs on a copied data directory, or cannot record its start on
+   * disk. Null otherwise.
+   */
   get whyUnlinked(): string | null {
     return (this.#raised.get('refused-copy') ?? this.#raised.get('start-pending'))?.detail ?? null
   }
@@ -77,7 +89,9 @@ export class Alarms {
     this.#announce(alarm)
   }
 
-  /** Changes the detail of an alarm that is raised. Its time stays, and it is not announced again. */
+  /**
+   * Changes the detail of an alarm that is raised. Its time stays, and it is not announced again.
+   */
   restate(kind: string, detail: string): void {
     const alarm = this.#raised.get(kind)
     if (alarm !== undefined) this.#raised.set(kind, { ...alarm, detail })
@@ -111,9 +125,10 @@ function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): stri
 }
 
 /**
- * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node (`clone`), an incompatible version, a node
- * without a valid invitation. This table maps the reason of a refusal to the kind of its alarm. A refused peer tries again every few seconds.
- * When it stops, the cause is gone and the alarm ends.
+ * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node
+ * (`clone`), an incompatible version, a node without a valid invitation. This table maps the reason
+ * of a refusal to the kind of its alarm. A refused peer tries again every few seconds. When it
+ * stops, the cause is gone and the alarm ends.
  */
 export const KIND_OF: Readonly<Record<string, string>> = {
   'wrong-cluster': 'second-cluster',
@@ -123,7 +138,10 @@ export const KIND_OF: Readonly<Record<string, string>> = {
   'invitation-ended': 'not-invited',
 }
 
-/** An alarm ends after this long without a refusal. A refused peer that is still running reconnects about every 5 s. */
+/**
+ * An alarm ends after this long without a refusal. A refused peer that is still running reconnects
+ * about every 5 s.
+ */
 const QUIET_MS = 60_000
 /** The most refusals that are remembered, which bounds the memory. Further ones are ignored. */
 const PEERS_MAX = 64
@@ -139,8 +157,9 @@ interface Refusal {
 export class RefusalAlarms {
   readonly #alarms: Alarms
   /**
-   * The refused peers, oldest first. The alarm of a kind shows its first entry, so that the text does not change with each peer. Example: the
-   * three nodes of another cluster are refused one after another.
+   * The refused peers, oldest first. The alarm of a kind shows its first entry, so that the text
+   * does not change with each peer. Example: the three nodes of another cluster are refused one
+   * after another.
    */
   #refused: Refusal[] = []
 
@@ -163,7 +182,10 @@ export class RefusalAlarms {
     }
   }
 
-  /** Forgets the refusals of a peer that is now linked, except `clone`: a node and its copy share a key, and one of the two is always linked. */
+  /**
+   * Forgets the refusals of a peer that is now linked, except `clone`: a node and its copy share a
+   * key, and one of the two is always linked.
+   */
   linked(nodeKey: string): void {
     this.#keep((one) => one.nodeKey !== nodeKey || one.kind === 'clone')
   }
@@ -178,7 +200,8 @@ export class RefusalAlarms {
     this.#refused = this.#refused.filter(stays)
     for (const { kind, detail } of gone) {
       const shown = this.#alarms.list.find((alarm) => alarm.kind === kind)
-      // Clear the alarm only if it shows this refusal. Any other text is about another peer, or is the `clone` alarm that founding raises.
+      // Clear the alarm only if it shows this refusal. Any other text is about another peer, or is
+      // the `clone` alarm that founding raises.
       if (shown?.detail !== detail) continue
       this.#alarms.clear(kind)
       this.#show(kind)

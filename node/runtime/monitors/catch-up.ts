@@ -1,4 +1,7 @@
-/** Measures on the leader which linked members are behind, by how many bytes, and how fast they catch up. The result is for display only. */
+/**
+ * Measures on the leader which linked members are behind, by how many bytes, and how fast they
+ * catch up. The result is for display only.
+ */
 import type { MemberBehind } from '../../../protocol/status.ts'
 import type { RaftLog } from '../../raft/log.ts'
 import type { Progress } from '../../raft/progress.ts'
@@ -42,7 +45,10 @@ export class CatchUp {
     this.#parts = parts
   }
 
-  /** Takes a sample and returns the members that are behind, or none on a node that does not lead. Call it about once a second. */
+  /**
+   * Takes a sample and returns the members that are behind, or none on a node that does not lead.
+   * Call it about once a second.
+   */
   sample(replica: Replica, nowMs: number): MemberBehind[] {
     const { log, tracker } = replica.raft
     const [dueIndex = 0] = this.#commitIndexes
@@ -56,7 +62,8 @@ export class CatchUp {
       const transfer = progress.state === 'snapshot' ? this.#parts.transferTo(peer) : null
       const now = sampleOf({ log, progress, transfer, link, nowMs }, earlier?.at(-1))
       all.set(peer, [...(earlier ?? []), now].slice(-SPEED_SAMPLES))
-      // A member that has just fallen behind or reconnected is not reported until its second sample.
+      // A member that has just fallen behind or reconnected is not reported until its second
+      // sample.
       if (earlier?.[0] === undefined) continue
       const snapshotBytes = transfer === null ? 0 : transfer.sizeBytes - transfer.sentBytes
       const isLineBusy = (link.queuedBytes ?? 0) > 0
@@ -98,8 +105,9 @@ function sampleOf({ log, progress, transfer, link, nowMs }: Seen, last?: Sample)
 }
 
 /**
- * Returns how fast the member stores data, in bytes per second. While frames are queued on the link, it returns how fast the link sends instead:
- * the link is then the bottleneck, and its throughput is known before a large entry is acknowledged.
+ * Returns how fast the member stores data, in bytes per second. While frames are queued on the
+ * link, it returns how fast the link sends instead: the link is then the bottleneck, and its
+ * throughput is known before a large entry is acknowledged.
  */
 function speedOf(first: Sample, last: Sample, isLineBusy: boolean): number {
   const bytes = isLineBusy
@@ -108,7 +116,10 @@ function speedOf(first: Sample, last: Sample, isLineBusy: boolean): number {
   return Math.round((1000 * bytes) / Math.max(1, last.atMs - first.atMs))
 }
 
-/** Returns the total size of the entries after `from`, up to and including `to`. Compacted entries are not counted. */
+/**
+ * Returns the total size of the entries after `from`, up to and including `to`. Compacted entries
+ * are not counted.
+ */
 function bytesBetween(log: RaftLog, from: Index, to: Index): number {
   let bytes = 0
   for (let index = Math.max(from, log.base.index) + 1; index <= to; index++) {

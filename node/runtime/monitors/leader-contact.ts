@@ -1,7 +1,9 @@
 /**
- * Finds out whether this node still learns of new changes. A waiting watch cannot tell "nothing changes" from "this node is cut off". So while
- * watches wait, the node makes linearizable reads of its own. A read succeeds only through a leader with a quorum, so
- * one test covers followers, learners, deposed leaders and one-way cuts. Part of the runtime; it decides nothing about consensus.
+ * Finds out whether this node still learns of new changes. A waiting watch cannot tell "nothing
+ * changes" from "this node is cut off". So while watches wait, the node makes linearizable reads of
+ * its own. A read succeeds only through a leader with a quorum, so one test covers followers,
+ * learners, deposed leaders and one-way cuts. Part of the runtime; it decides nothing about
+ * consensus.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -13,9 +15,15 @@ import type { Replica } from '../../replica/replica.ts'
 import type { Service } from '../../service.ts'
 import type { PeerBook } from '../peer-book.ts'
 
-/** The pause between two reads, in election timeouts. Also, watches are not refused if an entry was applied within this time. */
+/**
+ * The pause between two reads, in election timeouts. Also, watches are not refused if an entry was
+ * applied within this time.
+ */
 const PAUSE = 0.25
-/** Watches are refused once reads have not succeeded for this many election timeouts. An election takes up to 2, and PATIENCE + PAUSE is below 3. */
+/**
+ * Watches are refused once reads have not succeeded for this many election timeouts. An election
+ * takes up to 2, and PATIENCE + PAUSE is below 3.
+ */
 const PATIENCE = 2.1
 const NO_QUERY = new Uint8Array(0)
 
@@ -44,9 +52,15 @@ export class LeaderContact {
   /** The ticks since an entry was last applied, and since a read last succeeded. */
   #idleTicks = 0
   #confirmedTicks = 0
-  /** For how many ticks this node has been waiting for a read to succeed, or null if it has begun none since the last success. */
+  /**
+   * For how many ticks this node has been waiting for a read to succeed, or null if it has begun
+   * none since the last success.
+   */
   #waitedTicks: number | null = null
-  /** While it waits for a read: for how many ticks in a row this node has had links to a majority, and which peers sent frames in those ticks. */
+  /**
+   * While it waits for a read: for how many ticks in a row this node has had links to a majority,
+   * and which peers sent frames in those ticks.
+   */
   #linkedTicks = 0
   readonly #heard = new Set<PeerId>()
   #isReading = false
@@ -65,15 +79,17 @@ export class LeaderContact {
       return { ...errorBody('no-leader', `no majority: ${quorumLost}`), quorumLost: true }
     }
     if ((this.#waitedTicks ?? 0) < this.#patienceTicks) return null
-    // Do not refuse while entries are still being applied: this node is then lagging, but not cut off.
+    // Do not refuse while entries are still being applied: this node is then lagging, but not cut
+    // off.
     const isApplying = this.#idleTicks < this.#pauseTicks
     if (isApplying || raft.log.appliedIndex !== this.#appliedIndex) return null
     return raft.leader === null && this.#isLeftOut ? LEADER_LOST : OUT_OF_TOUCH
   }
 
   /**
-   * Whether the other voters could have a leader without this node: they are a quorum by themselves. Also, this node must have had links to a
-   * majority for PATIENCE election timeouts, and have heard from a majority in that time.
+   * Whether the other voters could have a leader without this node: they are a quorum by
+   * themselves. Also, this node must have had links to a majority for PATIENCE election timeouts,
+   * and have heard from a majority in that time.
    */
   get #isLeftOut(): boolean {
     const { tracker, self } = this.#parts.replica.raft
@@ -84,7 +100,10 @@ export class LeaderContact {
     )
   }
 
-  /** Notes a frame from the peer. An open link is no evidence, because a silently cut link looks healthy for seconds. */
+  /**
+   * Notes a frame from the peer. An open link is no evidence, because a silently cut link looks
+   * healthy for seconds.
+   */
   hear(peer: PeerId): void {
     if (this.#waitedTicks !== null) this.#heard.add(peer)
   }
@@ -97,8 +116,8 @@ export class LeaderContact {
     this.#appliedIndex = log.appliedIndex
     this.#confirmedTicks++
     if (this.#waitedTicks === null) {
-      // Without a leader, read even if nothing is watched. That costs nothing, and a watch that moves here from another cut-off node is then
-      // refused without a second full wait.
+      // Without a leader, read even if nothing is watched. That costs nothing, and a watch that
+      // moves here from another cut-off node is then refused without a second full wait.
       const isDue = leader === null || (isWatched && this.#confirmedTicks >= this.#pauseTicks)
       if (!isDue) return
       this.#waitedTicks = 0

@@ -1,4 +1,7 @@
-/** The alarms that warn before a limit is reached. Their texts do not name the current usage, so that the log announces each one once. Pure. */
+/**
+ * The alarms that warn before a limit is reached. Their texts do not name the current usage, so
+ * that the log announces each one once. Pure.
+ */
 import { MEMBERS_MAX } from '../../raft/configuration.ts'
 import type { Replica } from '../../replica/replica.ts'
 
@@ -24,7 +27,10 @@ const DETAILS = {
 
 type LimitAlarm = keyof typeof DETAILS
 
-/** Returns each alarm's text, or null if it is not raised. `clientsShare` is the used fraction of this node's client limit. */
+/**
+ * Returns each alarm's text, or null if it is not raised. `clientsShare` is the used fraction of
+ * this node's client limit.
+ */
 export function limitAlarms(
   replica: Replica | null,
   clientsShare: number,

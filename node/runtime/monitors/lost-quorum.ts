@@ -1,6 +1,7 @@
 /**
- * Describes a lost quorum, and tells it to the nodes that wait for admission: they have no configuration, and would wait without knowing why.
- * Example: n2 and n3 return with empty disks, and n1 tells them that only `recover` on n1 helps. The result is for display only.
+ * Describes a lost quorum, and tells it to the nodes that wait for admission: they have no
+ * configuration, and would wait without knowing why. Example: n2 and n3 return with empty disks,
+ * and n1 tells them that only `recover` on n1 helps. The result is for display only.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -58,7 +59,10 @@ export function describeLostQuorum(
   }
 }
 
-/** Returns the member with the most up-to-date log (by term, then index). Returns null if there are several and one has not reported its log. */
+/**
+ * Returns the member with the most up-to-date log (by term, then index). Returns null if there are
+ * several and one has not reported its log.
+ */
 function withLongestLog(
   members: readonly Member[],
   reports: readonly MemberReport[],
@@ -92,7 +96,10 @@ export class LostQuorumNews {
     return this.#heard?.lostQuorum ?? null
   }
 
-  /** A waiting node forgets a report that is too old. A member sends `own`, the lost quorum that it sees (if any), to the waiting nodes. */
+  /**
+   * A waiting node forgets a report that is too old. A member sends `own`, the lost quorum that it
+   * sees (if any), to the waiting nodes.
+   */
   tick(replica: Replica | null, own: LostQuorum | null): void {
     const { nowMs, send, alarms } = this.#parts
     if (this.#heard !== null && (!waits(replica) || nowMs() - this.#heard.atMs > VALID_MS)) {
@@ -101,7 +108,8 @@ export class LostQuorumNews {
     }
     if (own === null || nowMs() < this.#dueMs) return
     this.#dueMs = nowMs() + TELL_MS
-    // This is safe to send to older versions: they drop a report unless their configuration names the sender.
+    // This is safe to send to older versions: they drop a report unless their configuration names
+    // the sender.
     const frame = { type: 'report', body: encodeAsciiJson({ lostQuorum: own }) } as const
     for (const applicant of replica?.applicants ?? []) send(peerIdOf(applicant), [frame])
   }

@@ -1,6 +1,7 @@
 /**
- * Each member reports its health to the others: its alarms, links, disk, load and wall clock. So the status of any node shows the faults of
- * all. Reports are for display only. They must never decide anything: a member may be wrong about itself.
+ * Each member reports its health to the others: its alarms, links, disk, load and wall clock. So
+ * the status of any node shows the faults of all. Reports are for display only. They must never
+ * decide anything: a member may be wrong about itself.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -32,7 +33,10 @@ const PAUSE_MS_MIN = 1000
 const PAUSE_MS_PER_PEER = 100
 /** A member's report is dropped once it is older than this many reporting intervals. */
 const MISSED_MAX = 5
-/** A delayed report looks like a clock that is behind, so the offset nearest to zero among this many samples is used. */
+/**
+ * A delayed report looks like a clock that is behind, so the offset nearest to zero among this many
+ * samples is used.
+ */
 const CLOCK_SAMPLES = 3
 const ALARMS_MAX = 8
 const TEXT_CHARS_MAX = 600
@@ -75,7 +79,10 @@ const isSentReport = objectOf({
 })
 export type SentReport = Checked<typeof isSentReport>
 
-/** Returns null when the report is malformed or too large. Drops unknown fields: the status passes the rest on to clients. */
+/**
+ * Returns null when the report is malformed or too large. Drops unknown fields: the status passes
+ * the rest on to clients.
+ */
 export function decodeReport(body: Uint8Array): SentReport | null {
   const report = body.length > REPORT_BYTES_MAX ? null : decodeAsciiJson(body)
   if (!isSentReport(report)) return null
@@ -103,7 +110,10 @@ export interface MemberReportsParts {
   readonly alarms: Pick<Alarms, 'list'>
   readonly nowMs: () => number
   readonly wallClock: () => Date
-  /** Returns the bytes so far of the snapshot that is being received, written or sent. A change counts as progress. */
+  /**
+   * Returns the bytes so far of the snapshot that is being received, written or sent. A change
+   * counts as progress.
+   */
   readonly snapshotBytes: () => number
   readonly transferTo: CatchUpParts['transferTo']
   readonly isLogFull: () => boolean
@@ -161,7 +171,10 @@ export class MemberReports {
     for (const member of others) this.#parts.send(peerIdOf(member), [{ type: 'report', body }])
   }
 
-  /** Stores a received report. `from` comes from the authenticated link, so no member can report for another one. */
+  /**
+   * Stores a received report. `from` comes from the authenticated link, so no member can report for
+   * another one.
+   */
   hear(from: Member | null, body: Uint8Array): void {
     const report = from && decodeReport(body)
     if (from === null || report === null) return
@@ -173,7 +186,10 @@ export class MemberReports {
     this.#heard.set(from.memberId, { report, atMs: nowMs(), offsetsMs })
   }
 
-  /** Notes which members have no link to this node, and since when. Forgets their reports, and any report that is too old. */
+  /**
+   * Notes which members have no link to this node, and since when. Forgets their reports, and any
+   * report that is too old.
+   */
   #noteLinks(others: readonly Member[], nowMs: number): void {
     const unlinked = others.filter((one) => this.#parts.peers.linkTo(peerIdOf(one)) === null)
     this.#unlinkedSinceMs = new Map(
@@ -206,7 +222,8 @@ export class MemberReports {
         const dial = gauges.dialFailure(peers.urlsOf(member)[0] ?? '', forMs)
         return [{ memberId: member.memberId, forMs, dial }]
       }),
-      // The alarms of the autopilot (automatic membership changes) are left out: the leader sends them separately, in its LeaderView.
+      // The alarms of the autopilot (automatic membership changes) are left out: the leader sends
+      // them separately, in its LeaderView.
       alarms: alarms.list
         .filter(({ kind }) => !AUTOPILOT_ALARMS.some((one) => one === kind))
         .slice(0, ALARMS_MAX)
@@ -217,7 +234,8 @@ export class MemberReports {
   #stalledMs({ raft, view }: Replica, nowMs: number): number {
     const { appliedIndex } = raft.log
     const snapshotBytes = this.#parts.snapshotBytes()
-    // Each part of a large frame from the leader counts as progress: on a slow line a single large entry takes many seconds.
+    // Each part of a large frame from the leader counts as progress: on a slow line a single large
+    // entry takes many seconds.
     const parts = this.#parts.peers.linkTo(raft.leader ?? '')?.receivedParts ?? 0
     const before = this.#progress
     const hasMoved =

@@ -1,9 +1,11 @@
 /**
- * Finds out that this node runs on a copy of a data directory, because members refuse its links for that reason, and stops it from linking
- * for good. Members forget a refusal when they restart, and would not recognize the restarted copy. So the copy records it in its identity file.
+ * Finds out that this node runs on a copy of a data directory, because members refuse its links for
+ * that reason, and stops it from linking for good. Members forget a refusal when they restart, and
+ * would not recognize the restarted copy. So the copy records it in its identity file.
  *
- * It believes only a majority of the voters (of two, the other one), as with a removal (rule 56). Example: n3 and its copy start at once,
- * n1 accepts one and n2 the other. Neither takes itself for the copy.
+ * It believes only a majority of the voters (of two, the other one), as with a removal (rule 56).
+ * Example: n3 and its copy start at once, n1 accepts one and n2 the other. Neither takes itself for
+ * the copy.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -44,7 +46,10 @@ export class OwnCopy {
     if (this.#refusers.size < REFUSERS_MAX) this.#refusers.add(nodeKey)
   }
 
-  /** Forgets a peer's refusal when its health report arrives. An open link would prove nothing: this end sees it as up before a refusal arrives. */
+  /**
+   * Forgets a peer's refusal when its health report arrives. An open link would prove nothing: this
+   * end sees it as up before a refusal arrives.
+   */
   heardFrom(nodeKey: string): void {
     this.#refusers.delete(nodeKey)
   }

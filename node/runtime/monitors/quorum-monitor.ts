@@ -1,7 +1,9 @@
 /**
- * Monitors whether this node has links to a majority of the voters. Once it has lacked them for a while and knows no leader, the alarm
- * `no-quorum` names the missing voters and what to do, requests that need a majority are refused at once, and elections are logged at level
- * debug only. With enough links but no leader for long, it raises `no-leader`. Part of the runtime; it decides nothing about consensus.
+ * Monitors whether this node has links to a majority of the voters. Once it has lacked them for a
+ * while and knows no leader, the alarm `no-quorum` names the missing voters and what to do,
+ * requests that need a majority are refused at once, and elections are logged at level debug only.
+ * With enough links but no leader for long, it raises `no-leader`. Part of the runtime; it decides
+ * nothing about consensus.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -20,11 +22,20 @@ export type QuorumMonitorOptions = Pick<
   'electionMs' | 'heartbeatMs' | 'wallClock' | 'log'
 >
 
-/** The delay of `no-quorum`, in election timeouts: time for a broken link to return, and for an election, which begins after one to two. */
+/**
+ * The delay of `no-quorum`, in election timeouts: time for a broken link to return, and for an
+ * election, which begins after one to two.
+ */
 const PATIENCE = 2
-/** A longer delay applies until this process first reaches a majority: the other machines may be starting too. */
+/**
+ * A longer delay applies until this process first reaches a majority: the other machines may be
+ * starting too.
+ */
 const PATIENCE_AT_START = 5
-/** The delay of `no-leader`, in election timeouts. With enough voters, several elections in a row have failed by then. */
+/**
+ * The delay of `no-leader`, in election timeouts. With enough voters, several elections in a row
+ * have failed by then.
+ */
 const PATIENCE_WITHOUT_LEADER = 20
 
 const WHAT_TO_DO =
@@ -50,7 +61,10 @@ export interface QuorumMonitorParts {
 }
 
 export class QuorumMonitor {
-  /** The lost quorum. It is null while this node knows a leader or reaches a majority, and during the delay of `no-quorum`. */
+  /**
+   * The lost quorum. It is null while this node knows a leader or reaches a majority, and during
+   * the delay of `no-quorum`.
+   */
   lost: LostQuorum | null = null
   readonly #options: QuorumMonitorOptions
   readonly #alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
@@ -82,7 +96,10 @@ export class QuorumMonitor {
     this.#lastSeen.set(peer, this.#options.wallClock())
   }
 
-  /** Runs once per tick. `replica` is null while this node is in no cluster. `reach` may know why the missing voters are unreachable. */
+  /**
+   * Runs once per tick. `replica` is null while this node is in no cluster. `reach` may know why
+   * the missing voters are unreachable.
+   */
   tick(replica: Replica | null, reach: { readonly cause: string | null } | null = null): void {
     if (replica === null || replica.raft.tracker.voters.length === 0) return
     const { leader, tracker, self } = replica.raft
@@ -98,7 +115,8 @@ export class QuorumMonitor {
     this.lost = isLost ? this.#describeLost(replica) : null
     const disks = this.lost?.lostDisks.length ? lostQuorumText(this.lost) : null
     const cause = isLost ? (disks ?? reach?.cause ?? null) : null
-    // The final period is dropped, because the error message goes on with a semicolon and what happened to the request.
+    // The final period is dropped, because the error message goes on with a semicolon and what
+    // happened to the request.
     const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
     replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : null
     if (isLost)
@@ -113,7 +131,10 @@ export class QuorumMonitor {
     } else if (isReached) this.#alarms.restate('no-quorum', AGAIN)
   }
 
-  /** Returns an event's log level: `debug` for a failing election while `no-quorum` or `no-leader` already reports it, otherwise `level`. */
+  /**
+   * Returns an event's log level: `debug` for a failing election while `no-quorum` or `no-leader`
+   * already reports it, otherwise `level`.
+   */
   levelOf<Level>(
     event: string,
     fields: Readonly<Record<string, unknown>>,
@@ -146,7 +167,10 @@ export class QuorumMonitor {
     this.#alarms.raise(kind, detail, since)
   }
 
-  /** Called when there is a leader, not when the links are back: only then can the cluster write again. */
+  /**
+   * Called when there is a leader, not when the links are back: only then can the cluster write
+   * again.
+   */
   #clearAlarm(): void {
     if (this.#raised === null) return
     const { kind, since } = this.#raised
@@ -155,7 +179,10 @@ export class QuorumMonitor {
     this.#options.log('info', 'alarm.cleared', { kind, since: since.toISOString() })
   }
 
-  /** Says how many voters this node reaches and needs. In a joint configuration, it does so for each half that lacks its majority. */
+  /**
+   * Says how many voters this node reaches and needs. In a joint configuration, it does so for each
+   * half that lacks its majority.
+   */
   #shortage({ raft }: Replica, reaches: (peer: PeerId) => boolean): string {
     const { incoming, outgoing } = raft.tracker.quorum
     return [incoming, outgoing]

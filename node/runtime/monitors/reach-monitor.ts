@@ -1,7 +1,7 @@
 /**
- * Finds the nodes of the topic that no carrier reaches, and raises the alarm `unreachable` with the remedy. The DHT names the nodes, and
- * keeps the record of a killed one for 20 minutes. So a node counts as running only while it answers through the DHT. Part of the runtime; it
- * decides nothing.
+ * Finds the nodes of the topic that no carrier reaches, and raises the alarm `unreachable` with the
+ * remedy. The DHT names the nodes, and keeps the record of a killed one for 20 minutes. So a node
+ * counts as running only while it answers through the DHT. Part of the runtime; it decides nothing.
  */
 import { overdueOf, type Speaker, unreachedText } from '../../../diagnosis/reach.ts'
 import type { NetworkStatus, UnreachedStatus } from '../../../protocol/status.ts'
@@ -9,11 +9,20 @@ import type { Member } from '../../raft/types.ts'
 import type { PeerBook } from '../peer-book.ts'
 import { type Alarms, KIND_OF } from './alarms.ts'
 
-/** How long a node may stay without a link before the alarm names it. Hole punching takes a few seconds. */
+/**
+ * How long a node may stay without a link before the alarm names it. Hole punching takes a few
+ * seconds.
+ */
 const PATIENCE_MS = 8000
-/** An answer through the DHT counts for this long. A node that hole punching cannot reach is asked again within 45 s. */
+/**
+ * An answer through the DHT counts for this long. A node that hole punching cannot reach is asked
+ * again within 45 s.
+ */
 const ANSWER_MS_MAX = 60_000
-/** After a refused link a node counts as reachable for this long. The transport repeats its report every 30 s while the refusals go on. */
+/**
+ * After a refused link a node counts as reachable for this long. The transport repeats its report
+ * every 30 s while the refusals go on.
+ */
 const REFUSED_MS = 60_000
 const LOOK_MS = 1000
 
@@ -23,7 +32,10 @@ interface Nat {
 }
 
 export interface Surroundings {
-  /** Returns this node's NAT, and the other nodes that the DHT lists, each with its NAT and its last answer (discovery/nat.ts). */
+  /**
+   * Returns this node's NAT, and the other nodes that the DHT lists, each with its NAT and its last
+   * answer (discovery/nat.ts).
+   */
   view(): {
     readonly nat: Nat
     readonly seen: readonly {
@@ -68,7 +80,10 @@ export class ReachMonitor {
     return { nat: nat.kind, outsideAddress: nat.address, ...surroundings.listener(), unreached }
   }
 
-  /** Explains why nodes that the DHT lists cannot be reached, and what helps. It is null when no node counts as unreached. */
+  /**
+   * Explains why nodes that the DHT lists cannot be reached, and what helps. It is null when no
+   * node counts as unreached.
+   */
   get cause(): string | null {
     if (this.#unreached.length === 0) return null
     const speaker = this.#speaker
@@ -77,12 +92,18 @@ export class ReachMonitor {
     return others.length === 0 ? null : unreachedText(speaker, others)
   }
 
-  /** Notes a refused link, if its reason has an alarm (KIND_OF). It proves that the node was reached, so the network is not at fault. */
+  /**
+   * Notes a refused link, if its reason has an alarm (KIND_OF). It proves that the node was
+   * reached, so the network is not at fault.
+   */
   refused({ reason, nodeKey }: { readonly reason: string; readonly nodeKey: string | null }): void {
     if (nodeKey !== null && reason in KIND_OF) this.#refusedMs.set(nodeKey, this.#parts.nowMs())
   }
 
-  /** Updates the unreached nodes and the alarm, once a second. `members` is empty while this node is in no cluster, or not admitted. */
+  /**
+   * Updates the unreached nodes and the alarm, once a second. `members` is empty while this node is
+   * in no cluster, or not admitted.
+   */
   tick(members: readonly Member[]): void {
     const nowMs = this.#parts.nowMs()
     if (nowMs < this.#dueMs) return
@@ -91,7 +112,8 @@ export class ReachMonitor {
       if (nowMs - refusedMs > REFUSED_MS) this.#refusedMs.delete(nodeKey)
     }
     const before = this.#overdueKeys
-    // Sorting keeps the alarm's text stable: discovery lists the nodes in a new order after each lookup.
+    // Sorting keeps the alarm's text stable: discovery lists the nodes in a new order after each
+    // lookup.
     this.#unreached = this.#look(members, nowMs).sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
     const overdue = this.#overdueKeys
     const detail = overdue.length > 0 ? this.cause : null
@@ -118,14 +140,16 @@ export class ReachMonitor {
       // An answer from before the link was lost proves nothing.
       const answers = answeredMsAgo !== null && answeredMsAgo < Math.min(forMs, ANSWER_MS_MAX)
       known.answersSinceMs = answers ? (known.answersSinceMs ?? nowMs) : null
-      // A node counts as running only after PATIENCE_MS of answers, because one that has just come back answers a moment before its link is up.
+      // A node counts as running only after PATIENCE_MS of answers, because one that has just come
+      // back answers a moment before its link is up.
       const isRunning = nowMs - (known.answersSinceMs ?? nowMs) >= PATIENCE_MS
       const name = members.find((member) => member.nodeKey === nodeKey)?.name ?? null
       const isElsewhere = nat.address !== null && nat.address !== own.address
       const isAwaited = name !== null || members.length === 0
       if (!isRunning && !(isAwaited && (isElsewhere || answers))) return []
-      // `isOverdue` raises the alarm. A node that does not answer may be stopped, or may run on Bun or Deno, which never answer through the DHT.
-      // It raises the alarm only while this node knows no members. In a cluster, `status` reports a missing member and names both possibilities.
+      // `isOverdue` raises the alarm. A node that does not answer may be stopped, or may run on Bun
+      // or Deno, which never answer through the DHT. It raises the alarm only while this node knows
+      // no members. In a cluster, `status` reports a missing member and names both possibilities.
       const isOverdue = isRunning || (members.length === 0 && !answers && forMs >= PATIENCE_MS)
       const where = { nat: nat.kind, outsideAddress: nat.address }
       return [{ nodeId: nodeKey, name, ...where, forMs: Math.round(forMs), isRunning, isOverdue }]

@@ -1,9 +1,11 @@
 /**
- * A state machine from plain functions over a JSON state. A command changes the state in place, as if it were an ordinary object; what it changed
- * counts only when it returns, so a command that throws changes nothing. Pure.
+ * A state machine from plain functions over a JSON state. A command changes the state in place, as
+ * if it were an ordinary object; what it changed counts only when it returns, so a command that
+ * throws changes nothing. Pure.
  *
- * All members run the same commands on the same state, and must get the same result. So whatever differs between hosts, such as the time,
- * must be passed to a command as an argument. What JSON cannot hold is refused: it would be another value after a restart.
+ * All members run the same commands on the same state, and must get the same result. So whatever
+ * differs between hosts, such as the time, must be passed to a command as an argument. What JSON
+ * cannot hold is refused: it would be another value after a restart.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -45,17 +47,26 @@ export function callIn(bytes: Uint8Array): { name: string; args: unknown[] } | n
 type Answer = { readonly value: unknown } | { readonly error: string }
 
 const PIECE_BYTES = 64 * 1024
-/** From this feature level on the state is a TreeState and not a PatchedState, and functions run through `Isolate`. */
+/**
+ * From this feature level on the state is a TreeState and not a PatchedState, and functions run
+ * through `Isolate`.
+ */
 const TREE_LEVEL = 2
 
-/** Runs a function with a fixed locale and time zone, and refuses random numbers in a command (node/machines/fixed-globals.ts). */
+/**
+ * Runs a function with a fixed locale and time zone, and refuses random numbers in a command
+ * (node/machines/fixed-globals.ts).
+ */
 export type Isolate = <T>(kind: 'command' | 'query', run: () => T) => T
 
 export class DefinedMachine<State> implements StateMachine {
   readonly name: string
   readonly #definition: MachineDefinition<State>
   readonly #isolate: Isolate
-  /** Whether the state is a TreeState. The default applies outside a cluster, where `useLevel` is never called. */
+  /**
+   * Whether the state is a TreeState. The default applies outside a cluster, where `useLevel` is
+   * never called.
+   */
   #isTree = true
   /** The state. It stays encoded until its first use, because a clone only needs the bytes. */
   #kept: JsonState | Uint8Array
@@ -75,7 +86,8 @@ export class DefinedMachine<State> implements StateMachine {
     const isTree = level >= TREE_LEVEL
     if (isTree === this.#isTree) return
     this.#isTree = isTree
-    // The state is converted here and not lazily, or the conversion would count against the next command's `--machine-timeout`.
+    // The state is converted here and not lazily, or the conversion would count against the next
+    // command's `--machine-timeout`.
     this.#kept = this.#stateOf(decodeAsciiJson(this.#bytes))
   }
 
@@ -159,7 +171,10 @@ export class DefinedMachine<State> implements StateMachine {
 
 const CALL_OR_ASK = '`call` runs commands, `ask` runs queries'
 
-/** Refuses a promise as a result: an async function would resume after the state has changed. Returns any other value. */
+/**
+ * Refuses a promise as a result: an async function would resume after the state has changed.
+ * Returns any other value.
+ */
 function atOnce(value: unknown): unknown {
   const later = value as { readonly then?: (done: undefined, failed: () => void) => void } | null
   if (typeof later?.then !== 'function') return value
@@ -171,7 +186,10 @@ function atOnce(value: unknown): unknown {
 const [QUOTE, BACKSLASH] = [0x22, 0x5c]
 const [LIST, LIST_END, OBJECT, OBJECT_END] = [0x5b, 0x5d, 0x7b, 0x7d]
 
-/** Whether the nesting depth of this JSON is at most DEPTH_MAX + 1. The extra level is the state itself, or the array that holds a call. */
+/**
+ * Whether the nesting depth of this JSON is at most DEPTH_MAX + 1. The extra level is the state
+ * itself, or the array that holds a call.
+ */
 function isShallow(json: Uint8Array): boolean {
   let depth = 0
   let isText = false
@@ -189,8 +207,9 @@ function isShallow(json: Uint8Array): boolean {
 const ERRORS_OF_RUNTIMES = [TypeError, RangeError, ReferenceError, SyntaxError, EvalError, URIError]
 
 /**
- * Returns an error's message. If immer wrote it, or the error's class is one that runtimes throw, returns a fixed text with the error's name
- * instead, because a result must be the same on every member.
+ * Returns an error's message. If immer wrote it, or the error's class is one that runtimes throw,
+ * returns a fixed text with the error's name instead, because a result must be the same on every
+ * member.
  */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return `${error}`
@@ -199,7 +218,10 @@ function reasonOf(error: unknown): string {
   return `the function failed with a ${error.name}`
 }
 
-/** Like `reasonOf`, but also hides the messages that a runtime generates for `atob`, `assert` and the like, and accepts any thrown value. */
+/**
+ * Like `reasonOf`, but also hides the messages that a runtime generates for `atob`, `assert` and
+ * the like, and accepts any thrown value.
+ */
 function portableReasonOf(error: unknown): string {
   try {
     const { name, generatedMessage, [Symbol.toStringTag]: tag } = Object(error)

@@ -1,7 +1,9 @@
 /**
- * A *draft* is what a function of `defineMachine` gets in place of a *branch*, an object or array of the state (json-tree.ts). It is a proxy that
- * behaves like the plain value and collects writes in an overlay (overlays.ts), which is committed to the branch when the command has returned.
- * New values stay the function's own objects until then, so two references to one of them behave as usual. Pure.
+ * A *draft* is what a function of `defineMachine` gets in place of a *branch*, an object or array
+ * of the state (json-tree.ts). It is a proxy that behaves like the plain value and collects writes
+ * in an overlay (overlays.ts), which is committed to the branch when the command has returned. New
+ * values stay the function's own objects until then, so two references to one of them behave as
+ * usual. Pure.
  */
 import { notJson } from './json-state.ts'
 import type { Branch } from './json-tree.ts'
@@ -9,7 +11,10 @@ import { ABSENT, ArrayOverlay, ObjectOverlay, type Overlay } from './overlays.ts
 
 /** One call of a command or query, shared by its drafts. */
 export interface DraftScope {
-  /** In the phase `answering` the function has returned, and its result and its changes are being read. */
+  /**
+   * In the phase `answering` the function has returned, and its result and its changes are being
+   * read.
+   */
   phase: 'command' | 'query' | 'answering' | 'ended'
   hasWritten: boolean
 }
@@ -17,11 +22,17 @@ export interface DraftScope {
 export const NAMED_ELEMENT = 'a named property of an array'
 export const SYMBOL_KEY = 'an object with a symbol as a key'
 
-/** Once a query has read this many child branches of one branch, it gets the others as frozen copies, which are faster to scan than drafts. */
+/**
+ * Once a query has read this many child branches of one branch, it gets the others as frozen
+ * copies, which are faster to scan than drafts.
+ */
 const SCAN_CHILDREN = 64
 
 const DRAFT = Symbol('draft')
-/** Makes `console.log` print a draft's content. It would otherwise bypass the traps and print the proxy's empty target. */
+/**
+ * Makes `console.log` print a draft's content. It would otherwise bypass the traps and print the
+ * proxy's empty target.
+ */
 const SHOWN = {
   [Symbol.for('nodejs.util.inspect.custom')](this: object): object {
     return Array.isArray(this) ? [...this] : { ...this }

@@ -1,4 +1,7 @@
-/** What a machine of `defineMachine` needs of its state, and the rules that all feature levels share. Pure. */
+/**
+ * What a machine of `defineMachine` needs of its state, and the rules that all feature levels
+ * share. Pure.
+ */
 
 export interface JsonState {
   /** Runs a command and returns a JSON copy of its result. When it throws, nothing has changed. */
@@ -10,7 +13,10 @@ export interface JsonState {
   hash(): string
 }
 
-/** The limit on the nesting depth. A deeper value could overflow the stack on one member and not on another. */
+/**
+ * The limit on the nesting depth. A deeper value could overflow the stack on one member and not on
+ * another.
+ */
 export const DEPTH_MAX = 64
 
 /** Returns a copy made through JSON, which is the value that a snapshot would restore. */
@@ -33,7 +39,10 @@ export function tooDeep(): Error {
   return new Error(`a state has at most ${DEPTH_MAX} levels`)
 }
 
-/** Returns the error for a value that JSON cannot hold. `where` is its path, such as `state.seats.0`, and `what` describes the value. */
+/**
+ * Returns the error for a value that JSON cannot hold. `where` is its path, such as
+ * `state.seats.0`, and `what` describes the value.
+ */
 export function notJson(where: string, what: string): Error {
   return new Error(`${where} would be ${what}, which JSON cannot hold`)
 }

@@ -1,8 +1,10 @@
 /**
- * A JSON value as a Merkle tree that changes in place. Each *branch* (an object or array) keeps the sum of the hashes of its entries, so a change
- * costs one update on each level above it. Invariant: no branch occurs twice in the tree. Pure.
+ * A JSON value as a Merkle tree that changes in place. Each *branch* (an object or array) keeps the
+ * sum of the hashes of its entries, so a change costs one update on each level above it. Invariant:
+ * no branch occurs twice in the tree. Pure.
  *
- * The hash leaves out the order of an object's keys. Any change of the hash function needs a new feature level.
+ * The hash leaves out the order of an object's keys. Any change of the hash function needs a new
+ * feature level.
  */
 import { hashRecord, type Lanes, MultisetHash } from '../hash.ts'
 import { isJsonPrimitive } from './json-state.ts'
@@ -11,16 +13,28 @@ export type Tree = null | boolean | number | string | Branch
 export type Fields = Record<string, Tree>
 
 const [STRING, LITERAL, ARRAY, OBJECT, FIELD] = [1, 2, 3, 4, 5]
-/** The base of the weights of array elements (`hashOfEntry`). It is odd, so that its powers have inverses modulo 2^32. */
+/**
+ * The base of the weights of array elements (`hashOfEntry`). It is odd, so that its powers have
+ * inverses modulo 2^32.
+ */
 const WEIGHT = 0x9e3779b5
-/** An empty prototype, which makes `__proto__` an ordinary key. With a null prototype V8 would store every small object as a hash table. */
+/**
+ * An empty prototype, which makes `__proto__` an ordinary key. With a null prototype V8 would store
+ * every small object as a hash table.
+ */
 const NO_FIELDS: object = Object.create(null)
 
 export class Branch {
   readonly items: Tree[] | Fields
-  /** The slot of an array's first element. The slots before it are empty, so that `shift` moves nothing. */
+  /**
+   * The slot of an array's first element. The slots before it are empty, so that `shift` moves
+   * nothing.
+   */
   start = 0
-  /** Invariant: except while a command's changes are written, `#a` and `#b` are the two halves of the sum of `hashOfEntry` over all entries. */
+  /**
+   * Invariant: except while a command's changes are written, `#a` and `#b` are the two halves of
+   * the sum of `hashOfEntry` over all entries.
+   */
   #a = 0
   #b = 0
   #frozen: object | null = null
@@ -29,7 +43,10 @@ export class Branch {
     this.items = kind === 'array' ? [] : Object.create(NO_FIELDS)
   }
 
-  /** Sets an entry and adds it to the hash. The caller must have subtracted the old value under this key. */
+  /**
+   * Sets an entry and adds it to the hash. The caller must have subtracted the old value under this
+   * key.
+   */
   put(key: string | number, value: Tree): void {
     ;(this.items as Fields)[key] = value
     const { a, b } = hashOfEntry(key, value)
@@ -37,14 +54,20 @@ export class Branch {
     this.#b = (this.#b + b) | 0
   }
 
-  /** Subtracts a sum of `hashOfEntry` from the hash. Every change calls this first, and then removes or replaces those entries. */
+  /**
+   * Subtracts a sum of `hashOfEntry` from the hash. Every change calls this first, and then removes
+   * or replaces those entries.
+   */
   subtract({ a, b }: Lanes): void {
     this.#frozen = null
     this.#a = (this.#a - a) | 0
     this.#b = (this.#b - b) | 0
   }
 
-  /** Empties an array's slots before `start`, whose hashes must be subtracted already. Compacts the array once more than half of it is empty. */
+  /**
+   * Empties an array's slots before `start`, whose hashes must be subtracted already. Compacts the
+   * array once more than half of it is empty.
+   */
   startAt(start: number): void {
     const slots = this.items as Tree[]
     slots.fill(null, this.start, start)
@@ -101,7 +124,10 @@ export function hexOfTree(tree: Tree): string {
   return new MultisetHash(hashOfTree(tree)).hex()
 }
 
-/** Hashes one entry. An array element is weighted by WEIGHT^slot, so that one multiplication shifts all elements in the hash. */
+/**
+ * Hashes one entry. An array element is weighted by WEIGHT^slot, so that one multiplication shifts
+ * all elements in the hash.
+ */
 export function hashOfEntry(key: string | number, value: Tree): Lanes {
   const { a, b } = hashOfTree(value)
   if (typeof key === 'string') return hashRecord(FIELD, a, b, key)

@@ -1,7 +1,8 @@
 /**
- * An *overlay* holds the changes that a running command of `defineMachine` has made to one *branch*: a stored object or array of the state
- * (json-tree.ts). It reads like the changed value, and stores only the *touched* entries: those written, and the child branches that were read.
- * The branch stays unchanged until the overlay is committed, after the command has returned. Pure.
+ * An *overlay* holds the changes that a running command of `defineMachine` has made to one
+ * *branch*: a stored object or array of the state (json-tree.ts). It reads like the changed value,
+ * and stores only the *touched* entries: those written, and the child branches that were read. The
+ * branch stays unchanged until the overlay is committed, after the command has returned. Pure.
  */
 import { MultisetHash } from '../hash.ts'
 import { Branch, type Fields, hashOfEntry, type Tree } from './json-tree.ts'
@@ -11,17 +12,29 @@ export const ABSENT = Symbol('absent')
 
 export interface Overlay {
   get(key: string): unknown
-  /** Sets a property, or deletes it if `value` is ABSENT. Returns false if JSON cannot hold the key, such as a named property of an array. */
+  /**
+   * Sets a property, or deletes it if `value` is ABSENT. Returns false if JSON cannot hold the key,
+   * such as a named property of an array.
+   */
   set(key: string, value: unknown): boolean
   keys(): string[]
-  /** Has `settle` validate each touched value and convert it to a Tree, which may throw. Changes nothing, and returns the commit function. */
+  /**
+   * Has `settle` validate each touched value and convert it to a Tree, which may throw. Changes
+   * nothing, and returns the commit function.
+   */
   prepare(settle: (key: string | number, value: unknown) => Tree): Commit
 }
 
-/** Writes an overlay's changes into its branch, and cannot fail. It reads the hashes of the children, so their commits must run first. */
+/**
+ * Writes an overlay's changes into its branch, and cannot fail. It reads the hashes of the
+ * children, so their commits must run first.
+ */
 export type Commit = () => void
 
-/** Makes the proxy through which a function sees a child branch (draft.ts). The overlay keeps it, so each read gives the same one. */
+/**
+ * Makes the proxy through which a function sees a child branch (draft.ts). The overlay keeps it, so
+ * each read gives the same one.
+ */
 export type Open = (child: Branch, key: string | number) => unknown
 
 export class ObjectOverlay implements Overlay {
@@ -106,7 +119,10 @@ export class ArrayOverlay implements Overlay {
   readonly #touched = new Map<number, unknown>()
   #start: number
   #end: number
-  /** The stored elements from this slot on count as deleted, because the command has shortened the array. */
+  /**
+   * The stored elements from this slot on count as deleted, because the command has shortened the
+   * array.
+   */
   #keptEnd: number
 
   constructor(branch: Branch, open: Open) {

@@ -1,9 +1,11 @@
 /**
- * The state of `defineMachine` at feature level 1: frozen JSON, changed by replaying immer's patches. Pure.
+ * The state of `defineMachine` at feature level 1: frozen JSON, changed by replaying immer's
+ * patches. Pure.
  *
- * Logs and snapshots of level 1 must give the results and hashes that they gave in 0.1.0, so nothing here may be corrected, and immer
- * keeps its version. That includes the faults: a draft that is also nested in a new object loses its change, key order is lost, and
- * NODE_ENV decides whether a named property of an array is refused or dropped.
+ * Logs and snapshots of level 1 must give the results and hashes that they gave in 0.1.0, so
+ * nothing here may be corrected, and immer keeps its version. That includes the faults: a draft
+ * that is also nested in a new object loses its change, key order is lost, and NODE_ENV decides
+ * whether a named property of an array is refused or dropped.
  */
 import { applyPatches, enablePatches, freeze, type Patch, produceWithPatches } from 'immer'
 import { encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -54,7 +56,9 @@ export class PatchedState implements JsonState {
     return new MultisetHash(hashItem(NO_BYTES, this.encode(), 0)).hex()
   }
 
-  /** Copies each changed value through JSON, so that -0 becomes 0 at once, not only after a restart. */
+  /**
+   * Copies each changed value through JSON, so that -0 becomes 0 at once, not only after a restart.
+   */
   #patch(patches: readonly Patch[]): void {
     if (patches.length === 0) return
     const plain = patches.map((patch) => {

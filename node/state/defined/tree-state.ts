@@ -1,7 +1,9 @@
 /**
- * The state of `defineMachine` from feature level 2 on. It is a tree of *branches*, its objects and arrays (json-tree.ts). A function runs on
- * *drafts*, proxies of branches that record its writes (draft.ts), as it would on a deep copy. When a command returns, all that it touched is
- * validated first and written second. So the cost does not depend on the rest of the state, and a refused command changes nothing. Pure.
+ * The state of `defineMachine` from feature level 2 on. It is a tree of *branches*, its objects and
+ * arrays (json-tree.ts). A function runs on *drafts*, proxies of branches that record its writes
+ * (draft.ts), as it would on a deep copy. When a command returns, all that it touched is validated
+ * first and written second. So the cost does not depend on the rest of the state, and a refused
+ * command changes nothing. Pure.
  */
 import { encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import { Draft, type DraftScope, draftOf, NAMED_ELEMENT, SYMBOL_KEY } from './draft.ts'
@@ -58,7 +60,10 @@ export class TreeState implements JsonState {
 
 /** Turns what a command left, a graph of drafts and new values, into a tree again. */
 class Settlement {
-  /** The drafts whose branch is already in the new tree. A second occurrence of such a draft is copied. */
+  /**
+   * The drafts whose branch is already in the new tree. A second occurrence of such a draft is
+   * copied.
+   */
   readonly #placed = new Set<Draft>()
   /** The pending writes into branches, children before their parents. */
   readonly #commits: Commit[] = []
@@ -76,7 +81,8 @@ class Settlement {
     if (!isPlain(value)) throw notJson(this.#where, describe(value))
     const draft = draftOf(value)
     if (draft === undefined) return this.#build(value, drafts)
-    // A branch that moves deeper is copied too, because copying checks the nesting depth of everything in it.
+    // A branch that moves deeper is copied too, because copying checks the nesting depth of
+    // everything in it.
     if (drafts === 'copy' || this.#placed.has(draft) || this.#path.length > draft.depth) {
       return this.#build(value, 'copy')
     }
@@ -92,7 +98,10 @@ class Settlement {
     return tree
   }
 
-  /** Builds a new branch from a value. The holes of a new array, such as `new Array(3)`, become null. */
+  /**
+   * Builds a new branch from a value. The holes of a new array, such as `new Array(3)`, become
+   * null.
+   */
   #build(value: object, drafts: 'move' | 'copy'): Branch {
     const isArray = Array.isArray(value)
     const keys = Object.keys(value)
@@ -121,7 +130,10 @@ class Settlement {
   }
 }
 
-/** Describes a value for an error message. It omits a function's source, which a runtime may have rewritten. */
+/**
+ * Describes a value for an error message. It omits a function's source, which a runtime may have
+ * rewritten.
+ */
 function describe(value: unknown): string {
   if (value === ABSENT) return 'a hole in an array'
   return ['function', 'symbol', 'bigint'].includes(typeof value)

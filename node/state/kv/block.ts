@@ -1,6 +1,7 @@
 /**
- * A sorted sequence of packed items (packed-item.ts) in one byte array, like a slotted page. The items are contiguous at its start. A directory of
- * u16 offsets, one per item, grows from its end towards them. Pure.
+ * A sorted sequence of packed items (packed-item.ts) in one byte array, like a slotted page. The
+ * items are contiguous at its start. A directory of u16 offsets, one per item, grows from its end
+ * towards them. Pure.
  *
  *   | item 0 | item 1 | .. | free | .. | start of item 1 | start of item 0 |
  */
@@ -9,8 +10,8 @@ import { hashBytes } from '../hash.ts'
 import { compareStored, keyAt, keyBytesOf, PackedItem } from './packed-item.ts'
 
 /**
- * The size limit of a block with more than one item, including its directory. It is a trade-off: an insert moves half a block on average, and each
- * block has about 600 bytes of overhead.
+ * The size limit of a block with more than one item, including its directory. It is a trade-off: an
+ * insert moves half a block on average, and each block has about 600 bytes of overhead.
  */
 export const BLOCK_BYTES_MAX = 16 * 1024
 export const DIRECTORY_ENTRY_BYTES = 2
@@ -20,11 +21,17 @@ const CACHE_LINE_BYTES = 64
 /** How much of an item is prefetched. The CPU's own prefetcher takes over from there. */
 const TOUCHED_BYTES = 6 * CACHE_LINE_BYTES
 const NOTHING = new Uint8Array(0)
-/** A pool, by size, of the arrays that blocks have outgrown. Allocating an array costs more than the insert that needs it. */
+/**
+ * A pool, by size, of the arrays that blocks have outgrown. Allocating an array costs more than the
+ * insert that needs it.
+ */
 const SPARES = Array.from({ length: BLOCK_BYTES_MAX / STEP_BYTES }, (): Uint8Array[] => [])
 const SPARES_MAX = 8
 
-/** Recovers, for a clone, the old content of a block whose memory the original map has taken over and changed (undo-log.ts). */
+/**
+ * Recovers, for a clone, the old content of a block whose memory the original map has taken over
+ * and changed (undo-log.ts).
+ */
 export interface Past {
   /** Writes the old content into another block. */
   rebuild(into: Block): void
@@ -36,16 +43,28 @@ export type Content = Pick<Block, 'bytes' | 'used' | 'count'>
 
 export class Block {
   bytes: Uint8Array
-  /** The offset at which the last item ends. Invariant: `neededBytes` is at most `bytes.length`, so items and directory never overlap. */
+  /**
+   * The offset at which the last item ends. Invariant: `neededBytes` is at most `bytes.length`, so
+   * items and directory never overlap.
+   */
   used = 0
   count = 0
-  /** The copy-on-write token. While there are clones, only the map (packed-items.ts) with the same token changes the block in place. */
+  /**
+   * The copy-on-write token. While there are clones, only the map (packed-items.ts) with the same
+   * token changes the block in place.
+   */
   owner: object
-  /** Set when the original map has taken over this block's memory, so that clones can rebuild the content. Invariant: the block is then empty. */
+  /**
+   * Set when the original map has taken over this block's memory, so that clones can rebuild the
+   * content. Invariant: the block is then empty.
+   */
   past: Past | null = null
   /** Invariant: no item has a higher revision. The map raises it when it stores an item. */
   revisionMax = 0
-  /** A read-only block with the same array, for long reads. Invariant: the array does not change while that block has readers. */
+  /**
+   * A read-only block with the same array, for long reads. Invariant: the array does not change
+   * while that block has readers.
+   */
   #frozen: Block | null = null
   /** In a frozen block, the number of long reads that use it. */
   readers = 0
@@ -72,7 +91,10 @@ export class Block {
     return this.#frozen
   }
 
-  /** Makes the array safe to change or to reuse: if long reads share it, the block continues with a copy. */
+  /**
+   * Makes the array safe to change or to reuse: if long reads share it, the block continues with a
+   * copy.
+   */
   thaw(): void {
     if (this.#frozen === null) return
     if (this.#frozen.readers > 0) this.bytes = this.bytes.slice()
@@ -91,7 +113,10 @@ export class Block {
     return this.used + DIRECTORY_ENTRY_BYTES * this.count
   }
 
-  /** Returns the offset of the item at index `at`. For an index past the last item, it returns the end of the last item. */
+  /**
+   * Returns the offset of the item at index `at`. For an index past the last item, it returns the
+   * end of the last item.
+   */
   startOf(at: number): number {
     if (at >= this.count) return this.used
     const entry = this.bytes.length - DIRECTORY_ENTRY_BYTES * (at + 1)
@@ -111,7 +136,10 @@ export class Block {
     for (let at = 0; at < this.count; at++) this.itemAt(at).writeTo(writer)
   }
 
-  /** Prefetches the start of an item into the CPU's cache. Returns the byte that it read, so that the read is not optimized away. */
+  /**
+   * Prefetches the start of an item into the CPU's cache. Returns the byte that it read, so that
+   * the read is not optimized away.
+   */
   touch(start: number): number {
     return start < this.bytes.length ? (this.bytes[start] as number) : 0
   }
@@ -157,7 +185,10 @@ export class Block {
     return at < 0 ? ~at : at
   }
 
-  /** Resizes the item at index `at` from `before` to `after` bytes. If `before` is 0 it inserts an item, and if `after` is 0 it removes one. */
+  /**
+   * Resizes the item at index `at` from `before` to `after` bytes. If `before` is 0 it inserts an
+   * item, and if `after` is 0 it removes one.
+   */
   resize(at: number, before: number, after: number): void {
     if (before === after) return
     const { count, used } = this
@@ -239,13 +270,19 @@ export class Block {
   }
 }
 
-/** Puts an array that no block uses any more into the pool, unless the pool is full or arrays of its size are not pooled. */
+/**
+ * Puts an array that no block uses any more into the pool, unless the pool is full or arrays of its
+ * size are not pooled.
+ */
 export function spare(bytes: Uint8Array): void {
   const spares = sparesOf(bytes.length)
   if (spares !== undefined && spares.length < SPARES_MAX) spares.push(bytes)
 }
 
-/** Returns the pool for arrays of this size, or undefined unless the size is a positive multiple of STEP_BYTES up to BLOCK_BYTES_MAX. */
+/**
+ * Returns the pool for arrays of this size, or undefined unless the size is a positive multiple of
+ * STEP_BYTES up to BLOCK_BYTES_MAX.
+ */
 function sparesOf(roomBytes: number): Uint8Array[] | undefined {
   return roomBytes > 0 && roomBytes <= BLOCK_BYTES_MAX
     ? SPARES[roomBytes / STEP_BYTES - 1]

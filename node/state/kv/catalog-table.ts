@@ -1,4 +1,7 @@
-/** The rows of the object catalog (objects/catalog/). They are packed and cloned like the keys, but have no revisions and no history. Pure. */
+/**
+ * The rows of the object catalog (objects/catalog/). They are packed and cloned like the keys, but
+ * have no revisions and no history. Pure.
+ */
 
 import { viewOf } from '../../../base/pure/data-view.ts'
 import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'

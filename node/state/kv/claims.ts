@@ -1,6 +1,6 @@
 /**
- * An index of the claims (protocol/kv/claims.ts) by queue and age. It is derived from the items, so it is neither stored in snapshots nor hashed.
- * Cloning is O(1). Pure.
+ * An index of the claims (protocol/kv/claims.ts) by queue and age. It is derived from the items, so
+ * it is neither stored in snapshots nor hashed. Cloning is O(1). Pure.
  */
 import { isClaim, type KvItem, queueLengthOf } from '../../../protocol/protocol.ts'
 import { createSortedMap, type SortedMap } from '../ordered-map.ts'
@@ -10,9 +10,15 @@ import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 const DIGITS = 11
 
 export class Claims {
-  /** The lease of each claim, sorted by `orderOf`. If one transaction puts two claims, the one with the lower lease id comes first. */
+  /**
+   * The lease of each claim, sorted by `orderOf`. If one transaction puts two claims, the one with
+   * the lower lease id comes first.
+   */
   readonly #leases: SortedMap<string, number>
-  /** Invariant: it holds the number of claims in `#leases` of each queue that has any, and no other queue. */
+  /**
+   * Invariant: it holds the number of claims in `#leases` of each queue that has any, and no other
+   * queue.
+   */
   readonly #counts: SortedMap<string, number>
 
   /** Creates an empty index, or a copy-on-write clone of `from`. */
@@ -59,12 +65,17 @@ export class Claims {
     return leases
   }
 
-  /** Whether the lease's claim, which must exist, holds one of the lock's `places` permits: it is among that many oldest of its queue. */
+  /**
+   * Whether the lease's claim, which must exist, holds one of the lock's `places` permits: it is
+   * among that many oldest of its queue.
+   */
   holds(queue: Uint8Array, { lease, places }: { lease: number; places: number }): boolean {
     return this.countIn(queue) <= places || this.oldest(queue, places).includes(lease)
   }
 
-  /** Yields the name of each queue from `from` on. The index must not change during the iteration. */
+  /**
+   * Yields the name of each queue from `from` on. The index must not change during the iteration.
+   */
   *queues(from: Uint8Array): Generator<Uint8Array> {
     for (const queue of this.#counts.keys(packBytes(from))) yield unpackBytes(queue)
   }
@@ -74,7 +85,10 @@ function queueOf({ key }: KvItem): string {
   return packBytes(key.subarray(0, queueLengthOf(key)))
 }
 
-/** Returns a claim's sort key. No queue name is a prefix of another, so the claims of a queue are contiguous. */
+/**
+ * Returns a claim's sort key. No queue name is a prefix of another, so the claims of a queue are
+ * contiguous.
+ */
 function orderOf(queue: string, { createRevision, lease }: KvItem): string {
   const numbers = [createRevision, lease].map((one) => one.toString(36).padStart(DIGITS, '0'))
   return queue + numbers.join('')

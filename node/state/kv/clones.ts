@@ -1,19 +1,30 @@
 /**
- * Tracks the clones of one map or history, and holds the old bytes of what the original has changed since. Pure.
+ * Tracks the clones of one map or history, and holds the old bytes of what the original has changed
+ * since. Pure.
  *
- * Under load much changes while a snapshot is written, and malloc would keep the memory of the copies until the process ends. So the original
- * changes its data in place, and the copies of the old bytes go into a resizable buffer, whose pages return to the system when it shrinks.
+ * Under load much changes while a snapshot is written, and malloc would keep the memory of the
+ * copies until the process ends. So the original changes its data in place, and the copies of the
+ * old bytes go into a resizable buffer, whose pages return to the system when it shrinks.
  */
 /// <reference lib="es2024.arraybuffer" />
 
-/** Until the copies total this size they are plain arrays, so that a small state does not reserve the buffer's address space. */
+/**
+ * Until the copies total this size they are plain arrays, so that a small state does not reserve
+ * the buffer's address space.
+ */
 const PLAIN_BYTES = 256 * 1024
-/** Copies that do not fit into a buffer of this size are plain arrays too. Shrinking the buffer zeroes it, which takes about 10 ms. */
+/**
+ * Copies that do not fit into a buffer of this size are plain arrays too. Shrinking the buffer
+ * zeroes it, which takes about 10 ms.
+ */
 const BUFFER_BYTES_MAX = 64 * 1024 * 1024
 const STEP_BYTES = 1024 * 1024
 
 export class Clones {
-  /** The set is weak, so a clone that is never released is still garbage-collected. It stays counted, so the original keeps saving old bytes. */
+  /**
+   * The set is weak, so a clone that is never released is still garbage-collected. It stays
+   * counted, so the original keeps saving old bytes.
+   */
   readonly #members = new WeakSet<object>()
   #count = 0
   #plainBytes = 0

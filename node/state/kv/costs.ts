@@ -1,4 +1,7 @@
-/** Estimates what an operation would cost if it ran now: its growth in bytes towards `max-state`, and its extra work in single-key writes. Pure. */
+/**
+ * Estimates what an operation would cost if it ran now: its growth in bytes towards `max-state`,
+ * and its extra work in single-key writes. Pure.
+ */
 import {
   ETCD_CODE,
   ITEM_HEADER_BYTES,
@@ -16,10 +19,16 @@ import { extraWorkOfKey, growthOfKey } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
 import { extraWorkOfMultiKey, growthOfMultiKey } from './multi-key.ts'
 
-/** The most items that a list in a transaction can return, and how many listed items take as long as one write. */
+/**
+ * The most items that a list in a transaction can return, and how many listed items take as long as
+ * one write.
+ */
 const LISTED_MAX = TRANSACTION_ANSWER_BYTES_MAX / ITEM_HEADER_BYTES
 const LISTED_PER_WRITE = 8
-/** The size bounds a short transaction's comparisons. Its steps are counted, because each may replace a large value. */
+/**
+ * The size bounds a short transaction's comparisons. Its steps are counted, because each may
+ * replace a large value.
+ */
 const SHORT_BYTES_MAX = 4096
 const SHORT_STEPS_MAX = 4
 
@@ -33,14 +42,20 @@ export function growthOf(keyspace: Keyspace, operation: Operation | TransactionS
   return Math.max(...growths)
 }
 
-/** Returns false if the encoded operation at `start` certainly has no extra work. Most writes have none, and need not be decoded. */
+/**
+ * Returns false if the encoded operation at `start` certainly has no extra work. Most writes have
+ * none, and need not be decoded.
+ */
 export function mayHaveExtraWork(bytes: Uint8Array, start: number): boolean {
   const code = bytes[start] ?? 0
   if (code !== OPERATIONS.transaction.code) return code === ETCD_CODE || mayTakeLong(code)
   return someStep(bytes, start, (at) => mayStepTakeLong(bytes, at))
 }
 
-/** Whether the encoded operation is a transaction that takes no longer than a few single-key writes, so that slicing it would not pay. */
+/**
+ * Whether the encoded operation is a transaction that takes no longer than a few single-key writes,
+ * so that slicing it would not pay.
+ */
 export function isShortTransaction(bytes: Uint8Array): boolean {
   if (bytes[0] !== OPERATIONS.transaction.code || bytes.length > SHORT_BYTES_MAX) return false
   let steps = 0

@@ -1,19 +1,28 @@
 /**
- * An index of the keys that were put with a TTL, sorted by deadline. All keys with one deadline form a *shared lease* (protocol/kv/expiry.ts).
- * The index is derived from the items, so it is neither stored in snapshots nor hashed. Updates are O(log n), and cloning is O(1). Pure.
+ * An index of the keys that were put with a TTL, sorted by deadline. All keys with one deadline
+ * form a *shared lease* (protocol/kv/expiry.ts). The index is derived from the items, so it is
+ * neither stored in snapshots nor hashed. Updates are O(log n), and cloning is O(1). Pure.
  */
 import { createSortedMap, type SortedMap } from '../ordered-map.ts'
 import { packBytes } from '../sessions/kept-reply.ts'
 
-/** Deadlines are multiples of this, so that expiring keys cost two time entries a second at most. */
+/**
+ * Deadlines are multiples of this, so that expiring keys cost two time entries a second at most.
+ */
 export const DEADLINE_STEP_MS = 500
 /** The size of the big-endian deadline that prefixes each key in the index. */
 const DEADLINE_BYTES = 6
 
 export class Deadlines {
-  /** Each entry is a deadline and a key packed into one string, which takes a third of the memory of a Uint8Array. */
+  /**
+   * Each entry is a deadline and a key packed into one string, which takes a third of the memory of
+   * a Uint8Array.
+   */
   readonly #keys: SortedMap<string, undefined>
-  /** Invariant: it holds the number of entries in `#keys` of each deadline that has any, and no other deadline. */
+  /**
+   * Invariant: it holds the number of entries in `#keys` of each deadline that has any, and no
+   * other deadline.
+   */
   readonly #counts: SortedMap<number, number>
 
   /** Creates an empty index, or a copy-on-write clone of `from`. */
@@ -31,7 +40,10 @@ export class Deadlines {
     return this.#counts.get(deadlineMs) ?? 0
   }
 
-  /** Yields each deadline from `deadlineMs` on, with the number of its keys. The index must not change during the iteration. */
+  /**
+   * Yields each deadline from `deadlineMs` on, with the number of its keys. The index must not
+   * change during the iteration.
+   */
   from(deadlineMs: number): Iterable<[deadlineMs: number, count: number]> {
     return this.#counts.entries(deadlineMs)
   }
@@ -50,7 +62,10 @@ export class Deadlines {
     else this.#counts.delete(deadlineMs)
   }
 
-  /** Returns the first `countMax` keys with this deadline, in ascending order and packed into strings. */
+  /**
+   * Returns the first `countMax` keys with this deadline, in ascending order and packed into
+   * strings.
+   */
   keysAt(deadlineMs: number, countMax: number): string[] {
     const count = Math.min(countMax, this.countAt(deadlineMs))
     const keys: string[] = []
@@ -62,7 +77,9 @@ export class Deadlines {
   }
 }
 
-/** Builds the string in one step: the engine would keep a concatenation as two strings in memory. */
+/**
+ * Builds the string in one step: the engine would keep a concatenation as two strings in memory.
+ */
 function deadlineKey(deadlineMs: number, key: Uint8Array): string {
   const bytes = new Uint8Array(DEADLINE_BYTES + key.length)
   for (let at = DEADLINE_BYTES - 1, rest = deadlineMs; at >= 0; at--) {

@@ -1,4 +1,7 @@
-/** What the operations on a single key do, how much they add to the state, and how long they take. Pure. */
+/**
+ * What the operations on a single key do, how much they add to the state, and how long they take.
+ * Pure.
+ */
 import { equalBytes } from '../../../protocol/bytes.ts'
 import {
   APPENDED_BYTES_MAX,
@@ -17,14 +20,21 @@ import type { Keyspace } from './keyspace.ts'
 import { leasedKeyBytes } from './leases.ts'
 import type { ItemLocation } from './packed-items.ts'
 
-/** An append copies and hashes the whole value. This many bytes of that take as long as one write. */
+/**
+ * An append copies and hashes the whole value. This many bytes of that take as long as one write.
+ */
 const COPIED_BYTES_PER_WRITE = 4096
-/** Counted for each item besides its key and value, so that a billion empty keys have a size too. */
+/**
+ * Counted for each item besides its key and value, so that a billion empty keys have a size too.
+ */
 export const ITEM_OVERHEAD_BYTES = 64
 
 const NOTHING = new Uint8Array(0)
 
-/** What an operation on one key would do now: the value that it leaves (null: none), or why it is refused. */
+/**
+ * What an operation on one key would do now: the value that it leaves (null: none), or why it is
+ * refused.
+ */
 type After = Uint8Array | null | ResultRefusal
 
 export function runOnKey(keyspace: Keyspace, operation: KvOperation): KvResult {
@@ -36,8 +46,8 @@ export function runOnKey(keyspace: Keyspace, operation: KvOperation): KvResult {
 }
 
 /**
- * Computes the operation's effect, ignoring its condition and changing no key. In a transaction, `attached` counts the keys that the earlier steps
- * add to each lease, and this step adds its own.
+ * Computes the operation's effect, ignoring its condition and changing no key. In a transaction,
+ * `attached` counts the keys that the earlier steps add to each lease, and this step adds its own.
  */
 export function valueAfter(
   keyspace: Keyspace,
@@ -66,7 +76,10 @@ export function valueAfter(
   }
 }
 
-/** Stores the value `after`, or deletes the key if it is null, at a location that `find` has just returned. */
+/**
+ * Stores the value `after`, or deletes the key if it is null, at a location that `find` has just
+ * returned.
+ */
 export function writeKey(
   keyspace: Keyspace,
   operation: KvOperation,
@@ -80,7 +93,8 @@ export function writeKey(
   }
   const { lease, mediaType } = attributesOf(keyspace, operation, present)
   const { key } = place
-  // An existing key that becomes a claim counts as newly created, so that it joins the end of its queue.
+  // An existing key that becomes a claim counts as newly created, so that it joins the end of its
+  // queue.
   const isNew = !existed || (lease > 0 && keyspace.isProtected({ key, lease }))
   const createRevision = isNew ? revision : present.createRevision
   const version = isNew ? 1 : present.version + 1

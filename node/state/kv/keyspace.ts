@@ -1,6 +1,7 @@
 /**
- * The data of the key-value machine: items, leases, claims, users, objects, history and revision. Operations change items only through `put` and the deletes, which
- * keep all of these consistent. Pure.
+ * The data of the key-value machine: items, leases, claims, users, objects, history and revision.
+ * Operations change items only through `put` and the deletes, which keep all of these consistent.
+ * Pure.
  */
 
 import { Pace, type Sliced } from '../../../base/pure/slices.ts'
@@ -21,7 +22,9 @@ const NOTHING = new Uint8Array(0)
 
 export class Keyspace implements Source {
   readonly items: PackedItems
-  /** The revision of the last change. Invariant: it never decreases, and no item has a higher one. */
+  /**
+   * The revision of the last change. Invariant: it never decreases, and no item has a higher one.
+   */
   revision: number
   readonly history: History
   /** Invariant: a key is attached to a lease exactly when its item names that lease. */
@@ -31,11 +34,20 @@ export class Keyspace implements Source {
   readonly leaseIds: LeaseIds
   readonly users: Users
   readonly objects: CatalogTable
-  /** The revision of the last etcd Compact, or 0 if there was none. Invariant: it is at most `revision`. */
+  /**
+   * The revision of the last etcd Compact, or 0 if there was none. Invariant: it is at most
+   * `revision`.
+   */
   compactedRevision: number
-  /** The feature level in force. AppliedState sets it and saves it in snapshots; the keyspace's own records do not include it. */
+  /**
+   * The feature level in force. AppliedState sets it and saves it in snapshots; the keyspace's own
+   * records do not include it.
+   */
   level: number
-  /** The size of the overwritten and deleted items that were copied into the history since the machine last reset this counter. */
+  /**
+   * The size of the overwritten and deleted items that were copied into the history since the
+   * machine last reset this counter.
+   */
   copiedBytes = 0
   /** Shared by all operations, so that many small ones in one entry yield as one large one does. */
   readonly pace = new Pace()
@@ -62,7 +74,10 @@ export class Keyspace implements Source {
     return this.items.find(key).item
   }
 
-  /** The lowest revision that a request from the log can read. It is equal on all members. A query may reach further back. */
+  /**
+   * The lowest revision that a request from the log can read. It is equal on all members. A query
+   * may reach further back.
+   */
   get oldestReadable(): number {
     return Math.max(this.compactedRevision, this.history.firstRevision - 1)
   }
@@ -85,7 +100,10 @@ export class Keyspace implements Source {
     this.items.delete(location)
   }
 
-  /** Deletes neighbouring items, with the same result as one by one. Returns true if the caller should yield. */
+  /**
+   * Deletes neighbouring items, with the same result as one by one. Returns true if the caller
+   * should yield.
+   */
   deleteRun(run: Run, revision: number): boolean {
     let isDue = false
     this.items.deleteRun(run, (item) => {
@@ -111,7 +129,10 @@ export class Keyspace implements Source {
     this.history.append('delete', tombstone, item)
   }
 
-  /** Whether the item is a claim that clients cannot overwrite or delete. Only the end of its lease removes it. */
+  /**
+   * Whether the item is a claim that clients cannot overwrite or delete. Only the end of its lease
+   * removes it.
+   */
   isProtected(item: Pick<KvItem, 'key' | 'lease'> | null): boolean {
     return this.level >= OPERATIONS.claim.level && isClaim(item)
   }

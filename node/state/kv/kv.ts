@@ -1,9 +1,10 @@
 /**
- * The built-in key-value machine: an ordered map of bytes to items, with leases that delete keys, and the history of changes for watches.
- * Operations, queries and answers are those of protocol/kv/. Pure: it must never read a clock, random numbers or the outside.
+ * The built-in key-value machine: an ordered map of bytes to items, with leases that delete keys,
+ * and the history of changes for watches. Operations, queries and answers are those of
+ * protocol/kv/. Pure: it must never read a clock, random numbers or the outside.
  *
- * This file decodes and dispatches. Each operation that changes keys has the next revision. Only a restore (`skip`) leaves a gap.
- * All changes of a transaction share one.
+ * This file decodes and dispatches. Each operation that changes keys has the next revision. Only a
+ * restore (`skip`) leaves a gap. All changes of a transaction share one.
  */
 
 import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
@@ -77,14 +78,20 @@ import type { UserDirectory } from './users/users.ts'
 const NOTHING = new Uint8Array(0)
 /** With fewer keys the state fits into the CPU cache, and prefetching gains nothing. */
 const PREFETCH_KEYS_MIN = 20_000
-/** Small writes that replace large values are slow too, so applying may pause whenever it has copied this much into the history. */
+/**
+ * Small writes that replace large values are slow too, so applying may pause whenever it has copied
+ * this much into the history.
+ */
 const COPIED_BYTES_MAX = 4 * 1024 * 1024
 const COMPACTED = Uint8Array.of(0x63)
 
 export class KvMachine implements StateMachine, ChangeHistory {
   readonly #keyspace: Keyspace
 
-  /** Creates an empty machine, a copy-on-write clone of another one, or a machine around a keyspace that an importer fills. */
+  /**
+   * Creates an empty machine, a copy-on-write clone of another one, or a machine around a keyspace
+   * that an importer fills.
+   */
   constructor(from: KvMachine | Keyspace = new Keyspace()) {
     this.#keyspace = from instanceof Keyspace ? from : new Keyspace(from.#keyspace)
   }
@@ -94,7 +101,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.items.size
   }
 
-  /** The size that `max-state` counts: keys, values, leases, the object catalog and the overhead of each. Equal states have equal sizes. */
+  /**
+   * The size that `max-state` counts: keys, values, leases, the object catalog and the overhead of
+   * each. Equal states have equal sizes.
+   */
   get bytes(): number {
     const { contentBytes, size } = this.#keyspace.items
     return (
@@ -121,7 +131,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.history.firstRevision
   }
 
-  /** Returns the changes from this revision on, or null if some of them were dropped. The machine must not change while they are read. */
+  /**
+   * Returns the changes from this revision on, or null if some of them were dropped. The machine
+   * must not change while they are read.
+   */
   changesFrom(revision: number): Iterable<Change> | null {
     return this.#keyspace.history.from(revision)
   }
@@ -161,7 +174,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   configure({ historyBytes }: Readonly<Record<string, unknown>>): void {
-    // The Raft core accepts any number as a setting. A negative or fractional limit would make `hash` throw on every member, after every restart.
+    // The Raft core accepts any number as a setting. A negative or fractional limit would make
+    // `hash` throw on every member, after every restart.
     const isLimit = Number.isSafeInteger(historyBytes) && (historyBytes as number) >= 0
     if (isLimit) this.#keyspace.history.limit(historyBytes as number)
   }
@@ -189,8 +203,9 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   /**
-   * Each expired lease deletes its keys at a revision of its own. After about DELETED_KEYS_MAX deletions the other leases wait for the next time
-   * entry, which is due at once, so that other writes need not wait for a million keys to expire.
+   * Each expired lease deletes its keys at a revision of its own. After about DELETED_KEYS_MAX
+   * deletions the other leases wait for the next time entry, which is due at once, so that other
+   * writes need not wait for a million keys to expire.
    */
   *advanceInSlices(timeMs: number): Sliced {
     let left = DELETED_KEYS_MAX
@@ -203,8 +218,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   /**
-   * A malformed operation changes nothing and answers `malformed` on every member. The key and value are copied into the machine's own
-   * blocks, never kept as views of the entry.
+   * A malformed operation changes nothing and answers `malformed` on every member. The key and
+   * value are copied into the machine's own blocks, never kept as views of the entry.
    */
   apply(given: Uint8Array): Uint8Array {
     if (given[0] === OPERATIONS.transaction.code) return this.#transactWhole(given)
@@ -254,14 +269,20 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return bytes[0] === ENVELOPE_CODE && this.#keyspace.level >= USERS_LEVEL
   }
 
-  /** Returns the operation without its envelope, if it has one, or null if that envelope's user may not run it. */
+  /**
+   * Returns the operation without its envelope, if it has one, or null if that envelope's user may
+   * not run it.
+   */
   #allowed(given: Uint8Array): Uint8Array | null {
     return this.#hasEnvelope(given)
       ? authorize(this.#keyspace, given, 'operation') && contentOf(given)
       : given
   }
 
-  /** Returns the rights that narrow the answer to a query, or undefined if its caller sees everything. Throws DeniedError. */
+  /**
+   * Returns the rights that narrow the answer to a query, or undefined if its caller sees
+   * everything. Throws DeniedError.
+   */
   #askerOf(query: Uint8Array, decoded?: KvQuery): Rights | undefined {
     if (query[0] !== ENVELOPE_CODE) return undefined
     const rights = decoded
@@ -299,7 +320,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.items.prefetch(queries.map(hashOfGetKey))
   }
 
-  /** Decodes an etcd request. Returns null for any other operation, for a malformed request, and below ETCD_LEVEL. */
+  /**
+   * Decodes an etcd request. Returns null for any other operation, for a malformed request, and
+   * below ETCD_LEVEL.
+   */
   #etcdRequestIn(operation: Uint8Array): EtcdRequest | null {
     if (operation[0] !== ETCD_CODE || this.#keyspace.level < ETCD_LEVEL) return null
     return orNull(() => decodeEtcdRequest(operation))
@@ -309,13 +333,15 @@ export class KvMachine implements StateMachine, ChangeHistory {
     const { revision } = this.#keyspace
     this.#keyspace.revision = revision < floor ? floor : revision + count
     this.#keyspace.leases.skip(count, floor)
-    // The history is dropped, because another copy of this state may have made other changes with the skipped revisions.
+    // The history is dropped, because another copy of this state may have made other changes with
+    // the skipped revisions.
     this.#keyspace.history.restart(this.#keyspace.revision)
     holdCollection(this.#keyspace.objects.catalog)
   }
 
   growth(given: Uint8Array): number {
-    // A denied operation counts as adding its own length, so that a `quota` error reveals nothing about keys that the user may not read.
+    // A denied operation counts as adding its own length, so that a `quota` error reveals nothing
+    // about keys that the user may not read.
     const operation = this.#allowed(given)
     if (operation === null) return given.length
     if (operation[0] === OBJECTS_CODE) return growthOfChange(operation)
@@ -389,7 +415,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
       const { firstRevision, bytesMax, hash } = history
       const numbers = new ByteWriter(40).u64(revision).u64(firstRevision).u64(bytesMax)
       numbers.u32(hash.a >>> 0).u32(hash.b >>> 0)
-      // These numbers are hashed like an item with revision 0. No real item has that revision, so none can be mistaken for them.
+      // These numbers are hashed like an item with revision 0. No real item has that revision, so
+      // none can be mistaken for them.
       sum.add(hashItem(NOTHING, numbers.finish(), 0))
     }
     return sum.hex()
@@ -405,7 +432,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.history.release()
   }
 
-  // --- snapshots ------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
 
   pieces(): Generator<Uint8Array> {
     return piecesOf(this.#keyspace, false)
@@ -439,7 +466,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 }
 
-/** Whether the operation, in an envelope or not, is a put without a condition or attributes. Most writes are, and this allocates no view. */
+/**
+ * Whether the operation, in an envelope or not, is a put without a condition or attributes. Most
+ * writes are, and this allocates no view.
+ */
 function isPlainPut(given: Uint8Array): boolean {
   const start = headBytesOf(given)
   return given[start] === OPERATIONS.put.code && given[start + 1] === 0

@@ -1,12 +1,14 @@
 /**
- * Leases: a key that belongs to one is deleted when it ends. Part of the replicated state; they end by log time, at the same index on every
- * member. Pure.
+ * Leases: a key that belongs to one is deleted when it ends. Part of the replicated state; they end
+ * by log time, at the same index on every member. Pure.
  *
- * A lease never expires before its TTL has passed in real time. Log time never runs ahead of real time (log-clock.ts), and the leader appends the
- * current log time before each command that grants a lease or keeps it alive.
+ * A lease never expires before its TTL has passed in real time. Log time never runs ahead of real
+ * time (log-clock.ts), and the leader appends the current log time before each command that grants
+ * a lease or keeps it alive.
  *
- * There are two kinds. A client asks for a *granted* lease. A put with `ttlMs` joins the *shared* lease of its deadline (deadlines.ts), which
- * exists while it has keys, takes any number of them, and does not count towards LEASES_MAX.
+ * There are two kinds. A client asks for a *granted* lease. A put with `ttlMs` joins the *shared*
+ * lease of its deadline (deadlines.ts), which exists while it has keys, takes any number of them,
+ * and does not count towards LEASES_MAX.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -26,10 +28,14 @@ import { STAMP_AGE_MS_MAX } from '../log-clock.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 
-/** The overhead that `max-state` counts for each lease, and for each key that is attached to one. */
+/**
+ * The overhead that `max-state` counts for each lease, and for each key that is attached to one.
+ */
 export const LEASE_BYTES = 256
 const LEASED_KEY_BYTES = 64
-/** The most granted leases. At this size, copying the table for a snapshot takes a few milliseconds. */
+/**
+ * The most granted leases. At this size, copying the table for a snapshot takes a few milliseconds.
+ */
 export const LEASES_MAX = 131_072
 /** The times in a list of leases have 32 bits: 49 days. */
 const LISTED_MS_MAX = 0xffff_ffff
@@ -38,7 +44,10 @@ const LONG_TTL = 0xffff_ffff
 /** The size of a lease in a snapshot: its id, TTL and expiry time. */
 const RECORD_BYTES = 8 + 4 + 8
 
-/** The user id of a lease that was imported from etcd, which records no owner. No real user has this id. */
+/**
+ * The user id of a lease that was imported from etcd, which records no owner. No real user has this
+ * id.
+ */
 export const IMPORTED_LEASE_OWNER = 1
 
 interface Lease {
@@ -49,16 +58,24 @@ interface Lease {
   /** The id of the user that was granted the lease, or 0 if that caller was no user. */
   readonly user: number
   readonly keys: Set<string>
-  /** The copy-on-write token. Only the table with this token changes the set of keys in place; others copy it first. */
+  /**
+   * The copy-on-write token. Only the table with this token changes the set of keys in place;
+   * others copy it first.
+   */
   readonly owner: object
 }
 
 export class Leases {
-  /** The id of the user whose operation is being applied, or 0. A new lease belongs to this user. */
+  /**
+   * The id of the user whose operation is being applied, or 0. A new lease belongs to this user.
+   */
   grantee = 0
   /** The granted leases by id. Invariant: none has the id of a shared lease. */
   #leases: Map<number, Lease>
-  /** An upper bound on the ids while `#leases` is sorted by id. It is null after an id was inserted out of order, as etcd clients can cause. */
+  /**
+   * An upper bound on the ids while `#leases` is sorted by id. It is null after an id was inserted
+   * out of order, as etcd clients can cause.
+   */
   #orderedUpTo: number | null
   readonly #deadlines: Deadlines
   readonly #hash: MultisetHash
@@ -70,7 +87,10 @@ export class Leases {
   #nowMs: number
   /** The cached expiry time of the next granted lease, or null if it must be recomputed. */
   #nextEndMs: number | null = null
-  /** Invariant: no granted lease expires before this. Each keep-alive follows a time entry, and this bound saves `advance` a scan of all leases. */
+  /**
+   * Invariant: no granted lease expires before this. Each keep-alive follows a time entry, and this
+   * bound saves `advance` a scan of all leases.
+   */
   #noEndBeforeMs = 0
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */
@@ -101,7 +121,10 @@ export class Leases {
     return this.#leases.size * LEASE_BYTES + this.#keyBytes
   }
 
-  /** The hash of every granted lease, the last id and log time; zero in a new table. The items' hashes cover which keys are attached. */
+  /**
+   * The hash of every granted lease, the last id and log time; zero in a new table. The items'
+   * hashes cover which keys are attached.
+   */
   get lanes(): Lanes {
     const sum = new MultisetHash(this.#hash.lanes)
     if (this.#lastId + this.#nowMs > 0)
@@ -126,7 +149,9 @@ export class Leases {
     return this.#nextEndMs
   }
 
-  /** Makes the ids continue above `floor`. If they have reached it already, skips the next `count`. */
+  /**
+   * Makes the ids continue above `floor`. If they have reached it already, skips the next `count`.
+   */
   skip(count: number, floor = 0): void {
     this.#lastId = this.#lastId < floor ? floor : this.#lastId + count
   }
@@ -140,7 +165,10 @@ export class Leases {
     return this.#lastId
   }
 
-  /** Grants a lease with the given id. The caller has checked that the id is free, and that there are fewer than LEASES_MAX. */
+  /**
+   * Grants a lease with the given id. The caller has checked that the id is free, and that there
+   * are fewer than LEASES_MAX.
+   */
   grantAs(id: number, ttlMs: number): void {
     this.#set(id, {
       ttlMs,
@@ -174,13 +202,18 @@ export class Leases {
     return this.#leases.get(id)?.ttlMs ?? null
   }
 
-  /** Returns the keys that the lease has at this call, packed and sorted: their insertion order differs on a member that restored a snapshot. */
+  /**
+   * Returns the keys that the lease has at this call, packed and sorted: their insertion order
+   * differs on a member that restored a snapshot.
+   */
   keysIn(id: number, sharedMax = Number.POSITIVE_INFINITY): Sliced<string[]> {
     if (isSharedLease(id)) return sorted(this.#deadlines.keysAt(deadlineOf(id), sharedMax))
     return sorted([...(this.#leases.get(id)?.keys ?? [])])
   }
 
-  /** Renews the lease for its full TTL. Returns the TTL, or null if there is no such granted lease. */
+  /**
+   * Renews the lease for its full TTL. Returns the TTL, or null if there is no such granted lease.
+   */
   keep(id: number): number | null {
     const lease = this.#leases.get(id)
     if (lease === undefined) return null
@@ -189,8 +222,9 @@ export class Leases {
   }
 
   /**
-   * After an outage, in which clients could not renew, restarts at `timeMs` the TTL of each granted lease with less than 2 * `outageMs` left. A
-   * lease is extended only once between two renewals, so an abandoned lease expires however often outages repeat.
+   * After an outage, in which clients could not renew, restarts at `timeMs` the TTL of each granted
+   * lease with less than 2 * `outageMs` left. A lease is extended only once between two renewals,
+   * so an abandoned lease expires however often outages repeat.
    */
   *extend(timeMs: number, outageMs: number): Sliced {
     const pace = new Pace()
@@ -232,8 +266,9 @@ export class Leases {
   }
 
   /**
-   * Returns the keys that the end of the lease deletes, as `keysIn` does. A shared lease returns none before its deadline, and afterwards as many
-   * as one revision may delete: it stays due until it has none left.
+   * Returns the keys that the end of the lease deletes, as `keysIn` does. A shared lease returns
+   * none before its deadline, and afterwards as many as one revision may delete: it stays due until
+   * it has none left.
    */
   endingKeys(id: number): Sliced<string[]> {
     const isEarly = isSharedLease(id) && deadlineOf(id) > this.#nowMs
@@ -250,8 +285,9 @@ export class Leases {
   }
 
   /**
-   * Advances log time, and returns the expired leases for the caller to end. Granted leases come first, because clients may be waiting for their
-   * locks. Shared leases are added only while the list is shorter than DELETED_KEYS_MAX.
+   * Advances log time, and returns the expired leases for the caller to end. Granted leases come
+   * first, because clients may be waiting for their locks. Shared leases are added only while the
+   * list is shorter than DELETED_KEYS_MAX.
    */
   advance(timeMs: number): number[] {
     this.#nowMs = timeMs
@@ -282,8 +318,9 @@ export class Leases {
   }
 
   /**
-   * Returns a page of the leases with ids above `after`. `nowMs` is the best estimate of log time. There may be millions of shared leases and no
-   * client can act on them, so a page lists them only if it starts in their id range. That is how a 0.1.0 client looks one up. With a `user`, the
+   * Returns a page of the leases with ids above `after`. `nowMs` is the best estimate of log time.
+   * There may be millions of shared leases and no client can act on them, so a page lists them only
+   * if it starts in their id range. That is how a 0.1.0 client looks one up. With a `user`, the
    * page has only the leases of that user.
    */
   list(after: number, limit: number, nowMs: number, user?: number): LeaseList {
@@ -299,7 +336,10 @@ export class Leases {
     return { leases, more: false }
   }
 
-  /** Returns the remaining TTL without the safety margin and rounding that were added to it, or Infinity for id 0 or an unknown granted lease. */
+  /**
+   * Returns the remaining TTL without the safety margin and rounding that were added to it, or
+   * Infinity for id 0 or an unknown granted lease.
+   */
   remainingMs(id: number, nowMs: number): number {
     const leftOf = (endsMs: number) =>
       Math.max(0, endsMs - STAMP_AGE_MS_MAX - Math.max(nowMs, this.#nowMs))
@@ -343,9 +383,12 @@ export class Leases {
     return copy
   }
 
-  // --- snapshots ------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
 
-  /** u64 last id, u64 log time, then each lease: u64 id, u32 time to live (or LONG_TTL and u64), u64 end. Their keys come with the items. */
+  /**
+   * u64 last id, u64 log time, then each lease: u64 id, u32 time to live (or LONG_TTL and u64), u64
+   * end. Their keys come with the items.
+   */
   encode(): Uint8Array {
     const writer = new ByteWriter(16 + this.#leases.size * RECORD_BYTES)
     writer.u64(this.#lastId).u64(this.#nowMs)
@@ -357,7 +400,10 @@ export class Leases {
     return writer.finish()
   }
 
-  /** Encodes the attributes of feature level 3, for each lease that is extended or has a user: u64 id, u8 whether it is extended, u32 user. */
+  /**
+   * Encodes the attributes of feature level 3, for each lease that is extended or has a user: u64
+   * id, u8 whether it is extended, u32 user.
+   */
   encodeAttributes(): Uint8Array {
     const writer = new ByteWriter()
     for (const [id, { isExtended, user }] of this.#inOrder()) {
@@ -411,12 +457,17 @@ export class Leases {
 
 const NOTHING = new Uint8Array(0)
 
-/** Caps a duration at the 32 bits of the native protocol. A lease of an etcd client may be longer. */
+/**
+ * Caps a duration at the 32 bits of the native protocol. A lease of an etcd client may be longer.
+ */
 export function toldMs(timeMs: number): number {
   return Math.min(timeMs, LISTED_MS_MAX)
 }
 
-/** Returns the size that `max-state` counts for attaching a key to a lease, on top of the item's size. */
+/**
+ * Returns the size that `max-state` counts for attaching a key to a lease, on top of the item's
+ * size.
+ */
 export function leasedKeyBytes(key: Uint8Array): number {
   return LEASED_KEY_BYTES + key.length
 }

@@ -1,6 +1,6 @@
 /**
- * What the multi-key operations (range deletes, leases and claims) do, how much they add to the state, and how long they take. Transactions are in
- * transactions.ts. Pure.
+ * What the multi-key operations (range deletes, leases and claims) do, how much they add to the
+ * state, and how long they take. Transactions are in transactions.ts. Pure.
  */
 import type { Sliced } from '../../../base/pure/slices.ts'
 import {
@@ -22,7 +22,10 @@ import type { Run } from './reading/sorted-items.ts'
 
 type NonTransaction = Exclude<MultiKeyOperation, Transaction>
 
-/** Runs the operation and returns its encoded result. `revision` must be the next one, or that of the transaction whose step this is. */
+/**
+ * Runs the operation and returns its encoded result. `revision` must be the next one, or that of
+ * the transaction whose step this is.
+ */
 export function* runMultiKey(
   keyspace: Keyspace,
   operation: NonTransaction,
@@ -104,7 +107,9 @@ export function* deleteRange(
   return { revision: deleted === 0 ? 0 : revision, deleted, more: run !== null }
 }
 
-/** Returns the range's first items that lie side by side in one block, and are no protected claims. */
+/**
+ * Returns the range's first items that lie side by side in one block, and are no protected claims.
+ */
 function firstDeletableRun(keyspace: Keyspace, range: KeyRange): Run | null {
   for (const run of keyspace.sorted.runs(range)) {
     let { start } = run
@@ -116,7 +121,10 @@ function firstDeletableRun(keyspace: Keyspace, range: KeyRange): Run | null {
   return null
 }
 
-/** Counts the keys of the range, without protected claims. Counting stops once it has passed `countMax`. */
+/**
+ * Counts the keys of the range, without protected claims. Counting stops once it has passed
+ * `countMax`.
+ */
 export function deletableIn(keyspace: Keyspace, range: KeyRange, countMax: number): number {
   if (keyspace.claims.size === 0) return keyspace.items.count(range, countMax)
   let count = 0

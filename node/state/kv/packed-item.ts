@@ -1,6 +1,7 @@
 /**
- * An item in memory. It is the wire encoding (writeItem in protocol/kv/items.ts) with a shorter header: its revision, creation revision, version
- * and lease are eight 32-bit words, and those that are zero are left out. Its block (block.ts) knows where it ends. Only a large item (over 512
+ * An item in memory. It is the wire encoding (writeItem in protocol/kv/items.ts) with a shorter
+ * header: its revision, creation revision, version and lease are eight 32-bit words, and those that
+ * are zero are left out. Its block (block.ts) knows where it ends. Only a large item (over 512
  * bytes, or with a key of 255 or more) keeps its hash, as the two lanes a and b. Pure.
  *
  *   u8 with a bit for each word that is not zero, u8 length of the media type, u8 length of the key or LARGE,
@@ -13,7 +14,10 @@ import { ByteWriter, setU32 } from '../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KvItem } from '../../../protocol/protocol.ts'
 import { hashViewed, type Lanes } from '../hash.ts'
 
-/** An item in its wire encoding, as a range of a larger array, with its hash. Allocating a view per item would cost as much as hashing it. */
+/**
+ * An item in its wire encoding, as a range of a larger array, with its hash. Allocating a view per
+ * item would cost as much as hashing it.
+ */
 export interface Encoded {
   readonly bytes: Uint8Array
   readonly start: number
@@ -27,7 +31,10 @@ const SMALL_HEADER_BYTES = 3
 const LANES_AT = SMALL_HEADER_BYTES + 4
 const LARGE_HEADER_BYTES = LANES_AT + 8
 const LARGE = 255
-/** Up to this size, hashing an item again when it is replaced costs little, and its hash would be a noticeable part of its memory. */
+/**
+ * Up to this size, hashing an item again when it is replaced costs little, and its hash would be a
+ * noticeable part of its memory.
+ */
 const SMALL_BYTES_MAX = 512
 const WORDS = 8
 /** The offsets of the lengths in the wire encoding. */
@@ -41,7 +48,10 @@ const WORD_BYTES = Uint8Array.from({ length: 1 << WORDS }, (_, mask) => {
   return 4 * mask.toString(2).replaceAll('0', '').length
 })
 
-/** A view of an item inside its block. The view, its key and its value are valid until the map changes, or for a clone until its original does. */
+/**
+ * A view of an item inside its block. The view, its key and its value are valid until the map
+ * changes, or for a clone until its original does.
+ */
 export class PackedItem implements KvItem {
   /** The array of the block, and the offsets of the item in it. */
   readonly array: Uint8Array
@@ -92,7 +102,10 @@ export class PackedItem implements KvItem {
     return this.lanesIn(viewOf(writer.room), 0)
   }
 
-  /** Returns the item's hash faster than `lanes`, for a caller that has just written the item into `view` at `start`. */
+  /**
+   * Returns the item's hash faster than `lanes`, for a caller that has just written the item into
+   * `view` at `start`.
+   */
   lanesIn(view: DataView, start: number): Lanes {
     const at = this.start + LANES_AT
     this.#lanes = isLargeAt(this.array, this.start)
@@ -131,7 +144,10 @@ export class PackedItem implements KvItem {
     return this.array[this.start + MEDIA_LENGTH_AT] as number
   }
 
-  /** Avoids computing `0 * TWO_32 + low`, whose result the engine would store as a double and not as a small integer. */
+  /**
+   * Avoids computing `0 * TWO_32 + low`, whose result the engine would store as a double and not as
+   * a small integer.
+   */
   #number(position: number): number {
     const high = this.#word(2 * position)
     const low = this.#word(2 * position + 1)
@@ -186,7 +202,9 @@ export function keyOfEncoded(bytes: Uint8Array, start: number): Uint8Array {
   return bytes.slice(from, from + readU32(bytes, start + ENCODED_KEY_LENGTH_AT))
 }
 
-/** Compares the keys of the encoded items at the offsets `first` and `second`, like compareBytes. */
+/**
+ * Compares the keys of the encoded items at the offsets `first` and `second`, like compareBytes.
+ */
 export function compareEncoded(bytes: Uint8Array, first: number, second: number): number {
   const firstLength = readU32(bytes, first + ENCODED_KEY_LENGTH_AT)
   const secondLength = readU32(bytes, second + ENCODED_KEY_LENGTH_AT)
@@ -198,7 +216,10 @@ export function compareEncoded(bytes: Uint8Array, first: number, second: number)
   return firstLength - secondLength
 }
 
-/** Compares the `length` bytes at `start` with `key`, like compareBytes but without allocating a view. */
+/**
+ * Compares the `length` bytes at `start` with `key`, like compareBytes but without allocating a
+ * view.
+ */
 export function compareStored(
   bytes: Uint8Array,
   start: number,

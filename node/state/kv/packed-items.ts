@@ -1,12 +1,16 @@
 /**
- * An ordered map of items, packed into blocks of bytes (block.ts): a million small items are some ten thousand objects, not millions, so that they
- * take little more memory than their bytes and the garbage collector has nothing to walk. A clone is cheap, because it shares the blocks. The
- * original goes on changing them in place, and keeps for its clones what it has overwritten (undo-log.ts). Pure.
+ * An ordered map of items, packed into blocks of bytes (block.ts): a million small items are some
+ * ten thousand objects, not millions, so that they take little more memory than their bytes and the
+ * garbage collector has nothing to walk. A clone is cheap, because it shares the blocks. The
+ * original goes on changing them in place, and keeps for its clones what it has overwritten
+ * (undo-log.ts). Pure.
  *
- * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first low key is empty, and its block is always there.
- * A block of more than one item needs at most BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
+ * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first
+ * low key is empty, and its block is always there. A block of more than one item needs at most
+ * BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
  *
- * A look-up first tries the location where the key was last seen (key-locations.ts), and then the ordered search for its block.
+ * A look-up first tries the location where the key was last seen (key-locations.ts), and then the
+ * ordered search for its block.
  */
 import { invariant } from '../../../base/pure/assert.ts'
 import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
@@ -31,17 +35,26 @@ import { UndoLog } from './undo-log.ts'
 
 /** A smaller block is merged with a neighbour that has room, so that deleting gives memory back. */
 const BLOCK_BYTES_MIN = BLOCK_BYTES_MAX / 4
-/** A block that has shrunk keeps its array until that is more than this many times as large as needed. */
+/**
+ * A block that has shrunk keeps its array until that is more than this many times as large as
+ * needed.
+ */
 const ROOM_TIMES_MAX = 2
 const LOWEST = ''
 const NOTHING = new Uint8Array(0)
-/** The low bits of a location in `KeyLocations` are the item's index in its block. The other bits are the block's number. */
+/**
+ * The low bits of a location in `KeyLocations` are the item's index in its block. The other bits
+ * are the block's number.
+ */
 const INDEX_BITS = 10
 const INDEX_MASK = (1 << INDEX_BITS) - 1
 const NO_BLOCK = new Block({})
 /** One call of `prefetch` loads at most this many keys, the size of its callers' groups. */
 const PREFETCHED_MAX = 32
-/** The scratch space of `prefetch`: for each key the number of its block, and the index and then the offset of its item. */
+/**
+ * The scratch space of `prefetch`: for each key the number of its block, and the index and then the
+ * offset of its item.
+ */
 const NUMBERS = new Int32Array(PREFETCHED_MAX)
 const OFFSETS = new Int32Array(PREFETCHED_MAX)
 /** The memory that it takes to remember one frozen block. */
@@ -68,21 +81,41 @@ export interface FrozenItems {
 
 export class PackedItems {
   readonly sorted: SortedItems
-  /** Maps the low key of each block to its number. A key packed into a string takes a fifth of the memory of a Uint8Array. */
+  /**
+   * Maps the low key of each block to its number. A key packed into a string takes a fifth of the
+   * memory of a Uint8Array.
+   */
   readonly #order: SortedMap<string, number>
-  /** The blocks by number. Number 0 is an empty placeholder, because the location 0 stands for a key that was never seen. */
+  /**
+   * The blocks by number. Number 0 is an empty placeholder, because the location 0 stands for a key
+   * that was never seen.
+   */
   readonly #blocks: Block[]
-  /** The numbers of removed blocks, for reuse. Invariant: each number above 0 is either here or in `#order`, once. */
+  /**
+   * The numbers of removed blocks, for reuse. Invariant: each number above 0 is either here or in
+   * `#order`, once.
+   */
   readonly #free: number[]
-  /** The hints are not shared. A clone starts without any, and uses the ordered search for each key that it has not seen. */
+  /**
+   * The hints are not shared. A clone starts without any, and uses the ordered search for each key
+   * that it has not seen.
+   */
   readonly #locations = new KeyLocations()
   readonly #hash: MultisetHash
   readonly #clones: Clones
-  /** The undo log of the changes since the last clone was made. It is also the owner token of the blocks that no clone shares. */
+  /**
+   * The undo log of the changes since the last clone was made. It is also the owner token of the
+   * blocks that no clone shares.
+   */
   #undo: UndoLog
-  /** In a clone, the undo log that the original began when the clone was made. Null in an original. */
+  /**
+   * In a clone, the undo log that the original began when the clone was made. Null in an original.
+   */
   readonly #undoOfOriginal: UndoLog | null = null
-  /** Invariant: `#size`, `#contentBytes` and `#hash` are sums over the items. Only a snapshot check counts items that it does not store. */
+  /**
+   * Invariant: `#size`, `#contentBytes` and `#hash` are sums over the items. Only a snapshot check
+   * counts items that it does not store.
+   */
   #size: number
   #contentBytes: number
   /** Reused by look-ups, which would otherwise allocate a pair each. */
@@ -104,7 +137,8 @@ export class PackedItems {
       this.#add(LOWEST, new Block(this.#undo))
       return
     }
-    // The original gets a new owner token too, so that it preserves a shared block for the clone before it changes that block.
+    // The original gets a new owner token too, so that it preserves a shared block for the clone
+    // before it changes that block.
     from.#undo = new UndoLog(this.#clones)
     this.#undoOfOriginal = from.#undo
     this.#clones.add(this)
@@ -187,8 +221,9 @@ export class PackedItems {
   }
 
   /**
-   * Reads the items whose keys have these hashes, only so that they are in the CPU's cache. In a large map `find` waits for several cache
-   * misses, one after the other. Here each step is a short loop over all keys, whose misses overlap.
+   * Reads the items whose keys have these hashes, only so that they are in the CPU's cache. In a
+   * large map `find` waits for several cache misses, one after the other. Here each step is a short
+   * loop over all keys, whose misses overlap.
    */
   prefetch(hashes: readonly number[]): void {
     const count = Math.min(hashes.length, PREFETCHED_MAX)
@@ -243,7 +278,10 @@ export class PackedItems {
     else this.#remove(low, number)
   }
 
-  /** Deletes a run that `sorted` has just returned, and that is not empty. `deleting` sees each item in order, and must not use the map. */
+  /**
+   * Deletes a run that `sorted` has just returned, and that is not empty. `deleting` sees each item
+   * in order, and must not use the map.
+   */
   deleteRun({ number, block, start, end }: Run, deleting: (item: PackedItem) => void): void {
     const low = this.#lowOf(block.itemAt(start).key)
     for (let at = start; at < end; at++) {
@@ -259,7 +297,10 @@ export class PackedItems {
     if (rest.used < BLOCK_BYTES_MIN) this.#merge(low, number)
   }
 
-  /** Stores an item whose key is above all others, in a map that has been changed in no other way: for a snapshot that is loaded. */
+  /**
+   * Stores an item whose key is above all others, in a map that has been changed in no other way:
+   * for a snapshot that is loaded.
+   */
   append(made: Encoded): void {
     const mask = maskOf(made)
     const bytes = packedBytesOf(made, mask)
@@ -276,7 +317,10 @@ export class PackedItems {
     this.countOnly(made)
   }
 
-  /** Adds an item to the count, size and hash without storing it. A snapshot check calls this instead of `append`. */
+  /**
+   * Adds an item to the count, size and hash without storing it. A snapshot check calls this
+   * instead of `append`.
+   */
   countOnly({ start, end, lanes }: Encoded): void {
     this.#size++
     this.#contentBytes += end - start - ITEM_HEADER_BYTES
@@ -288,12 +332,18 @@ export class PackedItems {
     return this.sorted.count(range, countMax)
   }
 
-  /** Yields the items in order, from the first key that is not below `from`. The map must not change during the iteration. */
+  /**
+   * Yields the items in order, from the first key that is not below `from`. The map must not change
+   * during the iteration.
+   */
   entries(from: Uint8Array = NOTHING): Generator<PackedItem> {
     return this.sorted.entries({ from, to: null })
   }
 
-  /** Returns a point-in-time view of the ranges. Unlike with a clone, only writes to the blocks of these ranges cause copying. */
+  /**
+   * Returns a point-in-time view of the ranges. Unlike with a clone, only writes to the blocks of
+   * these ranges cause copying.
+   */
   freeze(ranges: readonly KeyRange[]): FrozenItems {
     const frozen = new Map<number, Block>()
     for (const range of ranges) {
@@ -318,8 +368,9 @@ export class PackedItems {
   }
 
   /**
-   * Yields the items of each block in order, concatenated in their wire encoding. Each array is valid until the next one. With `isLastUse` a
-   * sole clone gives up each block once it is encoded, so that the original need not keep its old items.
+   * Yields the items of each block in order, concatenated in their wire encoding. Each array is
+   * valid until the next one. With `isLastUse` a sole clone gives up each block once it is encoded,
+   * so that the original need not keep its old items.
    */
   *encodedBlocks(isLastUse: boolean): Generator<Uint8Array> {
     const rebuilt = new Block(this.#undo)
@@ -355,7 +406,10 @@ export class PackedItems {
     return { key, item: this.#blockOf(number).itemAt(at), hash, number, at }
   }
 
-  /** Returns the number of the block where the key belongs, and leaves that block's low key in `#found`. */
+  /**
+   * Returns the number of the block where the key belongs, and leaves that block's low key in
+   * `#found`.
+   */
   #numberOf(key: Uint8Array): number {
     const pair = this.#order.getPairOrNextLower(packBytes(key), this.#found)
     if (pair === undefined) throw new Error('bug: no block holds this key')
@@ -367,7 +421,9 @@ export class PackedItems {
     return this.#found[0]
   }
 
-  /** Returns the block with this number. A clone first rebuilds it if the original has changed it. */
+  /**
+   * Returns the block with this number. A clone first rebuilds it if the original has changed it.
+   */
   #blockOf(number: number): Block {
     const block = this.#blocks[number] as Block
     if (block.past === null) return block
@@ -378,7 +434,10 @@ export class PackedItems {
     return own
   }
 
-  /** Calls Block.resize after preserving the old content for any clones. Returns the block, in which the caller may then overwrite the item. */
+  /**
+   * Calls Block.resize after preserving the old content for any clones. Returns the block, in which
+   * the caller may then overwrite the item.
+   */
   #resize(
     { number, at }: Pick<ItemLocation, 'number' | 'at'>,
     before: number,
@@ -413,11 +472,15 @@ export class PackedItems {
     this.#free.push(number)
   }
 
-  /** Splits the full block at this location into halves of about equal size. A large item may need further splits. */
+  /**
+   * Splits the full block at this location into halves of about equal size. A large item may need
+   * further splits.
+   */
   #split({ key, number, at }: ItemLocation): void {
     const block = this.#blockOf(number)
     const { count, used } = block
-    // A key above all of the block's keys starts a new block, so that sequential inserts leave blocks full and not half full.
+    // A key above all of the block's keys starts a new block, so that sequential inserts leave
+    // blocks full and not half full.
     if (at === count) return void this.#add(packBytes(key), new Block(this.#undo))
     let cut = Math.min(1, count - 1)
     while (cut < count - 1 && block.startOf(cut) < used / 2) cut++
@@ -433,7 +496,10 @@ export class PackedItems {
     this.#locations.note(keyHash, (number << INDEX_BITS) | (at & INDEX_MASK), this.#size)
   }
 
-  /** Merges a small block with a neighbour that has room. It tries both: when keys are deleted in order, only one of them is small. */
+  /**
+   * Merges a small block with a neighbour that has room. It tries both: when keys are deleted in
+   * order, only one of them is small.
+   */
   #merge(low: string, number: number): void {
     const next = this.#order.nextHigherPair(low)
     if (next !== undefined && this.#join(number, next)) return
@@ -444,7 +510,8 @@ export class PackedItems {
   #join(number: number, [rightLow, rightNumber]: [string, number]): boolean {
     const left = this.#blockOf(number)
     const right = this.#blockOf(rightNumber)
-    // Merge only if the result is at most half full, so that the next write does not split it again.
+    // Merge only if the result is at most half full, so that the next write does not split it
+    // again.
     if (left.neededBytes + right.neededBytes > BLOCK_BYTES_MAX / 2) return false
     const joined = Block.of(this.#undo, left)
     joined.append(right)

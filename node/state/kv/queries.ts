@@ -18,11 +18,20 @@ import type { PackedItem } from './packed-item.ts'
 import { hasLostChanges } from './reading/lost-changes.ts'
 import { PastView } from './reading/past-view.ts'
 
-/** The size limit on the items in one page of a list or range. The first item is included even if it is larger. */
+/**
+ * The size limit on the items in one page of a list or range. The first item is included even if it
+ * is larger.
+ */
 export const LIST_BYTES_MAX = 1024 * 1024
-/** The answer to a get of a larger item is allocated on its own, and not in the shared buffer of `encodeBriefly`. */
+/**
+ * The answer to a get of a larger item is allocated on its own, and not in the shared buffer of
+ * `encodeBriefly`.
+ */
 const BRIEF_BYTES_MAX = 1024
-/** A page at a past revision is cut to this many items if more of the range's items have changed since, because those are sorted in one turn. */
+/**
+ * A page at a past revision is cut to this many items if more of the range's items have changed
+ * since, because those are sorted in one turn.
+ */
 const REPLACED_MAX = 2048
 
 const NOTHING = new Uint8Array(0)
@@ -88,7 +97,10 @@ export function rangePageOf(keyspace: Keyspace, query: RangeQuery): RangePage {
   return { items, more: false, ...revisions }
 }
 
-/** Returns the same bytes as encodeKvGot without encoding each field again. A small answer shares a buffer, so do not keep it for long. */
+/**
+ * Returns the same bytes as encodeKvGot without encoding each field again. A small answer shares a
+ * buffer, so do not keep it for long.
+ */
 function answerOf(item: PackedItem | null): Uint8Array {
   if (item === null || item.bytes > BRIEF_BYTES_MAX) return encodeKvGot(item)
   return encodeBriefly((writer, found) => found.writeTo(writer.u8(1)), item)

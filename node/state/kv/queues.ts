@@ -1,4 +1,7 @@
-/** The queues of locks and elections: adding a claim, a claim's status, and listing the queues. Pure. */
+/**
+ * The queues of locks and elections: adding a claim, a claim's status, and listing the queues.
+ * Pure.
+ */
 import { compareBytes, equalBytes, startsWith } from '../../../protocol/bytes.ts'
 import {
   type ClaimOperation,
@@ -26,7 +29,8 @@ export function claim(keyspace: Keyspace, operation: ClaimOperation): ClaimResul
   const lease = keyspace.leases.grant(ttlMs)
   if (lease === null) return { refused: 'too-many', lease: 0, token: 0, isHeld: false }
   const location = keyspace.items.find(claimKeyOf(queue, lease))
-  // An ordinary key already has this name. It is not overwritten: the claim is refused, and the client retries with a new lease.
+  // An ordinary key already has this name. It is not overwritten: the claim is refused, and the
+  // client retries with a new lease.
   if (location.item !== null) {
     keyspace.leases.remove(lease)
     return { refused: 'no-lease', lease, token: 0, isHeld: false }
@@ -44,8 +48,8 @@ export function growthOfClaim({ queue, value }: ClaimOperation): number {
 }
 
 /**
- * Returns a claim's status. A claim only moves from `waiting` towards `held` and `gone`, so a lagging node may report an outdated status, but never
- * a premature one.
+ * Returns a claim's status. A claim only moves from `waiting` towards `held` and `gone`, so a
+ * lagging node may report an outdated status, but never a premature one.
  */
 export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimStatus {
   const { queue, lease, token } = request
@@ -55,7 +59,10 @@ export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimS
   return keyspace.claims.holds(queue, request) ? 'held' : 'waiting'
 }
 
-/** Returns a page of queues with at most `limit` claims in total. Only the first queue may lack some of its claims. */
+/**
+ * Returns a page of queues with at most `limit` claims in total. Only the first queue may lack some
+ * of its claims.
+ */
 export function queuesOf(
   keyspace: Keyspace,
   { prefix, after, limit }: KvQuery & { readonly type: 'queues' },

@@ -1,5 +1,6 @@
 /**
- * The key-value machine's part of a snapshot. Pure. Each record begins with a byte that says what it is:
+ * The key-value machine's part of a snapshot. Pure. Each record begins with a byte that says what
+ * it is:
  *   0 the leases (leases.ts); 1 a block of the history (history.ts); 2 items in the order of their keys (writeItem);
  *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision;
  *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts);
@@ -16,7 +17,10 @@ import type { Keyspace } from './keyspace.ts'
 import { Leases } from './leases.ts'
 import { compareEncoded, keyOfEncoded } from './packed-item.ts'
 
-/** The target size of a record, so that it fits into one piece. A larger item gets a record of its own. */
+/**
+ * The target size of a record, so that it fits into one piece. A larger item gets a record of its
+ * own.
+ */
 const RECORD_BYTES = 60 * 1024
 const LEASES = 0
 const HISTORY = 1
@@ -31,16 +35,19 @@ const OBJECTS = 8
 const NOTHING = new Uint8Array(0)
 
 /**
- * Yields the records of a clone that does not change. Each is valid until the next one. `isLastUse` promises that the clone is not read again,
- * so the original may stop preserving the data that was already yielded.
+ * Yields the records of a clone that does not change. Each is valid until the next one. `isLastUse`
+ * promises that the clone is not read again, so the original may stop preserving the data that was
+ * already yielded.
  */
 export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uint8Array> {
   yield new ByteWriter().u8(LEASES).raw(keyspace.leases.encode()).finish()
-  // The records of the history and of the items reuse one array: fresh ones would create as much garbage as the state has bytes.
+  // The records of the history and of the items reuse one array: fresh ones would create as much
+  // garbage as the state has bytes.
   let room: Uint8Array = NOTHING
   for (const block of keyspace.history.pieces(isLastUse)) {
-    // The block may be a view of a resizable buffer (clones.ts). It is copied by hand, because one such view would make the engine slow down
-    // every later write of ByteWriter with a check for it.
+    // The block may be a view of a resizable buffer (clones.ts). It is copied by hand, because one
+    // such view would make the engine slow down every later write of ByteWriter with a check for
+    // it.
     if (room.length <= block.length) room = new Uint8Array(1 + block.length)
     room[0] = HISTORY
     room.set(block, 1)
@@ -80,7 +87,10 @@ function* itemRecords(
   if (items.length > 1) yield items.since(0)
 }
 
-/** Fills an empty keyspace from records. Without `isKept`, items and history are only counted and hashed. Both functions throw MalformedError. */
+/**
+ * Fills an empty keyspace from records. Without `isKept`, items and history are only counted and
+ * hashed. Both functions throw MalformedError.
+ */
 export function pieceWriter(
   keyspace: Keyspace,
   { isKept }: { isKept: boolean },
@@ -116,7 +126,9 @@ export function pieceWriter(
   return { write, finish }
 }
 
-/** Reads a record of items and returns its last key. `last` is the last key of the previous record. */
+/**
+ * Reads a record of items and returns its last key. `last` is the last key of the previous record.
+ */
 function readItems(
   keyspace: Keyspace,
   record: Uint8Array,

@@ -1,4 +1,7 @@
-/** Runs a transaction: its comparisons choose the `do` or the `else` steps, and either all of those run, at one revision, or none. Pure. */
+/**
+ * Runs a transaction: its comparisons choose the `do` or the `else` steps, and either all of those
+ * run, at one revision, or none. Pure.
+ */
 
 import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
 import { compareBytes } from '../../../protocol/bytes.ts'
@@ -54,8 +57,9 @@ export function transactWhole(keyspace: Keyspace, transaction: Transaction): Uin
 }
 
 /**
- * Checks every step before the first write runs, so that a refused step leaves no partial transaction behind. `get` and `list` steps are
- * answered during that check, so they do not see the transaction's writes.
+ * Checks every step before the first write runs, so that a refused step leaves no partial
+ * transaction behind. `get` and `list` steps are answered during that check, so they do not see the
+ * transaction's writes.
  */
 function planAll(keyspace: Keyspace, transaction: Transaction): Planned | ResultRefusal {
   const succeeded = transaction.if.every((one) => compares(one, keyspace.items.find(one.key).item))
@@ -115,7 +119,10 @@ function planOf(
   }
 }
 
-/** Whether the value is too large for a transaction's answer. It is checked first, so that a tiny request cannot cause a megabyte of copying. */
+/**
+ * Whether the value is too large for a transaction's answer. It is checked first, so that a tiny
+ * request cannot cause a megabyte of copying.
+ */
 function isTooLong(item: KvItem | null | undefined): boolean {
   return (item?.value.length ?? 0) > TRANSACTION_ANSWER_BYTES_MAX
 }

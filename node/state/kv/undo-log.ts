@@ -1,9 +1,11 @@
 /**
- * Records what the map of items (packed-items.ts) has changed since its last clone was made, so that the clone can rebuild the blocks that it
- * shared with the map. A block is a byte array of sorted items (block.ts). While a snapshot is written, random puts change every block but few of
+ * Records what the map of items (packed-items.ts) has changed since its last clone was made, so
+ * that the clone can rebuild the blocks that it shared with the map. A block is a byte array of
+ * sorted items (block.ts). While a snapshot is written, random puts change every block but few of
  * its items, so copying each changed block would double the memory of the state. Pure.
  *
- * A record holds one item as it was before a change. Records are stored in chunks of 64 KiB. Those of one block are a linked list, the newest first:
+ * A record holds one item as it was before a change. Records are stored in chunks of 64 KiB. Those
+ * of one block are a linked list, the newest first:
  *   i32 chunk and u16 offset of the next record, u16 index in the block, u16 length of the item (0: absent),
  *   u8 whether the change leaves an item there, item
  */
@@ -13,7 +15,10 @@ import type { Clones } from './clones.ts'
 
 const CHUNK_BYTES = 64 * 1024
 const HEADER_BYTES = 4 + 2 + 2 + 2 + 1
-/** A block whose records exceed this many bytes is copied instead, so that a hot or large item does not fill the log. */
+/**
+ * A block whose records exceed this many bytes is copied instead, so that a hot or large item does
+ * not fill the log.
+ */
 const BLOCK_RECORD_BYTES_MAX = 8 * 1024
 const NONE = -1
 
@@ -34,7 +39,10 @@ export class UndoLog {
     this.#clones = clones
   }
 
-  /** Returns a new block, owned by this log, that takes over the memory of `shared`. The map may change it, and clones rebuild `shared` by undoing. */
+  /**
+   * Returns a new block, owned by this log, that takes over the memory of `shared`. The map may
+   * change it, and clones rebuild `shared` by undoing.
+   */
   takeOver(shared: Block): Block {
     invariant(shared.past === null, 'a block hands its memory over only once')
     const newer = shared.handOver(this)
@@ -45,7 +53,8 @@ export class UndoLog {
   }
 
   /**
-   * Records the item at index `at` before it is resized from `before` to `after` bytes (Block.resize), if this block's changes are being recorded.
+   * Records the item at index `at` before it is resized from `before` to `after` bytes
+   * (Block.resize), if this block's changes are being recorded.
    */
   note(block: Block, at: number, before: number, after: number): void {
     const undo = this.#undos.get(block)
@@ -85,13 +94,19 @@ export class UndoLog {
   }
 }
 
-/** Rebuilds a block as the clones knew it: copies the newer block, which the map has changed since, and undoes the recorded changes. */
+/**
+ * Rebuilds a block as the clones knew it: copies the newer block, which the map has changed since,
+ * and undoes the recorded changes.
+ */
 class BlockUndo implements Past {
   readonly #newer: Block
   readonly #chunks: readonly Chunk[]
   /** Whether changes of the newer block are still recorded. */
   isOpen = true
-  /** A copy of the newer block as of the last record. It is made when the records outgrow BLOCK_RECORD_BYTES_MAX. */
+  /**
+   * A copy of the newer block as of the last record. It is made when the records outgrow
+   * BLOCK_RECORD_BYTES_MAX.
+   */
   copy: Content | null = null
   /** The chunk and offset of the newest record. */
   chunk = NONE
@@ -104,7 +119,8 @@ class BlockUndo implements Past {
   }
 
   rebuild(into: Block): void {
-    // If the map was cloned again, the newer block has handed its memory on too, and must be rebuilt first.
+    // If the map was cloned again, the newer block has handed its memory on too, and must be
+    // rebuilt first.
     if (this.copy === null && this.#newer.past !== null) this.#newer.past.rebuild(into)
     else into.load(this.copy ?? this.#newer)
     for (let { chunk, offset } = this; chunk !== NONE; ) {

@@ -1,9 +1,11 @@
 /**
- * The replicated memory of idempotency keys (`Idempotency-Key`), for clients without a session. A retry with the same key gets the original
- * answer, from any node and under any leader. Part of the replicated state, like sessions.ts; it knows no clock, only log time. Pure.
+ * The replicated memory of idempotency keys (`Idempotency-Key`), for clients without a session. A
+ * retry with the same key gets the original answer, from any node and under any leader. Part of the
+ * replicated state, like sessions.ts; it knows no clock, only log time. Pure.
  *
- * Keys are grouped into parts. A part is timestamped by the first move of log time after its keys were added, and expires as a whole. A part that
- * a clone shares is immutable: the next key goes into a new part, or into a copy of a small one.
+ * Keys are grouped into parts. A part is timestamped by the first move of log time after its keys
+ * were added, and expires as a whole. A part that a clone shares is immutable: the next key goes
+ * into a new part, or into a copy of a small one.
  */
 
 import { invariant } from '../../../base/pure/assert.ts'
@@ -15,19 +17,25 @@ import { MAX_STATE_BYTES, stateLimits } from '../state-limits.ts'
 import { packBytes, unpackBytes } from './kept-reply.ts'
 
 /**
- * A key is remembered for at least this much log time. That is shorter than for a session: scripts retry within minutes, and may use hundreds of keys
- * a second.
+ * A key is remembered for at least this much log time. That is shorter than for a session: scripts
+ * retry within minutes, and may use hundreds of keys a second.
  */
 export const KEY_TTL_MS = 10 * 60 * 1000
 
 /**
- * The most keys that are remembered. Further keys are refused, because a retry under an evicted key would run again. This allows a steady 170
- * keyed writes a second; a faster client opens a session.
+ * The most keys that are remembered. Further keys are refused, because a retry under an evicted key
+ * would run again. This allows a steady 170 keyed writes a second; a faster client opens a session.
  */
 export const KEYS_MAX = 262_144
-/** The memory that a key takes besides its reply: two hashes, two string headers and a Map entry. Measured, and rounded up. */
+/**
+ * The memory that a key takes besides its reply: two hashes, two string headers and a Map entry.
+ * Measured, and rounded up.
+ */
 export const KEY_OVERHEAD_BYTES = 192
-/** If a clone shares the last part, and it has no timestamp and fewer keys than this, new keys go into a copy of it. That keeps the parts few. */
+/**
+ * If a clone shares the last part, and it has no timestamp and fewer keys than this, new keys go
+ * into a copy of it. That keeps the parts few.
+ */
 const SMALL_PART = 1024
 /** The target size of a snapshot record. A larger reply gets a record of its own. */
 const RECORD_BYTES = 60 * 1024
@@ -36,18 +44,30 @@ const HASH_BYTES = KEYED_HEADER_BYTES / 2
 const EMPTY = new Uint8Array(0)
 
 interface Part {
-  /** The log time of the first move (AppliedState.moves) after its keys were added, or null until that move. */
+  /**
+   * The log time of the first move (AppliedState.moves) after its keys were added, or null until
+   * that move.
+   */
   lastUsedMs: number | null
-  /** Maps the hash of each key to one packed string (kept-reply.ts): the hash of the request, then the encoded Outcome. */
+  /**
+   * Maps the hash of each key to one packed string (kept-reply.ts): the hash of the request, then
+   * the encoded Outcome.
+   */
   readonly keys: Map<string, string>
   readonly hash: MultisetHash
   bytes: number
 }
 
 export class IdempotencyKeys {
-  /** Invariant: the parts are sorted by `lastUsedMs`, null last. No key is in two parts, and there are at most KEYS_MAX keys. */
+  /**
+   * Invariant: the parts are sorted by `lastUsedMs`, null last. No key is in two parts, and there
+   * are at most KEYS_MAX keys.
+   */
   #parts: readonly Part[]
-  /** The part that takes new keys, or null if the next key starts one. Invariant: it is the last part, and no clone shares it. */
+  /**
+   * The part that takes new keys, or null if the next key starts one. Invariant: it is the last
+   * part, and no clone shares it.
+   */
   #open: Part | null = null
   /** New keys are refused once all parts take this much memory. */
   #bytesMax = stateLimits(MAX_STATE_BYTES).keysBytesMax
@@ -61,12 +81,18 @@ export class IdempotencyKeys {
     from.#open = null
   }
 
-  /** Sets the memory limit, which is equal on all members at the same index. Lowering it evicts no keys; only new ones are refused. */
+  /**
+   * Sets the memory limit, which is equal on all members at the same index. Lowering it evicts no
+   * keys; only new ones are refused.
+   */
   limit(bytesMax: number): void {
     this.#bytesMax = bytesMax
   }
 
-  /** Whether the key is remembered, in which case the command would not run. `keyed` begins with the key's hash. */
+  /**
+   * Whether the key is remembered, in which case the command would not run. `keyed` begins with the
+   * key's hash.
+   */
   has(keyed: Uint8Array): boolean {
     return this.#find(packBytes(keyed.subarray(0, HASH_BYTES))) !== undefined
   }
@@ -75,7 +101,10 @@ export class IdempotencyKeys {
     return this.#parts.reduce((sum, part) => sum + part.keys.size, 0)
   }
 
-  /** The used fraction of the count limit or of the memory limit, whichever is higher. At 1, new keys are refused. */
+  /**
+   * The used fraction of the count limit or of the memory limit, whichever is higher. At 1, new
+   * keys are refused.
+   */
   get usedShare(): number {
     return Math.max(this.count / KEYS_MAX, this.#bytes / this.#bytesMax)
   }
@@ -84,13 +113,17 @@ export class IdempotencyKeys {
     return this.#parts.reduce((sum, part) => sum + part.bytes, 0)
   }
 
-  /** One hash over all keys with their requests, replies and timestamps. It is zero when there are no keys. */
+  /**
+   * One hash over all keys with their requests, replies and timestamps. It is zero when there are
+   * no keys.
+   */
   get lanes(): Lanes {
     const sum = new MultisetHash()
     for (const { hash, lastUsedMs, keys } of this.#parts) {
       sum.add(hash.lanes)
       if (lastUsedMs === null) continue
-      // The timestamp is added once per key, because members with the same keys may have split them into different parts.
+      // The timestamp is added once per key, because members with the same keys may have split them
+      // into different parts.
       const { a, b } = hashItem(EMPTY, EMPTY, lastUsedMs)
       sum.add({ a: Math.imul(a, keys.size), b: Math.imul(b, keys.size) })
     }
@@ -98,10 +131,12 @@ export class IdempotencyKeys {
   }
 
   /**
-   * `keyed` holds the key's hash, the request's hash and an operation. Runs the operation, unless this key was used before: a retry gets the first
-   * reply. Returns the encoded Outcome. With `conflict` (the key came with another request), `full` (no room for more keys) and `expired` the
-   * operation did not run now. An unknown key is `expired` if the request is so old (`isLate`) that it may have run before. Example: n1 slept and
-   * sends an old request again, whose key may be forgotten already.
+   * `keyed` holds the key's hash, the request's hash and an operation. Runs the operation, unless
+   * this key was used before: a retry gets the first reply. Returns the encoded Outcome. With
+   * `conflict` (the key came with another request), `full` (no room for more keys) and `expired`
+   * the operation did not run now. An unknown key is `expired` if the request is so old (`isLate`)
+   * that it may have run before. Example: n1 slept and sends an old request again, whose key may be
+   * forgotten already.
    */
   apply(
     keyed: Uint8Array,
@@ -141,13 +176,18 @@ export class IdempotencyKeys {
     return this.count >= KEYS_MAX || this.#bytes >= this.#bytesMax
   }
 
-  /** Returns the log time at which the oldest part must be timestamped or expired, or null without keys. `logTimeMs` is that of the last move. */
+  /**
+   * Returns the log time at which the oldest part must be timestamped or expired, or null without
+   * keys. `logTimeMs` is that of the last move.
+   */
   dueMs(logTimeMs: number, ttlMs: number): number | null {
     const [oldest] = this.#parts
     return oldest === undefined ? null : (oldest.lastUsedMs ?? logTimeMs) + ttlMs
   }
 
-  /** Handles a move of log time to `timeMs`: drops the expired parts, and timestamps the new ones. */
+  /**
+   * Handles a move of log time to `timeMs`: drops the expired parts, and timestamps the new ones.
+   */
   advance(timeMs: number, ttlMs: number): void {
     if (this.#parts.length === 0) return
     const kept = this.#parts.filter(
@@ -185,11 +225,12 @@ export class IdempotencyKeys {
     return part
   }
 
-  // --- snapshots ------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
 
   /**
-   * Serializes a clone that does not change. A record holds keys of one part: u8 1 and u64 `lastUsedMs`, or u8 0 without a timestamp; then for
-   * each key 32 bytes of key hash, 32 bytes of request hash, u32 length, reply.
+   * Serializes a clone that does not change. A record holds keys of one part: u8 1 and u64
+   * `lastUsedMs`, or u8 0 without a timestamp; then for each key 32 bytes of key hash, 32 bytes of
+   * request hash, u32 length, reply.
    */
   *pieces(): Generator<Uint8Array> {
     for (const part of this.#parts) {
@@ -211,7 +252,10 @@ export class IdempotencyKeys {
     }
   }
 
-  /** Returns a reader for the records that `pieces` has written. Its `write` throws MalformedError on a malformed record. */
+  /**
+   * Returns a reader for the records that `pieces` has written. Its `write` throws MalformedError
+   * on a malformed record.
+   */
   static restorer(): { write(piece: Uint8Array): void; finish(): IdempotencyKeys } {
     const keys = new IdempotencyKeys()
     return {
@@ -257,7 +301,10 @@ function copyOf({ lastUsedMs, keys, hash, bytes }: Part): Part {
   return { lastUsedMs, keys: new Map(keys), hash: new MultisetHash(hash.lanes), bytes }
 }
 
-/** Packs the request's hash and the reply into one string in one step: the engine would keep a concatenation as two strings in memory. */
+/**
+ * Packs the request's hash and the reply into one string in one step: the engine would keep a
+ * concatenation as two strings in memory.
+ */
 function keptOf(request: Uint8Array, reply: Uint8Array): string {
   return packBytes(new ByteWriter(HASH_BYTES + reply.length).raw(request).raw(reply).finish())
 }

@@ -1,9 +1,12 @@
 /**
- * The in-memory form of the replies that are kept for retries: a *packed* string with one character per byte. A small Uint8Array has 200 bytes of
- * overhead and a small string 20, and there are hundreds of thousands of replies. Keys of Maps are packed in the same way. Pure.
+ * The in-memory form of the replies that are kept for retries: a *packed* string with one character
+ * per byte. A small Uint8Array has 200 bytes of overhead and a small string 20, and there are
+ * hundreds of thousands of replies. Keys of Maps are packed in the same way. Pure.
  */
 
-/** A larger reply stays a Uint8Array: packing and hashing a string costs ten times as much per byte. */
+/**
+ * A larger reply stays a Uint8Array: packing and hashing a string costs ten times as much per byte.
+ */
 const SMALL_REPLY_BYTES = 1024
 
 export type KeptReply = string | Uint8Array

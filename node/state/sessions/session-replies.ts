@@ -1,21 +1,34 @@
 /**
- * The replies of one session by sequence, in the order in which they were added. Most are dropped within milliseconds, so they are kept in arrays: a
- * V8 Map with such churn retains deleted entries until a full garbage collection (base/churn-map.ts). Pure.
+ * The replies of one session by sequence, in the order in which they were added. Most are dropped
+ * within milliseconds, so they are kept in arrays: a V8 Map with such churn retains deleted entries
+ * until a full garbage collection (base/churn-map.ts). Pure.
  */
 import { type KeptReply, keepReply } from './kept-reply.ts'
 
-/** Dropped replies leave the arrays this many at a time, because `shift` costs more than the rest of a drop. */
+/**
+ * Dropped replies leave the arrays this many at a time, because `shift` costs more than the rest of
+ * a drop.
+ */
 const DROPPED_MAX = 32
 
 export class SessionReplies {
   /** Invariant: the three arrays have the same length, and no sequence occurs twice. */
   readonly #sequences: number[]
   readonly #replies: KeptReply[]
-  /** The lengths of the replies, stored apart because a reply has left the CPU cache by the time it is dropped. */
+  /**
+   * The lengths of the replies, stored apart because a reply has left the CPU cache by the time it
+   * is dropped.
+   */
   readonly #lengths: number[]
-  /** The number of array elements before the oldest reply. They belong to dropped replies, and hold none of their bytes. */
+  /**
+   * The number of array elements before the oldest reply. They belong to dropped replies, and hold
+   * none of their bytes.
+   */
   #dropped: number
-  /** The highest sequence ever added. Looking up a higher one, as most new writes do, needs no search. */
+  /**
+   * The highest sequence ever added. Looking up a higher one, as most new writes do, needs no
+   * search.
+   */
   #highest: number
 
   constructor(from?: SessionReplies) {
@@ -68,7 +81,10 @@ export class SessionReplies {
     return reply
   }
 
-  /** Converts the replies from position `from` on to their compact form (kept-reply.ts), and calls `packed` with each. */
+  /**
+   * Converts the replies from position `from` on to their compact form (kept-reply.ts), and calls
+   * `packed` with each.
+   */
   pack(from: number, packed: (sequence: number, reply: KeptReply) => void): void {
     for (let at = this.#dropped + from; at < this.#replies.length; at++) {
       const reply = this.#replies[at] as KeptReply

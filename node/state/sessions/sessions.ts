@@ -1,9 +1,11 @@
 /**
- * Exactly-once writes (thesis 6.3, as in LogCabin): the replicated table of client sessions, with the replies that their clients may still ask for
- * again. It changes only by applying log entries, in the same way on every member, and it reads no clock. Pure.
+ * Exactly-once writes (thesis 6.3, as in LogCabin): the replicated table of client sessions, with
+ * the replies that their clients may still ask for again. It changes only by applying log entries,
+ * in the same way on every member, and it reads no clock. Pure.
  *
- * Each write carries its `sequence` and `firstOutstanding`, the lowest sequence that the client has no reply for. `firstOutstanding` raises the
- * session's *floor*, below which replies are dropped. Example, with the session's state after each command:
+ * Each write carries its `sequence` and `firstOutstanding`, the lowest sequence that the client has
+ * no reply for. `firstOutstanding` raises the session's *floor*, below which replies are dropped.
+ * Example, with the session's state after each command:
  *
  *   command                       runs   answer      floor   kept replies
  *   open the session                     id 1        0       none
@@ -31,57 +33,88 @@ import { bytesOfReply, type KeptReply } from './kept-reply.ts'
 import { SessionReplies } from './session-replies.ts'
 
 /**
- * The most sessions that are kept. It must be equal on all members, so it is not configurable. It exceeds the 10,000 clients that a node admits,
- * so that sessions in use are not evicted.
+ * The most sessions that are kept. It must be equal on all members, so it is not configurable. It
+ * exceeds the 10,000 clients that a node admits, so that sessions in use are not evicted.
  */
 export const SESSIONS_MAX = 16_384
-/** When the table is full, this many sessions are evicted at once, because choosing them scans every session. */
+/**
+ * When the table is full, this many sessions are evicted at once, because choosing them scans every
+ * session.
+ */
 export const SESSIONS_GIVEN_UP = 1024
 
 /**
- * A session is kept for at least this long after its last use, and at most about twice as long; in log time, ms. No client retries a write for so
- * long, and a session that is never closed still ends the same day. Members with different values would have different states, so it is not
+ * A session is kept for at least this long after its last use, and at most about twice as long; in
+ * log time, ms. No client retries a write for so long, and a session that is never closed still
+ * ends the same day. Members with different values would have different states, so it is not
  * configurable, and another value needs another feature level.
  */
 export const SESSION_TTL_MS = 60 * 60 * 1000
 
-/** The most replies kept for one session. A client keeps fewer writes in flight; beyond the limit the oldest reply is dropped. */
+/**
+ * The most replies kept for one session. A client keeps fewer writes in flight; beyond the limit
+ * the oldest reply is dropped.
+ */
 export const REPLIES_MAX = 4096
-/** The memory that a reply takes besides its bytes: a string header and its array slots. Measured, and rounded up. */
+/**
+ * The memory that a reply takes besides its bytes: a string header and its array slots. Measured,
+ * and rounded up.
+ */
 export const REPLY_OVERHEAD_BYTES = 96
-/** The most replies that may wait to be packed into compact strings (kept-reply.ts). Each takes about 200 bytes more until then. */
+/**
+ * The most replies that may wait to be packed into compact strings (kept-reply.ts). Each takes
+ * about 200 bytes more until then.
+ */
 const FRESH_REPLIES_MAX = 16_384
 /** The memory that a session takes besides its replies. */
 export const SESSION_BYTES = 512
 
 interface Session {
-  /** Chosen at random by the client that opened the session. A command with another key does not belong to the session. */
+  /**
+   * Chosen at random by the client that opened the session. A command with another key does not
+   * belong to the session.
+   */
   readonly key: Uint8Array
-  /** Numbers that identify the network address and the connection that opened the session (protocol/protocol.ts, Command). */
+  /**
+   * Numbers that identify the network address and the connection that opened the session
+   * (protocol/protocol.ts, Command).
+   */
   readonly address: number
   readonly connection: number
   /**
-   * Invariant: the floor never falls. A sequence below it never runs, and its reply may be gone. A sequence at or above it runs at most once, because
-   * its reply is kept until the floor passes it.
+   * Invariant: the floor never falls. A sequence below it never runs, and its reply may be gone. A
+   * sequence at or above it runs at most once, because its reply is kept until the floor passes it.
    */
   floor: number
-  /** The log time of the latest move (AppliedState.moves) that found the session `used`, or 0 before the first. */
+  /**
+   * The log time of the latest move (AppliedState.moves) that found the session `used`, or 0 before
+   * the first.
+   */
   lastUsedMs: number
   /** Whether the session was used since the last move. */
   used: boolean
-  /** Orders the sessions by last use: a higher number is more recent. Members agree on the order, not on the numbers. */
+  /**
+   * Orders the sessions by last use: a higher number is more recent. Members agree on the order,
+   * not on the numbers.
+   */
   useNumber: number
   /**
-   * Encoded outcomes by sequence (kept-reply.ts), in the order in which they were applied. They are dropped oldest first. Invariant: there are at
-   * most REPLIES_MAX after each command.
+   * Encoded outcomes by sequence (kept-reply.ts), in the order in which they were applied. They are
+   * dropped oldest first. Invariant: there are at most REPLIES_MAX after each command.
    */
   readonly replies: SessionReplies
-  /** How much of this session the table's lazily updated hash covers: the floor when it was last hashed, and the number of hashed (oldest) replies. */
+  /**
+   * How much of this session the table's lazily updated hash covers: the floor when it was last
+   * hashed, and the number of hashed (oldest) replies.
+   */
   hashedFloor: number
   hashedReplies: number
   /** The size of the replies, including REPLY_OVERHEAD_BYTES for each. */
   replyBytes: number
-  /** The copy-on-write token. Invariant: only the table with this token adds replies or raises the floor; another table copies the session first. */
+  /**
+   * The copy-on-write token. Invariant: only the table with this token adds replies or raises the
+   * floor; another table copies the session first.
+   */
   readonly owner: object
 }
 
@@ -89,7 +122,8 @@ const EMPTY = new Uint8Array(0)
 /** The target size of a snapshot record. Only a larger reply exceeds it. */
 const RECORD_BYTES = 60 * 1024
 /**
- * The tags of the items in a snapshot record. LAST_ID comes first, and each session is followed by its replies:
+ * The tags of the items in a snapshot record. LAST_ID comes first, and each session is followed by
+ * its replies:
  *   LAST_ID  u8 0, u64 last id
  *   SESSION  u8 1, u64 id, 16 bytes key, u64 address, u64 connection, u64 floor, u64 `lastUsedMs`, u8 `used`
  *   REPLY    u8 2, u64 sequence, u32 length, reply
@@ -97,17 +131,24 @@ const RECORD_BYTES = 60 * 1024
 const LAST_ID = 0
 const SESSION = 1
 const REPLY = 2
-/** Tags for the fields of a session that are hashed separately, because they change separately. Replies are hashed under REPLY. */
+/**
+ * Tags for the fields of a session that are hashed separately, because they change separately.
+ * Replies are hashed under REPLY.
+ */
 const FLOOR = 3
 const LAST_USE = 4
 
 export class Sessions {
   /**
-   * Invariant: there are at most SESSIONS_MAX sessions. The Map's insertion order is that of `lastUsedMs`, with the sessions that were used since
-   * the last move at the end. So the first session is the next one that is due.
+   * Invariant: there are at most SESSIONS_MAX sessions. The Map's insertion order is that of
+   * `lastUsedMs`, with the sessions that were used since the last move at the end. So the first
+   * session is the next one that is due.
    */
   readonly #sessions: Map<number, Session>
-  /** The hash of all sessions, updated lazily. Invariant: it lacks only the latest changes of the sessions in `#changed`, which `#settle` adds. */
+  /**
+   * The hash of all sessions, updated lazily. Invariant: it lacks only the latest changes of the
+   * sessions in `#changed`, which `#settle` adds.
+   */
   readonly #hash: MultisetHash
   /** The ids of the sessions whose floor or replies have changed since they were last hashed. */
   readonly #changed = new Set<number>()
@@ -115,13 +156,22 @@ export class Sessions {
   #freshReplies = 0
   #lastUseNumber: number
   #owner: object = {}
-  /** Invariant: it is the sum of `replyBytes` over all sessions, and at most `#replyBytesMax` after each command. */
+  /**
+   * Invariant: it is the sum of `replyBytes` over all sessions, and at most `#replyBytesMax` after
+   * each command.
+   */
   #replyBytes: number
   #replyBytesMax: number
-  /** The last session id that was issued or skipped. Invariant: no session has a higher id, so no id is reused. */
+  /**
+   * The last session id that was issued or skipped. Invariant: no session has a higher id, so no id
+   * is reused.
+   */
   #lastId: number
 
-  /** Creates an empty table, or a copy-on-write clone of `from`, which costs one Map entry per session and copies no replies. */
+  /**
+   * Creates an empty table, or a copy-on-write clone of `from`, which costs one Map entry per
+   * session and copies no replies.
+   */
   constructor(from?: Sessions) {
     if (from !== undefined) from.#settle()
     this.#sessions = new Map(from === undefined ? [] : from.#sessions)
@@ -144,13 +194,19 @@ export class Sessions {
     return this.#replyBytes
   }
 
-  /** Sets the memory limit for all kept replies, and drops replies to meet it. The limit is equal on all members at the same index. */
+  /**
+   * Sets the memory limit for all kept replies, and drops replies to meet it. The limit is equal on
+   * all members at the same index.
+   */
   limit(replyBytesMax: number): void {
     this.#replyBytesMax = replyBytesMax
     this.#forgetReplies()
   }
 
-  /** Whether applying this command would run its operation, and not only repeat an answer or refuse it. */
+  /**
+   * Whether applying this command would run its operation, and not only repeat an answer or refuse
+   * it.
+   */
   wouldRun(command: Command): boolean {
     const session = this.#find(command)
     const { sequence } = command
@@ -169,14 +225,18 @@ export class Sessions {
     return this.#lastId
   }
 
-  /** Skips the next `count` ids, because another copy of this state may have used them, as after a restore from a backup (reseed.ts). */
+  /**
+   * Skips the next `count` ids, because another copy of this state may have used them, as after a
+   * restore from a backup (reseed.ts).
+   */
   skip(count: number): void {
     this.#lastId += count
   }
 
   /**
-   * Applies one command: opens or closes a session, or calls `run` unless this operation ran before. Returns the encoded Outcome. A retried operation
-   * gets the same bytes as its first attempt, as long as that reply is kept.
+   * Applies one command: opens or closes a session, or calls `run` unless this operation ran
+   * before. Returns the encoded Outcome. A retried operation gets the same bytes as its first
+   * attempt, as long as that reply is kept.
    */
   apply(command: Command, run: (operation: Uint8Array) => Uint8Array): Uint8Array {
     switch (command.kind) {
@@ -194,8 +254,8 @@ export class Sessions {
   }
 
   /**
-   * Returns the log time at which `advance` must timestamp or expire the first session, or null without sessions. `logTimeMs` is that of the last
-   * move.
+   * Returns the log time at which `advance` must timestamp or expire the first session, or null
+   * without sessions. `logTimeMs` is that of the last move.
    */
   dueMs(logTimeMs: number, ttlMs: number): number | null {
     for (const { used, lastUsedMs } of this.#sessions.values()) {
@@ -205,8 +265,9 @@ export class Sessions {
   }
 
   /**
-   * Handles a move of log time to `timeMs`. A session that was used since the last move gets this timestamp. Any other expires if its timestamp is
-   * `ttlMs` old. So a session lives for at least `ttlMs` after its last use, however rare moves are.
+   * Handles a move of log time to `timeMs`. A session that was used since the last move gets this
+   * timestamp. Any other expires if its timestamp is `ttlMs` old. So a session lives for at least
+   * `ttlMs` after its last use, however rare moves are.
    */
   advance(timeMs: number, ttlMs: number): void {
     for (const [id, shared] of this.#sessions) {
@@ -225,8 +286,9 @@ export class Sessions {
   }
 
   /**
-   * Returns the command's session, or null. A wrong key is treated like an unknown id: neither touches the session, and the answers are equal, so
-   * that a caller that guesses an id learns nothing and changes nothing.
+   * Returns the command's session, or null. A wrong key is treated like an unknown id: neither
+   * touches the session, and the answers are equal, so that a caller that guesses an id learns
+   * nothing and changes nothing.
    */
   #find(command: Command): Session | null {
     const session = this.#sessions.get(command.session)
@@ -236,7 +298,10 @@ export class Sessions {
     return null
   }
 
-  /** Opens a session and returns its id. In an `openSession` command, the fields `session` and `sequence` carry the address and the connection. */
+  /**
+   * Opens a session and returns its id. In an `openSession` command, the fields `session` and
+   * `sequence` carry the address and the connection.
+   */
   #open({ sessionKey, session: address, sequence: connection }: Command): number {
     if (this.#sessions.size >= SESSIONS_MAX) this.#makeRoom()
     invariant(this.#sessions.size < SESSIONS_MAX, 'eviction leaves room for a new session')
@@ -259,9 +324,10 @@ export class Sessions {
   }
 
   /**
-   * Evicts sessions fairly: the callers that opened the most lose theirs first. The slots that remain are assigned round-robin to the addresses.
-   * Each address assigns its slots round-robin to its connections, and a connection keeps its most recently used sessions. So an address never loses
-   * a slot to an address with more sessions, however many connections that one opens.
+   * Evicts sessions fairly: the callers that opened the most lose theirs first. The slots that
+   * remain are assigned round-robin to the addresses. Each address assigns its slots round-robin to
+   * its connections, and a connection keeps its most recently used sessions. So an address never
+   * loses a slot to an address with more sessions, however many connections that one opens.
    */
   #makeRoom(): void {
     const lastUsedFirst = this.#inOrderOfUse().reverse()
@@ -300,8 +366,8 @@ export class Sessions {
   }
 
   /**
-   * Updates the hash and packs the new replies. This is deferred because most replies are dropped first, when the client's next write acknowledges
-   * them.
+   * Updates the hash and packs the new replies. This is deferred because most replies are dropped
+   * first, when the client's next write acknowledges them.
    */
   #settle(): void {
     for (const id of this.#changed) {
@@ -331,8 +397,9 @@ export class Sessions {
   }
 
   /**
-   * If the replies exceed their memory limit, the sessions with the most reply bytes drop their oldest replies until a quarter of the limit is
-   * free. So a client that never acknowledges replies cannot push out those of others. A retry of a write whose reply is gone is answered
+   * If the replies exceed their memory limit, the sessions with the most reply bytes drop their
+   * oldest replies until a quarter of the limit is free. So a client that never acknowledges
+   * replies cannot push out those of others. A retry of a write whose reply is gone is answered
    * `forgotten`; it does not run again.
    */
   #forgetReplies(): void {
@@ -371,7 +438,8 @@ export class Sessions {
   #operate(command: Command, run: (operation: Uint8Array) => Uint8Array): Uint8Array {
     const id = command.session
     const shared = this.#find(command)
-    // Never create the session here: its operation may have run before the session expired (rule 50).
+    // Never create the session here: its operation may have run before the session expired
+    // (rule 50).
     if (shared === null) {
       mark('sessions: a command of no session')
       return encode('expired')
@@ -398,7 +466,10 @@ export class Sessions {
     return reply
   }
 
-  /** Returns the session, or a copy of it if a clone shares it. The copy shares the bytes of the replies, which never change. */
+  /**
+   * Returns the session, or a copy of it if a clone shares it. The copy shares the bytes of the
+   * replies, which never change.
+   */
   #own(session: Session): Session {
     if (session.owner === this.#owner) return session
     return {
@@ -422,14 +493,18 @@ export class Sessions {
     invariant(session.owner === this.#owner, 'a session that a clone shares keeps its floor')
     session.floor = floor
     this.#changed.add(id)
-    // Replies are stored in the order in which they were applied, which is nearly sequence order. Stopping at the first one that is still needed
-    // keeps this cheap. A reply that a retry put out of order is dropped together with the one before it.
+    // Replies are stored in the order in which they were applied, which is nearly sequence order.
+    // Stopping at the first one that is still needed keeps this cheap. A reply that a retry put out
+    // of order is dropped together with the one before it.
     while (session.replies.firstSequence < floor) this.#forgetFirst(id, session)
   }
 
-  // --- snapshots ------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
 
-  /** Serializes a clone that does not change. Sessions are written in the order of their use, which decides who is evicted first. */
+  /**
+   * Serializes a clone that does not change. Sessions are written in the order of their use, which
+   * decides who is evicted first.
+   */
   *pieces(): Generator<Uint8Array> {
     let record = new ByteWriter().u8(LAST_ID).u64(this.#lastId)
     for (const [id, session] of this.#inOrderOfUse()) {
@@ -450,7 +525,10 @@ export class Sessions {
     if (record.length > 0) yield record.finish()
   }
 
-  /** Returns a reader for the records that `pieces` has written. Its `write` throws MalformedError on a malformed record. */
+  /**
+   * Returns a reader for the records that `pieces` has written. Its `write` throws MalformedError
+   * on a malformed record.
+   */
   static restorer(): { write(piece: Uint8Array): void; finish(): Sessions } {
     const sessions = new Sessions()
     let last: { readonly id: number; readonly session: Session } | null = null
@@ -543,7 +621,10 @@ function roundRobin<T>(items: readonly T[], groupOf: (item: T) => number): T[] {
   return rounds.flat()
 }
 
-/** Returns the time of last use by which `#sessions` is ordered: Infinity for a session that was used since the last move. */
+/**
+ * Returns the time of last use by which `#sessions` is ordered: Infinity for a session that was
+ * used since the last move.
+ */
 function lastUseOf({ used, lastUsedMs }: Session): number {
   return used ? Number.POSITIVE_INFINITY : lastUsedMs
 }

@@ -1,6 +1,7 @@
 /**
- * An append-only file. Small parts are gathered into writes of about half a MiB, which run one at a time and are each synced: many small syncs
- * delay the log's own syncs less than one large sync at the end would. It uses callbacks, not promises.
+ * An append-only file. Small parts are gathered into writes of about half a MiB, which run one at a
+ * time and are each synced: many small syncs delay the log's own syncs less than one large sync at
+ * the end would. It uses callbacks, not promises.
  */
 import { invariant } from '../../../base/pure/assert.ts'
 import type { Disk, DiskFile } from '../../../directory/disk.ts'
@@ -8,17 +9,21 @@ import type { StorageError } from '../../../directory/storage-error.ts'
 import { UNWRITTEN_BYTES_MAX } from './snapshots.ts'
 
 /**
- * A write starts only once this many bytes are gathered, unless the file is flushed. It is also the default of `writeBytes`: a write takes parts
- * until it has reached that size.
+ * A write starts only once this many bytes are gathered, unless the file is flushed. It is also the
+ * default of `writeBytes`: a write takes parts until it has reached that size.
  */
 const GATHERED_BYTES = 512 * 1024
 /**
- * How many bytes at the end of the file a crash may have damaged. Every write before the last was synced, so this is an upper bound for one write. It
- * holds only if `writeBytes` has its default and no part is larger than `GATHERED_BYTES`.
+ * How many bytes at the end of the file a crash may have damaged. Every write before the last was
+ * synced, so this is an upper bound for one write. It holds only if `writeBytes` has its default
+ * and no part is larger than `GATHERED_BYTES`.
  */
 export const IN_DOUBT_BYTES = 2 * GATHERED_BYTES
 
-/** Parts of about this size are copied into pooled arrays, because fresh arrays would create as much garbage as the file has bytes. */
+/**
+ * Parts of about this size are copied into pooled arrays, because fresh arrays would create as much
+ * garbage as the file has bytes.
+ */
 const SPARE_BYTES = 64 * 1024
 
 type Done = (error: StorageError | null) => void
@@ -26,18 +31,27 @@ type Done = (error: StorageError | null) => void
 export class GrowingFile {
   readonly #disk: Disk
   #file: DiskFile | null = null
-  /** The offset of the next write. Invariant: once the file is open, everything before it is durable, unless `#error` is set. */
+  /**
+   * The offset of the next write. Invariant: once the file is open, everything before it is
+   * durable, unless `#error` is set.
+   */
   #position: number
   #parts: Uint8Array[] = []
   readonly #spares: Uint8Array[] = []
-  /** The bytes that were appended and whose write has not ended. Invariant: 0 <= `#unwrittenBytes` <= UNWRITTEN_BYTES_MAX. */
+  /**
+   * The bytes that were appended and whose write has not ended. Invariant: 0 <= `#unwrittenBytes`
+   * <= UNWRITTEN_BYTES_MAX.
+   */
   #unwrittenBytes = 0
   /**
    * The target size of one disk write. It is also the high-water mark: the callbacks of `append`
    * wait until `#unwrittenBytes` is below it.
    */
   readonly #writeBytes: number
-  /** Whether the file is being opened or written. Invariant: at most one disk operation is in flight. */
+  /**
+   * Whether the file is being opened or written. Invariant: at most one disk operation is in
+   * flight.
+   */
   #isBusy = true
   /** The callbacks of `append`, which wait until the buffer has room (backpressure). */
   readonly #waiters: Done[] = []
@@ -54,8 +68,8 @@ export class GrowingFile {
   readonly #closers: (() => void)[] = []
 
   /**
-   * With `head`, creates a file that begins with these bytes, replacing any existing one. With `at`, continues an existing file at that offset, and
-   * throws `io` if there is none.
+   * With `head`, creates a file that begins with these bytes, replacing any existing one. With
+   * `at`, continues an existing file at that offset, and throws `io` if there is none.
    */
   constructor(
     disk: Disk,
@@ -78,7 +92,10 @@ export class GrowingFile {
     disk.soon(() => this.#ended(null))
   }
 
-  /** Copies the parts. Calls `done` in a later turn, when the buffer has room for more. A write error may be reported only to a later call. */
+  /**
+   * Copies the parts. Calls `done` in a later turn, when the buffer has room for more. A write
+   * error may be reported only to a later call.
+   */
   append(parts: readonly Uint8Array[], done: Done): void {
     if (this.#closing !== 'no') throw new Error('bug: append after close')
     this.#waiters.push(done)
@@ -104,8 +121,9 @@ export class GrowingFile {
   }
 
   /**
-   * Drops the unwritten parts and the waiting callbacks of `append` and `flush`. If one such callback closes the file, the others that were due with
-   * it still run. Calls `closed` in a later turn, when the last write has ended.
+   * Drops the unwritten parts and the waiting callbacks of `append` and `flush`. If one such
+   * callback closes the file, the others that were due with it still run. Calls `closed` in a later
+   * turn, when the last write has ended.
    */
   close(closed: () => void = () => {}): void {
     this.#closers.push(closed)

@@ -1,6 +1,7 @@
 /**
- * The snapshot files of a data directory (docs/internals/snapshots.md): `<index>-<sha-256>.snapshot` is whole and durable, `<sha-256>.part` is
- * being received, `writing-<n>` is being written. A file must never get its final name before all of it is durable.
+ * The snapshot files of a data directory (docs/internals/snapshots.md):
+ * `<index>-<sha-256>.snapshot` is whole and durable, `<sha-256>.part` is being received,
+ * `writing-<n>` is being written. A file must never get its final name before all of it is durable.
  */
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk } from '../../../directory/disk.ts'
@@ -41,8 +42,9 @@ export interface SnapshotFolderOptions {
 }
 
 /**
- * Opens the folder, and removes unfinished writes. A file with a damaged header or trailer is omitted from `found` without an error, because only the
- * log tells whether that file is needed. Throws StorageError `io` or `disk-full`.
+ * Opens the folder, and removes unfinished writes. A file with a damaged header or trailer is
+ * omitted from `found` without an error, because only the log tells whether that file is needed.
+ * Throws StorageError `io` or `disk-full`.
  */
 export function openSnapshots({ disk, directory }: SnapshotFolderOptions): SnapshotStorage {
   disk.makeDirectory(directory)
@@ -53,7 +55,8 @@ export function openSnapshots({ disk, directory }: SnapshotFolderOptions): Snaps
     .reverse()
     .slice(0, FOUND_MAX)
     .flatMap((name) => infoOf(disk, directory, name) ?? [])
-  // The newest file may have been renamed just before the process was killed. Make its name durable before the log is compacted.
+  // The newest file may have been renamed just before the process was killed. Make its name durable
+  // before the log is compacted.
   if (found.length > 0) disk.syncDirectory(directory)
   return new Folder(disk, directory, found)
 }
@@ -96,10 +99,16 @@ class Folder implements SnapshotStorage {
   #writings = 0
   /** Partial files that this process receives or has received, by checksum. */
   readonly #receiving = new Map<string, Receiving>()
-  /** The queue of renames and removals. Invariant: they run one at a time and in order, so a removal never hits a newer file of the same name. */
+  /**
+   * The queue of renames and removals. Invariant: they run one at a time and in order, so a removal
+   * never hits a newer file of the same name.
+   */
   readonly #changes: ((next: () => void) => void)[] = []
   #isChanging = false
-  /** The targets of pending renames. Such a file may exist before its rename is reported. Invariant: `keepOnly` removes none of them. */
+  /**
+   * The targets of pending renames. Such a file may exist before its rename is reported. Invariant:
+   * `keepOnly` removes none of them.
+   */
   readonly #coming = new Set<string>()
 
   constructor(disk: Disk, directory: string, found: readonly SnapshotInfo[]) {
@@ -184,7 +193,10 @@ class Folder implements SnapshotStorage {
     }
   }
 
-  /** Removes a partial file synchronously, so that no receiver can resume it. A file that is in use stays. */
+  /**
+   * Removes a partial file synchronously, so that no receiver can resume it. A file that is in use
+   * stays.
+   */
   #removePartial(checksum: string): void {
     const receiving = this.#receiving.get(checksum)
     if (receiving?.isBusy === true) return

@@ -1,6 +1,7 @@
 /**
- * Encodes and decodes a snapshot file: header, pieces, trailer (docs/internals/snapshots.md draws them). It does no I/O. The decoders accept
- * arbitrary bytes: they check magic, version, lengths and checksums one by one, and bound every allocation.
+ * Encodes and decodes a snapshot file: header, pieces, trailer (docs/internals/snapshots.md draws
+ * them). It does no I/O. The decoders accept arbitrary bytes: they check magic, version, lengths
+ * and checksums one by one, and bound every allocation.
  */
 
 import { crc32 } from 'node:zlib'
@@ -54,7 +55,10 @@ export function encodeSnapshotHeader(meta: SnapshotMeta): { bytes: Uint8Array; c
   return { bytes, checksum }
 }
 
-/** Reads the format version, which is the state's feature level, from the header's fixed part. Returns a sentence fragment if that part is damaged. */
+/**
+ * Reads the format version, which is the state's feature level, from the header's fixed part.
+ * Returns a sentence fragment if that part is damaged.
+ */
 export function snapshotVersion(bytes: Uint8Array): number | string {
   if (bytes.length < SNAPSHOT_HEADER_BYTES) return `the file has only ${bytes.length} bytes`
   const view = viewOf(bytes)
@@ -65,7 +69,10 @@ export function snapshotVersion(bytes: Uint8Array): number | string {
   return view.getUint16(8)
 }
 
-/** Reads the size of the whole header from its fixed part. Returns a sentence fragment if that is invalid. */
+/**
+ * Reads the size of the whole header from its fixed part. Returns a sentence fragment if that is
+ * invalid.
+ */
 export function snapshotHeaderBytes(bytes: Uint8Array): number | string {
   const version = snapshotVersion(bytes)
   if (typeof version === 'string') return version
@@ -79,7 +86,10 @@ export function snapshotHeaderBytes(bytes: Uint8Array): number | string {
   return SNAPSHOT_HEADER_BYTES + payloadBytes + 4
 }
 
-/** Returns the header with a copy of the configuration payload, or a sentence fragment that says what is wrong. */
+/**
+ * Returns the header with a copy of the configuration payload, or a sentence fragment that says
+ * what is wrong.
+ */
 export function decodeSnapshotHeader(bytes: Uint8Array) {
   const end = snapshotHeaderBytes(bytes)
   if (typeof end === 'string') return end
@@ -101,12 +111,16 @@ export function decodeSnapshotHeader(bytes: Uint8Array) {
   }
   const clusterId = toHex(bytes.subarray(16, 32))
   const configuration = { index: configurationIndex, payload }
-  // In the result, `end` is the offset of the first piece, and `checksum` the header's CRC, to which that piece's CRC is chained.
+  // In the result, `end` is the offset of the first piece, and `checksum` the header's CRC, to
+  // which that piece's CRC is chained.
   const meta: SnapshotMeta = { clusterId, index, term, configuration }
   return { meta, end, checksum }
 }
 
-/** Encodes the header of a piece. Its checksum is chained to the previous piece's, so that a moved, duplicated or missing piece is detected. */
+/**
+ * Encodes the header of a piece. Its checksum is chained to the previous piece's, so that a moved,
+ * duplicated or missing piece is detected.
+ */
 export function encodePieceHeader(
   piece: Uint8Array,
   previous: number,
@@ -138,7 +152,10 @@ export function encodeSnapshotTrailer(trailer: {
   return bytes
 }
 
-/** Returns the trailer, or a sentence fragment that says what is wrong. The trailer has its own checksum, so the pieces are not needed. */
+/**
+ * Returns the trailer, or a sentence fragment that says what is wrong. The trailer has its own
+ * checksum, so the pieces are not needed.
+ */
 export function decodeSnapshotTrailer(bytes: Uint8Array) {
   if (bytes.length !== SNAPSHOT_TRAILER_BYTES) return 'it does not end like a snapshot'
   const view = viewOf(bytes)
@@ -154,8 +171,9 @@ export function decodeSnapshotTrailer(bytes: Uint8Array) {
 }
 
 /**
- * Reads a file from its start to its end, in chunks of any size. Holds no more than a chunk and one unfinished piece; the length of a
- * piece is checked against the limit and against the file before anything is kept for it.
+ * Reads a file from its start to its end, in chunks of any size. Holds no more than a chunk and one
+ * unfinished piece; the length of a piece is checked against the limit and against the file before
+ * anything is kept for it.
  */
 export class SnapshotReading {
   readonly #sizeBytes: number
@@ -166,10 +184,16 @@ export class SnapshotReading {
   #pieces = 0
   #meta: SnapshotMeta | null = null
   #isWhole = false
-  /** The reused buffer in which a piece that spans chunks is joined. When it is null, each such piece gets a new array. */
+  /**
+   * The reused buffer in which a piece that spans chunks is joined. When it is null, each such
+   * piece gets a new array.
+   */
   #room: Uint8Array | null
 
-  /** `sizeBytes` is the size of the file. With `areBorrowed`, a piece is valid only during the callback that receives it. */
+  /**
+   * `sizeBytes` is the size of the file. With `areBorrowed`, a piece is valid only during the
+   * callback that receives it.
+   */
   constructor(sizeBytes: number, areBorrowed = false) {
     this.#sizeBytes = sizeBytes
     this.#room = areBorrowed ? EMPTY : null
@@ -193,12 +217,14 @@ export class SnapshotReading {
   }
 
   /**
-   * Calls `piece` for each piece that ends in these bytes, without copying where possible. Returns null, or a sentence fragment that says what is
-   * wrong. After such a fault nothing more may be pushed.
+   * Calls `piece` for each piece that ends in these bytes, without copying where possible. Returns
+   * null, or a sentence fragment that says what is wrong. After such a fault nothing more may be
+   * pushed.
    */
   push(bytes: Uint8Array, piece: (bytes: Uint8Array) => void): string | null {
     const wanted = this.wantedBytes
-    // Split the bytes where the unfinished piece ends, so that only the first part has to be copied.
+    // Split the bytes where the unfinished piece ends, so that only the first part has to be
+    // copied.
     if (wanted > 1 && wanted < bytes.length) {
       return this.push(bytes.subarray(0, wanted), piece) ?? this.push(bytes.subarray(wanted), piece)
     }
@@ -224,7 +250,10 @@ export class SnapshotReading {
     return all.subarray(0, length)
   }
 
-  /** Parses the next header, piece or trailer. Returns how many bytes of `#rest` it consumed (0 when more are needed), or a fault. */
+  /**
+   * Parses the next header, piece or trailer. Returns how many bytes of `#rest` it consumed (0 when
+   * more are needed), or a fault.
+   */
   #take(piece: (bytes: Uint8Array) => void): number | string {
     if (this.#meta === null) return this.#takeHeader()
     const left = this.#sizeBytes - this.#at

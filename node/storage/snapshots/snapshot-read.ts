@@ -1,4 +1,7 @@
-/** Reads a snapshot file from its start to its end and verifies it, a little at a time, so that the event loop is not blocked. */
+/**
+ * Reads a snapshot file from its start to its end and verifies it, a little at a time, so that the
+ * event loop is not blocked.
+ */
 import { createHash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk, DiskReader } from '../../../directory/disk.ts'
@@ -6,7 +9,10 @@ import { StorageError } from '../../../directory/storage-error.ts'
 import { PIECE_BYTES_MAX, SnapshotReading } from './snapshot-format.ts'
 import type { SnapshotMeta } from './snapshots.ts'
 
-/** The size of one read, which is processed without yielding: about a millisecond for the checksums, plus the time to restore its pieces. */
+/**
+ * The size of one read, which is processed without yielding: about a millisecond for the checksums,
+ * plus the time to restore its pieces.
+ */
 const SLICE_BYTES = 128 * 1024
 
 export interface SnapshotContent {
@@ -16,8 +22,8 @@ export interface SnapshotContent {
 }
 
 /**
- * Calls `sink.done` once, with an error or the content. Never calls the sink synchronously. Returns a function that cancels the read, after which the
- * sink is not called.
+ * Calls `sink.done` once, with an error or the content. Never calls the sink synchronously. Returns
+ * a function that cancels the read, after which the sink is not called.
  */
 export function readSnapshot(
   disk: Disk,
@@ -63,7 +69,8 @@ export function readSnapshot(
       if (isWhole && meta !== null) return end(null, { meta, checksum: hash.digest('hex') })
       if (!isAhead) read(open, next)
     }
-    // The two newest buffers cannot be reused: one is being verified, and the one before it may hold the start of its first piece.
+    // The two newest buffers cannot be reused: one is being verified, and the one before it may
+    // hold the start of its first piece.
     open.read(at, wanted, arrived, buffers.length > 2 ? buffers.shift() : undefined)
   }
   try {

@@ -1,6 +1,7 @@
 /**
- * Receives a snapshot file from another node, resuming after broken links and restarts. The partial file stays until it is complete, or turns out to
- * differ from the *offer*, the sender's description of the file (size, checksum, cluster, index and term).
+ * Receives a snapshot file from another node, resuming after broken links and restarts. The partial
+ * file stays until it is complete, or turns out to differ from the *offer*, the sender's
+ * description of the file (size, checksum, cluster, index and term).
  */
 import { createHash, type Hash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
@@ -17,7 +18,8 @@ import {
 } from './snapshots.ts'
 
 /**
- * Larger writes are split into parts of this size, so that a crash can damage only the last `IN_DOUBT_BYTES` of the file, which are received again.
+ * Larger writes are split into parts of this size, so that a crash can damage only the last
+ * `IN_DOUBT_BYTES` of the file, which are received again.
  */
 const PART_BYTES_MAX = 256 * 1024
 const EMPTY = new Uint8Array(0)
@@ -28,15 +30,24 @@ type Finished = (error: StorageError | null, info: SnapshotInfo | null) => void
 /** The path and the operations that the snapshot folder provides for one partial file. */
 export interface ReceivingTarget {
   readonly path: string
-  /** Checks header and trailer, and returns the metadata or a sentence fragment that says what is wrong. */
+  /**
+   * Checks header and trailer, and returns the metadata or a sentence fragment that says what is
+   * wrong.
+   */
   readonly meta: () => SnapshotMeta | string
-  /** Tells the folder to forget this Receiving, because the file is complete, was refused, or could not be written or read. */
+  /**
+   * Tells the folder to forget this Receiving, because the file is complete, was refused, or could
+   * not be written or read.
+   */
   readonly dropped: () => void
   /** Renames the file to its final name. */
   readonly keep: (info: SnapshotInfo, done: Done) => void
 }
 
-/** One partial file, for as long as this process knows it. Several receivers may use it, one after another. */
+/**
+ * One partial file, for as long as this process knows it. Several receivers may use it, one after
+ * another.
+ */
 export class Receiving {
   readonly #disk: Disk
   readonly #offer: SnapshotOffer
@@ -44,7 +55,10 @@ export class Receiving {
   readonly #file: GrowingFile
   /** The offset of the next byte to receive. Invariant: it is at most `#offer.sizeBytes`. */
   #position: number
-  /** The SHA-256 of the bytes so far. It is null when an earlier process received the beginning: then the whole file is read back at the end. */
+  /**
+   * The SHA-256 of the bytes so far. It is null when an earlier process received the beginning:
+   * then the whole file is read back at the end.
+   */
   readonly #hash: Hash | null
   #isTaken = false
   #isDropped = false
@@ -196,7 +210,8 @@ export class Receiving {
     try {
       this.#disk.remove(this.#target.path)
     } catch {
-      // A damaged file that cannot be removed does no harm: the next attempt to receive it checks it again.
+      // A damaged file that cannot be removed does no harm: the next attempt to receive it checks
+      // it again.
     }
     this.#fail(error)
   }
@@ -211,7 +226,8 @@ export class Receiving {
   #end(error: StorageError | null, info: SnapshotInfo | null): void {
     this.#isDropped = true
     this.#target.dropped()
-    // The callbacks of `finish` run in a later turn, after those of the writes that failed with the same error.
+    // The callbacks of `finish` run in a later turn, after those of the writes that failed with the
+    // same error.
     const finishers = this.#finishers ?? []
     this.#disk.soon(() => {
       for (const done of finishers) done(error, info)

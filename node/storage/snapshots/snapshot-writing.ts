@@ -18,15 +18,17 @@ import {
 } from './snapshots.ts'
 
 /**
- * Writes are large, because a busy event loop starts only one per turn and the snapshot must outpace the log. Any size is crash-safe: an unfinished
- * file is never resumed.
+ * Writes are large, because a busy event loop starts only one per turn and the snapshot must
+ * outpace the log. Any size is crash-safe: an unfinished file is never resumed.
  */
 const WRITE_BYTES = 4 * 1024 * 1024
 
 type Done = (error: StorageError | null) => void
 type Finished = (error: StorageError | null, info: SnapshotInfo | null) => void
 
-/** The path and the operations that the snapshot folder provides for the file that is being written. */
+/**
+ * The path and the operations that the snapshot folder provides for the file that is being written.
+ */
 export interface WritingTarget {
   readonly path: string
   /** Tells the folder that another snapshot may be written. */
@@ -42,7 +44,10 @@ export class Writing implements SnapshotWriter {
   readonly #target: WritingTarget
   readonly #file: GrowingFile
   readonly #hash: Hash = createHash('sha256')
-  /** The size of the file so far. Invariant: it and `#hash` cover exactly the bytes that were given to `#file`. */
+  /**
+   * The size of the file so far. Invariant: it and `#hash` cover exactly the bytes that were given
+   * to `#file`.
+   */
   #sizeBytes: number
   #checksum: number
   #pieces = 0
@@ -92,7 +97,8 @@ export class Writing implements SnapshotWriter {
     this.#isOpen = false
     if (this.#isAborted) return
     this.#isAborted = true
-    // The rename is under way and cannot be stopped. The folder's next cleanup (`keepOnly`) removes the file.
+    // The rename is under way and cannot be stopped. The folder's next cleanup (`keepOnly`) removes
+    // the file.
     if (this.#isKept) this.#target.ended()
     else if (this.#error === null) this.#giveUp()
   }

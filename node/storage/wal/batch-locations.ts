@@ -1,8 +1,10 @@
 /**
- * Maps log indexes to byte ranges of segments, and reads entries from there while the node runs. A batch that begins inside the log replaces the
- * rest of it, but the old bytes stay in their file. So an entry is in the newest batch that begins at or before its index.
+ * Maps log indexes to byte ranges of segments, and reads entries from there while the node runs. A
+ * batch that begins inside the log replaces the rest of it, but the old bytes stay in their file.
+ * So an entry is in the newest batch that begins at or before its index.
  *
- * Example: batch A holds entries 1-5, and a later batch B holds 4-6. Entries 1-3 are read from A, and 4-6 from B.
+ * Example: batch A holds entries 1-5, and a later batch B holds 4-6. Entries 1-3 are read from A,
+ * and 4-6 from B.
  */
 
 import type { Disk, DiskReader } from '../../../directory/disk.ts'
@@ -11,7 +13,10 @@ import type { Entry, Index } from '../../raft/types.ts'
 import type { EntriesRead, LogRange } from '../storage.ts'
 import { decodeRecord } from './segment.ts'
 
-/** The byte range [at, end) of one batch with entries, or of several adjacent batches with consecutive entries. */
+/**
+ * The byte range [at, end) of one batch with entries, or of several adjacent batches with
+ * consecutive entries.
+ */
 export interface BatchLocation {
   readonly path: string
   /** The initial value of the checksums in this segment (`recordSeed`). */
@@ -19,15 +24,23 @@ export interface BatchLocation {
   readonly at: number
   end: number
   readonly firstIndex: Index
-  /** The last valid entry. The byte range may also hold later entries, which were replaced since. */
+  /**
+   * The last valid entry. The byte range may also hold later entries, which were replaced since.
+   */
   lastIndex: Index
 }
 
-/** Adjacent batches are merged into one location up to this size, so that one read fetches them all and many small batches need few locations. */
+/**
+ * Adjacent batches are merged into one location up to this size, so that one read fetches them all
+ * and many small batches need few locations.
+ */
 const LOCATION_BYTES_MAX = 2 * 1024 * 1024
 
 export class BatchLocations {
-  /** Invariant: sorted by index, without gaps or overlaps. Each `firstIndex` is the previous `lastIndex` + 1. */
+  /**
+   * Invariant: sorted by index, without gaps or overlaps. Each `firstIndex` is the previous
+   * `lastIndex` + 1.
+   */
   #locations: BatchLocation[] = []
 
   /** Records a durable batch, and drops the locations of the entries that it replaces. */
@@ -53,7 +66,10 @@ export class BatchLocations {
     this.#locations = []
   }
 
-  /** Reads the entries from `from` on, up to `to` or the end of the location that holds `from`, whichever comes first. */
+  /**
+   * Reads the entries from `from` on, up to `to` or the end of the location that holds `from`,
+   * whichever comes first.
+   */
   read(disk: Disk, { from, to }: LogRange, done: EntriesRead): void {
     const location = this.#locations.findLast(({ firstIndex }) => firstIndex <= from)
     if (location === undefined || from > Math.min(to, location.lastIndex)) {

@@ -1,6 +1,7 @@
 /**
- * Prints a log directory for people: the headers, records and entries with their offsets, and any damage. It goes on after a damaged record, but
- * skips a segment whose header is damaged. It only reads: it must never repair anything, and needs no identity (the storageId is taken from each
+ * Prints a log directory for people: the headers, records and entries with their offsets, and any
+ * damage. It goes on after a damaged record, but skips a segment whose header is damaged. It only
+ * reads: it must never repair anything, and needs no identity (the storageId is taken from each
  * segment's own header).
  */
 
@@ -25,7 +26,8 @@ const RECORD_MAGIC_BYTES = Uint8Array.of(0x52, 0x50, 0x32, 0x42)
 export type DumpLine = ReturnType<typeof dumpLog> extends Iterable<infer Line> ? Line : never
 
 /**
- * The parts of the segment format that differ between the releases and the preview, an earlier version whose data can be imported (node/preview/).
+ * The parts of the segment format that differ between the releases and the preview, an earlier
+ * version whose data can be imported (node/preview/).
  */
 export interface SegmentFormat {
   readonly decodeHeader: (bytes: Uint8Array) => SegmentHeader | string
@@ -39,7 +41,10 @@ export function logFolderOf(disk: Disk, directory: string): string {
   return disk.stat(inner)?.kind === 'directory' ? inner : directory
 }
 
-/** Yields one line for each segment, record, entry and damaged spot. `directory` is as for `logFolderOf`. */
+/**
+ * Yields one line for each segment, record, entry and damaged spot. `directory` is as for
+ * `logFolderOf`.
+ */
 export function* dumpLog(disk: Disk, directory: string, format = RELEASED) {
   const folder = logFolderOf(disk, directory)
   const chain: Chain = { sequence: null, checksum: null }
@@ -89,7 +94,8 @@ function* dumpRecords(
     }
     const sequence = decoded.header?.sequence ?? null
     const next = nextWholeRecord(bytes, at + 1, seed)
-    // In a reused segment, stale records of its earlier use follow the last record. They are not damage.
+    // In a reused segment, stale records of its earlier use follow the last record. They are not
+    // damage.
     if (next === null && isReused && sequence === null) return
     if (next !== null || !isErased(bytes, at)) {
       yield damage(file, at, decoded.fault, sequence)
@@ -100,7 +106,9 @@ function* dumpRecords(
   }
 }
 
-/** `sequence` is the batch number in the record's header, or null when the header itself is damaged. */
+/**
+ * `sequence` is the batch number in the record's header, or null when the header itself is damaged.
+ */
 function damage(file: string, offset: number, fault: string, sequence: number | null = null) {
   return { type: 'damage', file, offset, fault, sequence } as const
 }
@@ -133,7 +141,10 @@ function* dumpRecord(
     commit: hardState?.commit ?? null,
     /** Set in the first batch of a segment: the last entry before the batch, as `index.term`. */
     start: shownId(record.start),
-    /** Set in a batch that drops all earlier entries: the entry after which the log begins, as `index.term`. */
+    /**
+     * Set in a batch that drops all earlier entries: the entry after which the log begins, as
+     * `index.term`.
+     */
     base: shownId(record.base),
     entries: entries.length,
   } as const
@@ -153,7 +164,10 @@ function* dumpRecord(
   }
 }
 
-/** A batch that failed on a full disk is cancelled by zeroing its header (wal.ts), so the bytes after such a header are not damage. */
+/**
+ * A batch that failed on a full disk is cancelled by zeroing its header (wal.ts), so the bytes
+ * after such a header are not damage.
+ */
 function isErased(bytes: Uint8Array, at: number): boolean {
   return bytes.subarray(at, at + RECORD_HEADER_BYTES).every((byte) => byte === 0)
 }

@@ -1,6 +1,7 @@
 /**
- * Finds what is intact in a damaged log, for `recover --salvage`: the runs of batches that follow each other without a gap. It must never
- * write, and never join entries across a batch that is missing.
+ * Finds what is intact in a damaged log, for `recover --salvage`: the runs of batches that follow
+ * each other without a gap. It must never write, and never join entries across a batch that is
+ * missing.
  */
 
 import type { Disk } from '../../../directory/disk.ts'
@@ -22,7 +23,9 @@ export interface IntactLog {
   readonly highestIndex: Index
 }
 
-/** `storageId` is null when the identity is lost. Then a segment whose header is damaged is skipped. */
+/**
+ * `storageId` is null when the identity is lost. Then a segment whose header is damaged is skipped.
+ */
 export function readIntactRuns(disk: Disk, directory: string, storageId: string | null): IntactLog {
   const runs: Entry[][] = []
   let run: Entry[] = []
@@ -55,7 +58,8 @@ function* wholeRecords(
     const number = segmentNumber(name)
     const file = number === null ? null : disk.read(`${directory}/${name}`)
     if (number === null || file === null) continue
-    // Convert to a plain Uint8Array: the state keeps slices of the payloads, and `Buffer.slice` does not copy.
+    // Convert to a plain Uint8Array: the state keeps slices of the payloads, and `Buffer.slice`
+    // does not copy.
     const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
     const header = decodeSegmentHeader(bytes)
     const owner = storageId ?? (typeof header === 'string' ? null : header.storageId)

@@ -1,6 +1,7 @@
 /**
- * Recovers a log directory: replays the batches in order, truncates a torn last batch, and refuses any other damage. It must never truncate a batch
- * that another batch follows, and it changes nothing on disk until it has checked every segment.
+ * Recovers a log directory: replays the batches in order, truncates a torn last batch, and refuses
+ * any other damage. It must never truncate a batch that another batch follows, and it changes
+ * nothing on disk until it has checked every segment.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -28,7 +29,10 @@ export interface SegmentLocation {
   readonly number: number
   /** The file's size; more than what was preallocated when one batch was larger than a segment. */
   readonly sizeBytes: number
-  /** The highest index of its entries, or 0 if none is needed. The segment can go once the log is compacted up to this index. */
+  /**
+   * The highest index of its entries, or 0 if none is needed. The segment can go once the log is
+   * compacted up to this index.
+   */
   readonly lastIndex: Index
 }
 
@@ -39,7 +43,9 @@ export interface RecoveredLog extends Recovered {
   readonly sequence: number
   /** The checksum of the last batch. */
   readonly previous: number
-  /** The full segments, oldest first. Each is removed or reused once all its entries are compacted. */
+  /**
+   * The full segments, oldest first. Each is removed or reused once all its entries are compacted.
+   */
   readonly old: readonly SegmentLocation[]
   /** The segment and offset for the next batch; null when there is no batch yet. */
   readonly active: (SegmentLocation & { readonly position: number }) | null
@@ -62,7 +68,9 @@ interface Repair {
   readonly cuts: boolean
 }
 
-/** `mayBeEmpty` says that the identity is blank, so a log without any batch does not mean lost data. */
+/**
+ * `mayBeEmpty` says that the identity is blank, so a log without any batch does not mean lost data.
+ */
 export function recoverLog(
   disk: Disk,
   directory: string,
@@ -78,7 +86,8 @@ export function recoverLog(
   if (repairs.some((repair) => repair.cuts)) mark('recovery: a torn batch is cut')
   for (const repair of repairs) disk.overwrite(repair.path, repair.at, repair.bytes)
   removeUnfinished(disk, directory)
-  // The process may have been killed after it renamed the newest segment, but before it synced the directory.
+  // The process may have been killed after it renamed the newest segment, but before it synced the
+  // directory.
   if (segments.length > 0) disk.syncDirectory(directory)
   const used = tail === null || replay.sequence === 0 ? -1 : tail.segment
   const active = segments[used]
@@ -123,7 +132,8 @@ function readSegments(
         `batch ${replay.sequence + 1} is damaged and later batches follow it`,
       )
     }
-    // In a reused segment only the header of a torn batch needs erasing: the stale bytes after it fail every record checksum.
+    // In a reused segment only the header of a torn batch needs erasing: the stale bytes after it
+    // fail every record checksum.
     const end = header.isReused ? endOfHeader(bytes, read.at, seed) : endOfContent(bytes, read.at)
     const repair = repairOf(path, bytes, {
       last: tail.segment === position ? tail.last : null,
@@ -136,7 +146,8 @@ function readSegments(
 }
 
 /**
- * Returns the full segments, with `lastIndex` 0 for those before the newest base (a snapshot that replaced the log): none of their entries is needed.
+ * Returns the full segments, with `lastIndex` 0 for those before the newest base (a snapshot that
+ * replaced the log): none of their entries is needed.
  */
 function needed(old: readonly SegmentLocation[], replay: Replay): SegmentLocation[] {
   const base = old.findIndex(({ path }) => path === replay.baseIn)
@@ -151,7 +162,10 @@ interface Named {
   readonly number: number
 }
 
-/** Lists the segments in order. Throws on a gap in their numbers: segments are added at the end and removed at the beginning, one by one. */
+/**
+ * Lists the segments in order. Throws on a gap in their numbers: segments are added at the end and
+ * removed at the beginning, one by one.
+ */
 export function listSegments(disk: Disk, directory: string): Named[] {
   const found: Named[] = []
   for (const name of disk.list(directory)) {
@@ -174,7 +188,8 @@ function loadSegment(
 ): { bytes: Uint8Array; header: SegmentHeader } {
   const file = disk.read(path)
   if (file === null) throw corrupt(path, 0, 'the segment has vanished')
-  // Convert to a plain Uint8Array, whose `slice` copies. `Buffer.slice` returns a view, so one stored key would keep the whole segment in memory.
+  // Convert to a plain Uint8Array, whose `slice` copies. `Buffer.slice` returns a view, so one
+  // stored key would keep the whole segment in memory.
   const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
   const header = decodeSegmentHeader(bytes)
   // A segment gets its name only when it is whole and durable, so nothing here can be a torn write.
@@ -199,8 +214,9 @@ function endOfHeader(bytes: Uint8Array, at: number, seed: number): number {
 }
 
 /**
- * The last batch may be in the page cache only, and after a failed fsync the page may even be marked clean. So the repair writes and syncs that
- * batch again before the log is used. It also zeroes the bytes after the batch, up to `end`.
+ * The last batch may be in the page cache only, and after a failed fsync the page may even be
+ * marked clean. So the repair writes and syncs that batch again before the log is used. It also
+ * zeroes the bytes after the batch, up to `end`.
  */
 function repairOf(
   path: string,
@@ -214,7 +230,9 @@ function repairOf(
   return { path, at: start, bytes: repaired, cuts: end > at }
 }
 
-/** Removes the segments that were being preallocated or prepared for reuse when the process ended. */
+/**
+ * Removes the segments that were being preallocated or prepared for reuse when the process ended.
+ */
 function removeUnfinished(disk: Disk, directory: string): void {
   for (const name of disk.list(directory)) {
     if (!name.endsWith('.wal.tmp')) continue

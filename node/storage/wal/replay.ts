@@ -1,8 +1,9 @@
 /**
- * Rebuilds the log from the batches of the segments, in order, and refuses a batch that does not continue the previous one. A batch may hold a
- * *base*: the last entry of a snapshot that replaces all earlier entries. The replay does no I/O; paths serve for messages and batch locations.
- * Payloads are views of their segment's buffer: once they are applied, the allocator returns one large buffer to the operating system, which it would
- * not do with thousands of small copies.
+ * Rebuilds the log from the batches of the segments, in order, and refuses a batch that does not
+ * continue the previous one. A batch may hold a *base*: the last entry of a snapshot that replaces
+ * all earlier entries. The replay does no I/O; paths serve for messages and batch locations.
+ * Payloads are views of their segment's buffer: once they are applied, the allocator returns one
+ * large buffer to the operating system, which it would not do with thousands of small copies.
  */
 import { mark } from '../../../base/pure/marks.ts'
 import { StorageError } from '../../../directory/storage-error.ts'
@@ -22,7 +23,9 @@ export interface SegmentRead {
   /** The offset after the last record that was read. */
   readonly at: number
   readonly last: LogRecord | null
-  /** The highest index of any entry in the segment that a later base has not dropped; 0 for none. */
+  /**
+   * The highest index of any entry in the segment that a later base has not dropped; 0 for none.
+   */
   readonly lastIndex: Index
 }
 
@@ -36,8 +39,9 @@ export class Replay {
   /** The index of the first of `#entries`. Invariant: `#entries[i].index` is `#firstIndex + i`. */
   #firstIndex: Index = 1
   /**
-   * The last entry before the oldest remaining segment; null when no segment was removed, or a base has replaced the log since. Entries up to it
-   * were compacted. A remaining batch may still begin at or before its index, if it replaced entries that were not yet committed at the time.
+   * The last entry before the oldest remaining segment; null when no segment was removed, or a base
+   * has replaced the log since. Entries up to it were compacted. A remaining batch may still begin
+   * at or before its index, if it replaced entries that were not yet committed at the time.
    */
   #compacted: EntryId | null = null
   #begun = false
@@ -47,12 +51,18 @@ export class Replay {
     this.previous = storageSeed(storageId)
   }
 
-  /** The path of the segment that holds the newest base, or null. Everything before that base is dropped. */
+  /**
+   * The path of the segment that holds the newest base, or null. Everything before that base is
+   * dropped.
+   */
   get baseIn(): string | null {
     return this.#baseIn
   }
 
-  /** Applies the records of one segment, and stops at the first one that is incomplete or does not have the next sequence number. */
+  /**
+   * Applies the records of one segment, and stops at the first one that is incomplete or does not
+   * have the next sequence number.
+   */
   segment(
     path: string,
     bytes: Uint8Array,
@@ -89,8 +99,9 @@ export class Replay {
     if (compacted === null || this.#firstIndex > compacted.index) {
       return { base: this.#base, entries: this.#entries }
     }
-    // The remaining batches rewrote the log from at or before `compacted.index`, so `compacted.term` may be stale: take the base from the rewritten
-    // entry. That entry must exist, because its index was committed when the earlier segments were removed.
+    // The remaining batches rewrote the log from at or before `compacted.index`, so
+    // `compacted.term` may be stale: take the base from the rewritten entry. That entry must exist,
+    // because its index was committed when the earlier segments were removed.
     mark('recovery: compacted entries had been rewritten before')
     const position = compacted.index - this.#firstIndex
     const own = this.#entries[position]
@@ -106,8 +117,8 @@ export class Replay {
   }
 
   /**
-   * Starts the replay at a segment whose predecessors were removed. They were removed only after its first batch was durable, so that batch must be
-   * intact.
+   * Starts the replay at a segment whose predecessors were removed. They were removed only after
+   * its first batch was durable, so that batch must be intact.
    */
   #beginAt(path: string, bytes: Uint8Array, seed: number): void {
     const at = SEGMENT_HEADER_BYTES
@@ -123,8 +134,8 @@ export class Replay {
   }
 
   /**
-   * Only the first batch of a segment has a `start`, which must name the log's last entry so far. The checksum is right, so a wrong `start` is a bug
-   * of the writer, and the log is refused.
+   * Only the first batch of a segment has a `start`, which must name the log's last entry so far.
+   * The checksum is right, so a wrong `start` is a bug of the writer, and the log is refused.
    */
   #checkStart(path: string, { start, at, sequence }: LogRecord, isWanted: boolean): void {
     if ((start !== null) !== isWanted) {

@@ -1,6 +1,7 @@
 /**
- * Encodes and decodes a log segment: its header and its records (docs/internals/wal.md draws them). It does no I/O. The decoder accepts arbitrary
- * bytes: it checks magic, version, lengths and checksums one by one, and bounds every allocation.
+ * Encodes and decodes a log segment: its header and its records (docs/internals/wal.md draws them).
+ * It does no I/O. The decoder accepts arbitrary bytes: it checks magic, version, lengths and
+ * checksums one by one, and bounds every allocation.
  */
 
 import { crc32 } from 'node:zlib'
@@ -11,11 +12,14 @@ import type { Entry, EntryId, HardState } from '../../raft/types.ts'
 import type { Save } from '../storage.ts'
 
 /**
- * This must never be 2: the preview, an earlier version (node/preview/), wrote that number, with other checksums and other commands. The next format
- * is 3.
+ * This must never be 2: the preview, an earlier version (node/preview/), wrote that number, with
+ * other checksums and other commands. The next format is 3.
  */
 export const FORMAT_VERSION = 1
-/** The header fills a disk block of its own and is never rewritten while the segment has its name, so a torn record cannot damage it. */
+/**
+ * The header fills a disk block of its own and is never rewritten while the segment has its name,
+ * so a torn record cannot damage it.
+ */
 export const SEGMENT_HEADER_BYTES = 4096
 export const RECORD_HEADER_BYTES = 32
 export const RECORD_TRAILER_BYTES = 8
@@ -75,8 +79,9 @@ export function storageSeed(storageId: string): number {
 }
 
 /**
- * Returns the initial CRC value for the records of one segment. The same bytes have different checksums under different seeds, so a reader never
- * mistakes foreign bytes for records: neither another node's log inside a value, nor stale records in a reused file.
+ * Returns the initial CRC value for the records of one segment. The same bytes have different
+ * checksums under different seeds, so a reader never mistakes foreign bytes for records: neither
+ * another node's log inside a value, nor stale records in a reused file.
  */
 export function recordSeed(storageId: string, segmentNumber: number): number {
   return (storageSeed(storageId) ^ (segmentNumber - 1)) >>> 0
@@ -95,7 +100,10 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes
 }
 
-/** Returns the header, or a sentence fragment that says why the bytes are not a header of this format. */
+/**
+ * Returns the header, or a sentence fragment that says why the bytes are not a header of this
+ * format.
+ */
 export function decodeSegmentHeader(bytes: Uint8Array) {
   if (bytes.length < SEGMENT_HEADER_BYTES) return `the file has only ${bytes.length} bytes`
   const view = viewOf(bytes)
@@ -118,12 +126,17 @@ export function decodeSegmentHeader(bytes: Uint8Array) {
     number,
     /** The preallocated size of the file. A shorter file was truncated. */
     sizeBytes,
-    /** Whether the file was recycled from a compacted segment. Then stale records, instead of zeros, follow this segment's records. */
+    /**
+     * Whether the file was recycled from a compacted segment. Then stale records, instead of zeros,
+     * follow this segment's records.
+     */
     isReused: view.getUint8(REUSED_AT) === 1,
   }
 }
 
-/** Returns the encoded size of a batch. `start` is non-null only for the first batch of a segment. */
+/**
+ * Returns the encoded size of a batch. `start` is non-null only for the first batch of a segment.
+ */
 export function recordBytes(batch: Save, start: EntryId | null): number {
   let size = RECORD_HEADER_BYTES + RECORD_TRAILER_BYTES
   if (start !== null) size += ID_BYTES
@@ -143,7 +156,10 @@ export interface Chain {
   readonly start: EntryId | null
 }
 
-/** Writes the record at the start of `into` (at least `recordBytes(batch, start)` long) and returns its checksum. */
+/**
+ * Writes the record at the start of `into` (at least `recordBytes(batch, start)` long) and returns
+ * its checksum.
+ */
 export function encodeRecord(into: Uint8Array, batch: Save, chain: Chain): number {
   const view = viewOf(into)
   let at = RECORD_HEADER_BYTES
@@ -162,7 +178,8 @@ export function encodeRecord(into: Uint8Array, batch: Save, chain: Chain): numbe
   view.setUint32(28, crc32(into.subarray(0, 28), chain.seed))
   const checksum = crc32(into.subarray(0, at), chain.seed)
   view.setUint32(at, checksum)
-  // The end marker is not zero, so a record whose last sectors were never written cannot look complete.
+  // The end marker is not zero, so a record whose last sectors were never written cannot look
+  // complete.
   view.setUint32(at + 4, END_MAGIC)
   return checksum
 }
@@ -198,8 +215,9 @@ function writeHardState(view: DataView, at: number, hardState: HardState): numbe
 }
 
 /**
- * Decodes only the fields that the header's own checksum covers. A valid header proves that the previous batch was durable, even if the rest of
- * this record is damaged, because a batch is written only after the fsync of the previous one.
+ * Decodes only the fields that the header's own checksum covers. A valid header proves that the
+ * previous batch was durable, even if the rest of this record is damaged, because a batch is
+ * written only after the fsync of the previous one.
  */
 export function decodeRecordHeader(bytes: Uint8Array, at: number, seed: number) {
   if (bytes.length - at < RECORD_HEADER_BYTES) return 'no magic'
@@ -243,7 +261,8 @@ export function decodeRecord(bytes: Uint8Array, at: number, seed: number): Decod
   const body = decodeBody(view, bytes, bodyAt, bodyEnd, header)
   if (body === null) return { ok: false, fault: 'bad body', header }
   const end = bodyEnd + RECORD_TRAILER_BYTES
-  // The fields are listed by name, because V8 gives a separate hidden class to each object that is built by spreading and adding fields.
+  // The fields are listed by name, because V8 gives a separate hidden class to each object that is
+  // built by spreading and adding fields.
   const { sequence, previous, hasHardState, hasStart, hasBase, bodyBytes, entryCount } = header
   const { start, base, hardState, entries } = body
   return {
@@ -285,8 +304,9 @@ function decodeBody(
   if (entries?.length !== header.entryCount) return null
   return {
     /**
-     * The last entry of the log when this batch was written, {0, 0} for none. The first batch of each segment stores it together with the hard
-     * state, so that the log can be read without the earlier segments.
+     * The last entry of the log when this batch was written, {0, 0} for none. The first batch of
+     * each segment stores it together with the hard state, so that the log can be read without the
+     * earlier segments.
      */
     start,
     /** When set, all earlier entries are dropped, and the log starts after this entry. */
@@ -333,7 +353,10 @@ function readEntries(view: DataView, bytes: Uint8Array, from: number, end: numbe
   return entries
 }
 
-/** Returns the offset of the first valid record header at or after `from` whose sequence is above `sequence`, or null. */
+/**
+ * Returns the offset of the first valid record header at or after `from` whose sequence is above
+ * `sequence`, or null.
+ */
 export function findLaterRecord(
   bytes: Uint8Array,
   from: number,

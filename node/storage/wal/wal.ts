@@ -1,6 +1,7 @@
 /**
- * The write-ahead log: LogStorage over preallocated segments, with one write and one fdatasync per batch. It is driven by callbacks alone, so that
- * the simulator can stand in for disk and time. It must never report a batch durable before its fsync, never retry a failed fsync, and never let a
+ * The write-ahead log: LogStorage over preallocated segments, with one write and one fdatasync per
+ * batch. It is driven by callbacks alone, so that the simulator can stand in for disk and time. It
+ * must never report a batch durable before its fsync, never retry a failed fsync, and never let a
  * batch that failed on a full disk replace a later one at recovery.
  */
 
@@ -34,11 +35,14 @@ import {
 
 export const SEGMENT_BYTES_DEFAULT = 16 << 20
 const SEGMENT_BYTES_MIN = 2 * SEGMENT_HEADER_BYTES
-/** The next segment is allocated when this fraction of the active one is used: early enough to be ready, while an idle node allocates none. */
+/**
+ * The next segment is allocated when this fraction of the active one is used: early enough to be
+ * ready, while an idle node allocates none.
+ */
 const PREALLOCATE_AT = 1 / 4
 /**
- * Compacted segments are reused until there are this many spares (segments that are ready for writing), because that costs less disk I/O than new
- * files. The others are removed.
+ * Compacted segments are reused until there are this many spares (segments that are ready for
+ * writing), because that costs less disk I/O than new files. The others are removed.
  */
 const REUSED_MAX = 16
 /** Batches up to this size share one buffer; a larger one gets its own, which is not kept. */
@@ -55,8 +59,9 @@ export interface WalOptions {
 }
 
 /**
- * Opens a log and recovers it; throws StorageError `corrupt-log`, `storage-lost`, `disk-full` or `io`. A log without a
- * single batch is `storage-lost` unless `create` says that the identity is blank and nothing can have been saved.
+ * Opens a log and recovers it; throws StorageError `corrupt-log`, `storage-lost`, `disk-full` or
+ * `io`. A log without a single batch is `storage-lost` unless `create` says that the identity is
+ * blank and nothing can have been saved.
  */
 export function openWal(options: WalOptions & { readonly create?: boolean }): LogStorage {
   const { disk, directory, storageId } = options
@@ -67,8 +72,9 @@ export function openWal(options: WalOptions & { readonly create?: boolean }): Lo
 }
 
 /**
- * Starts an empty log and removes the files of an earlier attempt (F6). The identity must not record a log yet: a founder saves the first batch,
- * waits for `done`, and only then binds its identity.
+ * Starts an empty log and removes the files of an earlier attempt (F6). The identity must not
+ * record a log yet: a founder saves the first batch, waits for `done`, and only then binds its
+ * identity.
  */
 export function createWal(options: WalOptions): LogStorage {
   options.disk.remove(options.directory)
@@ -87,7 +93,10 @@ interface PendingSave {
   readonly bytes: Uint8Array
   readonly checksum: number
   readonly seed: number
-  /** Whether the batch is the first of the next segment, instead of being appended to the active one. */
+  /**
+   * Whether the batch is the first of the next segment, instead of being appended to the active
+   * one.
+   */
   readonly startsSegment: boolean
   readonly done: (error: StorageError | null) => void
   readonly progress: () => void
@@ -100,43 +109,81 @@ class Wal implements LogStorage {
   readonly #directory: string
   readonly #storageId: string
   readonly #segmentBytes: number
-  /** The encoding buffer that batches share. Invariant: it does not change while a save is pending. */
+  /**
+   * The encoding buffer that batches share. Invariant: it does not change while a save is pending.
+   */
   #kept = new Uint8Array(1 << 12)
   /** Caches the checksum seed of the segment that took the last batch. */
   #seed = { number: 0, seed: 0 }
 
-  /** The full segments, oldest first. Invariant: the numbers of `#old`, `#active` and `#spares` are consecutive in this order. */
+  /**
+   * The full segments, oldest first. Invariant: the numbers of `#old`, `#active` and `#spares` are
+   * consecutive in this order.
+   */
   readonly #old: SegmentLocation[]
   /** The segment that holds the last durable batch. It is null only before the first batch. */
   #active: Segment | null
-  /** The preallocated segments, in the order of their use. Invariant: none holds a batch that was reported durable. */
+  /**
+   * The preallocated segments, in the order of their use. Invariant: none holds a batch that was
+   * reported durable.
+   */
   readonly #spares: Segment[]
-  /** Whether a segment is being created, removed or prepared for reuse. Invariant: only one at a time is, so their numbers have no gaps. */
+  /**
+   * Whether a segment is being created, removed or prepared for reuse. Invariant: only one at a
+   * time is, so their numbers have no gaps.
+   */
   #isTending = false
-  /** Whether the disk was too full for the next segment. The allocation is retried only when a batch needs it, not at every save. */
+  /**
+   * Whether the disk was too full for the next segment. The allocation is retried only when a batch
+   * needs it, not at every save.
+   */
   #noRoomAhead = false
-  /** Whether the disk was too full to remove or rename a segment. That is retried at the next compaction. */
+  /**
+   * Whether the disk was too full to remove or rename a segment. That is retried at the next
+   * compaction.
+   */
   #noRoomBehind = false
   /** The number of the newest segment. Invariant: it grows by exactly 1 with each new spare. */
   #newest: number
 
-  /** The sequence number and checksum of the last durable batch. Invariant: they and `#last` change only after a successful sync. */
+  /**
+   * The sequence number and checksum of the last durable batch. Invariant: they and `#last` change
+   * only after a successful sync.
+   */
   #sequence: number
   #previous: number
-  /** The last durable entry, or the base (the entry after which the log starts) when no entry follows it. Invariant: `#floor` <= `#last.index`. */
+  /**
+   * The last durable entry, or the base (the entry after which the log starts) when no entry
+   * follows it. Invariant: `#floor` <= `#last.index`.
+   */
   #last: EntryId
-  /** Entries up to this index may be removed. Invariant: no save writes an entry at or below it (`checkSave`). */
+  /**
+   * Entries up to this index may be removed. Invariant: no save writes an entry at or below it
+   * (`checkSave`).
+   */
   #floor: Index
-  /** The last durable hard state. The first batch of each segment repeats it, so that the earlier segments can be removed. */
+  /**
+   * The last durable hard state. The first batch of each segment repeats it, so that the earlier
+   * segments can be removed.
+   */
   #hardState: HardState | null
 
   /** The save in flight. Invariant: there is at most one, and its `done` is called exactly once. */
   #pending: PendingSave | null = null
-  /** True while the pending save is being written, false while it waits for a segment. Invariant: it is false when no save is pending. */
+  /**
+   * True while the pending save is being written, false while it waits for a segment. Invariant: it
+   * is false when no save is pending.
+   */
   #writing = false
-  /** Where a batch that failed on a full disk may have left bytes. Invariant: they are overwritten or erased before a batch is written elsewhere. */
+  /**
+   * Where a batch that failed on a full disk may have left bytes. Invariant: they are overwritten
+   * or erased before a batch is written elsewhere.
+   */
   #leftover: { readonly segment: Segment; readonly position: number } | null = null
-  /** The first error other than a full disk. Invariant: it is never cleared, and every later save fails with it. */
+  /**
+   * The first error other than a full disk. Invariant: it is never cleared, and every later save
+   * fails with it.
+   */
   #fatal: StorageError | null = null
   #closing = false
   #closed = false
@@ -235,7 +282,10 @@ class Wal implements LogStorage {
     return this.#kept.subarray(0, sizeBytes)
   }
 
-  /** Writes the batch to the active segment if it fits, else to the next one, which may have to be created first. */
+  /**
+   * Writes the batch to the active segment if it fits, else to the next one, which may have to be
+   * created first.
+   */
   #writeOrWait(pending: PendingSave): void {
     const active = this.#active
     if (active !== null && !pending.startsSegment) return this.#write(pending, active)
@@ -248,8 +298,8 @@ class Wal implements LogStorage {
   }
 
   /**
-   * Maintains the segment files in the background, one operation at a time: creates the next segment when it is due, and reuses or removes the
-   * oldest one when its entries are compacted.
+   * Maintains the segment files in the background, one operation at a time: creates the next
+   * segment when it is due, and reuses or removes the oldest one when its entries are compacted.
    */
   #tend(): void {
     const isWaiting = this.#pending !== null && !this.#writing
@@ -287,7 +337,10 @@ class Wal implements LogStorage {
     this.#disk.allocate(path, head, sizeBytes, done, () => this.#mayFill())
   }
 
-  /** Returns whether to go on zero-filling the new segment. If a save waits for the segment, calls that save's `progress` and returns false. */
+  /**
+   * Returns whether to go on zero-filling the new segment. If a save waits for the segment, calls
+   * that save's `progress` and returns false.
+   */
   #mayFill(): boolean {
     const pending = this.#writing ? null : this.#pending
     pending?.progress()
@@ -295,8 +348,9 @@ class Wal implements LogStorage {
   }
 
   /**
-   * Turns the oldest segment into a spare. For crash safety, the file is durably renamed to a temporary name, then gets its new header, and only
-   * then its new name. Its old records stay, but their checksums do not match the new number. Returns false when the file has the wrong size or
+   * Turns the oldest segment into a spare. For crash safety, the file is durably renamed to a
+   * temporary name, then gets its new header, and only then its new name. Its old records stay, but
+   * their checksums do not match the new number. Returns false when the file has the wrong size or
    * cannot be opened.
    */
   #reuse(oldest: SegmentLocation): boolean {
@@ -312,7 +366,10 @@ class Wal implements LogStorage {
     const number = this.#newest + 1
     const path = this.#pathOf(number)
     const unfinished = `${path}.tmp`
-    /** Wraps a step as the callback of the previous one. If that one failed on a full disk, the temporary file is discarded. */
+    /**
+     * Wraps a step as the callback of the previous one. If that one failed on a full disk, the
+     * temporary file is discarded.
+     */
     const next = (step: () => void) => (error: StorageError | null) => {
       if (error === null) return step()
       file.close(() => {})
@@ -337,7 +394,10 @@ class Wal implements LogStorage {
     return true
   }
 
-  /** Removes segments oldest first, each durably before the next, so that a crash leaves no gap in their numbers. */
+  /**
+   * Removes segments oldest first, each durably before the next, so that a crash leaves no gap in
+   * their numbers.
+   */
   #remove(oldest: SegmentLocation): void {
     mark('wal: a segment is removed')
     this.#isTending = true
@@ -366,7 +426,10 @@ class Wal implements LogStorage {
     this.#spares.push({ ...location, file, position: SEGMENT_HEADER_BYTES })
   }
 
-  /** Ends a background operation on a segment. Continues the save that waited for it, or fails that save on an error. */
+  /**
+   * Ends a background operation on a segment. Continues the save that waited for it, or fails that
+   * save on an error.
+   */
   #tended(error: StorageError | null): void {
     this.#isTending = false
     if (error !== null && error.code !== 'disk-full') this.#fatal ??= error
@@ -403,9 +466,10 @@ class Wal implements LogStorage {
   }
 
   /**
-   * Zeroes the header of a batch that failed on a full disk, and then writes the pending batch. The failed batch may still be complete on disk, and
-   * the pending one has the same sequence number. If the pending one goes to another offset or segment, recovery could mistake the failed batch for
-   * it.
+   * Zeroes the header of a batch that failed on a full disk, and then writes the pending batch. The
+   * failed batch may still be complete on disk, and the pending one has the same sequence number.
+   * If the pending one goes to another offset or segment, recovery could mistake the failed batch
+   * for it.
    */
   #erase(
     leftover: { readonly segment: Segment; readonly position: number },
@@ -457,7 +521,10 @@ class Wal implements LogStorage {
     this.#old.push({ path, number, lastIndex, sizeBytes: Math.max(full.sizeBytes, position) })
   }
 
-  /** Drops the whole log before a base (the last entry of a snapshot that replaces the log), once that base is durable. */
+  /**
+   * Drops the whole log before a base (the last entry of a snapshot that replaces the log), once
+   * that base is durable.
+   */
   #forget(base: EntryId, segment: Segment): void {
     mark('wal: a base replaces the log')
     this.#last = { ...base }

@@ -1,6 +1,7 @@
 /**
- * The clients of a scenario (scenario.ts), which increment and read one counter. Each has a session and makes one call at a time, straight to the
- * service of a node. No partition stands between a client and a node.
+ * The clients of a scenario (scenario.ts), which increment and read one counter. Each has a session
+ * and makes one call at a time, straight to the service of a node. No partition stands between a
+ * client and a node.
  */
 
 import { invariant } from '../../../base/pure/assert.ts'
@@ -37,7 +38,10 @@ interface Client {
 interface PendingRequest {
   readonly request: (node: StageNode) => ServiceRequest
   readonly answered: (body: Uint8Array) => void
-  /** If set, the client tries only once, and calls this on failure. With null, it retries at one node after another until it has an answer. */
+  /**
+   * If set, the client tries only once, and calls this on failure. With null, it retries at one
+   * node after another until it has an answer.
+   */
   readonly gaveUp: (() => void) | null
 }
 

@@ -1,7 +1,7 @@
 /**
- * The history of the clients' calls on one counter, checked at each answer: could a single counter have given these answers
- * (linearizability)? An addition answers with the new value, so the values name the only possible order, and the check needs no search. It
- * must never look into a node.
+ * The history of the clients' calls on one counter, checked at each answer: could a single counter
+ * have given these answers (linearizability)? An addition answers with the new value, so the values
+ * name the only possible order, and the check needs no search. It must never look into a node.
  */
 
 export interface CounterCall {
@@ -12,7 +12,10 @@ export interface CounterCall {
   readonly floor: number
   /** Null while the client waits. */
   endMs: number | null
-  /** The answer, or null without one. An addition without an answer may take effect at any later time, or never. */
+  /**
+   * The answer, or null without one. An addition without an answer may take effect at any later
+   * time, or never.
+   */
   value: number | null
   isWrong: boolean
 }
@@ -51,7 +54,8 @@ export class CounterHistory {
     if (!(value <= this.calls.length)) return `${got}, which no addition explains`
     while (this.#highest < value) this.#unclaimed.add(++this.#highest)
     if (isAdd && !this.#unclaimed.delete(value)) return `two additions got ${value}`
-    // Each value in `#unclaimed` must come from a different unanswered addition, which began before any client saw that value or a higher one.
+    // Each value in `#unclaimed` must come from a different unanswered addition, which began before
+    // any client saw that value or a higher one.
     const open = [...this.#open]
     const isExplained = [...this.#unclaimed].every((made, at) => (open[at]?.floor ?? made) < made)
     return isExplained ? null : `${got}, which no addition explains`

@@ -1,6 +1,6 @@
 /**
- * The faults and repairs that a scenario's URL, a button of the simulator page or a story (story.ts) can apply to a node, and the text that the
- * journal of events shows for each.
+ * The faults and repairs that a scenario's URL, a button of the simulator page or a story
+ * (story.ts) can apply to a node, and the text that the journal of events shows for each.
  */
 import type { Stage } from './stage.ts'
 import { SLOW_DISK_MS, type StageNode } from './stage-node.ts'

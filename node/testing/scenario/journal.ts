@@ -1,4 +1,7 @@
-/** What happened in a scenario, a sentence for each event. The simulator page and `raft-p2p simulate` show it. */
+/**
+ * What happened in a scenario, a sentence for each event. The simulator page and
+ * `raft-p2p simulate` show it.
+ */
 import { unreachable } from '../../../base/pure/assert.ts'
 import type { StageNode } from './stage-node.ts'
 
@@ -37,7 +40,10 @@ export class Journal {
     if (text !== undefined) this.write('node', `${node.name} ${text}`)
   }
 
-  /** Writes a line when the node steps down, seeks votes, votes for a candidate, leads, or follows a new leader or term. */
+  /**
+   * Writes a line when the node steps down, seeks votes, votes for a candidate, leads, or follows a
+   * new leader or term.
+   */
   look(node: StageNode, nodes: readonly StageNode[]): void {
     const { role, name } = node
     const before = this.#seen.get(node)

@@ -1,6 +1,6 @@
 /**
- * Plays a scenario, a millisecond at a time. The state at a time depends only on the scenario, not on how the caller steps through it: the simulator
- * page and `raft-p2p simulate` show the same run.
+ * Plays a scenario, a millisecond at a time. The state at a time depends only on the scenario, not
+ * on how the caller steps through it: the simulator page and `raft-p2p simulate` show the same run.
  */
 import { invariant } from '../../../base/pure/assert.ts'
 import { type Action, RUN_MS_MAX, type Scenario } from './scenario.ts'
@@ -37,7 +37,10 @@ export class Playback {
     }
   }
 
-  /** Runs to the end of the scenario's story (its script, see story.ts), or until a few seconds after the last action. */
+  /**
+   * Runs to the end of the scenario's story (its script, see story.ts), or until a few seconds
+   * after the last action.
+   */
   runToEnd(): void {
     const last = this.#actions.at(-1)
     if (last !== undefined || this.#script === null) this.runTo((last?.atMs ?? 0) + AFTERMATH_MS)
@@ -49,7 +52,10 @@ export class Playback {
     this.#actions.splice(0, this.#actions.length, ...actions)
   }
 
-  /** Time 0 is the moment when the cluster is ready, so that an action such as `cut=leader@2s` finds a leader. */
+  /**
+   * Time 0 is the moment when the cluster is ready, so that an action such as `cut=leader@2s` finds
+   * a leader.
+   */
   #found(): void {
     const { stage } = this
     while (!stage.isSettled) {
@@ -65,7 +71,8 @@ export class Playback {
     const { stage } = this
     while (this.#actions[0]?.atMs === stage.nowMs) {
       const { verb, target } = this.#actions.shift() as Action
-      // Any action of the scenario stops the story's script, because the narration might no longer match the run.
+      // Any action of the scenario stops the story's script, because the narration might no longer
+      // match the run.
       this.#script = null
       if (verb === 'start' && target === `n${stage.nodes.length + 1}`) stage.addNode()
       const nodes = nodesCalled(target, stage)

@@ -1,5 +1,6 @@
 /**
- * Checks three properties of the Raft paper's figure 3 after each turn of each node: election safety, leader completeness and state machine safety.
+ * Checks three properties of the Raft paper's figure 3 after each turn of each node: election
+ * safety, leader completeness and state machine safety.
  */
 import type { Entry, Index, Term } from '../../raft/types.ts'
 import type { StageNode } from './stage-node.ts'
@@ -13,7 +14,10 @@ export class Safety {
   readonly leaders = new Map<Term, string>()
   /** The first broken property. */
   violation: string | null = null
-  /** The committed entries by index. `inTerm` is the current term of the first node that was seen to commit the entry, at that moment. */
+  /**
+   * The committed entries by index. `inTerm` is the current term of the first node that was seen to
+   * commit the entry, at that moment.
+   */
   readonly #committed = new Map<Index, { readonly entry: Entry; readonly inTerm: Term }>()
   readonly #checkedIndex = new Map<string, Index>()
 

@@ -1,6 +1,7 @@
 /**
- * A scenario fully determines a simulated run, and fits into a URL: `seed=4&cut=leader@2s` (docs/guide/simulator.md). Such URLs come from strangers,
- * so every part has a bound. A formatted scenario has no character that a shell reads between single quotes.
+ * A scenario fully determines a simulated run, and fits into a URL: `seed=4&cut=leader@2s`
+ * (docs/guide/simulator.md). Such URLs come from strangers, so every part has a bound. A formatted
+ * scenario has no character that a shell reads between single quotes.
  */
 import { UsageError } from '../../../base/command-error.ts'
 import { parseDurationMs } from '../../../base/duration.ts'

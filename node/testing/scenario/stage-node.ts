@@ -1,4 +1,7 @@
-/** One simulated machine of a scenario, with getters for display and checks. Reading them must never change a run. */
+/**
+ * One simulated machine of a scenario, with getters for display and checks. Reading them must never
+ * change a run.
+ */
 import type { Consistency } from '../../../protocol/protocol.ts'
 import type { NodeStatus } from '../../../protocol/status.ts'
 import type { Raft } from '../../raft/raft.ts'
@@ -21,7 +24,9 @@ const FAST_DISK = { writeUsMin: 10_000, writeUsMax: 16_000 }
 export class StageNode {
   readonly machine: SimMachine
   readonly name: string
-  /** Whether the node is on the far side of the partition. The nodes on that side reach each other. */
+  /**
+   * Whether the node is on the far side of the partition. The nodes on that side reach each other.
+   */
   isApart = false
   /** The consistency that clients request when they read through this node. */
   reads: Consistency = 'linearizable'
@@ -83,14 +88,18 @@ export class StageNode {
     return this.raft?.log.commitIndex ?? 0
   }
 
-  /** The index of the last entry. While the node is down, it is the last one that is sure to be on its disk. */
+  /**
+   * The index of the last entry. While the node is down, it is the last one that is sure to be on
+   * its disk.
+   */
   get lastIndex(): Index {
     return this.raft === this.endedRaft ? this.stableIndex : (this.raft?.log.lastIndex ?? 0)
   }
 
   /** The value in this node's own state machine. Null while it has none. */
   get counter(): number | null {
-    // `keyHistory` is the KvMachine itself. It is read directly, because a stale read would give the node an extra turn and change the run.
+    // `keyHistory` is the KvMachine itself. It is read directly, because a stale read would give
+    // the node an extra turn and change the run.
     const store = this.machine.process?.runtime?.replica?.keyHistory
     return store instanceof KvMachine ? counterIn(store.query(READ)) : null
   }
@@ -105,8 +114,8 @@ export class StageNode {
   }
 
   /**
-   * Erases the disk and restarts the node. It keeps its key, so the leader sees at once that the member has lost its data
-   * (docs/internals/membership.md).
+   * Erases the disk and restarts the node. It keeps its key, so the leader sees at once that the
+   * member has lost its data (docs/internals/membership.md).
    */
   wipe(): void {
     this.machine.wipe(true)

@@ -1,6 +1,7 @@
 /**
- * The cluster of a scenario: production nodes on simulated machines, with clients, safety checks and a journal of events. Links and disks are slow,
- * so that the simulator page can show messages in transit and entries that wait for the disk.
+ * The cluster of a scenario: production nodes on simulated machines, with clients, safety checks
+ * and a journal of events. Links and disks are slow, so that the simulator page can show messages
+ * in transit and entries that wait for the disk.
  */
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -19,7 +20,10 @@ import { StageNode } from './stage-node.ts'
 
 export const ELECTION_MS = 600
 const WEATHER = { ...CALM, delayUsMin: 32_000, delayUsMax: 44_000 }
-/** The nodes' limits: they take snapshots early, keep all uncompacted entries in memory for display, and expire no session within a run. */
+/**
+ * The nodes' limits: they take snapshots early, keep all uncompacted entries in memory for display,
+ * and expire no session within a run.
+ */
 const LIMITS = {
   snapshotEntries: 100,
   snapshotTailEntries: 40,
@@ -49,7 +53,10 @@ export class Stage {
   readonly journal = new Journal(() => this.nowMs)
   readonly safety = new Safety()
   readonly clients: Clients
-  /** The scenario's time in whole ms. Playback may reset it to 0 once the cluster has formed, so it can differ from `timeline.nowMs`. */
+  /**
+   * The scenario's time in whole ms. Playback may reset it to 0 once the cluster has formed, so it
+   * can differ from `timeline.nowMs`.
+   */
   nowMs = 0
   /** Rises by one when a message is sent, and again when it arrives. */
   messageEvents = 0
@@ -94,7 +101,10 @@ export class Stage {
     return this.#flights.filter(({ from, dueUs }) => from.isUp && dueUs > this.timeline.nowUs)
   }
 
-  /** A hash of the time, sender, receiver and kind of every message so far, and of every byte on the disks. */
+  /**
+   * A hash of the time, sender, receiver and kind of every message so far, and of every byte on the
+   * disks.
+   */
   fingerprint(): string {
     const hash = createHash('sha256').update(String(this.#trafficHash))
     for (const { machine } of this.nodes) {
@@ -139,7 +149,8 @@ export class Stage {
       autopilot: { maxVoters: 5, replaceAfterMs: 600_000, admit: 'auto' },
       limits: { ...LIMITS, ...limits },
       clockPpm: this.#dice.between(999_000, 1_001_000),
-      // Inputs are handled without delay, so that the page never shows a node between an input and its effects.
+      // Inputs are handled without delay, so that the page never shows a node between an input and
+      // its effects.
       turnUs: 0,
     })
     this.nodes.push(node)

@@ -1,4 +1,7 @@
-/** Stories (narrated runs of the simulator, see story.ts) of how a cluster gets a leader, and why it never has two in a term. */
+/**
+ * Stories (narrated runs of the simulator, see story.ts) of how a cluster gets a leader, and why it
+ * never has two in a term.
+ */
 import { ELECTION_MS } from './stage.ts'
 import {
   add,

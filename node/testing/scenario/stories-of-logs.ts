@@ -1,4 +1,7 @@
-/** Stories (narrated runs of the simulator, see story.ts) of how an entry is copied, committed, replaced and read. */
+/**
+ * Stories (narrated runs of the simulator, see story.ts) of how an entry is copied, committed,
+ * replaced and read.
+ */
 import type { Stage } from './stage.ts'
 import {
   add,
@@ -144,10 +147,15 @@ export const repair: Story = {
   },
 }
 
-/** Limits each Append to one entry, so that an old entry can arrive without the new one after it. */
+/**
+ * Limits each Append to one entry, so that an old entry can arrive without the new one after it.
+ */
 const SINGLE_ENTRIES = { appendBytesMax: 1 }
 
-/** Parts (a) to (c) of the Raft paper's figure 8: an entry of an old term reaches a majority, but is not committed. */
+/**
+ * Parts (a) to (c) of the Raft paper's figure 8: an entry of an old term reaches a majority, but is
+ * not committed.
+ */
 function* oldEntryOnMajority(stage: Stage) {
   const [first, second, ...rest] = cast(stage)
   stage.apply('partition', first, second)

@@ -1,4 +1,7 @@
-/** Stories (narrated runs of the simulator, see story.ts) of how nodes become members, and of the snapshots that bring a member up to date. */
+/**
+ * Stories (narrated runs of the simulator, see story.ts) of how nodes become members, and of the
+ * snapshots that bring a member up to date.
+ */
 import type { Stage } from './stage.ts'
 import type { StageNode } from './stage-node.ts'
 import {
@@ -40,7 +43,10 @@ function isJoint({ configuration }: StageNode): boolean {
   return configuration !== null && configuration.votersOutgoing.length > 0
 }
 
-/** Starts two more nodes, and waits until the leader has appended the joint configuration that makes them voters. Returns the two nodes. */
+/**
+ * Starts two more nodes, and waits until the leader has appended the joint configuration that makes
+ * them voters. Returns the two nodes.
+ */
 function* growToFive(stage: Stage, leader: StageNode): Script<StageNode[]> {
   const added = [stage.addNode(), stage.addNode()]
   stage.apply('start', ...added)

@@ -1,6 +1,8 @@
 /**
- * All stories (narrated runs of the simulator, see story.ts), by their name in a scenario's URL. Most illustrate a figure of the Raft paper; figures
- * 14 and 15 show a user study, and have none. test/unit/node/testing/scenario-stories.test.ts checks that the narration matches what the nodes do.
+ * All stories (narrated runs of the simulator, see story.ts), by their name in a scenario's URL.
+ * Most illustrate a figure of the Raft paper; figures 14 and 15 show a user study, and have none.
+ * test/unit/node/testing/scenario-stories.test.ts checks that the narration matches what the nodes
+ * do.
  */
 import { failover, overlap, roles, splitBrain, terms } from './stories-of-elections.ts'
 import {

@@ -1,6 +1,7 @@
 /**
- * The helpers with which stories are written. A *story* is a scripted run of the simulator, with narration. It only causes faults, makes calls and
- * waits for what the nodes do. It must never write a log or pick a winner, so it works with any seed.
+ * The helpers with which stories are written. A *story* is a scripted run of the simulator, with
+ * narration. It only causes faults, makes calls and waits for what the nodes do. It must never
+ * write a log or pick a winner, so it works with any seed.
  */
 import type { Stage, StageOptions } from './stage.ts'
 import type { StageNode } from './stage-node.ts'
@@ -35,7 +36,10 @@ export function* wait(ms: number): Script {
   for (let left = ms; left > 0; left--) yield
 }
 
-/** Waits until every running node has applied the leader's whole log and no client waits, and returns the leader. */
+/**
+ * Waits until every running node has applied the leader's whole log and no client waits, and
+ * returns the leader.
+ */
 export function settled(stage: Stage): Script<StageNode> {
   return until(() => stage.isSettled && stage.leader)
 }
@@ -44,7 +48,9 @@ export function firstAs(role: StageNode['role'], nodes: readonly StageNode[]): S
   return until(() => nodes.find((node) => node.role === role))
 }
 
-/** Returns the leader, then its followers. With three nodes, only the first three elements are set. */
+/**
+ * Returns the leader, then its followers. With three nodes, only the first three elements are set.
+ */
 export function cast(stage: Stage): [StageNode, StageNode, StageNode, StageNode, StageNode] {
   const leader = stage.leader as StageNode
   return [leader, ...stage.others(leader)] as ReturnType<typeof cast>
@@ -58,7 +64,10 @@ export function* add(stage: Stage, node: StageNode, times = 1): Script {
   }
 }
 
-/** Asks the leader to add 1, and waits only until the entry is on the leader's own disk. Returns the index of the entry. */
+/**
+ * Asks the leader to add 1, and waits only until the entry is on the leader's own disk. Returns the
+ * index of the entry.
+ */
 export function* propose(stage: Stage, leader: StageNode): Script<number> {
   const before = leader.lastIndex
   stage.clients.callOnce('add', leader)

@@ -1,10 +1,11 @@
 /**
- * Decides which addresses are dialled, and when. *Hints*, the addresses that discovery finds, are given up after some failures. The addresses of
- * members are dialled again for as long as they are members, and those that the operator gave for ever. The dialer must never trust a hint about who
+ * Decides which addresses are dialled, and when. *Hints*, the addresses that discovery finds, are
+ * given up after some failures. The addresses of members are dialled again for as long as they are
+ * members, and those that the operator gave for ever. The dialer must never trust a hint about who
  * is at an address: the handshake shows which node answers.
  *
- * A target is an address *and* the node expected there. Example: one source says that n1 has an address, a newer one says n2. Both are
- * tried.
+ * A target is an address *and* the node expected there. Example: one source says that n1 has an
+ * address, a newer one says n2. Both are tried.
  */
 import { parsePeerUrl } from '../../../options/addresses.ts'
 import type { Clock } from '../clock.ts'
@@ -38,7 +39,10 @@ export interface DialTarget {
   readonly url: string
   /** The node that is expected there; null accepts any node. */
   readonly expectedKey: string | null
-  /** Whether the address came from the operator or from this machine. Then its host name may resolve to this machine. */
+  /**
+   * Whether the address came from the operator or from this machine. Then its host name may resolve
+   * to this machine.
+   */
   readonly isTrusted: boolean
 }
 
@@ -57,20 +61,24 @@ interface Target extends DialTarget {
 }
 
 /**
- * Hints are dialled only while fewer than `dialsMax` dials are in flight. For member and `--peer` addresses that limit is multiplied by this factor,
- * so that a flood of hints cannot keep members apart.
+ * Hints are dialled only while fewer than `dialsMax` dials are in flight. For member and `--peer`
+ * addresses that limit is multiplied by this factor, so that a flood of hints cannot keep members
+ * apart.
  */
 const MEMBER_DIALS_FACTOR = 4
 /** A link that lived this long counts as stable: its loss resets the back-off. */
 export const STEADY_MS = 5000
 /**
- * A token bucket for the dials that strangers can cause: the burst size, and the refill per second. Addresses of members, and those from the operator
- * or from this machine, do not count.
+ * A token bucket for the dials that strangers can cause: the burst size, and the refill per second.
+ * Addresses of members, and those from the operator or from this machine, do not count.
  */
 const STRANGER_DIALS_MAX = 256
 const STRANGER_DIALS_PER_SECOND = 20
 const TRUSTED_SOURCES: ReadonlySet<string> = new Set(['seeds', 'dns', 'local'])
-/** An address at which this node reached itself may be dialled again after this time, because it can pass to another node, as among containers. */
+/**
+ * An address at which this node reached itself may be dialled again after this time, because it can
+ * pass to another node, as among containers.
+ */
 const OWN_URL_MS = 30_000
 
 export class Dialer {
@@ -90,12 +98,16 @@ export class Dialer {
     this.#countedMs = options.clock.nowMs()
   }
 
-  /** The number of targets whose first dial has not finished, except those of nodes that are linked already. */
+  /**
+   * The number of targets whose first dial has not finished, except those of nodes that are linked
+   * already.
+   */
   get pending(): number {
     let count = 0
     for (const target of this.#targets.values()) {
       if (!target.isNew) continue
-      // Do not wait for a dial of a node that is linked already: it cannot find a new node, and behind NAT it may take seconds to fail.
+      // Do not wait for a dial of a node that is linked already: it cannot find a new node, and
+      // behind NAT it may take seconds to fail.
       const { expectedKey } = target
       if (expectedKey !== null && this.#options.isLinked(expectedKey)) target.isNew = false
       else if (target.dialling || this.#wants(target)) count++
@@ -148,7 +160,10 @@ export class Dialer {
     this.#schedule()
   }
 
-  /** Reports that a dial has finished. `nodeKey` is the node that answered, if the Noise handshake got that far. */
+  /**
+   * Reports that a dial has finished. `nodeKey` is the node that answered, if the Noise handshake
+   * got that far.
+   */
   ended({ url, expectedKey }: DialTarget, result: DialResult, nodeKey: string | null): void {
     const target = this.#targets.get(targetId(url, expectedKey))
     this.#busyUrls.delete(url)
@@ -158,7 +173,10 @@ export class Dialer {
     this.#schedule()
   }
 
-  /** Reports a lost link. The peer's addresses are tried again after the shortest pause, or with a growing back-off if its links keep breaking. */
+  /**
+   * Reports a lost link. The peer's addresses are tried again after the shortest pause, or with a
+   * growing back-off if its links keep breaking.
+   */
   lost(nodeKey: string, livedMs: number): void {
     for (const target of this.#targetsOf(nodeKey)) {
       target.failures = livedMs >= STEADY_MS ? 0 : target.failures + 1
@@ -222,14 +240,20 @@ export class Dialer {
     return target
   }
 
-  /** Counts the hints. Member and `--peer` addresses do not count: if all of those are stale, hints are the only way to find a peer. */
+  /**
+   * Counts the hints. Member and `--peer` addresses do not count: if all of those are stale, hints
+   * are the only way to find a peer.
+   */
   get #hints(): number {
     let count = 0
     for (const target of this.#targets.values()) if (!isKept(target)) count++
     return count
   }
 
-  /** Evicts the hint with the most failures, and the oldest among equals. Returns false when none can be evicted. */
+  /**
+   * Evicts the hint with the most failures, and the oldest among equals. Returns false when none
+   * can be evicted.
+   */
   #evictHint(): boolean {
     let worst: Target | null = null
     for (const target of this.#targets.values()) {
@@ -258,7 +282,10 @@ export class Dialer {
     return key === null || !this.#options.isLinkedDirectly(key)
   }
 
-  /** Sets the timer for the next due dial. None is set while every target is linked directly; `lost` calls this again. */
+  /**
+   * Sets the timer for the next due dial. None is set while every target is linked directly; `lost`
+   * calls this again.
+   */
   #schedule(): void {
     if (!this.#running) return
     let nextMs = Number.POSITIVE_INFINITY
@@ -308,12 +335,16 @@ export class Dialer {
       this.#busyUrls.add(target.url)
       dial(target)
     }
-    // At the limit of concurrent dials no timer is needed: `ended` schedules again when a dial finishes.
+    // At the limit of concurrent dials no timer is needed: `ended` schedules again when a dial
+    // finishes.
     if (!full) this.#schedule()
   }
 }
 
-/** Returns the exponential back-off. `isUpgrade` means that the node is already linked over a worse carrier, so the cap is higher. */
+/**
+ * Returns the exponential back-off. `isUpgrade` means that the node is already linked over a worse
+ * carrier, so the cap is higher.
+ */
 export function redialPauseMs(
   limits: Pick<TransportLimits, 'redialMsMin' | 'redialMsMax' | 'upgradeMsMax'>,
   failures: number,

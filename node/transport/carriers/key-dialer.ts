@@ -1,6 +1,7 @@
 /**
- * Dials nodes by key over one carrier: every node that the carrier *offers* (reports as reachable), for as long as there is no link to it over that
- * carrier or a better one. It must never trust an offer: the handshake shows which node answers.
+ * Dials nodes by key over one carrier: every node that the carrier *offers* (reports as reachable),
+ * for as long as there is no link to it over that carrier or a better one. It must never trust an
+ * offer: the handshake shows which node answers.
  */
 import type { Clock } from '../clock.ts'
 import type { TransportLimits } from '../limits.ts'
@@ -57,7 +58,10 @@ export class KeyDialer {
     for (const nodeKey of [...this.#offers.keys()]) this.withdraw(nodeKey)
   }
 
-  /** Schedules a dial of the node. Call it again when there is a new route to an offered node: that resets the back-off. */
+  /**
+   * Schedules a dial of the node. Call it again when there is a new route to an offered node: that
+   * resets the back-off.
+   */
   offer(nodeKey: string, delayMs = 0): void {
     const known = this.#offers.get(nodeKey)
     const { clock, hintsMax, isMember } = this.#options
@@ -73,7 +77,10 @@ export class KeyDialer {
     this.#offers.delete(nodeKey)
   }
 
-  /** Schedules a redial with back-off, because a dial failed, or the link to the peer has ended or has moved to a worse carrier. */
+  /**
+   * Schedules a redial with back-off, because a dial failed, or the link to the peer has ended or
+   * has moved to a worse carrier.
+   */
   lost(nodeKey: string, livedMs: number): void {
     const offer = this.#offers.get(nodeKey)
     if (offer === undefined) return

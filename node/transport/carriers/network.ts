@@ -1,4 +1,7 @@
-/** What the transport asks of the networks below it: channels (encrypted connections that carry messages), opened by address or by node key. */
+/**
+ * What the transport asks of the networks below it: channels (encrypted connections that carry
+ * messages), opened by address or by node key.
+ */
 import type { Carrier } from '../../../protocol/carriers.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { ByteStream } from '../../../protocol/secure/noise-channel.ts'
@@ -9,7 +12,10 @@ import type { DialTarget } from './dialer.ts'
 
 export interface Network {
   readonly clock: Clock
-  /** Calls back exactly once, asynchronously, with a channel or null. The returned function aborts the dial, which then yields null. */
+  /**
+   * Calls back exactly once, asynchronously, with a channel or null. The returned function aborts
+   * the dial, which then yields null.
+   */
   connect(target: DialTarget, connected: (channel: Channel | null) => void): () => void
   /** Makes a channel, with this node's key, over the bytes of a circuit. */
   secure(bytes: ByteStream, isInitiator: boolean): Channel
@@ -24,7 +30,10 @@ export interface Network {
 /** A further carrier, which reaches nodes by key instead of by address. */
 export interface KeyedNetwork {
   readonly carrier: Carrier
-  /** Works like `Network.connect`, with a time limit of its own. This end is the initiator of the channel. */
+  /**
+   * Works like `Network.connect`, with a time limit of its own. This end is the initiator of the
+   * channel.
+   */
   connect(nodeKey: string, connected: (channel: Channel | null) => void): () => void
   /** Idempotent; resolves when nothing of it is open any more. */
   close(): Promise<void>
@@ -32,9 +41,15 @@ export interface KeyedNetwork {
 
 /** What a KeyedNetwork tells the transport. */
 export interface KeyedNetworkEvents {
-  /** The node can be dialled from now on. Repeat it when there is a new route to the node: that resets the back-off. */
+  /**
+   * The node can be dialled from now on. Repeat it when there is a new route to the node: that
+   * resets the back-off.
+   */
   offer(nodeKey: string, delayMs?: number): void
   withdraw(nodeKey: string): void
-  /** Accepts a channel that a node or a client has opened. `proved` is called when it has proved the topic, or the key of a member. */
+  /**
+   * Accepts a channel that a node or a client has opened. `proved` is called when it has proved the
+   * topic, or the key of a member.
+   */
   accept(channel: Channel, proved?: () => void): void
 }

@@ -1,6 +1,6 @@
 /**
- * The punched carrier: the WebSocket of a link over a hole-punched UDP stream, which discovery provides. It must never decide whether the
- * other end may have a link.
+ * The punched carrier: the WebSocket of a link over a hole-punched UDP stream, which discovery
+ * provides. It must never decide whether the other end may have a link.
  */
 import { createServer } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -16,7 +16,10 @@ import {
 import { TRANSPORT_LIMITS } from '../limits.ts'
 import type { KeyedNetwork, KeyedNetworkEvents } from './network.ts'
 
-/** The delay before hole punching starts. Within a LAN the direct link is usually up by then, so nothing is punched. */
+/**
+ * The delay before hole punching starts. Within a LAN the direct link is usually up by then, so
+ * nothing is punched.
+ */
 const DIRECT_HEAD_START_MS = 100
 
 /** Adds the punched carrier to the transport, and returns the callbacks for discovery. */

@@ -1,8 +1,13 @@
-/** Tracks since when this node has had no link, over any carrier, to each node that it has heard of. */
+/**
+ * Tracks since when this node has had no link, over any carrier, to each node that it has heard of.
+ */
 import type { Clock } from '../clock.ts'
 import { dropOldest } from '../links/known-starts.ts'
 
-/** A node that no discovery source has named for this long is assumed to have left. If it is named again, its time without a link starts over. */
+/**
+ * A node that no discovery source has named for this long is assumed to have left. If it is named
+ * again, its time without a link starts over.
+ */
 const FORGET_MS = 120_000
 const NODES_MAX = 256
 
@@ -29,7 +34,10 @@ export class UnreachedNodes {
     this.named(nodeKey)
   }
 
-  /** Returns how long the node has been without a link, or 0 for an unknown node. The result is meaningful only while it has none. */
+  /**
+   * Returns how long the node has been without a link, or 0 for an unknown node. The result is
+   * meaningful only while it has none.
+   */
   forMs(nodeKey: string): number {
     const nowMs = this.#clock.nowMs()
     return nowMs - (this.#nodes.get(nodeKey)?.sinceMs ?? nowMs)

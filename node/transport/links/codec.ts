@@ -1,10 +1,12 @@
 /**
- * The bytes between two nodes, inside Noise. Here a *batch* is one Noise message, with the frames that leave in one write:
+ * The bytes between two nodes, inside Noise. Here a *batch* is one Noise message, with the frames
+ * that leave in one write:
  *
  *   u8 version (1), 16 bytes clusterId (zeros while blank), then frames: u8 type, u32 length, body
  *
- * Integers are big-endian. Bodies are fixed layouts, written with one DataView; entries as in raft/entry-codec.ts. Decoding checks every
- * length before it slices and throws MalformedFrame on invalid input: a peer's bytes are untrusted.
+ * Integers are big-endian. Bodies are fixed layouts, written with one DataView; entries as in
+ * raft/entry-codec.ts. Decoding checks every length before it slices and throws MalformedFrame on
+ * invalid input: a peer's bytes are untrusted.
  */
 
 import { toHex, writeHex } from '../../../base/pure/hex.ts'
@@ -34,7 +36,9 @@ export { MalformedFrame } from '../../raft/fields.ts'
 export const WIRE_VERSION = 1
 export const BATCH_HEADER_BYTES = 1 + 16
 const FRAME_HEADER_BYTES = 1 + 4
-/** The limit of frames in one batch. It bounds what decoding allocates beyond the bytes themselves. */
+/**
+ * The limit of frames in one batch. It bounds what decoding allocates beyond the bytes themselves.
+ */
 export const FRAMES_MAX = 16 * 1024
 /** A larger frame is never sent, because Noise messages are limited to 16 MiB. */
 export const FRAME_BYTES_MAX = 15 * 1024 * 1024
@@ -45,7 +49,10 @@ const CONTROL_FRAMES = {
   hello: { code: 2, fields: { body: rest } },
   ping: { code: 3, fields: { nonce: u32 } },
   pong: { code: 4, fields: { nonce: u32 } },
-  /** The last frame on a link that the sender refuses, with the reason. It is sent only after the topic proof. */
+  /**
+   * The last frame on a link that the sender refuses, with the reason. It is sent only after the
+   * topic proof.
+   */
   goodbye: { code: 5, fields: { reason: oneOf(REFUSAL_REASONS) } },
   /** The next bytes of a large frame, which has `sizeBytes` in all (frame-parts.ts). */
   part: { code: 6, fields: { isChunk: flag, sizeBytes: u32, body: rest } },
@@ -75,7 +82,10 @@ export function frameBytes(frame: WireFrame): number {
   return FRAME_HEADER_BYTES + encodedSize(layoutOf(frame), value)
 }
 
-/** Encodes one batch into one buffer. `clusterId` is 32 hex digits, or null while this node is blank. */
+/**
+ * Encodes one batch into one buffer. `clusterId` is 32 hex digits, or null while this node is
+ * blank.
+ */
 export function encodeBatch(
   clusterId: string | null,
   frames: readonly WireFrame[],
@@ -98,7 +108,10 @@ export function encodeBatch(
   return bytes
 }
 
-/** A node has one clusterId, and its peers have the same: the last one is cached for encoding and decoding. */
+/**
+ * A node has one clusterId, and its peers have the same: the last one is cached for encoding and
+ * decoding.
+ */
 let knownId = ''
 let knownBytes: Uint8Array = new Uint8Array(16)
 
@@ -118,8 +131,9 @@ export interface Batch {
 }
 
 /**
- * Payloads and bodies are views of `bytes`, which must not change any more. A payload that is kept for long should be copied, or it keeps
- * the whole batch in memory. Throws MalformedFrame and nothing else.
+ * Payloads and bodies are views of `bytes`, which must not change any more. A payload that is kept
+ * for long should be copied, or it keeps the whole batch in memory. Throws MalformedFrame and
+ * nothing else.
  */
 export function decodeBatch(bytes: Uint8Array): Batch {
   if (bytes.length < BATCH_HEADER_BYTES)

@@ -1,7 +1,8 @@
 /**
- * Splits a large frame into parts, so that other frames can be sent between them. The frame is encoded as a batch of its own (one message of
- * codec.ts), and the parts are slices of those bytes. A link sends from several queues, its *lanes* (send-queue.ts). The lanes `bulk` and `chunks`
- * may each have one split frame under way.
+ * Splits a large frame into parts, so that other frames can be sent between them. The frame is
+ * encoded as a batch of its own (one message of codec.ts), and the parts are slices of those bytes.
+ * A link sends from several queues, its *lanes* (send-queue.ts). The lanes `bulk` and `chunks` may
+ * each have one split frame under way.
  */
 import {
   BATCH_HEADER_BYTES,
@@ -36,7 +37,9 @@ export class PartJoiner {
   /** The frame that is being reassembled in each lane, keyed by `isChunk`. */
   readonly #open = new Map<boolean, { readonly bytes: Uint8Array; filled: number }>()
 
-  /** Returns the reassembled batch, or null until the last part has arrived. Throws MalformedFrame. */
+  /**
+   * Returns the reassembled batch, or null until the last part has arrived. Throws MalformedFrame.
+   */
   add({ isChunk, sizeBytes, body }: Part): Batch | null {
     if (sizeBytes > BATCH_HEADER_BYTES + FRAME_BYTES_MAX) {
       throw new MalformedFrame(

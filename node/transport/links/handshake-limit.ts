@@ -1,6 +1,7 @@
 /**
- * Limits the CPU time that topic proofs cost, with a token bucket. A proof that the caller knows the topic is a key exchange. It takes almost a
- * millisecond, and any machine that reaches the port can ask for one. Exchanges beyond the rate wait. Noise has proved the caller's key by then, so a
+ * Limits the CPU time that topic proofs cost, with a token bucket. A proof that the caller knows
+ * the topic is a key exchange. It takes almost a millisecond, and any machine that reaches the port
+ * can ask for one. Exchanges beyond the rate wait. Noise has proved the caller's key by then, so a
  * member never waits behind strangers.
  */
 import type { Clock } from '../clock.ts'
@@ -15,7 +16,9 @@ export class HandshakeLimit {
   /** Exchanges that may start now. */
   #left = EXCHANGES_AT_ONCE
   #countedMs: number
-  /** Two FIFO queues of waiting exchanges. The link table bounds how many strangers can wait here. */
+  /**
+   * Two FIFO queues of waiting exchanges. The link table bounds how many strangers can wait here.
+   */
   readonly #members = new Set<() => void>()
   readonly #strangers = new Set<() => void>()
   #cancelTimer: (() => void) | null = null
@@ -25,7 +28,10 @@ export class HandshakeLimit {
     this.#countedMs = clock.nowMs()
   }
 
-  /** Runs `exchange` at once, or queues it until the rate allows it. Members go first. The returned function removes it from the queue. */
+  /**
+   * Runs `exchange` at once, or queues it until the rate allows it. Members go first. The returned
+   * function removes it from the queue.
+   */
   take(exchange: () => void, isMember = false): () => void {
     this.#count()
     const ahead = this.#members.size + (isMember ? 0 : this.#strangers.size)

@@ -1,4 +1,7 @@
-/** What two nodes say about themselves once both have proved the topic. Hellos are JSON, bounded and validated. */
+/**
+ * What two nodes say about themselves once both have proved the topic. Hellos are JSON, bounded and
+ * validated.
+ */
 import { decodeJsonObject, encodeJson } from '../../../base/json.ts'
 import {
   type Checked,
@@ -22,8 +25,8 @@ const isHello = objectOf({
   /** Random per process start: two live copies of one identity differ in it. */
   bootId: hex(16),
   /**
-   * Durable counter of starts of this data directory; if a new process does not have a higher one, it runs on a copy of the directory
-   * (known-starts.ts).
+   * Durable counter of starts of this data directory; if a new process does not have a higher one,
+   * it runs on a copy of the directory (known-starts.ts).
    */
   bootCounter: integer(0),
   /** Null while blank. */

@@ -1,6 +1,7 @@
 /**
- * How both ends leave a link for a better one without losing a frame. A *lane* is one of a link's send queues (send-queue.ts). Each end sends a
- * `leave` frame after the last frame of each ordered lane. The answer shows that all frames of the lane have arrived, so that the lane can go on over
+ * How both ends leave a link for a better one without losing a frame. A *lane* is one of a link's
+ * send queues (send-queue.ts). Each end sends a `leave` frame after the last frame of each ordered
+ * lane. The answer shows that all frames of the lane have arrived, so that the lane can go on over
  * the other link, in order. The link closes when both ends have said `done`.
  */
 import { type FrameOf, flag, oneOf } from '../../raft/fields.ts'
@@ -33,7 +34,10 @@ export class LinkExit {
     this.#close = close
   }
 
-  /** Whether this end has begun to leave. From then on the link gets no new traffic, apart from control frames. */
+  /**
+   * Whether this end has begun to leave. From then on the link gets no new traffic, apart from
+   * control frames.
+   */
   get hasBegun(): boolean {
     return this.#events !== null
   }

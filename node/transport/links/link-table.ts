@@ -1,10 +1,13 @@
 /**
- * Chooses the links that the runtime sees (the *shown* links): one to each peer process, and none to another cluster, to a node that runs on a copied
- * data directory or to this node itself. It must never report the last link to a peer lost while one is up: the peer would look dead (rule 17).
+ * Chooses the links that the runtime sees (the *shown* links): one to each peer process, and none
+ * to another cluster, to a node that runs on a copied data directory or to this node itself. It
+ * must never report the last link to a peer lost while one is up: the peer would look dead
+ * (rule 17).
  *
- * Two nodes may have several links for a while: both dialled at once, or a better carrier has come up. Both ends rank them alike, and leave the
- * others once the best has answered a ping (link-exit.ts). Until then a link that is not shown is a *spare*: its incoming frames are delivered, and
- * it takes over when the shown link ends.
+ * Two nodes may have several links for a while: both dialled at once, or a better carrier has come
+ * up. Both ends rank them alike, and leave the others once the best has answered a ping
+ * (link-exit.ts). Until then a link that is not shown is a *spare*: its incoming frames are
+ * delivered, and it takes over when the shown link ends.
  */
 import { CARRIERS, type Carrier } from '../../../protocol/carriers.ts'
 import { FEATURE_LEVEL_FIRST } from '../../members/feature-level.ts'
@@ -26,23 +29,35 @@ export interface LinkTableOptions {
   readonly bootId: string
   readonly clock: Clock
   readonly clusterId: () => string | null
-  /** Called when a link to the peer has ended, `livedMs` after its hello, and no link over an equal or better carrier remains. */
+  /**
+   * Called when a link to the peer has ended, `livedMs` after its hello, and no link over an equal
+   * or better carrier remains.
+   */
   readonly lost: (nodeKey: string, livedMs: number) => void
   /** Called when this node has refused that node, or was refused by it. */
   readonly refused: (nodeKey: string) => void
   /**
-   * Called when the shown link to that node changes, or is gone (`isLast`). `reason` says why the previous one ended, and is null if there
-   * was none.
+   * Called when the shown link to that node changes, or is gone (`isLast`). `reason` says why the
+   * previous one ended, and is null if there was none.
    */
   readonly changed: (nodeKey: string, reason: LinkDownReason | null, isLast: boolean) => void
   readonly relayFrame: (link: PeerLink, frame: RelayFrame) => void
-  /** Returns whether a dial reached an unexpected node for a harmless reason, so that it need not be reported. */
+  /**
+   * Returns whether a dial reached an unexpected node for a harmless reason, so that it need not be
+   * reported.
+   */
   readonly isStrayDial: (link: PeerLink) => boolean
 }
 
-/** When another process connects with the key of a linked peer, the existing link has this long to answer a ping before it is replaced. */
+/**
+ * When another process connects with the key of a linked peer, the existing link has this long to
+ * answer a ping before it is replaced.
+ */
 const CONFLICT_MS = 1000
-/** The limit of links to one peer. Dialling all its addresses at once can open several, but a well-behaved peer stays below this. */
+/**
+ * The limit of links to one peer. Dialling all its addresses at once can open several, but a
+ * well-behaved peer stays below this.
+ */
 const LINKS_PER_PEER_MAX = 16
 /** The same refusal of the same peer is reported once in this time. */
 const REFUSAL_QUIET_MS = 30_000
@@ -53,11 +68,17 @@ export class LinkTable implements LinkEvents {
   #events: TransportEvents | null = null
   /** Every link that is not closed, in any stage. */
   readonly #all = new Set<PeerLink>()
-  /** The links to each peer process, by node key. The first is the shown link, and the others are spares. */
+  /**
+   * The links to each peer process, by node key. The first is the shown link, and the others are
+   * spares.
+   */
   readonly #peers = new Map<string, PeerLink[]>()
   /** Shown links that are being left, each with its successor. */
   readonly #moves = new Map<PeerLink, PeerLink>()
-  /** Inbound connections that have proved neither the topic nor the key of a member, and what to call when they have. */
+  /**
+   * Inbound connections that have proved neither the topic nor the key of a member, and what to
+   * call when they have.
+   */
   readonly #unproven = new Map<PeerLink, () => void>()
   /** Why a link is being closed, when it is this side's doing. */
   readonly #reasons = new Map<PeerLink, LinkDownReason>()
@@ -96,7 +117,10 @@ export class LinkTable implements LinkEvents {
     return this.#peers.get(nodeKey)?.[0]
   }
 
-  /** Returns the link on which to send to the peer: the shown link, or its successor while traffic moves to a better one. */
+  /**
+   * Returns the link on which to send to the peer: the shown link, or its successor while traffic
+   * moves to a better one.
+   */
   sendingLinkTo(nodeKey: string): PeerLink | undefined {
     const shown = this.linkTo(nodeKey)
     return shown && (this.#moves.get(shown) ?? shown)
@@ -113,8 +137,9 @@ export class LinkTable implements LinkEvents {
   }
 
   /**
-   * Closes the oldest connections that have proved nothing, until fewer than `unprovenMax` remain. A handshake takes milliseconds, so a peer gets in
-   * between even during a flood. If newcomers were refused instead, a few silent connections would keep the peer out.
+   * Closes the oldest connections that have proved nothing, until fewer than `unprovenMax` remain.
+   * A handshake takes milliseconds, so a peer gets in between even during a flood. If newcomers
+   * were refused instead, a few silent connections would keep the peer out.
    */
   makeRoom(unprovenMax: number): void {
     for (const oldest of this.#unproven.keys()) {
@@ -139,7 +164,10 @@ export class LinkTable implements LinkEvents {
     for (const link of [...this.#all]) this.close(link, 'closed-by-us')
   }
 
-  /** Runs a call into the transport, and reports the events that it causes only after it has returned. */
+  /**
+   * Runs a call into the transport, and reports the events that it causes only after it has
+   * returned.
+   */
   deferEvents<T>(call: () => T): T {
     this.#depth++
     try {
@@ -151,11 +179,12 @@ export class LinkTable implements LinkEvents {
     }
   }
 
-  // --- events of links ----------------------------------------------------------------------------------------------
+  // --- events of links ---------------------------------------------------------------------------
 
   /**
-   * Called when the other end has proved the topic; it may turn out to be a client. Also called when it has the key of a member: a flood of
-   * strangers must not evict a member that is reconnecting.
+   * Called when the other end has proved the topic; it may turn out to be a client. Also called
+   * when it has the key of a member: a flood of strangers must not evict a member that is
+   * reconnecting.
    */
   proved(link: PeerLink): void {
     this.#unproven.get(link)?.()
@@ -185,7 +214,9 @@ export class LinkTable implements LinkEvents {
     }
   }
 
-  /** Refuses the link and returns false if the peer belongs to another cluster on the same topic. */
+  /**
+   * Refuses the link and returns false if the peer belongs to another cluster on the same topic.
+   */
   checkCluster(link: PeerLink): boolean {
     const own = this.#options.clusterId()
     const { clusterId, name } = link.hello
@@ -202,7 +233,8 @@ export class LinkTable implements LinkEvents {
   }
 
   /**
-   * Refuses the link and returns false if the peer supports only an older feature level: it could not read the frames and entries of this cluster.
+   * Refuses the link and returns false if the peer supports only an older feature level: it could
+   * not read the frames and entries of this cluster.
    */
   #checkLevel(link: PeerLink): boolean {
     const { featureLevel, name } = link.hello
@@ -228,7 +260,10 @@ export class LinkTable implements LinkEvents {
     this.#emit((events) => events.frame(shown, frame))
   }
 
-  /** The part is counted on the shown link, because after a move the peer may still be sending a large frame on the old one. */
+  /**
+   * The part is counted on the shown link, because after a move the peer may still be sending a
+   * large frame on the old one.
+   */
   part(link: PeerLink): void {
     const shown = this.linkTo(link.hello.nodeKey) ?? link
     shown.receivedParts++
@@ -264,11 +299,12 @@ export class LinkTable implements LinkEvents {
     this.#reasons.delete(link)
   }
 
-  // --- one link a peer ----------------------------------------------------------------------------------------------
+  // --- one link a peer ---------------------------------------------------------------------------
 
   /**
-   * Returns false if the peer looks like a copy, which gets no link. If the boot counter of a data directory does not rise, the directory was
-   * restored from a copy and has lost votes, or two processes use copies of it.
+   * Returns false if the peer looks like a copy, which gets no link. If the boot counter of a data
+   * directory does not rise, the directory was restored from a copy and has lost votes, or two
+   * processes use copies of it.
    */
   #checkBoot(link: PeerLink): boolean {
     const { hello } = link
@@ -280,8 +316,8 @@ export class LinkTable implements LinkEvents {
   }
 
   /**
-   * Refuses the peer as a copy, but only if it answers a ping. The hello of a process that has ended may arrive after that of its successor,
-   * for example through a slow relay.
+   * Refuses the peer as a copy, but only if it answers a ping. The hello of a process that has
+   * ended may arrive after that of its successor, for example through a slow relay.
    */
   #refuseCopy(link: PeerLink, detail: string): void {
     link.probe(null, (alive) => {
@@ -326,7 +362,10 @@ export class LinkTable implements LinkEvents {
     this.#settle(links)
   }
 
-  /** Picks the best link: by carrier, then the one dialled by the node with the lower key, then by the lower handshake hash. */
+  /**
+   * Picks the best link: by carrier, then the one dialled by the node with the lower key, then by
+   * the lower handshake hash.
+   */
   #bestOf(links: readonly PeerLink[]): PeerLink | undefined {
     const rank = ({ carrier, isInitiator, hello }: PeerLink): number =>
       2 * CARRIERS.indexOf(carrier) + Number(isInitiator !== this.#options.nodeKey < hello.nodeKey)
@@ -351,7 +390,10 @@ export class LinkTable implements LinkEvents {
     })
   }
 
-  /** A peer of feature level 1 knows no `leave` frames, so each end closes the surplus links that it has dialled. */
+  /**
+   * A peer of feature level 1 knows no `leave` frames, so each end closes the surplus links that it
+   * has dialled.
+   */
   #closeSurplus(links: PeerLink[], best: PeerLink): void {
     for (const surplus of [...links]) {
       if (surplus === best || !surplus.isInitiator) continue
@@ -361,7 +403,10 @@ export class LinkTable implements LinkEvents {
     }
   }
 
-  /** Migrates to the link `to`. New frames are queued on it at once, and it is shown when all earlier frames have arrived. */
+  /**
+   * Migrates to the link `to`. New frames are queued on it at once, and it is shown when all
+   * earlier frames have arrived.
+   */
   #move(links: PeerLink[], from: PeerLink, to: PeerLink): void {
     this.#moves.set(from, to)
     to.hold()
@@ -396,7 +441,8 @@ export class LinkTable implements LinkEvents {
       this.#options.lost(nodeKey, this.#options.clock.nowMs() - link.upMs)
     }
     if (link === target) {
-      // The successor has ended during a move, and the frames queued on it are lost. The shown link is already being left, so it closes too.
+      // The successor has ended during a move, and the frames queued on it are lost. The shown link
+      // is already being left, so it closes too.
       this.#moves.delete(shown)
       return this.close(shown, reason)
     }
@@ -409,16 +455,22 @@ export class LinkTable implements LinkEvents {
     this.#emit((events) => events.linkDown(link, reason, true))
   }
 
-  /** Returns why the link ended. On a relayed link a reset or a timeout becomes `relay-lost`, because the relay may have caused it. */
+  /**
+   * Returns why the link ended. On a relayed link a reset or a timeout becomes `relay-lost`,
+   * because the relay may have caused it.
+   */
   #reasonOf(link: PeerLink): LinkDownReason {
     const reason = this.#reasons.get(link) ?? (link.wasReset ? 'reset' : 'closed-by-peer')
     const isDoubtful = reason === 'reset' || reason === 'ping-timeout'
     return link.carrier === 'relayed' && isDoubtful ? 'relay-lost' : reason
   }
 
-  // --- reporting events ---------------------------------------------------------------------------------------------
+  // --- reporting events --------------------------------------------------------------------------
 
-  /** Rate-limits reports of refusals. Before the topic proof a peer has no identity, so all inbound strangers share one entry per reason. */
+  /**
+   * Rate-limits reports of refusals. Before the topic proof a peer has no identity, so all inbound
+   * strangers share one entry per reason.
+   */
   #isNewRefusal(link: PeerLink, reason: RefusalReason): boolean {
     const peer = link.hasHello ? link.nodeKey : (link.url ?? 'stranger')
     const key = `${reason} ${peer}`
@@ -458,7 +510,10 @@ export class LinkTable implements LinkEvents {
   }
 }
 
-/** Returns " at URL", so that the operator can find a refused peer. It keeps only printable characters, because the text goes into logs. */
+/**
+ * Returns " at URL", so that the operator can find a refused peer. It keeps only printable
+ * characters, because the text goes into logs.
+ */
 function at({ hello: { urls } }: Link): string {
   return urls[0] === undefined ? '' : ` at ${urls[0].replace(/[^!-~]/g, '?')}`
 }

@@ -1,6 +1,7 @@
 /**
- * One link from the first byte to the last: the topic proof and hellos over an encrypted channel, then frames. Before the other side has proved that
- * it knows the topic, it must never report a frame, or send more than its key and its part of the proof.
+ * One link from the first byte to the last: the topic proof and hellos over an encrypted channel,
+ * then frames. Before the other side has proved that it knows the topic, it must never report a
+ * frame, or send more than its key and its part of the proof.
  */
 
 import type { Carrier } from '../../../protocol/carriers.ts'
@@ -46,7 +47,8 @@ export interface LinkOptions {
   /** The limit of bytes that wait to be handed to the OS. Beyond it `send` refuses. */
   readonly queueBytesMax: number
   /**
-   * The size limit of one write, unless a single frame is larger. A high-priority frame, such as a heartbeat, may have to wait for one such write.
+   * The size limit of one write, unless a single frame is larger. A high-priority frame, such as a
+   * heartbeat, may have to wait for one such write.
    */
   readonly batchBytesMax: number
 }
@@ -59,7 +61,10 @@ export type AcceptClient = (channel: Channel, hello: ClientHello, handshakeHash:
 
 export type DialResult = 'linked' | 'failed' | 'refused' | 'self'
 
-/** Says to the operator of the refused node what the reason means, where the reason alone is not clear. */
+/**
+ * Says to the operator of the refused node what the reason means, where the reason alone is not
+ * clear.
+ */
 const GOODBYES: Partial<Record<RefusalReason, string>> = {
   version:
     'the cluster uses features that this version of raft-p2p does not know: install a newer one',
@@ -71,10 +76,16 @@ const GOODBYES: Partial<Record<RefusalReason, string>> = {
   'invitation-ended':
     'this invitation is wrong, used up or expired: ask for another one with `raft-p2p invite`',
 }
-/** How long a refused link stays open, so that the peer receives the `goodbye` and can tell its operator the reason. */
+/**
+ * How long a refused link stays open, so that the peer receives the `goodbye` and can tell its
+ * operator the reason.
+ */
 const GOODBYE_MS = 300
 
-/** A link in the stage `leaving` is refused, and stays open only so that the other end can learn why. */
+/**
+ * A link in the stage `leaving` is refused, and stays open only so that the other end can learn
+ * why.
+ */
 type Stage = 'noise' | 'proof' | 'hello' | 'up' | 'leaving' | 'closed'
 
 /** The stages in which the other end has proved the topic, so that frames may be exchanged. */
@@ -112,7 +123,10 @@ export class PeerLink implements Link {
   #receivedBytes = 0
   /** When the peer's first hello arrived. */
   upMs = 0
-  /** Whether the connection ended with a reset, by the peer or the network, instead of an orderly close. */
+  /**
+   * Whether the connection ended with a reset, by the peer or the network, instead of an orderly
+   * close.
+   */
   wasReset = false
   /** The other end has refused this node. */
   isRefusedByPeer = false
@@ -149,7 +163,10 @@ export class PeerLink implements Link {
     expectedKey: string | null
     carrier: Carrier
     relayKey: string | null
-    /** Receives the result of the dial. It is called exactly once, whether the link comes up, is refused or fails. */
+    /**
+     * Receives the result of the dial. It is called exactly once, whether the link comes up, is
+     * refused or fails.
+     */
     dialEnded: (result: DialResult, nodeKey: string | null) => void
     options: LinkOptions
     events: LinkEvents
@@ -213,7 +230,10 @@ export class PeerLink implements Link {
     return this.#hello
   }
 
-  /** Updates `receivedMs` if bytes have arrived since the last call, even those of a message that is not complete yet. */
+  /**
+   * Updates `receivedMs` if bytes have arrived since the last call, even those of a message that is
+   * not complete yet.
+   */
   noteReceived(nowMs: number): void {
     if (this.#channel.receivedBytes !== this.#receivedBytes) this.receivedMs = nowMs
     this.#receivedBytes = this.#channel.receivedBytes
@@ -227,7 +247,10 @@ export class PeerLink implements Link {
     return this.#queue.sentBytes
   }
 
-  /** When this end last sent anything. After a while of silence it sends a ping, so that it does not look dead to the other end. */
+  /**
+   * When this end last sent anything. After a while of silence it sends a ping, so that it does not
+   * look dead to the other end.
+   */
   get sentMs(): number {
     return this.#queue.sentMs
   }
@@ -237,8 +260,9 @@ export class PeerLink implements Link {
   }
 
   /**
-   * Returns false, and queues nothing, when the topic is not proved yet, the link is refused or closed, the queue is full, or a frame is too large
-   * (which `oversized` reports). The caller must not modify the frames' bytes afterwards.
+   * Returns false, and queues nothing, when the topic is not proved yet, the link is refused or
+   * closed, the queue is full, or a frame is too large (which `oversized` reports). The caller must
+   * not modify the frames' bytes afterwards.
    */
   send(frames: readonly WireFrame[]): boolean {
     if (!PROVED.has(this.#stage)) return false
@@ -256,7 +280,10 @@ export class PeerLink implements Link {
     return true
   }
 
-  /** Holds back new frames of the send queues that must stay in order (*lanes*), until `release`, while this link takes over from another one. */
+  /**
+   * Holds back new frames of the send queues that must stay in order (*lanes*), until `release`,
+   * while this link takes over from another one.
+   */
   hold(): void {
     this.#queue.hold()
   }
@@ -267,12 +294,16 @@ export class PeerLink implements Link {
 
   ping(): void {
     this.#pingNonce = (this.#pingNonce + 1) >>> 0
-    // A pong also removes the entries of all earlier pings, and the link timeout closes a silent link, so this map normally stays small.
+    // A pong also removes the entries of all earlier pings, and the link timeout closes a silent
+    // link, so this map normally stays small.
     this.#pingsSent.set(this.#pingNonce, this.#options.clock.nowMs())
     this.#sendControl({ type: 'ping', nonce: this.#pingNonce })
   }
 
-  /** Calls back with whether the other end answers a ping that leaves now: false after `timeoutMs`, if that is set, or when the link ends. */
+  /**
+   * Calls back with whether the other end answers a ping that leaves now: false after `timeoutMs`,
+   * if that is set, or when the link ends.
+   */
   probe(timeoutMs: number | null, answered: (alive: boolean) => void): void {
     if (!this.isUp) return answered(false)
     const finish = (alive: boolean): void => {
@@ -288,7 +319,10 @@ export class PeerLink implements Link {
     this.ping()
   }
 
-  /** Sends this node's current hello, for example after its clusterId or addresses have changed. It does nothing before the topic proof. */
+  /**
+   * Sends this node's current hello, for example after its clusterId or addresses have changed. It
+   * does nothing before the topic proof.
+   */
   sendHello(): void {
     if (this.#stage !== 'up' && this.#stage !== 'hello') return
     this.#sendControl({ type: 'hello', body: encodeHello(this.#options.hello()) })
@@ -309,7 +343,10 @@ export class PeerLink implements Link {
     for (const finish of probes) finish(false)
   }
 
-  /** Reports the refusal and closes the link, soon or at once. Ignores everything that still arrives on it. */
+  /**
+   * Reports the refusal and closes the link, soon or at once. Ignores everything that still arrives
+   * on it.
+   */
   refuse(reason: RefusalReason, detail: string): void {
     if (this.#stage === 'closed' || this.#stage === 'leaving') return
     const isProved = PROVED.has(this.#stage)
@@ -319,7 +356,8 @@ export class PeerLink implements Link {
         ? `the other side does not follow the peer protocol: ${detail}. If it is one of your nodes or clients, run the same version of raft-p2p on both sides; otherwise ignore or block it`
         : detail
     this.#closeSoon(reason, explained)
-    // Before the topic proof, a malformed message or a timeout closes the connection at once, so that a stranger costs no more time.
+    // Before the topic proof, a malformed message or a timeout closes the connection at once, so
+    // that a stranger costs no more time.
     if (!isProved && (reason === 'malformed' || reason === 'handshake-timeout')) this.close()
   }
 
@@ -332,7 +370,7 @@ export class PeerLink implements Link {
     this.#events.refused(this, reason, detail)
   }
 
-  // --- receiving ----------------------------------------------------------------------------------------------------
+  // --- receiving ---------------------------------------------------------------------------------
 
   #opened(nodeKey: string, handshakeHash: Uint8Array): void {
     if (this.#stage !== 'noise') return
@@ -375,7 +413,10 @@ export class PeerLink implements Link {
     }
   }
 
-  /** Before the topic is proved the two ends exchange no frames, because a frame carries the clusterId. */
+  /**
+   * Before the topic is proved the two ends exchange no frames, because a frame carries the
+   * clusterId.
+   */
   #receivedProof(bytes: Uint8Array): void {
     if (this.#cancelExchange !== null)
       return this.refuse(
@@ -415,7 +456,10 @@ export class PeerLink implements Link {
     this.sendHello()
   }
 
-  /** The dialler is a client: hands the connection to the gateway, without ever treating it as a link. */
+  /**
+   * The dialler is a client: hands the connection to the gateway, without ever treating it as a
+   * link.
+   */
   #handOver(bytes: Uint8Array): void {
     const hello = decodeClientHello(bytes)
     if (hello === null) return this.refuse('malformed', 'the hello of a client is malformed')
@@ -504,8 +548,8 @@ export class PeerLink implements Link {
     const nowMs = this.#options.clock.nowMs()
     this.answeredMs = nowMs
     const sample = nowMs - sentMs
-    // A fast answer shows the true round trip. A single slow one may show only that one end was busy for a moment, or that
-    // the ping stood behind this link's own data.
+    // A fast answer shows the true round trip. A single slow one may show only that one end was
+    // busy for a moment, or that the ping stood behind this link's own data.
     if (this.rttMs === null || sample < this.rttMs) this.rttMs = sample
     else if (this.#queue.isLight)
       this.rttMs += Math.max(0, Math.min(sample, this.#lastSampleMs) - this.rttMs) / 8
@@ -513,7 +557,7 @@ export class PeerLink implements Link {
     for (const finish of [...this.#probes]) finish(true)
   }
 
-  // --- sending ------------------------------------------------------------------------------------------------------
+  // --- sending -----------------------------------------------------------------------------------
 
   /** Sends one of the link's control frames. They are few and small, and bypass the queue limit. */
   #sendControl(frame: WireFrame): void {
@@ -521,7 +565,10 @@ export class PeerLink implements Link {
   }
 }
 
-/** Returns whether `after` is a valid later hello on the same link: it comes from the same process, and a node never changes its cluster. */
+/**
+ * Returns whether `after` is a valid later hello on the same link: it comes from the same process,
+ * and a node never changes its cluster.
+ */
 function mayFollow(before: Hello, after: Hello): boolean {
   return (
     before.storageId === after.storageId &&

@@ -1,7 +1,9 @@
 /**
- * The frames of one link that wait to be written, in one queue (*lane*) per priority. Heartbeats and votes leave before Appends and requests, and
- * those before snapshots and streams. To keep little data ahead of a heartbeat, a window (send-window.ts) limits these two lower priorities, and a
- * large frame leaves in parts if the peer can read them. It must never reorder the frames of one lane.
+ * The frames of one link that wait to be written, in one queue (*lane*) per priority. Heartbeats
+ * and votes leave before Appends and requests, and those before snapshots and streams. To keep
+ * little data ahead of a heartbeat, a window (send-window.ts) limits these two lower priorities,
+ * and a large frame leaves in parts if the peer can read them. It must never reorder the frames of
+ * one lane.
  */
 import { TURN_BYTES } from '../../../base/turn-budget.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
@@ -14,9 +16,15 @@ import { SendWindow } from './send-window.ts'
 
 /** The memory overhead that is counted for each queued frame, besides its bytes. */
 export const WAITING_FRAME_BYTES = 64
-/** This bit is set in the nonces of the send window's pings, to tell them from those of `PeerLink.ping`, which count from 1. */
+/**
+ * This bit is set in the nonces of the send window's pings, to tell them from those of
+ * `PeerLink.ping`, which count from 1.
+ */
 const WINDOW_NONCE = 0x8000_0000
-/** Pongs are dropped once the urgent lane holds this many frames. A peer that respects its send window has far fewer unanswered pings. */
+/**
+ * Pongs are dropped once the urgent lane holds this many frames. A peer that respects its send
+ * window has far fewer unanswered pings.
+ */
 const URGENT_FRAMES_MAX = 1024
 
 export interface SendQueueOptions {
@@ -42,7 +50,10 @@ export class SendQueue {
   readonly #bulk: WireFrame[] = []
   readonly #chunks: WireFrame[] = []
   readonly #lanes = { circuits: this.#circuits, bulk: this.#bulk, chunks: this.#chunks }
-  /** The held frames of each lane, which must not overtake those still in flight on the previous link. */
+  /**
+   * The held frames of each lane, which must not overtake those still in flight on the previous
+   * link.
+   */
   readonly #held = new Map<WireFrame[], WireFrame[]>()
   #waitingBytes = 0
   #blocked = false
@@ -58,7 +69,10 @@ export class SendQueue {
     return this.#waitingBytes + this.#channel.pendingBytes
   }
 
-  /** Whether so little is in flight that a ping measures the network's latency, and not this link's own backlog. */
+  /**
+   * Whether so little is in flight that a ping measures the network's latency, and not this link's
+   * own backlog.
+   */
   get isLight(): boolean {
     return this.#window.isLight
   }
@@ -87,8 +101,9 @@ export class SendQueue {
   }
 
   /**
-   * Queues a pong even beyond the link's queue limit: otherwise two ends with full queues would deadlock, each waiting for a pong. URGENT_FRAMES_MAX
-   * limits pongs instead, so that a peer that pings and never reads cannot exhaust memory.
+   * Queues a pong even beyond the link's queue limit: otherwise two ends with full queues would
+   * deadlock, each waiting for a pong. URGENT_FRAMES_MAX limits pongs instead, so that a peer that
+   * pings and never reads cannot exhaust memory.
    */
   answerPing(nonce: number): void {
     const pong = { type: 'pong', nonce } as const
@@ -114,8 +129,9 @@ export class SendQueue {
   }
 
   /**
-   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and founding. Nor does the leader's view of the members
-   * (`leaderView`): with heartbeats alone a follower would consider itself up to date while committed entries wait in the queue.
+   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and
+   * founding. Nor does the leader's view of the members (`leaderView`): with heartbeats alone a
+   * follower would consider itself up to date while committed entries wait in the queue.
    */
   #laneOf(frame: WireFrame): WireFrame[] {
     switch (frame.type) {
@@ -165,8 +181,9 @@ export class SendQueue {
   }
 
   /**
-   * Takes the frames of one write: urgent and relayed ones, then up to the window's `pieceBytes` of the others, since the peer decodes only complete
-   * batches. The first frame is taken whatever its size.
+   * Takes the frames of one write: urgent and relayed ones, then up to the window's `pieceBytes` of
+   * the others, since the peer decodes only complete batches. The first frame is taken whatever its
+   * size.
    */
   #takeBatch(): WireFrame[] {
     const { batchBytesMax } = this.#options
@@ -174,7 +191,8 @@ export class SendQueue {
     const taken: WireFrame[] = []
     window.resume(this.sentMs)
     let urgentBytes = this.#take(this.#urgent, taken, batchBytesMax)
-    // Relayed frames may fill only half of a batch, so that room remains for this node's own Appends.
+    // Relayed frames may fill only half of a batch, so that room remains for this node's own
+    // Appends.
     urgentBytes += this.#take(this.#circuits, taken, batchBytesMax / 2 - urgentBytes)
     for (const frame of taken) {
       if (frame.type === 'ping') window.pinged(frame.nonce, this.sentMs)
@@ -201,7 +219,10 @@ export class SendQueue {
     return taken
   }
 
-  /** Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for the window's ping and a repeated heartbeat. */
+  /**
+   * Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for
+   * the window's ping and a repeated heartbeat.
+   */
   #take(lane: WireFrame[], taken: WireFrame[], bytesMax: number): number {
     let bytes = 0
     let count = 0
@@ -217,12 +238,16 @@ export class SendQueue {
     return bytes
   }
 
-  /** Cuts `pieceBytes` off the first frame of the lane, if the frame is clearly larger and the peer can read parts. */
+  /**
+   * Cuts `pieceBytes` off the first frame of the lane, if the frame is clearly larger and the peer
+   * can read parts.
+   */
   #splitFirst(lane: WireFrame[], pieceBytes: number): void {
     const frame = lane[0]
     if (frame === undefined || !this.maySplit) return
     const size = frameBytes(frame)
-    // The 25% slack avoids copying a maximum-size value, which with its key and headers is slightly larger than the largest piece.
+    // The 25% slack avoids copying a maximum-size value, which with its key and headers is slightly
+    // larger than the largest piece.
     if (size <= pieceBytes * 1.25) return
     const whole =
       frame.type === 'part'

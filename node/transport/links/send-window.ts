@@ -1,18 +1,29 @@
 /**
- * Bounds the bytes of one link that are in flight: in the socket, in a router's queue, in a relay. A heartbeat cannot overtake them, and a socket
- * accepts megabytes, which are seconds on a home's uplink. Pings acknowledge them: a pong shows that the peer has read everything before its ping.
- * The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the target, and shrinks when they come later. Data leaves in
- * *pieces* of an eighth of the window, with a ping after each.
+ * Bounds the bytes of one link that are in flight: in the socket, in a router's queue, in a relay.
+ * A heartbeat cannot overtake them, and a socket accepts megabytes, which are seconds on a home's
+ * uplink. Pings acknowledge them: a pong shows that the peer has read everything before its ping.
+ * The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the target, and
+ * shrinks when they come later. Data leaves in *pieces* of an eighth of the window, with a ping
+ * after each.
  */
 
-/** The window of a new or idle link, whose bandwidth may have dropped meanwhile. It takes a quarter of a second at 1 Mbit/s. */
+/**
+ * The window of a new or idle link, whose bandwidth may have dropped meanwhile. It takes a quarter
+ * of a second at 1 Mbit/s.
+ */
 const FIRST_BYTES = 32 * 1024
 const BYTES_MIN = 16 * 1024
 const BYTES_MAX = 32 * 1024 * 1024
 const IDLE_MS = 1000
-/** The target delay is this much queueing plus two round trips, because a lost packet delays what follows it by one more round trip. */
+/**
+ * The target delay is this much queueing plus two round trips, because a lost packet delays what
+ * follows it by one more round trip.
+ */
 const QUEUE_MS = 200
-/** The most bytes that the window grows per acknowledged byte. So it can at most quadruple in one round trip. */
+/**
+ * The most bytes that the window grows per acknowledged byte. So it can at most quadruple in one
+ * round trip.
+ */
 const GROWTH_MAX = 3
 const PIECES = 8
 const PIECE_BYTES_MIN = 4 * 1024
@@ -32,7 +43,10 @@ export class SendWindow {
   #acknowledged = 0
   /** Unanswered pings, oldest first. */
   #marks: Mark[] = []
-  /** When the link last finished writing a whole piece. After IDLE_MS without one, it counts as idle. */
+  /**
+   * When the link last finished writing a whole piece. After IDLE_MS without one, it counts as
+   * idle.
+   */
   #busyMs = Number.NEGATIVE_INFINITY
   /** The estimated round-trip time without queueing delay (LEDBAT's base delay). */
   #baseMs = Number.POSITIVE_INFINITY
@@ -87,7 +101,8 @@ export class SendWindow {
     const bytes = mark.position - this.#acknowledged
     this.#acknowledged = mark.position
     const rttMs = Math.max(1, nowMs - mark.sentMs)
-    // Update the base delay. A delay with little in flight is not caused by this link's own data: the route has changed, or the peer is busy.
+    // Update the base delay. A delay with little in flight is not caused by this link's own data:
+    // the route has changed, or the peer is busy.
     if (rttMs < this.#baseMs) this.#baseMs = rttMs
     else if (mark.inFlightBytes <= BYTES_MIN + PIECE_BYTES_MIN) {
       this.#baseMs += (rttMs - this.#baseMs) / 4

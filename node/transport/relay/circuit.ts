@@ -1,6 +1,7 @@
 /**
- * One end of a circuit through a relay, as the byte stream under Noise. It sends no more than the other end has given credit for, so that a slow
- * receiver slows the sender instead of filling the relay. It must never emit an event from inside a stream method such as `write` or `destroy`.
+ * One end of a circuit through a relay, as the byte stream under Noise. It sends no more than the
+ * other end has given credit for, so that a slow receiver slows the sender instead of filling the
+ * relay. It must never emit an event from inside a stream method such as `write` or `destroy`.
  */
 import { EventEmitter } from 'node:events'
 import type { ByteStream } from '../../../protocol/secure/noise-channel.ts'
@@ -15,8 +16,9 @@ import {
 } from './relay-frames.ts'
 
 /**
- * Credit is sent once this many bytes were read, so heartbeats alone cause few credit frames. This plus the largest frame must fit into
- * FIRST_WINDOW_BYTES, or a sender could wait for credit that never comes.
+ * Credit is sent once this many bytes were read, so heartbeats alone cause few credit frames. This
+ * plus the largest frame must fit into FIRST_WINDOW_BYTES, or a sender could wait for credit that
+ * never comes.
  */
 const CREDIT_STEP_BYTES = 32 * 1024
 
@@ -104,7 +106,10 @@ export class Circuit extends EventEmitter implements ByteStream {
     this.lose(problem)
   }
 
-  /** Ends the circuit without telling the relay. `problem` is null when one of the ends closed it normally. */
+  /**
+   * Ends the circuit without telling the relay. `problem` is null when one of the ends closed it
+   * normally.
+   */
   lose(problem: string | null): void {
     if (this.#isEnded) return
     this.#isEnded = true
@@ -141,7 +146,10 @@ export class Circuit extends EventEmitter implements ByteStream {
     this.#readBytes = 0
   }
 
-  /** Breaks the circuit if the message is dropped, because a byte stream cannot go on after a lost frame. */
+  /**
+   * Breaks the circuit if the message is dropped, because a byte stream cannot go on after a lost
+   * frame.
+   */
   #send(message: CircuitMessage): void {
     if (!this.#parts.send(message)) this.break('the link to the relay is full or gone')
   }

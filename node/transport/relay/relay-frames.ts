@@ -1,4 +1,7 @@
-/** The frames of relaying (docs/internals/links.md). They travel only on links that are not relayed themselves, also before founding. */
+/**
+ * The frames of relaying (docs/internals/links.md). They travel only on links that are not relayed
+ * themselves, also before founding.
+ */
 import {
   checked,
   type Field,
@@ -10,14 +13,23 @@ import {
   u32,
 } from '../../raft/fields.ts'
 
-/** The feature level from which a peer reads these frames, and the `leave` frame, by which traffic moves to a better link. */
+/**
+ * The feature level from which a peer reads these frames, and the `leave` frame, by which traffic
+ * moves to a better link.
+ */
 export const CARRIERS_LEVEL = 2
 export const NEIGHBOURS_MAX = 128
-/** The flow-control window, which is how many unread bytes one end of a circuit may send: initially, and at most after the relay has enlarged it. */
+/**
+ * The flow-control window, which is how many unread bytes one end of a circuit may send: initially,
+ * and at most after the relay has enlarged it.
+ */
 export const FIRST_WINDOW_BYTES = 128 * 1024
 export const CIRCUIT_WINDOW_BYTES = 2 * 1024 * 1024
 export const CIRCUIT_BODY_BYTES_MAX = 64 * 1024
-/** Counted for each `data` frame besides its body, so that the window also bounds the memory of many small frames. */
+/**
+ * Counted for each `data` frame besides its body, so that the window also bounds the memory of many
+ * small frames.
+ */
 export const DATA_COST_BYTES = 256
 
 const KEY_BYTES = 32
@@ -43,7 +55,10 @@ const circuitFields = {
   circuitId: u32,
   /** Whether this frame comes from the end that opened the circuit. */
   isOpener: flag,
-  /** `close`: the far end has closed the circuit, or its last link to the relay was closed, reset or timed out. `break`: any other end. */
+  /**
+   * `close`: the far end has closed the circuit, or its last link to the relay was closed, reset or
+   * timed out. `break`: any other end.
+   */
   event: oneOf(['open', 'data', 'credit', 'close', 'break']),
   /** In a `credit` frame, how many more bytes its receiver may send. */
   creditBytes: u32,
@@ -72,7 +87,10 @@ export function signal(event: CircuitFrame['event'], creditBytes = 0): CircuitMe
   return { event, creditBytes, body: NO_BODY }
 }
 
-/** The answer to a frame of a circuit that is refused or unknown; null if the frame ends the circuit anyway. */
+/**
+ * The answer to a frame of a circuit that is refused or unknown; null if the frame ends the circuit
+ * anyway.
+ */
 export function refusalOf(frame: CircuitFrame): CircuitFrame | null {
   if (frame.event === 'close' || frame.event === 'break') return null
   const type = frame.type === 'toRelay' ? 'fromRelay' : 'toRelay'

@@ -1,7 +1,8 @@
 /**
- * This node as a relay: forwards the frames of circuits between two of its neighbours (nodes to which it has a link that is not relayed). It bounds
- * the number of circuits, the bytes that each has in flight, and their total bandwidth. It must never look into a body, and never hold data back:
- * it slows senders by delaying the flow-control credit that their receivers grant.
+ * This node as a relay: forwards the frames of circuits between two of its neighbours (nodes to
+ * which it has a link that is not relayed). It bounds the number of circuits, the bytes that each
+ * has in flight, and their total bandwidth. It must never look into a body, and never hold data
+ * back: it slows senders by delaying the flow-control credit that their receivers grant.
  */
 import type { Clock } from '../clock.ts'
 import type { TransportLimits } from '../limits.ts'
@@ -31,13 +32,15 @@ const PACE_MS = 20
 /** Unused bandwidth accumulates for at most this long (the burst of the token bucket). */
 const BURST_MS = 100
 /**
- * A circuit's window is what the bandwidth limit allows in this time, clamped to FIRST_WINDOW_BYTES and CIRCUIT_WINDOW_BYTES. With a larger window,
- * a link would write so much at once that its heartbeats are delayed.
+ * A circuit's window is what the bandwidth limit allows in this time, clamped to FIRST_WINDOW_BYTES
+ * and CIRCUIT_WINDOW_BYTES. With a larger window, a link would write so much at once that its
+ * heartbeats are delayed.
  */
 const WINDOW_MS = 500
 /**
- * A new circuit's first window bypasses the bandwidth limit. So a node cannot open another circuit while its closed ones have left more than this
- * many windows of uncredited bytes. That debt shrinks at the rate of the bandwidth limit.
+ * A new circuit's first window bypasses the bandwidth limit. So a node cannot open another circuit
+ * while its closed ones have left more than this many windows of uncredited bytes. That debt
+ * shrinks at the rate of the bandwidth limit.
  */
 const DEBT_WINDOWS_MAX = 4
 
@@ -46,7 +49,10 @@ interface End {
   readonly nodeKey: string
   /** Sent by this end, and not yet credited to it. */
   sentBytes: number
-  /** The part of `sentBytes` that the other end has credited, and whose credit the bandwidth limit still holds back. */
+  /**
+   * The part of `sentBytes` that the other end has credited, and whose credit the bandwidth limit
+   * still holds back.
+   */
   dueBytes: number
 }
 
@@ -63,7 +69,10 @@ export class Relay {
   readonly #passages = new Map<string, Passage>()
   /** The circuit ends whose credit is being held back. */
   readonly #due = new Map<End, Passage>()
-  /** For each opener, when the bandwidth limit will have paid off the bytes that its closed circuits left uncredited. */
+  /**
+   * For each opener, when the bandwidth limit will have paid off the bytes that its closed circuits
+   * left uncredited.
+   */
   readonly #paidMs = new Map<string, number>()
   #allowedBytes = 0
   #countedMs = Number.NEGATIVE_INFINITY
@@ -101,7 +110,8 @@ export class Relay {
     if (event === 'close' || event === 'break') return this.#end(passage, event, [receiver])
     if (event === 'open') return this.#end(passage, 'break', [sender, receiver])
     sender.sentBytes += body.length + DATA_COST_BYTES
-    // The body is copied, because a view would retain the whole receive buffer while it waits in the send queue.
+    // The body is copied, because a view would retain the whole receive buffer while it waits in
+    // the send queue.
     const message = { event, creditBytes: 0, body: body.slice() }
     if (sender.sentBytes > this.#windowBytes || !this.#tell(passage, receiver, message)) {
       return this.#end(passage, 'break', [sender, receiver])
@@ -109,7 +119,10 @@ export class Relay {
     this.#forwardedBytes += body.length
   }
 
-  /** Ends a neighbour's circuits, because frames may be lost with its link. `isGone` means that it closed its last link, or stopped answering. */
+  /**
+   * Ends a neighbour's circuits, because frames may be lost with its link. `isGone` means that it
+   * closed its last link, or stopped answering.
+   */
   linkLost(nodeKey: string, isGone: boolean): void {
     for (const passage of this.#passages.values()) {
       const ends = [passage.opener, passage.target]
@@ -188,7 +201,10 @@ export class Relay {
     if (this.#cancelTimer === null) this.#passCredit()
   }
 
-  /** Passes on credit in equal shares, so that a snapshot on one circuit does not stop the heartbeats on another. */
+  /**
+   * Passes on credit in equal shares, so that a snapshot on one circuit does not stop the
+   * heartbeats on another.
+   */
   #passCredit(): void {
     const { clock, relayBytesPerSecond } = this.#options
     const nowMs = clock.nowMs()

@@ -1,6 +1,7 @@
 /**
- * The relayed carrier: learns from each neighbour (a node with a link that is not relayed) to which nodes it relays, opens circuits to them, and
- * accepts circuits. It must never believe a relay: Noise and the topic proof run from end to end, as over TCP.
+ * The relayed carrier: learns from each neighbour (a node with a link that is not relayed) to which
+ * nodes it relays, opens circuits to them, and accepts circuits. It must never believe a relay:
+ * Noise and the topic proof run from end to end, as over TCP.
  */
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { KeyedNetwork, KeyedNetworkEvents, Network } from '../carriers/network.ts'
@@ -21,7 +22,10 @@ export interface RelayedNetworkOptions extends Pick<Network, 'clock' | 'secure'>
   readonly register: (network: KeyedNetwork) => KeyedNetworkEvents
 }
 
-/** The delay before a circuit is opened. Where a better carrier works, it usually wins within this time. */
+/**
+ * The delay before a circuit is opened. Where a better carrier works, it usually wins within this
+ * time.
+ */
 const HEAD_START_MS = 250
 /** How long other relays have to confirm that a node is gone. */
 const CONFIRM_MS = 250
@@ -31,7 +35,10 @@ type Address = Pick<CircuitFrame, 'peerKey' | 'circuitId' | 'isOpener'>
 
 /** What this node knows of one relay. */
 interface Route {
-  /** The nodes that it offers to relay to, each with the id of the last circuit that was opened to it through this relay, or 0. */
+  /**
+   * The nodes that it offers to relay to, each with the id of the last circuit that was opened to
+   * it through this relay, or 0.
+   */
   offers: Map<string, number>
   readonly circuits: Map<string, Circuit>
 }
@@ -42,7 +49,10 @@ export class RelayedNetwork implements KeyedNetwork {
   readonly #events: KeyedNetworkEvents
   readonly #routes = new Map<string, Route>()
   readonly #relays = new WeakMap<Channel, string>()
-  /** Circuits that their relay has reported closed, while another relay still offers the far end. They wait up to CONFIRM_MS (see `#closed`). */
+  /**
+   * Circuits that their relay has reported closed, while another relay still offers the far end.
+   * They wait up to CONFIRM_MS (see `#closed`).
+   */
   readonly #unconfirmed = new Map<Circuit, { peerKey: string; relayKey: string }>()
   #circuitId = 0
 
@@ -94,8 +104,8 @@ export class RelayedNetwork implements KeyedNetwork {
       const refusal = refusalOf(frame)
       if (refusal !== null) this.#options.neighbours.send(relayKey, refusal)
     } else if (this.#unconfirmed.has(circuit)) {
-      // Frames after `close` are ignored. The relay answers this end's late frames with `break`, which would end the circuit before the other
-      // relays can confirm that the peer is gone.
+      // Frames after `close` are ignored. The relay answers this end's late frames with `break`,
+      // which would end the circuit before the other relays can confirm that the peer is gone.
       return
     } else if (event === 'data') circuit.received(frame.body)
     else if (event === 'credit') circuit.credited(frame.creditBytes)
@@ -104,7 +114,10 @@ export class RelayedNetwork implements KeyedNetwork {
     else circuit.break('the circuit was opened twice')
   }
 
-  /** Breaks the circuits through this relay, whose frames may be lost. `isLast` means that no link to it remains. */
+  /**
+   * Breaks the circuits through this relay, whose frames may be lost. `isLast` means that no link
+   * to it remains.
+   */
   linkLost(relayKey: string, isLast: boolean): void {
     const route = this.#routes.get(relayKey)
     if (route === undefined) return
@@ -115,9 +128,11 @@ export class RelayedNetwork implements KeyedNetwork {
   }
 
   /**
-   * Handles a relay's `close` frame. A normally closed link to the leader starts an election, so the circuit ends normally only if all other relays
-   * stop offering the peer within CONFIRM_MS. Example: the relay n3 reports that the leader n1 has closed its link. If n4 goes on offering n1, only
-   * the connection between n1 and n3 has failed, and the circuit ends with an error, as if the relay were lost.
+   * Handles a relay's `close` frame. A normally closed link to the leader starts an election, so
+   * the circuit ends normally only if all other relays stop offering the peer within CONFIRM_MS.
+   * Example: the relay n3 reports that the leader n1 has closed its link. If n4 goes on offering
+   * n1, only the connection between n1 and n3 has failed, and the circuit ends with an error, as if
+   * the relay were lost.
    */
   #closed(circuit: Circuit, closed: { peerKey: string; relayKey: string }): void {
     if (this.#isGone(closed)) return circuit.lose(null)
@@ -136,8 +151,8 @@ export class RelayedNetwork implements KeyedNetwork {
   }
 
   /**
-   * Tries relays round-robin, so that one that drops everything cannot keep two nodes apart. Among untried ones, members and then low latency
-   * win.
+   * Tries relays round-robin, so that one that drops everything cannot keep two nodes apart. Among
+   * untried ones, members and then low latency win.
    */
   #open(peerKey: string): Channel | null {
     const { neighbours, rttMs } = this.#options

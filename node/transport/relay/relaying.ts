@@ -1,6 +1,7 @@
 /**
- * Connects relaying to the links: tells each neighbour (a node with a link that is not relayed) to whom this node relays, and hands frames to the
- * relay or to the circuits that end here. It must never run a circuit over a relayed link, or send a frame of relaying to a node whose version does
+ * Connects relaying to the links: tells each neighbour (a node with a link that is not relayed) to
+ * whom this node relays, and hands frames to the relay or to the circuits that end here. It must
+ * never run a circuit over a relayed link, or send a frame of relaying to a node whose version does
  * not know such frames.
  */
 import type { Channel } from '../../../protocol/secure/channel.ts'
@@ -45,7 +46,8 @@ export class Relaying {
       send: (nodeKey, frame) => {
         const link = table.sendingLinkTo(nodeKey)
         if (link === undefined || !neighbours.has(nodeKey)) return false
-        // Circuit data may fill only half of the queue. The rest is reserved for this node's own frames.
+        // Circuit data may fill only half of the queue. The rest is reserved for this node's own
+        // frames.
         const isData = frame.type !== 'neighbours' && frame.event === 'data'
         return !(isData && link.queuedBytes > limits.queueBytesMax / 2) && link.send([frame])
       },
@@ -69,20 +71,27 @@ export class Relaying {
     const { nodeKey } = link.hello
     if (frame.type === 'neighbours') this.#network.offered(nodeKey, frame.nodeKeys)
     else if (!this.#neighbours.has(nodeKey)) {
-      // The peer has moved to this link, but this node still sends over a relayed one, which cannot carry circuits. So the frame is refused.
+      // The peer has moved to this link, but this node still sends over a relayed one, which cannot
+      // carry circuits. So the frame is refused.
       const refusal = refusalOf(frame)
       if (refusal !== null) link.send([refusal])
     } else if (frame.type === 'toRelay') this.#relay.receive(nodeKey, frame)
     else this.#network.receive(nodeKey, frame)
   }
 
-  /** Ends the circuits over a link to `nodeKey` that has ended, because frames may be lost with it. `isLast`: no other link to that node remains. */
+  /**
+   * Ends the circuits over a link to `nodeKey` that has ended, because frames may be lost with it.
+   * `isLast`: no other link to that node remains.
+   */
   linkLost(nodeKey: string, reason: LinkDownReason, isLast: boolean): void {
     this.#relay.linkLost(nodeKey, isLast && GONE.has(reason))
     this.#network.linkLost(nodeKey, isLast)
   }
 
-  /** Sends the list of neighbours (at most NEIGHBOURS_MAX, members first) to each one that does not have it yet, unless relaying is off. */
+  /**
+   * Sends the list of neighbours (at most NEIGHBOURS_MAX, members first) to each one that does not
+   * have it yet, unless relaying is off.
+   */
   announce(): void {
     const { table, limits, isMember } = this.#options
     if (limits.relayBytesPerSecond === 0) return

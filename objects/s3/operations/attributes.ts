@@ -1,4 +1,7 @@
-/** Reads what a request stores with an object or bucket: headers, metadata, tags and the canned ACL. It refuses the headers of missing features. */
+/**
+ * Reads what a request stores with an object or bucket: headers, metadata, tags and the canned ACL.
+ * It refuses the headers of missing features.
+ */
 import type { Condition } from '../../catalog/conditions.ts'
 import { type Attributes, type Pair, TAGS_MAX } from '../../catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'

@@ -100,7 +100,10 @@ function isMultipart({ etag }: StoredObject): boolean {
   return etag.includes('-')
 }
 
-/** Evaluates the conditions of a read in the order of RFC 9110, 13.2.2. Their headers begin with `prefix`. Throws if the object must match and does not. */
+/**
+ * Evaluates the conditions of a read in the order of RFC 9110, 13.2.2. Their headers begin with
+ * `prefix`. Throws if the object must match and does not.
+ */
 export function isModified(
   { headers }: S3Call,
   prefix: string,

@@ -100,7 +100,10 @@ export const listMultipartUploads: Operation = async (call) => {
   })
 }
 
-/** Reads the parameters that all listings take. `common` prints the fields that all their answers have. */
+/**
+ * Reads the parameters that all listings take. `common` prints the fields that all their answers
+ * have.
+ */
 function listingOf(
   call: S3Call,
   after: string | undefined,

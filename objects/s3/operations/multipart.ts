@@ -39,7 +39,8 @@ export const createMultipartUpload: Operation = async ({ store, caller, bucket, 
     headers.get('x-amz-checksum-type'),
   )
   const createdMs = store.timestamp()
-  // The id begins with the time, because S3 lists the uploads of one key in the order of their creation.
+  // The id begins with the time, because S3 lists the uploads of one key in the order of their
+  // creation.
   const time = (createdMs / 1000).toString(16).padStart(8, '0')
   const upload = time + store.host.randomId().slice(time.length)
   const summary = { createdMs, activeMs: createdMs, ...defined({ checksum }) }

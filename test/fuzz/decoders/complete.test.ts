@@ -1,6 +1,7 @@
 /**
- * The table of decoders is complete: every export that is named like a decoder, every type guard, and every file that reads JSON or
- * bytes as text is called by a row or stands on the list of exemptions with a reason; and neither names what is not there.
+ * The table of decoders is complete: every export that is named like a decoder, every type guard,
+ * and every file that reads JSON or bytes as text is called by a row or stands on the list of
+ * exemptions with a reason; and neither names what is not there.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

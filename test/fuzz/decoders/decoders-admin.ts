@@ -1,4 +1,7 @@
-/** The decoders of what an operator asks of the cluster: arguments of the privileged verbs over HTTP, and replicated settings. */
+/**
+ * The decoders of what an operator asks of the cluster: arguments of the privileged verbs over
+ * HTTP, and replicated settings.
+ */
 
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'

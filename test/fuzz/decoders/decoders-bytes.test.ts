@@ -1,6 +1,9 @@
 // long
 // timeout: 300 s
-/** Decoders of bytes: every byte of a valid input in turn becomes each of a list of values, and the input ends before it. */
+/**
+ * Decoders of bytes: every byte of a valid input in turn becomes each of a list of values, and the
+ * input ends before it.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import { holds } from '../runs.ts'

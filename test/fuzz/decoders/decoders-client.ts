@@ -1,4 +1,6 @@
-/** The decoders of `client/`: the wire format, its reader, addresses, and the lines of the shell. */
+/**
+ * The decoders of `client/`: the wire format, its reader, addresses, and the lines of the shell.
+ */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../base/command-error.ts'
@@ -50,7 +52,7 @@ function exportsNamed(name: string): string[] {
 
 const some = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
-// --- the wire format ------------------------------------------------------------------------------------------------
+// --- the wire format -----------------------------------------------------------------------------
 
 const sequence = fc.nat({ max: SEQUENCE_MAX })
 const sessionKey = fc.constantFrom(SESSION_KEY, SESSION_KEY, SESSION_KEY, OTHER_KEY)
@@ -190,7 +192,7 @@ const WIRE: readonly AnyRow[] = [
   ),
 ]
 
-// --- the reader itself: every field is announced by a byte that says what it is ---------------------------------------
+// --- the reader itself: every field is announced by a byte that says what it is ------------------
 
 type Field = readonly [kind: number, value: number | boolean | Uint8Array]
 
@@ -244,7 +246,7 @@ const READER: readonly AnyRow[] = [
   }),
 ]
 
-// --- addresses and lines ----------------------------------------------------------------------------------------------
+// --- addresses and lines -------------------------------------------------------------------------
 
 const lineText = fc
   .array(

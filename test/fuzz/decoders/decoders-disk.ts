@@ -1,4 +1,7 @@
-/** The decoders of what lies on a disk: segments and records of the log, and the small files of a data directory. */
+/**
+ * The decoders of what lies on a disk: segments and records of the log, and the small files of a
+ * data directory.
+ */
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -51,7 +54,7 @@ const END_MAGIC = 0x52503245
 
 const view = (all: Uint8Array): DataView => new DataView(all.buffer, all.byteOffset, all.byteLength)
 
-// --- the log --------------------------------------------------------------------------------------------------------
+// --- the log -------------------------------------------------------------------------------------
 
 interface Batch extends Save {
   readonly start: EntryId | null
@@ -181,7 +184,8 @@ const LOG: readonly AnyRow[] = [
     },
     reseal: resealedRecord,
     noise: pieces,
-    // A vote that is no ASCII passes the checksum only if somebody made that too; the encoder takes none.
+    // A vote that is no ASCII passes the checksum only if somebody made that too; the encoder takes
+    // none.
     again: 'no',
   }),
   row<Uint8Array, number>({
@@ -224,7 +228,7 @@ const AFTER_FIVE: Batch = {
   start: null,
 }
 
-// --- the files of a data directory ------------------------------------------------------------------------------------
+// --- the files of a data directory ---------------------------------------------------------------
 
 function diskWith(path: string, bytes: Uint8Array): MemoryDisk {
   const disk = new MemoryDisk()
@@ -292,8 +296,8 @@ function identityIn(input: Uint8Array) {
 const phrase = fc.string({ unit: codePoint, minLength: 1, maxLength: 20 })
 
 /**
- * What the cache gives for a phrase, and for the first one of the file. Who asks checks the length of the key; whatever the file
- * holds, a new phrase is remembered.
+ * What the cache gives for a phrase, and for the first one of the file. Who asks checks the length
+ * of the key; whatever the file holds, a new phrase is remembered.
  */
 function cachedKeys(input: Uint8Array): string[] {
   const disk = diskWith('/r/raft-p2p/stretched-topics.json', input)

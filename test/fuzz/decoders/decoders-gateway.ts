@@ -1,4 +1,7 @@
-/** The decoders of the gateway: request targets, headers, access, sizes, frames of clients, and the machine behind them. */
+/**
+ * The decoders of the gateway: request targets, headers, access, sizes, frames of clients, and the
+ * machine behind them.
+ */
 import { EventEmitter } from 'node:events'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import fc from 'fast-check'
@@ -56,7 +59,7 @@ const percent = (all: Uint8Array): string =>
 
 const escaped = (name: string): string => name.replace(/[%&=+]/g, encodeURIComponent)
 
-// --- targets and headers ----------------------------------------------------------------------------------------------
+// --- targets and headers -------------------------------------------------------------------------
 
 const word = fc.string({ unit: fc.constantFrom(...'abcz019._-/%'), maxLength: 8 })
 
@@ -217,7 +220,8 @@ const HTTP: readonly AnyRow[] = [
     // The role alone says nothing of where the call came from.
     shown: ({ role }) => role,
     sound: (caller, value) => {
-      // A role without a token belongs to this machine alone, and is never the one of an administrator.
+      // A role without a token belongs to this machine alone, and is never the one of an
+      // administrator.
       assert.is.not(caller.role, 'admin')
       const { authorization, via } = headersOf(value)
       if (authorization === undefined && via !== undefined) {
@@ -231,7 +235,7 @@ const HTTP: readonly AnyRow[] = [
   }),
 ]
 
-// --- what a client sends ------------------------------------------------------------------------------------------------
+// --- what a client sends -------------------------------------------------------------------------
 
 const LIMITS = { keyBytesMax: 30, valueBytesMax: 30, stepsMax: 30 }
 

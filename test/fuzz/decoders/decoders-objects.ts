@@ -1,4 +1,7 @@
-/** The object store: the changes of its catalog, its rows, and the heads, values and XML of S3 requests. */
+/**
+ * The object store: the changes of its catalog, its rows, and the heads, values and XML of S3
+ * requests.
+ */
 import fc from 'fast-check'
 import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'

@@ -1,4 +1,7 @@
-/** The decoders of what an operator writes: durations, sizes, addresses, whole sets of options, and topics. */
+/**
+ * The decoders of what an operator writes: durations, sizes, addresses, whole sets of options, and
+ * topics.
+ */
 
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
@@ -30,7 +33,7 @@ import { type AnyRow, orNull, row, throwing } from './rows.ts'
 const CONFIG = 'options/config.ts'
 const AROUND = { topic: 'demo', isPhrase: true, isTty: false }
 
-// --- single values ----------------------------------------------------------------------------------------------------
+// --- single values -------------------------------------------------------------------------------
 
 const number = fc.oneof(fc.nat(5000).map(String), fc.double({ min: 0, noNaN: true }).map(String))
 const quantity = fc
@@ -127,7 +130,7 @@ const VALUES: readonly AnyRow[] = [
   }),
 ]
 
-// --- whole sets of options ------------------------------------------------------------------------------------------------
+// --- whole sets of options -----------------------------------------------------------------------
 
 /** What somebody could write for any flag, right or wrong. */
 const flagText = fc.oneof(
@@ -157,7 +160,10 @@ const flags = fc.dictionary(fc.constantFrom(...FLAGS), fc.oneof(flagText, flagTe
   noNullPrototype: true,
 })
 
-/** Options as the file of `--config` would hold them: of all that is known, what was not left to its default. */
+/**
+ * Options as the file of `--config` would hold them: of all that is known, what was not left to its
+ * default.
+ */
 function fileOf(options: NodeOptions): string {
   const { topic: _, ...written } = printableConfig(options, '')
   const lists = (value: unknown): unknown =>
@@ -267,7 +273,7 @@ function texts(value: unknown): Record<string, string> {
   return Object.fromEntries(entries) as Record<string, string>
 }
 
-// --- topics -----------------------------------------------------------------------------------------------------------------
+// --- topics --------------------------------------------------------------------------------------
 
 const generated = fc
   .array(fc.constantFrom(...'ybndrfg8ejkmcpqxot1uwisza345h769'), { minLength: 58, maxLength: 58 })

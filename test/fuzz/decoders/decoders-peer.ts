@@ -1,4 +1,7 @@
-/** The decoders of what other nodes send: entries, configurations, frames, hellos, founding, the leader's view. */
+/**
+ * The decoders of what other nodes send: entries, configurations, frames, hellos, founding, the
+ * leader's view.
+ */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -70,7 +73,7 @@ const ENCODER = new TextEncoder()
 const json = (value: unknown): Uint8Array => ENCODER.encode(JSON.stringify(value))
 const view = (all: Uint8Array): DataView => new DataView(all.buffer, all.byteOffset, all.byteLength)
 
-// --- entries and configurations -----------------------------------------------------------------------------------------
+// --- entries and configurations ------------------------------------------------------------------
 
 /** As many entries as there are, one behind the other; the rest must be none. */
 function readAll(input: Uint8Array): Entry[] | null {
@@ -182,9 +185,12 @@ const ENTRIES: readonly AnyRow[] = [
   }),
 ]
 
-// --- links --------------------------------------------------------------------------------------------------------------
+// --- links ---------------------------------------------------------------------------------------
 
-/** A founding driver whose disk and links do nothing; the refusal of a message is a link that it closes. */
+/**
+ * A founding driver whose disk and links do nothing; the refusal of a message is a link that it
+ * closes.
+ */
 function foundingDriver(closed: string[]): FoundingDriver {
   const self = { nodeKey: '11'.repeat(32), storageId: '22'.repeat(16), name: 'n', urls: () => [] }
   const parts: Partial<FoundingDriverParts> = {
@@ -227,7 +233,10 @@ function receivesFounding(body: Uint8Array): 'taken' | null {
   return closed.length === 0 ? 'taken' : null
 }
 
-/** The core appends what it gets: entries without a gap, of terms that neither fall nor pass the leader's. */
+/**
+ * The core appends what it gets: entries without a gap, of terms that neither fall nor pass the
+ * leader's.
+ */
 function messageIsSound(message: RaftMessage): void {
   if (message.type !== 'append') return
   let before = { index: message.prevIndex, term: message.prevTerm }
@@ -341,7 +350,7 @@ const LINKS: readonly AnyRow[] = [
   }),
 ]
 
-// --- founding -------------------------------------------------------------------------------------------------------------
+// --- founding ------------------------------------------------------------------------------------
 
 /** What the rules rely on without looking again. */
 function recordIsSound({ floor, pledge, bound }: FoundingRecord): void {
@@ -368,7 +377,9 @@ function unordered([id, founders]: [string, Founder[]]): Uint8Array {
   })
 }
 
-/** The offer that a record would hold with this entry; whoever offers it names what stands in it. */
+/**
+ * The offer that a record would hold with this entry; whoever offers it names what stands in it.
+ */
 function offerOf(entry1: Uint8Array): Offer | null {
   const { clusterId: id, foundingSet } = (decodeAsciiJson(entry1) ?? {}) as Record<string, unknown>
   const pledge = {

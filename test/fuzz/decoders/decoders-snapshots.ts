@@ -1,4 +1,7 @@
-/** The decoders of a snapshot file: its header, its trailer, and the whole of it in chunks of any size. */
+/**
+ * The decoders of a snapshot file: its header, its trailer, and the whole of it in chunks of any
+ * size.
+ */
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
@@ -49,7 +52,9 @@ export function snapshotFile({ meta, pieces }: Whole): Uint8Array {
   return joined(parts)
 }
 
-/** Fed in chunks whose sizes come from the input itself, so that every boundary is met somewhere. */
+/**
+ * Fed in chunks whose sizes come from the input itself, so that every boundary is met somewhere.
+ */
 function readInChunks(input: Uint8Array): Outcome<Whole> {
   const reading = new SnapshotReading(input.length)
   const pieces: Uint8Array[] = []
@@ -64,7 +69,10 @@ function readInChunks(input: Uint8Array): Outcome<Whole> {
   return isWhole && meta !== null ? { ok: true, value: { meta, pieces } } : { ok: false }
 }
 
-/** Makes the checksums of the header right, and those of pieces and trailer as far as they can be followed. */
+/**
+ * Makes the checksums of the header right, and those of pieces and trailer as far as they can be
+ * followed.
+ */
 function resealed(input: Uint8Array): Uint8Array {
   const made = Uint8Array.from(input)
   if (made.length < SNAPSHOT_HEADER_BYTES) return made

@@ -1,4 +1,6 @@
-/** The decoders of a snapshot's state: the whole of it, the machine's part, and the sessions' part. */
+/**
+ * The decoders of a snapshot's state: the whole of it, the machine's part, and the sessions' part.
+ */
 
 import fc from 'fast-check'
 import { defineMachine } from '../../../node/machines/define-machine.ts'
@@ -29,7 +31,10 @@ function freshState(): AppliedState {
   return new AppliedState({ ...OPTIONS, machine: new KvMachine() })
 }
 
-/** Commands of any kind, most of which come to nothing, behind two sessions that are there; and time that passes. */
+/**
+ * Commands of any kind, most of which come to nothing, behind two sessions that are there; and time
+ * that passes.
+ */
 const step = fc.oneof(
   command,
   command.map((one) => ({ ...one, session: 1 + (one.session % 2) })),

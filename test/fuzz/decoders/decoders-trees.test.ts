@@ -1,6 +1,9 @@
 // long
 // timeout: 300 s
-/** Decoders of JSON: every value of a valid tree in turn becomes each of a list of hostile ones. And what is known to be broken. */
+/**
+ * Decoders of JSON: every value of a valid tree in turn becomes each of a list of hostile ones. And
+ * what is known to be broken.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

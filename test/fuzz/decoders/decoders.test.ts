@@ -1,6 +1,9 @@
 // long
 // timeout: 300 s
-/** Every decoder of the product against the same laws: valid input, noise, damage, and announced sizes (laws.ts). */
+/**
+ * Every decoder of the product against the same laws: valid input, noise, damage, and announced
+ * sizes (laws.ts).
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,6 +1,6 @@
 /**
- * Every decoder of the product in one table, and the exports that look like one and are none. `complete.test.ts` fails for an export
- * that stands in neither.
+ * Every decoder of the product in one table, and the exports that look like one and are none.
+ * `complete.test.ts` fails for an export that stands in neither.
  */
 
 import { ADMIN_DECODERS } from './decoders-admin.ts'

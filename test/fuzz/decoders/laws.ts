@@ -1,7 +1,7 @@
 /**
- * What must be true of every decoder, whatever it decodes: it reads what its encoder wrote; on anything else it returns or refuses in
- * its own way; what it accepts it can write again; it stays inside its input, leaves it as it was, and makes nothing out of all
- * proportion to it.
+ * What must be true of every decoder, whatever it decodes: it reads what its encoder wrote; on
+ * anything else it returns or refuses in its own way; what it accepts it can write again; it stays
+ * inside its input, leaves it as it was, and makes nothing out of all proportion to it.
  */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
@@ -26,7 +26,7 @@ const WEIGHT_MAX_DEFAULT = 64
 const WEIGHT_FREE = 4096
 const BUFFER_BYTES_MAX_DEFAULT = 4096
 
-// --- one input ------------------------------------------------------------------------------------------------------
+// --- one input -----------------------------------------------------------------------------------
 
 /** Decodes and checks everything that holds for any input. Throws when a law is broken. */
 export function examine(row: AnyRow, input: unknown): Outcome<unknown> {
@@ -38,7 +38,10 @@ export function examine(row: AnyRow, input: unknown): Outcome<unknown> {
   return outcome
 }
 
-/** The same bytes twice, among different neighbours: who reads beyond the input sees two different things. */
+/**
+ * The same bytes twice, among different neighbours: who reads beyond the input sees two different
+ * things.
+ */
 function fromBytes(row: AnyRow, input: Uint8Array): Outcome<unknown> {
   const [first, second] = [framed(input, 0), framed(input, 0xff)]
   const outcome = row.decode(first.inside as never)
@@ -97,9 +100,12 @@ function hex(bytes: unknown): string {
   return Buffer.from(bytes as Uint8Array).toString('hex')
 }
 
-// --- what a value is made of ----------------------------------------------------------------------------------------
+// --- what a value is made of ---------------------------------------------------------------------
 
-/** Equal for values that are equal: content of typed arrays, maps and sets, and numbers that JSON does not know. */
+/**
+ * Equal for values that are equal: content of typed arrays, maps and sets, and numbers that JSON
+ * does not know.
+ */
 export function comparable(value: unknown): string {
   if (value instanceof Uint8Array) return `<${hex(value)}>`
   if (Array.isArray(value)) return `[${value.map(comparable).join()}]`
@@ -144,11 +150,14 @@ function ownBytes(view: ArrayBufferView, input: Uint8Array | null): number {
   return 0
 }
 
-// --- buffers --------------------------------------------------------------------------------------------------------
+// --- buffers -------------------------------------------------------------------------------------
 
 const ALLOCATING = ['ArrayBuffer', 'Uint8Array', 'Uint16Array', 'Uint32Array', 'Array'] as const
 
-/** Runs `work` and returns the largest size, in elements, that anybody asked a buffer or an array of. */
+/**
+ * Runs `work` and returns the largest size, in elements, that anybody asked a buffer or an array
+ * of.
+ */
 export function largestAllocation(work: () => void): number {
   let largest = 0
   const globals = globalThis as unknown as Record<string, new (...args: unknown[]) => object>
@@ -187,7 +196,7 @@ export function announcedSizes(row: AnyRow, encoded: Uint8Array): void {
   }
 }
 
-// --- inputs ---------------------------------------------------------------------------------------------------------
+// --- inputs --------------------------------------------------------------------------------------
 
 const ENCODER = new TextEncoder()
 
@@ -224,7 +233,10 @@ export function damagedFor(row: AnyRow): fc.Arbitrary<unknown> {
   return fc.oneof(...ways)
 }
 
-/** Every input that differs from a valid one in one place of its tree; nothing for a decoder that reads no tree. */
+/**
+ * Every input that differs from a valid one in one place of its tree; nothing for a decoder that
+ * reads no tree.
+ */
 export function everyDamaged(row: AnyRow, encoded: unknown, visit: (input: unknown) => void): void {
   if (row.kind === 'json') return everyDamagedTree(encoded, visit)
   if (row.inner !== 'json') return
@@ -238,7 +250,10 @@ export function everyDamaged(row: AnyRow, encoded: unknown, visit: (input: unkno
   })
 }
 
-/** Every byte of a valid input in turn becomes each of the values that a reader may not expect there. */
+/**
+ * Every byte of a valid input in turn becomes each of the values that a reader may not expect
+ * there.
+ */
 export function everyByte(
   row: AnyRow,
   encoded: Uint8Array,

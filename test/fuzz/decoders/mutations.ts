@@ -1,11 +1,11 @@
 /**
- * Damage: bytes, text and JSON that were valid and are changed a little. What is cut, doubled and overwritten is drawn by fast-check,
- * so that a failure shrinks to the smallest damage.
+ * Damage: bytes, text and JSON that were valid and are changed a little. What is cut, doubled and
+ * overwritten is drawn by fast-check, so that a failure shrinks to the smallest damage.
  */
 import fc from 'fast-check'
 import { codePoint } from '../../support/code-point.ts'
 
-// --- bytes ----------------------------------------------------------------------------------------------------------
+// --- bytes ---------------------------------------------------------------------------------------
 
 /** Lengths and counts that somebody might believe. */
 const HUGE_32 = [0xffff_ffff, 0xffff_fffc, 0x8000_0000, 0x7fff_ffff, 0x4000_0000, 0x1_0000, 0x100]
@@ -108,7 +108,7 @@ export function joined(parts: readonly Uint8Array[]): Uint8Array {
   return all
 }
 
-// --- text -----------------------------------------------------------------------------------------------------------
+// --- text ----------------------------------------------------------------------------------------
 
 /** Characters that mean something to one parser or another, or are easily mishandled. */
 const SPECIAL = [
@@ -182,7 +182,7 @@ export const anyText = fc.oneof(
   fc.array(fc.constantFrom(...SPECIAL, 'a', '1'), { maxLength: 20 }).map((parts) => parts.join('')),
 )
 
-// --- JSON -----------------------------------------------------------------------------------------------------------
+// --- JSON ----------------------------------------------------------------------------------------
 
 const DEPTH = 500
 /** Written by JSON.stringify, and then replaced by a number that JSON.parse reads as Infinity. */
@@ -194,7 +194,9 @@ function nested(depth: number): unknown {
   return value
 }
 
-/** What a reader of JSON may stumble over. Built anew for each use: whoever gets it may change it. */
+/**
+ * What a reader of JSON may stumble over. Built anew for each use: whoever gets it may change it.
+ */
 const HOSTILE: readonly (() => unknown)[] = [
   () => null,
   () => true,
@@ -297,7 +299,10 @@ function repeat(value: unknown): void {
   if (Array.isArray(value)) value.push(...structuredClone(value.slice(0, 100)))
 }
 
-/** Every value of a tree in turn is replaced by everything hostile, and left out; `visit` gets the whole tree each time. */
+/**
+ * Every value of a tree in turn is replaced by everything hostile, and left out; `visit` gets the
+ * whole tree each time.
+ */
 export function everyDamagedTree(value: unknown, visit: (tree: unknown) => void): void {
   const count = placesIn({ value }).length
   for (let node = 0; node < count; node++) {

@@ -1,6 +1,6 @@
 /**
- * Inputs that break a law today. Each is forgiven by exactly its own error, and must still fail: whoever mends the decoder removes the
- * entry, and from then on the law holds without exception.
+ * Inputs that break a law today. Each is forgiven by exactly its own error, and must still fail:
+ * whoever mends the decoder removes the entry, and from then on the law holds without exception.
  */
 
 import { examine } from './laws.ts'

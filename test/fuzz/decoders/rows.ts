@@ -1,6 +1,6 @@
 /**
- * What the fuzzing knows of one decoder: how to make valid input for it, how to call it, and how it refuses. One row a decoder; the
- * properties that every row must have are in laws.ts.
+ * What the fuzzing knows of one decoder: how to make valid input for it, how to call it, and how it
+ * refuses. One row a decoder; the properties that every row must have are in laws.ts.
  */
 import type fc from 'fast-check'
 
@@ -11,7 +11,10 @@ export type Outcome<Value> =
 
 export interface Row<Input = never, Value = never> {
   readonly name: string
-  /** The exports this row calls, `path#name`; checked to exist, and counted by the test of completeness. */
+  /**
+   * The exports this row calls, `path#name`; checked to exist, and counted by the test of
+   * completeness.
+   */
   readonly covers: readonly string[]
   readonly kind: 'bytes' | 'text' | 'json'
   /** The bytes or the text are JSON: it is mutated as a tree too. */
@@ -30,8 +33,8 @@ export interface Row<Input = never, Value = never> {
   /** Throws when an accepted value breaks a promise of its decoder. */
   sound?(value: Value, input: Input): void
   /**
-   * What is accepted is written again as... `bytes`: exactly the input. `value` (default): something that is read as the same value.
-   * `no`: not every accepted value can be written.
+   * What is accepted is written again as... `bytes`: exactly the input. `value` (default):
+   * something that is read as the same value. `no`: not every accepted value can be written.
    */
   readonly again?: 'bytes' | 'value' | 'no'
   /** Weight of the result for each unit of input (see laws.ts); default 64. */

@@ -1,7 +1,10 @@
 // timeout: 120 s
 // long
 // packed
-/** `members`, `leader`, `config` and their refusals: what the command asks for, prints, and ends with. A service stands in. */
+/**
+ * `members`, `leader`, `config` and their refusals: what the command asks for, prints, and ends
+ * with. A service stands in.
+ */
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

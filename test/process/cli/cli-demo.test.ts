@@ -1,7 +1,10 @@
 // timeout: 150 s
 // long
 // packed
-/** However the demo ends, no process and no file stays behind; its dot commands do what they say to real processes. */
+/**
+ * However the demo ends, no process and no file stays behind; its dot commands do what they say to
+ * real processes.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { eventually, Running, raft } from '../../support/process/harness.ts'

@@ -1,7 +1,10 @@
 // timeout: 90 s
 // long
 // packed
-/** The command line by itself: what needs no running node, its exit codes, its sentences, and what it must not load. */
+/**
+ * The command line by itself: what needs no running node, its exit codes, its sentences, and what
+ * it must not load.
+ */
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,10 @@
 // timeout: 240 s
 // long
 // packed
-/** The commands against a running node: what they print in each form, their exit codes, and how they find it. */
+/**
+ * The commands against a running node: what they print in each form, their exit codes, and how they
+ * find it.
+ */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'

@@ -1,6 +1,8 @@
 // timeout: 300 s
 // long
-/** Values from files, cheat sheets, bench, contexts, completion and names, against one real node. */
+/**
+ * Values from files, cheat sheets, bench, contexts, completion and names, against one real node.
+ */
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { statSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,9 @@
 // timeout: 120 s
 // packed
-/** The first thing a newcomer runs, in a real terminal: it works, survives its leader, and leaves nothing behind. */
+/**
+ * The first thing a newcomer runs, in a real terminal: it works, survives its leader, and leaves
+ * nothing behind.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { http } from '../../support/process/harness.ts'

@@ -1,6 +1,9 @@
 // timeout: 180 s
 // long
-/** `raft-p2p lock` and `elect` with a command: all that it starts has ended before the release, and a terminal works as without them. */
+/**
+ * `raft-p2p lock` and `elect` with a command: all that it starts has ended before the release, and
+ * a terminal works as without them.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join } from 'node:path'

@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** Files, stdin and arguments as people, Windows and editors produce them, through the built command. One node serves all. */
+/**
+ * Files, stdin and arguments as people, Windows and editors produce them, through the built
+ * command. One node serves all.
+ */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
@@ -28,7 +31,10 @@ const powerShell = (text: string): Buffer => Buffer.from(`\ufeff${text}\r\n`, 'u
 let node: NodeProcess
 let url = ''
 
-/** Runs a line of sh, in which `raft` is the command and FILE a file with this content. It has 256 MB of heap, and the kernel ends it if it spins past the deadline. */
+/**
+ * Runs a line of sh, in which `raft` is the command and FILE a file with this content. It has 256
+ * MB of heap, and the kernel ends it if it spins past the deadline.
+ */
 async function sh(line: string, content: string | Uint8Array = '') {
   writeFileSync(join(folder, 'FILE'), content)
   const seconds = (DEADLINE_MS / 1000) * patience()
@@ -77,7 +83,7 @@ test.after(async () => {
   await cleanUp()
 })
 
-// --- topics ---------------------------------------------------------------------------------------
+// --- topics --------------------------------------------------------------------------------------
 
 const TOPIC_FILES = {
   'in quotes': `"${TOPIC}"\n`,
@@ -132,7 +138,7 @@ test('with an address, no command answers for the other cluster of its own machi
   await output(`${admin} --connect ${url}`, TOPIC)
 })
 
-// --- text -----------------------------------------------------------------------------------------
+// --- text ----------------------------------------------------------------------------------------
 
 test('a token may have its line end', async () => {
   const token = `${await output('raft token')}\r\n`
@@ -203,7 +209,7 @@ test('a data directory that 0.1.0 made under a misread path is still the one', a
   assert.is((await configOf(latin1('{"data":"caf\xe9"}'))).data, 'caf\ufffd')
 })
 
-// --- the command line -----------------------------------------------------------------------------
+// --- the command line ----------------------------------------------------------------------------
 
 test('an argument that is not UTF-8 is refused, and U+FFFD itself is stored', async () => {
   await refused('raft put bad "$(cat FILE)"', /argument 2 is not valid UTF-8/, latin1('caf\xe9'))
@@ -231,7 +237,7 @@ test('a timeout of a month does not end at once', async () => {
   assert.equal([code, stderr], [0, ''])
 })
 
-// --- limits ---------------------------------------------------------------------------------------
+// --- limits --------------------------------------------------------------------------------------
 
 test('input without an end is refused at its limit, within the caps on memory and time', async () => {
   const limits = {

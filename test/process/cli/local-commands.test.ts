@@ -1,6 +1,9 @@
 // timeout: 240 s
 // long
-/** What one command finds of the nodes of this machine, all find: a service has `--data DIR`, and its operator says nothing. */
+/**
+ * What one command finds of the nodes of this machine, all find: a service has `--data DIR`, and
+ * its operator says nothing.
+ */
 import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
@@ -118,7 +121,8 @@ local('two nodes of one topic: any answers, and what is about one asks which', a
     assert.is(asked.code, 1, said(asked))
     for (const data of places) assert.match(asked.stderr, data)
   }
-  // As a container sees the node of another one that shares its volume: the same address, where its own node answers.
+  // As a container sees the node of another one that shares its volume: the same address, where its
+  // own node answers.
   const [own, foreign] = places
     .map((data) => join(data, 'endpoint.json'))
     .sort()
@@ -152,7 +156,8 @@ local('nodes of two topics: each command asks which, and names the places', asyn
     NEEDED.map((command) => [...command, '--topic', 'topic 1']),
     env,
   )
-  // As containers see it that share a volume: each has its own 127.0.0.1:7700. No other node is stopped in its place.
+  // As containers see it that share a volume: each has its own 127.0.0.1:7700. No other node is
+  // stopped in its place.
   const [mine, other] = places.map((data) => join(data, 'endpoint.json')) as [string, string]
   const { url } = JSON.parse(readFileSync(mine, 'utf8'))
   const { adminToken } = JSON.parse(readFileSync(mine, 'utf8'))

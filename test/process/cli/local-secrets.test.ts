@@ -1,6 +1,9 @@
 // long
 // timeout: 180 s
-/** What another user of the machine can see or do while commands of a node run: the list of processes, and folders for everybody. */
+/**
+ * What another user of the machine can see or do while commands of a node run: the list of
+ * processes, and folders for everybody.
+ */
 import { lstatSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'

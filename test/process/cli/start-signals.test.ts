@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** A node that is told to end while it starts ends with exit code 0, and takes away its lock and its address. */
+/**
+ * A node that is told to end while it starts ends with exit code 0, and takes away its lock and its
+ * address.
+ */
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -26,7 +29,8 @@ async function endedAt(moment: (data: string, startedMs: number) => boolean): Pr
   const hadBegun = existsSync(data)
   node.running.signal('SIGTERM')
   const { code, signal } = await node.running.ended()
-  // The runtime itself needs a few milliseconds before any program can handle a signal; nothing was made then.
+  // The runtime itself needs a few milliseconds before any program can handle a signal; nothing was
+  // made then.
   if (code !== 0) {
     const why = `ended with ${code ?? signal}\n${node.running.tail()}`
     assert.ok(signal === 'SIGTERM' && !hadBegun && !existsSync(data), why)

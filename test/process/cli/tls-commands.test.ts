@@ -1,7 +1,10 @@
 // timeout: 240 s
 // long
 // packed
-/** Commands and nodes with TLS: on the node's machine nothing is needed, elsewhere the reason and the way out are named. */
+/**
+ * Commands and nodes with TLS: on the node's machine nothing is needed, elsewhere the reason and
+ * the way out are named.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'

@@ -1,5 +1,7 @@
 // long
-/** The V8 flags of `join`: when they are set, and that this version of Node knows and follows them. */
+/**
+ * The V8 flags of `join`: when they are set, and that this version of Node knows and follows them.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { V8Flags } from '../../../cli/node/v8-flags.ts'

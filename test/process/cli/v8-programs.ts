@@ -49,7 +49,8 @@ export function keepSurvivors(): { youngMib: number; flags: string[] } {
       kept[turn % 500] = Array.from({ length: 3000 }, (_, at) => ({ at }))
       await new Promise(setImmediate)
       const space = getHeapSpaceStatistics().find((one) => one.space_name === 'new_space')
-      // V8 13 adds pages to the young generation while it marks the old one, so the size counts only after a collection.
+      // V8 13 adds pages to the young generation while it marks the old one, so the size counts
+      // only after a collection.
       if (space.space_used_size < used) largest = Math.max(largest, space.space_size)
       used = space.space_used_size
     }

@@ -1,7 +1,10 @@
 // long
 // timeout: 120 s
 // packed
-/** Programs on the node's own machine: those of its user need no token, those of others do, root included. */
+/**
+ * Programs on the node's own machine: those of its user need no token, those of others do, root
+ * included.
+ */
 import { chownSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -57,7 +60,8 @@ if (!allowed) {
       assert.is(await curl(STRANGER, url + path), 401, path)
     }
     assert.is(await curl(STRANGER, `${url}/readyz`), 200)
-    // It writes and is gone before the node can look: the kernel shows user 0 for a socket without a process.
+    // It writes and is gone before the node can look: the kernel shows user 0 for a socket without
+    // a process.
     const hitAndRun = `
       const { hostname: host, port } = new URL(process.argv[1])
       for (let i = 0; i < 50; i++) {

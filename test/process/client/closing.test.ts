@@ -1,5 +1,8 @@
 // timeout: 120 s
-/** What `close()` does to locks, elections and `once`, at a real node. Every lease is so long that only a release can free it. */
+/**
+ * What `close()` does to locks, elections and `once`, at a real node. Every lease is so long that
+ * only a release can free it.
+ */
 import { once } from 'node:events'
 import { pathToFileURL } from 'node:url'
 import { suite } from 'uvu'

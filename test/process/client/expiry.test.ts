@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** Keys that expire, in real time and beside the real 0.1.0: before an upgrade, after it, and across a restart and a backup. */
+/**
+ * Keys that expire, in real time and beside the real 0.1.0: before an upgrade, after it, and across
+ * a restart and a backup.
+ */
 import { join } from 'node:path'
 import Keyv from 'keyv'
 import { suite } from 'uvu'

@@ -1,6 +1,9 @@
 // timeout: 240 s
 // long
-/** Locks and `once` with real nodes and processes, some of them killed or frozen. What happened is counted from outside. */
+/**
+ * Locks and `once` with real nodes and processes, some of them killed or frozen. What happened is
+ * counted from outside.
+ */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,9 @@
 // timeout: 240 s
 // long
-/** The queues of locks in ordinary use, with real nodes: stray writes, outages, many callers, operators, and the library of 0.1.0. */
+/**
+ * The queues of locks in ordinary use, with real nodes: stray writes, outages, many callers,
+ * operators, and the library of 0.1.0.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
@@ -109,7 +112,8 @@ test('ten times the waiters cost at most 15 times the bytes, in both directions'
       constructor(url: string, protocols?: string[]) {
         super(url, protocols)
         this.on('message', (frame: ArrayBuffer) => {
-          // A waiting client asks for the status at intervals. Those answers grow with the time that the test takes, not with the waiters.
+          // A waiting client asks for the status at intervals. Those answers grow with the time
+          // that the test takes, not with the waiters.
           if (!Buffer.from(frame).includes('"clusterId"')) bytes += frame.byteLength
         })
       }
@@ -125,7 +129,8 @@ test('ten times the waiters cost at most 15 times the bytes, in both directions'
       [1, 2, 3, 4, 5].map(() => open({ WebSocket: Counting, followLeader: false })),
     )
     bytes = 0
-    // A caller that finds a free place costs less than a waiter, so no place is released until all are queued.
+    // A caller that finds a free place costs less than a waiter, so no place is released until all
+    // are queued.
     const { open: release, opened } = gate()
     const work = () => opened.then(() => sleep(2 * places))
     const calls = Array.from({ length: callers }, async (_, at) => {

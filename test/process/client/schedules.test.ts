@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** Schedules and the cursors of watches with the built library and real nodes, also beside the library and a node of 0.1.0. */
+/**
+ * Schedules and the cursors of watches with the built library and real nodes, also beside the
+ * library and a node of 0.1.0.
+ */
 import { pathToFileURL } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

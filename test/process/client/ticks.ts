@@ -1,7 +1,9 @@
 /**
- * Three copies of an app have a job each second, and the leader of their cluster is killed with -9 again and again, and restarted. Each
- * tick must run exactly once, or the next one must report it as skipped. The apps leave a line in a file for each run, and this process
- * counts the lines: it asks the cluster nothing but who leads. `npm run soak -- --kills 60 --every 10` after `npm run build`.
+ * Three copies of an app have a job each second, and the leader of their cluster is killed with -9
+ * again and again, and restarted. Each tick must run exactly once, or the next one must report it
+ * as skipped. The apps leave a line in a file for each run, and this process counts the lines: it
+ * asks the cluster nothing but who leads. `npm run soak -- --kills 60 --every 10` after
+ * `npm run build`.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,10 @@
 // timeout: 120 s
 // long
 // packed
-/** Transactions of real clients while their leader is killed again and again: each runs once, and whole. */
+/**
+ * Transactions of real clients while their leader is killed again and again: each runs once, and
+ * whole.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'

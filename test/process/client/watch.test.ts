@@ -55,7 +55,8 @@ watches(
     }
     const writer = await open(0, true)
     const { revision: start } = await writer.put('w/first', '0')
-    // The first one stays with a follower for as long as it lives; the second one is with the leader.
+    // The first one stays with a follower for as long as it lives; the second one is with the
+    // leader.
     const seen = [follow(await open(0, false), start), follow(await open(0, true), start)]
 
     let isDone = false

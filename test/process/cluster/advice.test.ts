@@ -1,6 +1,9 @@
 // timeout: 400 s
 // long
-/** Real nodes with copied, lost, full and damaged disks: they keep trying, and what they say is true and helps. */
+/**
+ * Real nodes with copied, lost, full and damaged disks: they keep trying, and what they say is true
+ * and helps.
+ */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'

@@ -13,8 +13,9 @@ const scene = new Scene()
 let lab: Lab
 
 /**
- * Puts values of 1 MB, and then small ones twenty times a second, until it is ended. It also keeps a member that is behind at `backlog` MB or a
- * little more, so that the state lasts however long a command takes to start.
+ * Puts values of 1 MB, and then small ones twenty times a second, until it is ended. It also keeps
+ * a member that is behind at `backlog` MB or a little more, so that the state lasts however long a
+ * command takes to start.
  */
 const WRITER = `
   const [url, large, keys, backlog] = process.argv.slice(1)

@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** Nodes in programs that take 20 ms of each turn of their event loops, under a load of transactions. */
+/**
+ * Nodes in programs that take 20 ms of each turn of their event loops, under a load of
+ * transactions.
+ */
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

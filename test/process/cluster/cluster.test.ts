@@ -1,6 +1,9 @@
 // timeout: 120 s
 // packed
-/** Three `join demo` with nothing but a common data root are one cluster, and stay it through kill -9. */
+/**
+ * Three `join demo` with nothing but a common data root are one cluster, and stay it through kill
+ * -9.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomTopic } from '../../../protocol/secure/topic.ts'

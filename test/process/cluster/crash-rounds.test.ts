@@ -1,7 +1,10 @@
 // long
 // timeout: 240 s
 // packed
-/** All nodes killed with -9 at once under load, again and again: every acknowledged write is still there. */
+/**
+ * All nodes killed with -9 at once under load, again and again: every acknowledged write is still
+ * there.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

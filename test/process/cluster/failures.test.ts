@@ -185,7 +185,9 @@ failures('a peer with another topic is turned away', async () => {
   await stranger.kill()
 })
 
-/** Opens the peer endpoint as somebody who speaks no Noise; resolves with when and how it was ended. */
+/**
+ * Opens the peer endpoint as somebody who speaks no Noise; resolves with when and how it was ended.
+ */
 async function garbage(url: string, frames: readonly Buffer[]): Promise<void> {
   const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/peer`)
   await new Promise<void>((resolve, reject) => {

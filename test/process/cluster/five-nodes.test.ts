@@ -1,7 +1,9 @@
 // timeout: 240 s
 // long
 // packed
-/** Five nodes meet through a private DHT, and behave as their flags say. The last tests end nodes. */
+/**
+ * Five nodes meet through a private DHT, and behave as their flags say. The last tests end nodes.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
@@ -96,7 +98,8 @@ five('all note one hash at index 1,024, and show the progress that the leader se
 })
 
 five('--max-voters: the other nodes stay stand-bys', async () => {
-  // A stand-by may get a vote after two election timeouts. The tests above usually take longer than that.
+  // A stand-by may get a vote after two election timeouts. The tests above usually take longer than
+  // that.
   await eventually('three election timeouts', () => performance.now() - formedMs > 3 * ELECTION_MS)
   await eventually('three voters', async () => (await voters()).length === 3)
 })

@@ -1,5 +1,8 @@
 // long
-/** A stranger who knows the topic, and is no member, tries to end nodes with frames that only members may send. */
+/**
+ * A stranger who knows the topic, and is no member, tries to end nodes with frames that only
+ * members may send.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../node/transport/transport.ts'
@@ -40,7 +43,9 @@ async function strangerOf(nodes: readonly NodeProcess[], lab: SocketLab): Promis
   return stranger
 }
 
-/** Sends the frames to every node, and waits until each has read them: an echo comes behind them. */
+/**
+ * Sends the frames to every node, and waits until each has read them: an echo comes behind them.
+ */
 async function attack(stranger: TestPeer, frames: readonly PeerFrame[]): Promise<void> {
   for (const { hello } of stranger.transport.links) stranger.transport.send(hello, frames)
 }
@@ -50,7 +55,8 @@ forged('a stranger ends no node, and changes no term', async () => {
   const lab = new SocketLab()
   try {
     const stranger = await strangerOf(nodes, lab)
-    // On a busy machine the nodes may elect another leader by themselves. A stranger who could make them do so would do it each time.
+    // On a busy machine the nodes may elect another leader by themselves. A stranger who could make
+    // them do so would do it each time.
     await eventually('an attack that changes no term', async () => {
       const leader = await leaderOf(nodes)
       const { term } = await leader.status()

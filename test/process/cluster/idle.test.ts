@@ -16,7 +16,10 @@ import {
 const idle = suite('idle')
 idle.after(cleanUp)
 
-/** Prints, when the process ends, every CommonJS module it loaded: the native packages and all of hyperswarm are. */
+/**
+ * Prints, when the process ends, every CommonJS module it loaded: the native packages and all of
+ * hyperswarm are.
+ */
 const SPY = `data:text/javascript,${encodeURIComponent(
   "import { createRequire } from 'node:module';" +
     "const { cache } = createRequire('file:///spy.js');" +

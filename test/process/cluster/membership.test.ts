@@ -2,9 +2,10 @@
 // long
 // alone
 /**
- * A cluster lives through what becomes of its machines, under load all the while: it grows from three nodes to nine, loses two
- * voters to kill -9 for good, is back at full strength by itself, and shrinks again by `leave`. What the clients saw is
- * linearizable, no acknowledged write is lost, and none was applied twice.
+ * A cluster lives through what becomes of its machines, under load all the while: it grows from
+ * three nodes to nine, loses two voters to kill -9 for good, is back at full strength by itself,
+ * and shrinks again by `leave`. What the clients saw is linearizable, no acknowledged write is
+ * lost, and none was applied twice.
  */
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'
@@ -27,7 +28,10 @@ const membership = suite('a cluster that grows, loses members and shrinks')
 membership.after(cleanUp)
 
 const CLIENTS = 4
-/** Registers that are used at a time; others take their place later, so that each history stays short. */
+/**
+ * Registers that are used at a time; others take their place later, so that each history stays
+ * short.
+ */
 const REGISTERS = 3
 const OPERATIONS_EACH = 300
 const PAUSE_MS = 10
@@ -38,7 +42,7 @@ const FLAGS = [
 ]
 const STAGE_MS_MAX = 60_000
 
-// --- the load -----------------------------------------------------------------------------------------------------
+// --- the load ------------------------------------------------------------------------------------
 
 class Load {
   readonly history: Operation[] = []
@@ -127,7 +131,7 @@ class Load {
   }
 }
 
-// --- the cluster --------------------------------------------------------------------------------------------------
+// --- the cluster ---------------------------------------------------------------------------------
 
 const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
 
@@ -247,7 +251,8 @@ async function check(load: Load, urls: readonly string[]): Promise<void> {
   const reader = await connect(urls)
   for (const [key, revision] of load.written) {
     const item = await reader.getItem(key)
-    // Lost would be null; applied twice would be a later revision than the one that was acknowledged.
+    // Lost would be null; applied twice would be a later revision than the one that was
+    // acknowledged.
     assert.is(item?.revision, revision, key)
   }
   reader.close()

@@ -1,7 +1,10 @@
 // timeout: 150 s
 // long
 // packed
-/** Three hosts of their own on one bridge, with nothing but the topic: they meet, part, meet again, and remember. */
+/**
+ * Three hosts of their own on one bridge, with nothing but the topic: they meet, part, meet again,
+ * and remember.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { NodeStatus } from '../../../node/service.ts'

@@ -1,7 +1,10 @@
 // timeout: 180 s
 // long
 // packed
-/** Two of three nodes are gone: the third says so, refuses at once what needs a majority, and goes on when one comes back. */
+/**
+ * Two of three nodes are gone: the third says so, refuses at once what needs a majority, and goes
+ * on when one comes back.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -28,7 +31,9 @@ const root = temporaryDirectory()
 const env = { RAFT_P2P_DATA_ROOT: root }
 let nodes: readonly NodeProcess[] = []
 
-/** Longer than a command may run in these tests: whatever ends has not waited until its time was up. */
+/**
+ * Longer than a command may run in these tests: whatever ends has not waited until its time was up.
+ */
 const FOR_LONG = ['--timeout', '10m']
 
 async function alarmOn(node: NodeProcess) {

@@ -1,7 +1,9 @@
 // timeout: 240 s
 // long
 // packed
-/** The secret of a cluster is renewed: old tokens end, and the topic alone lets nobody in any more. */
+/**
+ * The secret of a cluster is renewed: old tokens end, and the topic alone lets nobody in any more.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'

@@ -1,5 +1,8 @@
 // timeout: 120 s
-/** The data directory and the backup that 0.2.0 wrote (test/fixtures/v2) open whole. This needs no git history. */
+/**
+ * The data directory and the backup that 0.2.0 wrote (test/fixtures/v2) open whole. This needs no
+ * git history.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'

@@ -1,6 +1,9 @@
 // timeout: 240 s
 // long
-/** The data directory and the backup that 0.3.0 wrote (test/fixtures/v3) open whole. This needs no git history. */
+/**
+ * The data directory and the backup that 0.3.0 wrote (test/fixtures/v3) open whole. This needs no
+ * git history.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'

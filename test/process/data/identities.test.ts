@@ -1,6 +1,9 @@
 // timeout: 180 s
 // long
-/** Whoever comes back in another shape than it left is recognised, refused where it must be, and told what to run (rule 14). */
+/**
+ * Whoever comes back in another shape than it left is recognised, refused where it must be, and
+ * told what to run (rule 14).
+ */
 import { randomBytes } from 'node:crypto'
 import { cpSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'

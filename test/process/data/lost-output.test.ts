@@ -1,6 +1,9 @@
 // timeout: 180 s
 // long
-/** A command that reports success has lost nothing: backups, full disks, pipes, sudo, nohup and repeated restores. */
+/**
+ * A command that reports success has lost nothing: backups, full disks, pipes, sudo, nohup and
+ * repeated restores.
+ */
 import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import { suite } from 'uvu'

@@ -1,6 +1,9 @@
 // timeout: 400 s
 // long
-/** A cluster that the real 0.1.0 formed under a misread topic starts with its data and a warning, and is reached as before. */
+/**
+ * A cluster that the real 0.1.0 formed under a misread topic starts with its data and a warning,
+ * and is reached as before.
+ */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'

@@ -1,8 +1,8 @@
 // timeout: 800 s
 // long
 /**
- * Each real release beside this build: they form one cluster, serve both client libraries whichever of them leads, and are upgraded one by
- * one under writes.
+ * Each real release beside this build: they form one cluster, serve both client libraries whichever
+ * of them leads, and are upgraded one by one under writes.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
@@ -76,7 +76,10 @@ async function useEverything(db: Client, at: string): Promise<void> {
   assert.is(await db.once(at, () => 'second'), 'first')
 }
 
-/** What feature level 2 brings, besides the claims of `useEverything`: keys that expire, and etcd's requests. */
+/**
+ * What feature level 2 brings, besides the claims of `useEverything`: keys that expire, and etcd's
+ * requests.
+ */
 async function useLevel2(db: Client, node: NodeProcess, at: string): Promise<void> {
   await db.put(`${at}/expires`, '', { ttlMs: 3_600_000 })
   assert.ok(((await db.ttl(`${at}/expires`)) ?? 0) > 3_000_000)
@@ -159,7 +162,8 @@ function addTests(release: Release): void {
         }
       }),
     )
-    // Two equal watches of each library. Beside 0.1.0 they move between nodes that push changes and nodes that are polled.
+    // Two equal watches of each library. Beside 0.1.0 they move between nodes that push changes and
+    // nodes that are polled.
     const watched = [0, 0, 0, 0]
     const watches = Promise.all(
       watched.map(async (_, at) => {

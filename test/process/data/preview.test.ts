@@ -1,6 +1,9 @@
 // timeout: 180 s
 // long
-/** An operator brings data of the preview (test/fixtures/preview) to this version, with the commands that it is told to run. */
+/**
+ * An operator brings data of the preview (test/fixtures/preview) to this version, with the commands
+ * that it is told to run.
+ */
 import { createHash } from 'node:crypto'
 import {
   mkdirSync,
@@ -113,7 +116,8 @@ preview('recover imports one node, and another one joins it', async () => {
 })
 
 preview('an import that was cut short is completed by the next one', async () => {
-  // As after a crash while the old files are archived: the new ones are written, and the log has moved.
+  // As after a crash while the old files are archived: the new ones are written, and the log has
+  // moved.
   const [data, done] = [previewDirectory('seeded'), previewDirectory('seeded')]
   await recovered(done)
   mkdirSync(`${data}/reseeding`)

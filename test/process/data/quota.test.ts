@@ -1,6 +1,9 @@
 // timeout: 180 s
 // long
-/** What clients make a node keep has a limit: a small heap lives through an attack, and so does the next start. */
+/**
+ * What clients make a node keep has a limit: a small heap lives through an attack, and so does the
+ * next start.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import WebSocket from 'ws'
@@ -41,7 +44,10 @@ function start(data: string, more: readonly string[] = []): NodeProcess {
   return new NodeProcess({ data, args, env: { NODE_OPTIONS: `--max-old-space-size=${HEAP_MB}` } })
 }
 
-/** Speaks the client protocol as a hostile client would: it never says that it has received an answer. */
+/**
+ * Speaks the client protocol as a hostile client would: it never says that it has received an
+ * answer.
+ */
 class Attacker {
   readonly #socket: WebSocket
   readonly #waiting = new Map<number, (outcome: Uint8Array | Error) => void>()
@@ -70,7 +76,10 @@ class Attacker {
     })
   }
 
-  /** Sends the commands in one frame and waits for the bodies of all outcomes. Rejects when the connection ends. */
+  /**
+   * Sends the commands in one frame and waits for the bodies of all outcomes. Rejects when the
+   * connection ends.
+   */
   send(commands: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const frame = new ByteWriter()
     const answers = commands.map((command) => {

@@ -1,7 +1,10 @@
 // timeout: 180 s
 // long
 // packed
-/** After a lost quorum one node goes on as a new cluster, with everything it had; the others enter it anew. */
+/**
+ * After a lost quorum one node goes on as a new cluster, with everything it had; the others enter
+ * it anew.
+ */
 import {
   copyFileSync,
   existsSync,

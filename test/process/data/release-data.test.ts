@@ -1,6 +1,9 @@
 // timeout: 450 s
 // long
-/** Data directories and backups between the real releases and this build: what each opens whole, and what it refuses untouched. */
+/**
+ * Data directories and backups between the real releases and this build: what each opens whole, and
+ * what it refuses untouched.
+ */
 import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,10 @@
 // timeout: 180 s
 // long
 // packed
-/** A node that was away for longer than the others keep their logs fetches a snapshot, over real links, and stands on it after a restart. */
+/**
+ * A node that was away for longer than the others keep their logs fetches a snapshot, over real
+ * links, and stands on it after a restart.
+ */
 import { closeSync, openSync, readdirSync, writeSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

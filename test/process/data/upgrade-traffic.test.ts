@@ -1,6 +1,8 @@
 // timeout: 400 s
 // long
-/** A cluster of 0.3.0 is upgraded node by node, while every node takes S3 and Durable Object writes. */
+/**
+ * A cluster of 0.3.0 is upgraded node by node, while every node takes S3 and Durable Object writes.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { S3 } from '@aws-sdk/client-s3'
 import { test } from 'uvu'

@@ -66,7 +66,10 @@ export async function lead(nodes: readonly NodeProcess[], wanted: NodeProcess): 
   })
 }
 
-/** Every node has the same state, no node has an alarm, and none has sent a frame that its peer could not read. */
+/**
+ * Every node has the same state, no node has an alarm, and none has sent a frame that its peer
+ * could not read.
+ */
 export async function checkInStep(nodes: readonly NodeProcess[]): Promise<void> {
   await eventually('one state hash on all nodes', async () => {
     const hashes = (await agreed(nodes)).map(({ stateHash }) => JSON.stringify(stateHash))

@@ -1,8 +1,9 @@
 // timeout: 900 s
 // long
 /**
- * The same seeded requests go to a real etcd 3.5 and to a follower of three nodes. Answers, errors and watch events must be equal, apart
- * from ids. ETCD_REQUESTS sets their number, and TEST_SEED the seed.
+ * The same seeded requests go to a real etcd 3.5 and to a follower of three nodes. Answers, errors
+ * and watch events must be equal, apart from ids. ETCD_REQUESTS sets their number, and TEST_SEED
+ * the seed.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
@@ -81,7 +82,8 @@ async function sameEvents(): Promise<void> {
   }
   for (const [id, told] of Object.entries(actual)) {
     for (const [at, event] of told.entries()) {
-      // A transaction has put the key and deleted it again. etcd tells the value before the transaction.
+      // A transaction has put the key and deleted it again. etcd tells the value before the
+      // transaction.
       if (event.prev_kv === undefined || event.prev_kv.mod_revision !== event.kv.mod_revision)
         continue
       delete event.prev_kv
@@ -128,7 +130,10 @@ function mayCrashEtcd(request: EtcdRequest): boolean {
   )
 }
 
-/** etcd 3.5.16 checks no grant inside a nested transaction, and none for the previous value of a put in a transaction. */
+/**
+ * etcd 3.5.16 checks no grant inside a nested transaction, and none for the previous value of a put
+ * in a transaction.
+ */
 function isCheckedLooselyByEtcd(request: KvRequest): boolean {
   return (
     request.type === 'txn' &&
@@ -138,7 +143,10 @@ function isCheckedLooselyByEtcd(request: KvRequest): boolean {
   )
 }
 
-/** A range that ends before it begins has no keys. The two servers differ in whether they deny it or answer with nothing. */
+/**
+ * A range that ends before it begins has no keys. The two servers differ in whether they deny it or
+ * answer with nothing.
+ */
 function hasEmptyRange(request: KvRequest | Span): boolean {
   if ('compare' in request)
     return [...request.compare, ...request.success, ...request.failure].some(hasEmptyRange)
@@ -267,7 +275,8 @@ step('users with random grants', async () => {
       token: (await server.auth('Authenticate', { name, password: name })).response.token,
     })
   await same(deleteRange(span('\0', '\0')))
-  // Past reads must not find the many keys of the test before, because etcd would sort their ties in another order.
+  // Past reads must not find the many keys of the test before, because etcd would sort their ties
+  // in another order.
   await sameEvents()
   await same({ type: 'compact', revision })
   for (const name of ['root', ...roles]) await auth('RoleAdd', { name })

@@ -1,7 +1,10 @@
 // timeout: 180 s
 // long
 // packed
-/** etcdctl, unchanged, against three nodes; and against one node on each runtime, in clear text and under TLS. */
+/**
+ * etcdctl, unchanged, against three nodes; and against one node on each runtime, in clear text and
+ * under TLS.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'

@@ -1,11 +1,17 @@
-/** One of the two servers of the differential test: it takes typed requests, and returns answers without what may differ between servers. */
+/**
+ * One of the two servers of the differential test: it takes typed requests, and returns answers
+ * without what may differ between servers.
+ */
 import { once } from 'node:events'
 import type { OutgoingHttpHeaders } from 'node:http2'
 import type { Compare, KvRequest } from '../../../protocol/etcd/messages.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { GrpcClient, type GrpcStatus, type GrpcStream, type Message } from '../../support/grpc.ts'
 
-/** In requests and answers it stands for the last lease whose id the server chose. It sorts among the other ids as theirs do. */
+/**
+ * In requests and answers it stands for the last lease whose id the server chose. It sorts among
+ * the other ids as theirs do.
+ */
 export const CHOSEN_BY_SERVER = 2n ** 32n
 
 const METHODS = {
@@ -70,7 +76,10 @@ export class Judged {
     return this.#plain(answer)
   }
 
-  /** By watch: the events and cancellations since the last call, once the server reports that it has sent all up to `revision`. */
+  /**
+   * By watch: the events and cancellations since the last call, once the server reports that it has
+   * sent all up to `revision`.
+   */
   async heard(revision: number): Promise<Record<string, Message[]>> {
     await this.#progress(revision)
     const heard: Record<string, Message[]> = {}

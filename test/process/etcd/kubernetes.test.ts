@@ -1,8 +1,9 @@
 // timeout: 400 s
 // long
 /**
- * kube-apiserver with kubectl, against three nodes under TLS with a client certificate. Secrets go through the server's watch cache.
- * ConfigMaps do not, so that their pages and watches come from the nodes.
+ * kube-apiserver with kubectl, against three nodes under TLS with a client certificate. Secrets go
+ * through the server's watch cache. ConfigMaps do not, so that their pages and watches come from
+ * the nodes.
  */
 import { generateKeyPairSync } from 'node:crypto'
 import { join } from 'node:path'

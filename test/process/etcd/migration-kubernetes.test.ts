@@ -1,8 +1,9 @@
 // timeout: 400 s
 // long
 /**
- * A Kubernetes control plane moves from a real etcd to three nodes and back, by the commands of docs/guide/etcd-migration.md. The move restarts
- * only the apiserver, so the scheduler and the controller manager keep caches that hold the old store's revisions.
+ * A Kubernetes control plane moves from a real etcd to three nodes and back, by the commands of
+ * docs/guide/etcd-migration.md. The move restarts only the apiserver, so the scheduler and the
+ * controller manager keep caches that hold the old store's revisions.
  */
 import { generateKeyPairSync } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -74,7 +75,8 @@ async function startApiserver(): Promise<void> {
 }
 
 function startControllers(): void {
-  // With leader election both programs would exit by themselves once the apiserver has been away for 10 s.
+  // With leader election both programs would exit by themselves once the apiserver has been away
+  // for 10 s.
   const flags = `--kubeconfig=${kubeconfig} --leader-elect=false --secure-port=0 --kube-api-qps=500`
   controllers = [
     start(`kube-controller-manager ${flags} --controllers=deployment,replicaset`),
@@ -155,7 +157,8 @@ step('after the move the pods are unchanged, and a new Deployment is scheduled',
 })
 
 step('the way back', async () => {
-  // The controllers are restarted too, because after a second outage their reconnect backoff would take a minute.
+  // The controllers are restarted too, because after a second outage their reconnect backoff would
+  // take a minute.
   for (const one of [apiserver, ...controllers]) await one.kill()
   const scratch = await startEtcd()
   const [from, to] = [`--endpoints ${endpoints[0]} ${TLS}`, `--endpoints ${scratch.url}`]

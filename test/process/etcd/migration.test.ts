@@ -1,6 +1,9 @@
 // timeout: 200 s
 // long
-/** `snapshot from-etcd` reads a real etcd, and a node that is restored from its backup must answer as that etcd does. */
+/**
+ * `snapshot from-etcd` reads a real etcd, and a node that is restored from its backup must answer
+ * as that etcd does.
+ */
 import { deepStrictEqual } from 'node:assert'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
@@ -36,7 +39,9 @@ let clientCertificate: string
 const put = (key: string, value = '', lease = '0') =>
   etcd.ask('KV/Put', { key: bytes(key), value: bytes(value), lease })
 
-/** Runs the command, and returns its JSON output with its warnings. A failure must leave no file. */
+/**
+ * Runs the command, and returns its JSON output with its warnings. A failure must leave no file.
+ */
 async function copy(flags = '', endpoint = url): Promise<Message> {
   const file = `${temporaryDirectory()}/etcd.raft`
   const { code, stdout, stderr } = await raft(
@@ -46,7 +51,10 @@ async function copy(flags = '', endpoint = url): Promise<Message> {
   return { ...JSON.parse(stdout), stderr }
 }
 
-/** Runs the command through a proxy, which holds back etcd's first answer that contains `text` until `change` is done. */
+/**
+ * Runs the command through a proxy, which holds back etcd's first answer that contains `text` until
+ * `change` is done.
+ */
 async function copyDuring(
   text: string,
   change: () => Promise<unknown>,
@@ -76,7 +84,10 @@ async function logIn(client: GrpcClient, name: string, password: string): Promis
   client.headers = { token: (await client.ask('Auth/Authenticate', { name, password })).token }
 }
 
-/** Asks both servers, and compares all but the header and the remaining TTL. etcd lists leases and their keys in no fixed order. */
+/**
+ * Asks both servers, and compares all but the header and the remaining TTL. etcd lists leases and
+ * their keys in no fixed order.
+ */
 async function same(method: string, request: Message = {}): Promise<Message> {
   const [actual, expected] = await Promise.all(
     [ours, etcd].map(async (client) => {

@@ -1,6 +1,9 @@
 // timeout: 600 s
 // long
-/** One client's load beside another's watches, leases and reads, on real nodes. `bench/neighbours.ts` measures the same loads. */
+/**
+ * One client's load beside another's watches, leases and reads, on real nodes.
+ * `bench/neighbours.ts` measures the same loads.
+ */
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -51,7 +54,10 @@ async function stop(): Promise<void> {
   await cleanUp()
 }
 
-/** Watches a prefix through both APIs. The returned function waits until each watch has had `count` events. */
+/**
+ * Watches a prefix through both APIs. The returned function waits until each watch has had `count`
+ * events.
+ */
 async function watchBoth(
   url: string,
   prefix: string,

@@ -1,6 +1,9 @@
 // timeout: 240 s
 // long
-/** The tools of etcd's operators, unchanged, against three nodes: probes, etcdctl's maintenance, kubeadm, grpcurl and promtool. */
+/**
+ * The tools of etcd's operators, unchanged, against three nodes: probes, etcdctl's maintenance,
+ * kubeadm, grpcurl and promtool.
+ */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -102,7 +105,8 @@ testWith('etcdctl')('defrag, endpoint hashkv and move-leader', async () => {
 testWith('kubeadm')('kubeadm accepts the default version, and refuses an older one', async () => {
   const kubeadm = (await succeed(['sh', '-c', 'command -v kubeadm'])).trim()
   const preflight = async (endpoints: string[]) => {
-    // With no PATH, no container runtime and a fixed version, kubeadm neither changes the machine nor asks the internet.
+    // With no PATH, no container runtime and a fixed version, kubeadm neither changes the machine
+    // nor asks the internet.
     const config = fileWith(`apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint: { advertiseAddress: 192.0.2.1 }

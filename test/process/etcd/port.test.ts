@@ -1,6 +1,9 @@
 // timeout: 180 s
 // long
-/** The guards of the port hold on Bun and Deno too, each of which shares it with gRPC in its own way. */
+/**
+ * The guards of the port hold on Bun and Deno too, each of which shares it with gRPC in its own
+ * way.
+ */
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'

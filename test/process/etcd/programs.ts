@@ -1,4 +1,7 @@
-/** The real programs that judge the etcd API, and the clusters they run against. `.ci/run` puts them on the PATH. */
+/**
+ * The real programs that judge the etcd API, and the clusters they run against. `.ci/run` puts them
+ * on the PATH.
+ */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,7 +26,9 @@ export function areInstalled(...programs: readonly string[]): boolean {
   return missing === undefined
 }
 
-/** A real etcd of one member. It serves clients at the returned URL without TLS, and at `moreUrls`. */
+/**
+ * A real etcd of one member. It serves clients at the returned URL without TLS, and at `moreUrls`.
+ */
 export async function startEtcd(
   more: readonly string[] = [],
   moreUrls: readonly string[] = [],
@@ -50,7 +55,10 @@ export async function startEtcd(
   return { url, running }
 }
 
-/** Three nodes that keep their ports when they restart, since etcd's clients have a fixed list of endpoints. */
+/**
+ * Three nodes that keep their ports when they restart, since etcd's clients have a fixed list of
+ * endpoints.
+ */
 export async function startEndpoints(
   options: NodeOptions = {},
 ): Promise<{ nodes: NodeProcess[]; urls: string[] }> {

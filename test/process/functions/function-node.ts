@@ -1,4 +1,7 @@
-/** A cluster of one node that runs functions. It deploys through the store, which costs less than a command. */
+/**
+ * A cluster of one node that runs functions. It deploys through the store, which costs less than a
+ * command.
+ */
 import { readFileSync } from 'node:fs'
 import { connect } from '../../../client/node.ts'
 import { type Access, accessOf } from '../../../functions/host/access.ts'

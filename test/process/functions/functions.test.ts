@@ -1,6 +1,9 @@
 // timeout: 600 s
 // long
-/** Functions that are deployed into a cluster: served by every machine, run once at each tick, replaced without a lost request. */
+/**
+ * Functions that are deployed into a cluster: served by every machine, run once at each tick,
+ * replaced without a lost request.
+ */
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'

@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** When a function's process starts and ends: with new versions, idle times, restarts and pauses. `FUNCTIONS_ON=deno` or `bun` chooses the node's runtime. */
+/**
+ * When a function's process starts and ends: with new versions, idle times, restarts and pauses.
+ * `FUNCTIONS_ON=deno` or `bun` chooses the node's runtime.
+ */
 import { once } from 'node:events'
 import { Agent, get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'

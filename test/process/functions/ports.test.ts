@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** What callers see on a function's own port and on the shared port: both must behave alike. `FUNCTIONS_ON=deno` chooses the node's runtime. */
+/**
+ * What callers see on a function's own port and on the shared port: both must behave alike.
+ * `FUNCTIONS_ON=deno` chooses the node's runtime.
+ */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'

@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** A node at `--max-clients`, filled by programs with the admin role: operators and new members still get in. */
+/**
+ * A node at `--max-clients`, filled by programs with the admin role: operators and new members
+ * still get in.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/node.ts'

@@ -1,6 +1,9 @@
 // timeout: 240 s
 // long
-/** HTTP clients that this project did not write, against real nodes: curl, Python, Java's HttpClient, and EventSource in Chromium. */
+/**
+ * HTTP clients that this project did not write, against real nodes: curl, Python, Java's
+ * HttpClient, and EventSource in Chromium.
+ */
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,9 +1,10 @@
 // timeout: 120 s
 // long
 /**
- * A client that may only read asks for far more than a node can hold, in one small frame, and takes none of it. That the event loop
- * goes on meanwhile, so that the leader keeps leading, is counted in reads a turn: test/unit/node/gateway/gateway-hostile.test.ts.
- * bench/memory-limits.ts checks the node's memory under the same load.
+ * A client that may only read asks for far more than a node can hold, in one small frame, and takes
+ * none of it. That the event loop goes on meanwhile, so that the leader keeps leading, is counted
+ * in reads a turn: test/unit/node/gateway/gateway-hostile.test.ts. bench/memory-limits.ts checks
+ * the node's memory under the same load.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

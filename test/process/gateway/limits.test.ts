@@ -1,8 +1,9 @@
 // timeout: 180 s
 // long
 /**
- * Input past a limit, at a real node with a small heap: each is refused with its limit and as not applied. A node that parsed such input
- * would run out of memory. bench/memory-limits.ts checks the CPU time of the refusals.
+ * Input past a limit, at a real node with a small heap: each is refused with its limit and as not
+ * applied. A node that parsed such input would run out of memory. bench/memory-limits.ts checks the
+ * CPU time of the refusals.
  */
 import { once } from 'node:events'
 import { suite } from 'uvu'

@@ -2,7 +2,10 @@
 // packed
 // long
 // alone
-/** Real reverse proxies on the node's own machine: which of them let callers in without a token, and the examples of the docs. */
+/**
+ * Real reverse proxies on the node's own machine: which of them let callers in without a token, and
+ * the examples of the docs.
+ */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -75,7 +78,10 @@ proxy.after(async () => {
   await cleanUp()
 })
 
-/** As most people write it, with a pool of connections (the name of an upstream becomes the Host), and for WebSockets. */
+/**
+ * As most people write it, with a pool of connections (the name of an upstream becomes the Host),
+ * and for WebSockets.
+ */
 async function start(main: string): Promise<Nginx> {
   const nginx = await startNginx({
     main,

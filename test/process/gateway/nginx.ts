@@ -1,6 +1,6 @@
 /**
- * A real nginx with a configuration of its own, that listens on unix sockets: it takes no port and needs no rights. It is never a
- * service of the system.
+ * A real nginx with a configuration of its own, that listens on unix sockets: it takes no port and
+ * needs no rights. It is never a service of the system.
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -34,7 +34,10 @@ export interface Nginx {
   stop(): Promise<void>
 }
 
-/** `servers`: by name, its locations, or the directives of its one location. `main`: directives of the top, such as `user`. */
+/**
+ * `servers`: by name, its locations, or the directives of its one location. `main`: directives of
+ * the top, such as `user`.
+ */
 export async function startNginx(options: {
   readonly servers: Readonly<Record<string, string>>
   /** Directives of the `http` block, such as an `upstream`. */

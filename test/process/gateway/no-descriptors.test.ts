@@ -1,6 +1,9 @@
 // long
 // timeout: 120 s
-/** A running node that gets no new descriptor from the system, for longer than any of its timers rests. */
+/**
+ * A running node that gets no new descriptor from the system, for longer than any of its timers
+ * rests.
+ */
 import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -30,7 +33,8 @@ none('the node lives on, serves its clients, and recovers by itself', async () =
   const limit = (count: number): void => {
     execFileSync('prlimit', ['--pid', String(node.pid), `--nofile=${count}:4096`])
   }
-  // Every descriptor below the highest one in use may be free; from the lowest free one on there is none.
+  // Every descriptor below the highest one in use may be free; from the lowest free one on there is
+  // none.
   const open = new Set(readdirSync(`/proc/${node.pid}/fd`).map(Number))
   let lowestFree = 0
   while (open.has(lowestFree)) lowestFree++

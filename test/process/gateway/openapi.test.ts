@@ -1,8 +1,8 @@
 // timeout: 120 s
 // long
 /**
- * Every operation of the OpenAPI document, called on real nodes: parameters, bodies, statuses and headers are as the document says. Those of
- * the store are in store.test.ts.
+ * Every operation of the OpenAPI document, called on real nodes: parameters, bodies, statuses and
+ * headers are as the document says. Those of the store are in store.test.ts.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,6 +1,9 @@
 // timeout: 500 s
 // long
-/** 10,000 silent connections to each of three nodes that may open 4,096 files: clients and a returning member get through. */
+/**
+ * 10,000 silent connections to each of three nodes that may open 4,096 files: clients and a
+ * returning member get through.
+ */
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -25,7 +28,10 @@ const FLOOD_MS_MAX = 150_000
 const silent = suite('silent connections')
 silent.after.each(cleanUp)
 
-/** From the address that clients and members have too: nothing but the order in which connections are closed tells them apart. */
+/**
+ * From the address that clients and members have too: nothing but the order in which connections
+ * are closed tells them apart.
+ */
 function flood(port: string): Running {
   const script = join(ROOT, 'test/support/network/silent-flood.ts')
   const command = [

@@ -1,7 +1,7 @@
 // timeout: 120 s
 /**
- * The store of a real node: each route does what the OpenAPI document says, and each multi-key operation does the same through the library,
- * its route and its command.
+ * The store of a real node: each route does what the OpenAPI document says, and each multi-key
+ * operation does the same through the library, its route and its command.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

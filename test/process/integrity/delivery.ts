@@ -11,7 +11,10 @@ export type Delivery = (typeof DELIVERIES)[number]
 type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 
 const PIECE_BYTES_MAX = 64 * 1024
-/** A slow reader stalls once per connection, so that the sender's buffers fill, and then takes about 16 MB/s. */
+/**
+ * A slow reader stalls once per connection, so that the sender's buffers fill, and then takes about
+ * 16 MB/s.
+ */
 const STALL = { afterBytes: 32 * 1024, ms: 100 }
 const SLOW_BYTES_PER_MS = 16 * 1024
 
@@ -42,7 +45,10 @@ export interface Relay {
   close(): void
 }
 
-/** Opens a TCP relay in front of a server on loopback. A whole delivery needs none, and gets the server's own URL. */
+/**
+ * Opens a TCP relay in front of a server on loopback. A whole delivery needs none, and gets the
+ * server's own URL.
+ */
 export async function relayTo(url: string, delivery: Delivery, dice: Dice): Promise<Relay> {
   if (delivery === 'whole') return { url, close() {} }
   const target = new URL(url)

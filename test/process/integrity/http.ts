@@ -1,4 +1,7 @@
-/** The HTTP clients of the integrity test: Node's own, and a raw one for pipelining that accounts for every byte of a connection. */
+/**
+ * The HTTP clients of the integrity test: Node's own, and a raw one for pipelining that accounts
+ * for every byte of a connection.
+ */
 import { once } from 'node:events'
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https'
@@ -61,7 +64,10 @@ export class HttpClient {
     return JSON.parse(`${await this.send({ method, path, body: JSON.stringify(body) })}`)
   }
 
-  /** Writes all requests to a new connection without waiting for an answer. The last one has `Connection: close`. Returns the bodies. */
+  /**
+   * Writes all requests to a new connection without waiting for an answer. The last one has
+   * `Connection: close`. Returns the bodies.
+   */
   async pipeline(requests: readonly (Request & { body?: Buffer })[]): Promise<Buffer[]> {
     const address = { host: '127.0.0.1', port: Number(this.#url.port) }
     const socket = this.#isTls ? connectTls({ ...address, ca: AUTHORITY }) : connect(address)

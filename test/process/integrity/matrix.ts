@@ -1,7 +1,8 @@
 /**
- * The integrity test: values go into a real cluster through each way in, and must come out of each way out as they were sent. A round is
- * one node with one kind of delivery. In it every writer and every reader carries all sizes up to 64 KiB; the larger sizes, and which
- * writer and reader are paired, change by the round. `TEST_SEED=7` draws other values and cuts.
+ * The integrity test: values go into a real cluster through each way in, and must come out of each
+ * way out as they were sent. A round is one node with one kind of delivery. In it every writer and
+ * every reader carries all sizes up to 64 KiB; the larger sizes, and which writer and reader are
+ * paired, change by the round. `TEST_SEED=7` draws other values and cuts.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -186,7 +187,10 @@ async function checkRound(
   }
 }
 
-/** Uses each writer of the S3 port once, each with one reader. Large objects take most of the time, so a writer gets one in every third round. */
+/**
+ * Uses each writer of the S3 port once, each with one reader. Large objects take most of the time,
+ * so a writer gets one in every third round.
+ */
 async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, round: number) {
   // Each runtime draws other sizes.
   const dice = new Dice(SEED * 100 + round + 20 * cluster.runtime.charCodeAt(0))
@@ -214,7 +218,10 @@ async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, 
   }
 }
 
-/** The port reads a connection's first bytes itself, and then hands it to node:http, while more TLS records are already there. */
+/**
+ * The port reads a connection's first bytes itself, and then hands it to node:http, while more TLS
+ * records are already there.
+ */
 async function checkHandOver(admin: Client, { http, dice }: Clients, count: number): Promise<void> {
   const small = { method: 'PUT', path: '/v1/kv/first/small', body: Buffer.from('small') }
   const before = [small, { method: 'GET', path: small.path }]

@@ -1,4 +1,7 @@
-/** Every way for an object into a bucket and out of it through the S3 port. aws4 signs the heads, and this file signs the chunks. */
+/**
+ * Every way for an object into a bucket and out of it through the S3 port. aws4 signs the heads,
+ * and this file signs the chunks.
+ */
 import { createHmac, hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import aws4 from 'aws4'
@@ -69,7 +72,10 @@ function putAwsChunked(client: S3Client, { key, value }: Item, how: keyof typeof
   return { ...request, body: Buffer.concat([...pieces, '\r\n'].map((one) => Buffer.from(one))) }
 }
 
-/** Returns a function that signs the chunks of a request in their order. Each signature covers the one before. */
+/**
+ * Returns a function that signs the chunks of a request in their order. Each signature covers the
+ * one before.
+ */
 function chainOf(headers: Headers, { secretAccessKey }: Credentials) {
   const hmac = (key: Buffer, text: string): Buffer =>
     createHmac('sha256', key).update(text).digest()
@@ -109,7 +115,10 @@ async function uploadParts(client: S3Client, { key, value }: Item): Promise<void
   await http.send({ ...signed(client, 'POST', path), body })
 }
 
-/** Returns requests for ranges of all three forms, which together cover the object. They are cut at random, and next to the end of a chunk. */
+/**
+ * Returns requests for ranges of all three forms, which together cover the object. They are cut at
+ * random, and next to the end of a chunk.
+ */
 function rangesOf(client: S3Client, { key, value: { length } }: Item): Signed[] {
   if (length === 0) return [signed(client, 'GET', key)]
   const { dice } = client

@@ -24,7 +24,10 @@ const THRESHOLDS = [
   // One read of a socket, a WebSocket frame's 16-bit length, and HTTP/2's first window.
   64 * KIB,
 ]
-/** These take most of the test's time, so a batch has only one group of them, with two sizes for each. */
+/**
+ * These take most of the test's time, so a batch has only one group of them, with two sizes for
+ * each.
+ */
 const LARGE_THRESHOLDS = [
   // Held Appends, a watch's credit and the high-water marks.
   [128 * KIB, 256 * KIB],
@@ -53,7 +56,10 @@ const SPECIAL = [
 ]
 const CHARACTERS = [...'az09 éß€語🙂'].map((character) => Buffer.from(character))
 
-/** Returns the special values, and values around each threshold up to `thresholdMax`, in random order. `group` selects the large ones. */
+/**
+ * Returns the special values, and values around each threshold up to `thresholdMax`, in random
+ * order. `group` selects the large ones.
+ */
 export function drawValues(dice: Dice, thresholdMax: number, group: number): Buffer[] {
   const isWanted = (bytes: number) => bytes <= thresholdMax
   const large = LARGE_THRESHOLDS[group % LARGE_THRESHOLDS.length] ?? []

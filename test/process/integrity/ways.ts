@@ -1,4 +1,7 @@
-/** Every way for the value of a key into the store and out of it. A new front end adds its rows to WRITERS and READERS. */
+/**
+ * Every way for the value of a key into the store and out of it. A new front end adds its rows to
+ * WRITERS and READERS.
+ */
 import { isUtf8 } from 'node:buffer'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -32,7 +35,10 @@ export interface Item {
   readonly value: Buffer
 }
 
-/** These keys are all that exist under the prefix. Each was written once, at revision `from` or later. */
+/**
+ * These keys are all that exist under the prefix. Each was written once, at revision `from` or
+ * later.
+ */
 export interface Batch {
   readonly prefix: string
   readonly keys: readonly string[]
@@ -165,7 +171,9 @@ export const READERS: Readonly<Record<string, Reader>> = {
   ),
 }
 
-/** A command follows the leader, past a relay. So the delivery also applies to its stdin and stdout. */
+/**
+ * A command follows the leader, past a relay. So the delivery also applies to its stdin and stdout.
+ */
 async function run({ command, delivery, dice }: Clients, words: string[], input: string) {
   const [file = '', ...args] = command(words)
   const child = spawn(file, args)

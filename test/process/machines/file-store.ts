@@ -92,7 +92,9 @@ export class StoreMachine {
     return connect(url, { token: adminToken, followLeader: false, timeoutMs: 120_000 })
   }
 
-  /** Resolves with the head of the answer, and leaves its body unread. The path is sent as it is. */
+  /**
+   * Resolves with the head of the answer, and leaves its body unread. The path is sent as it is.
+   */
   async open(
     method: string,
     path: string,
@@ -140,7 +142,10 @@ export class StoreMachine {
   }
 }
 
-/** Makes a disk of this size at `path`, and returns what removes it. Null, with the reason to skip, where that is not permitted. */
+/**
+ * Makes a disk of this size at `path`, and returns what removes it. Null, with the reason to skip,
+ * where that is not permitted.
+ */
 export function mountDisk(path: string, bytes: number): (() => void) | null {
   mkdirSync(path, { recursive: true })
   if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes}`, 'tmpfs', path]).status === 0) {

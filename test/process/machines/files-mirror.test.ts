@@ -1,5 +1,8 @@
 // long
-/** The file store deletes what its mirror of the catalog does not need, so the mirror must be exact. It must also be cheap. */
+/**
+ * The file store deletes what its mirror of the catalog does not need, so the mirror must be exact.
+ * It must also be cheap.
+ */
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { suite } from 'uvu'

@@ -1,5 +1,8 @@
 // long
-/** When the file store's repair may delete a chunk: two machines in one process, with real disks and a stand-in for the cluster. */
+/**
+ * When the file store's repair may delete a chunk: two machines in one process, with real disks and
+ * a stand-in for the cluster.
+ */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'

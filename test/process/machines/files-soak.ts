@@ -1,6 +1,7 @@
 /**
- * `npm run soak:files [-- MEGABYTES]`: the trial of the file store with 1 GB, and then a full disk, chunks that nobody may read, and
- * files that are replaced while they are read. It needs the right to mount a tmpfs.
+ * `npm run soak:files [-- MEGABYTES]`: the trial of the file store with 1 GB, and then a full disk,
+ * chunks that nobody may read, and files that are replaced while they are read. It needs the right
+ * to mount a tmpfs.
  */
 import { strict as assert } from 'node:assert'
 import { randomBytes } from 'node:crypto'
@@ -37,7 +38,8 @@ function untilGone(ids: readonly string[], machines: readonly StoreMachine[]): P
 async function fillDisk(machines: readonly StoreMachine[]): Promise<void> {
   const [full, ...others] = machines as [StoreMachine, StoreMachine, ...StoreMachine[]]
   const [other] = others
-  // A machine with a full disk does not count for the quorum, and neither do the two that were killed.
+  // A machine with a full disk does not count for the quorum, and neither do the two that were
+  // killed.
   for (const name of ['n4', 'n5']) {
     let said = ''
     const isRemoved = async (): Promise<boolean> => {

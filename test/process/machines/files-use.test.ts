@@ -1,7 +1,10 @@
 // timeout: 180 s
 // long
 // packed
-/** The commands and the HTTP interface of the file store, on one machine. Section numbers are those of RFC 9110. */
+/**
+ * The commands and the HTTP interface of the file store, on one machine. Section numbers are those
+ * of RFC 9110.
+ */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import * as fs from 'node:fs'

@@ -1,6 +1,9 @@
 // timeout: 600 s
 // long
-/** The file store of examples/files: files survive two machines that are lost for good, and a new machine takes its share. */
+/**
+ * The file store of examples/files: files survive two machines that are lost for good, and a new
+ * machine takes its share.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'

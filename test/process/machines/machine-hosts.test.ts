@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** Members that differ in runtime, NODE_ENV, time zone and locale make the same of each command of `--machine`. */
+/**
+ * Members that differ in runtime, NODE_ENV, time zone and locale make the same of each command of
+ * `--machine`.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'

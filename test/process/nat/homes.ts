@@ -1,4 +1,7 @@
-/** What the tests and the soak of clusters behind NAT share. Nodes find each other with nothing but the topic and `--bootstrap`. */
+/**
+ * What the tests and the soak of clusters behind NAT share. Nodes find each other with nothing but
+ * the topic and `--bootstrap`.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import {
@@ -39,7 +42,10 @@ export async function formCluster(
   return { nodes, firstWriteMs }
 }
 
-/** Waits until the links from `node` to the other members have these carriers, in alphabetical order. */
+/**
+ * Waits until the links from `node` to the other members have these carriers, in alphabetical
+ * order.
+ */
 export async function hasCarriers(node: NodeProcess, wanted: string): Promise<void> {
   let seen = ''
   await eventually(

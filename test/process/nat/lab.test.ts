@@ -1,5 +1,7 @@
 // long
-/** The lab's routers behave as their kinds say. Otherwise the tests that use it would prove nothing. */
+/**
+ * The lab's routers behave as their kinds say. Otherwise the tests that use it would prove nothing.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, http } from '../../support/process/harness.ts'

@@ -1,6 +1,9 @@
 // timeout: 200 s
 // long
-/** Homes with other runtimes, with 0.1.0, and with a DHT that is too small to tell the kind of a router. */
+/**
+ * Homes with other runtimes, with 0.1.0, and with a DHT that is too small to tell the kind of a
+ * router.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { agreed, cleanUp, get, type NodeProcess } from '../../support/process/harness.ts'

@@ -105,7 +105,10 @@ inLab('the shell works behind a router with random ports', async () => {
   assert.match(output, /laptop[\s\S]*leader/)
 })
 
-/** For each line of stdin it writes that key, and prints the role of its node once that is the leader. */
+/**
+ * For each line of stdin it writes that key, and prints the role of its node once that is the
+ * leader.
+ */
 const PROGRAM = `
   import { readFileSync } from 'node:fs'
   import { createInterface } from 'node:readline'

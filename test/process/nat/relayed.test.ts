@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** An open server, and two homes whose routers randomise ports: the homes are linked through the server. */
+/**
+ * An open server, and two homes whose routers randomise ports: the homes are linked through the
+ * server.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

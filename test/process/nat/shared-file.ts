@@ -26,7 +26,10 @@ export interface Home {
   readonly node: NodeProcess
 }
 
-/** Before the second read only the writer has the chunks, so they must cross the link between the writer and the reader. */
+/**
+ * Before the second read only the writer has the chunks, so they must cross the link between the
+ * writer and the reader.
+ */
 export async function shareFile(writer: Home, reader: Home, third: NodeProcess): Promise<void> {
   const credentials = await asAdmin(writer.node, (admin) =>
     addUser(admin, 'family', { write: [{ bucket: '*' }] }),

@@ -1,6 +1,6 @@
 /**
- * Gives every line of a NAT lab delay, jitter, loss and a bandwidth. The kernel's TCP and the real UDX run over it. It needs no netem: the
- * packets pass through a program (slow-lines.py).
+ * Gives every line of a NAT lab delay, jitter, loss and a bandwidth. The kernel's TCP and the real
+ * UDX run over it. It needs no netem: the packets pass through a program (slow-lines.py).
  */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -1,4 +1,7 @@
-/** Who may do what with objects. Two tables try every S3 route and every native request without a grant. */
+/**
+ * Who may do what with objects. Two tables try every S3 route and every native request without a
+ * grant.
+ */
 import { hash } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'

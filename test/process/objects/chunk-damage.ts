@@ -1,4 +1,7 @@
-/** Reads and damages the chunk files of a running node, which may delete or replace them at any moment. */
+/**
+ * Reads and damages the chunk files of a running node, which may delete or replace them at any
+ * moment.
+ */
 import { closeSync, fstatSync, openSync, readFileSync, readSync, writeSync } from 'node:fs'
 
 function unlessAbsent<T>(access: () => T): T | null {
@@ -14,7 +17,10 @@ export function readIfPresent(path: string): Buffer | null {
   return unlessAbsent(() => readFileSync(path))
 }
 
-/** Flips a bit of the byte at `position` modulo the size. Returns a function that tells whether the damage is still there, or null without such a file. */
+/**
+ * Flips a bit of the byte at `position` modulo the size. Returns a function that tells whether the
+ * damage is still there, or null without such a file.
+ */
 export function flipBit(path: string, position: number): (() => boolean) | null {
   const file = unlessAbsent(() => openSync(path, 'r+'))
   if (file === null) return null

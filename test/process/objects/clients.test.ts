@@ -1,8 +1,9 @@
 // timeout: 600 s
 // long
 /**
- * Programs that we did not write each make a round trip through three nodes, and check it themselves. The leader is killed in the middle
- * of the upload, so their own retries must carry them over. `.ci/s3-programs` installs them.
+ * Programs that we did not write each make a round trip through three nodes, and check it
+ * themselves. The leader is killed in the middle of the upload, so their own retries must carry
+ * them over. `.ci/s3-programs` installs them.
  */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -32,7 +33,10 @@ const ATTEMPTS = 12
 
 let cluster: Awaited<ReturnType<typeof startS3Cluster>> | undefined
 let buckets = 0
-/** The programs' proxy for every address but loopback. It passes nothing on, and a request to it fails the test. */
+/**
+ * The programs' proxy for every address but loopback. It passes nothing on, and a request to it
+ * fails the test.
+ */
 const outside = createServer((socket) => {
   socket.on('error', () => {})
   socket.once('data', (head) => {
@@ -53,7 +57,10 @@ interface Trip {
   succeed(command: readonly string[]): Promise<string>
 }
 
-/** Returns all that a program sees of the environment, so none of the machine's own keys, profiles or endpoints. */
+/**
+ * Returns all that a program sees of the environment, so none of the machine's own keys, profiles
+ * or endpoints.
+ */
 function environmentOf(endpoint: string, folder: string): string[] {
   const proxy = `http://127.0.0.1:${(outside.address() as AddressInfo).port}`
   const isTls = endpoint.startsWith('https:')
@@ -110,7 +117,10 @@ async function outputOf(running: Running): Promise<string> {
   return running.stdout
 }
 
-/** Fills `in/` with files that are empty, inline, of one chunk and of several parts, under names that need encoding. */
+/**
+ * Fills `in/` with files that are empty, inline, of one chunk and of several parts, under names
+ * that need encoding.
+ */
 function writeFiles(folder: string): void {
   const sizes = { empty: 0, '007': 900, 'a b+c&d=é%20.txt': 70_000, large: 17 * MIB + 1 }
   mkdirSync(join(folder, 'in'))
@@ -260,7 +270,8 @@ addTrip("OpenTofu's state lock outlives the leader", { needs: ['tofu'] }, async 
     ...{ skip_credentials_validation: true, skip_requesting_account_id: true },
     skip_metadata_api_check: true,
   }
-  // The resource is built in, so no provider is downloaded. Its command holds the lock until the test releases it.
+  // The resource is built in, so no provider is downloaded. Its command holds the lock until the
+  // test releases it.
   const command = 'touch started; while [ -e started ] && [ ! -e released ]; do sleep 0.1; done'
   const held = { input: 'kept', provisioner: { 'local-exec': { command } } }
   const main = {

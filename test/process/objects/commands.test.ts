@@ -1,6 +1,9 @@
 // timeout: 600 s
 // long
-/** `bucket`, `files` and the grants of `user` on three real nodes. The tests run in order, and the last ones kill nodes. */
+/**
+ * `bucket`, `files` and the grants of `user` on three real nodes. The tests run in order, and the
+ * last ones kill nodes.
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -80,7 +83,10 @@ function through(url: string | undefined): string {
   return `--connect ${url} --token ${token}`
 }
 
-/** Relays connections to the first node that runs, as a load balancer does. `change` may alter each piece, or return null to drop it. */
+/**
+ * Relays connections to the first node that runs, as a load balancer does. `change` may alter each
+ * piece, or return null to drop it.
+ */
 async function relay(change: (piece: Buffer, isUp: boolean) => Buffer | null): Promise<string> {
   const server = createServer((near) => {
     const url = urls[cluster.nodes.findIndex((node) => !node.running.child.killed)] ?? ''

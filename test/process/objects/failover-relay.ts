@@ -1,4 +1,7 @@
-/** One S3 endpoint for a cluster, as a load balancer gives it, which kills the leader in the middle of a client's upload. */
+/**
+ * One S3 endpoint for a cluster, as a load balancer gives it, which kills the leader in the middle
+ * of a client's upload.
+ */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import type { NodeProcess } from '../../support/process/harness.ts'
@@ -13,7 +16,10 @@ export interface FailoverRelay {
   close(): void
 }
 
-/** Connections go to the living nodes in turn. The first one after `killLeaderAfter` goes to the leader. */
+/**
+ * Connections go to the living nodes in turn. The first one after `killLeaderAfter` goes to the
+ * leader.
+ */
 export async function openFailoverRelay(nodes: readonly NodeProcess[]): Promise<FailoverRelay> {
   const urls = await Promise.all(nodes.map(async (node) => new URL(await endpointOf(node))))
   const sockets = new Set<Socket>()

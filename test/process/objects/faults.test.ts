@@ -1,6 +1,9 @@
 // timeout: 400 s
 // long
-/** Objects on three nodes through a full disk, flipped bits, a replaced machine and a slow reader. `npm run soak:objects` mixes such faults at random. */
+/**
+ * Objects on three nodes through a full disk, flipped bits, a replaced machine and a slow reader.
+ * `npm run soak:objects` mixes such faults at random.
+ */
 import { randomBytes } from 'node:crypto'
 import { appendFileSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,9 @@
 // timeout: 600 s
 // long
-/** What an operator does with a cluster that has objects: status, metrics, removing members, backup, restore and recovery. */
+/**
+ * What an operator does with a cluster that has objects: status, metrics, removing members, backup,
+ * restore and recovery.
+ */
 import { randomBytes } from 'node:crypto'
 import { existsSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -84,7 +87,10 @@ async function reaches(node: NodeProcess, wanted: Partial<ObjectsStatus>): Promi
   )
 }
 
-/** Runs a command until it prints `pattern`. It gets a few attempts, because an election can cause another answer. */
+/**
+ * Runs a command until it prints `pattern`. It gets a few attempts, because an election can cause
+ * another answer.
+ */
 async function answers(node: NodeProcess, args: readonly string[], pattern: RegExp) {
   for (let attempt = 1; ; attempt++) {
     const result = await run(node, ...args)
@@ -178,7 +184,8 @@ operations('status and metrics follow the copies, and no removal takes the last 
   assert.is((await other.status()).members.length, 5)
   assert.equal(await send(other, credentials, 'GET', '/bucket/kept'), kept)
 
-  // The two come back with empty folders while the third holder is down, so its copy is the last one.
+  // The two come back with empty folders while the third holder is down, so its copy is the last
+  // one.
   await last.kill()
   for (const node of gone) {
     rmSync(join(dataOf(node), 'objects.d'), { recursive: true })
@@ -282,8 +289,9 @@ operations('a recovered cluster keeps the chunks that its survivor never heard o
 })
 
 /**
- * Returns when each node has made a whole repair pass, which would delete its unknown files. A lost copy is made again by one pass, and passes do
- * not overlap. So a pass lies between the first and the third time that the copy comes back. The object is deleted afterwards.
+ * Returns when each node has made a whole repair pass, which would delete its unknown files. A lost
+ * copy is made again by one pass, and passes do not overlap. So a pass lies between the first and
+ * the third time that the copy comes back. The object is deleted afterwards.
  */
 async function passRepair(nodes: readonly NodeProcess[], keys: Credentials): Promise<void> {
   const [first] = nodes as [NodeProcess]

@@ -1,4 +1,7 @@
-/** Nodes with `--s3`, and clients for them that we did not write: the AWS SDK, and raw requests signed by aws4. */
+/**
+ * Nodes with `--s3`, and clients for them that we did not write: the AWS SDK, and raw requests
+ * signed by aws4.
+ */
 import { existsSync, readdirSync } from 'node:fs'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { Agent, request as httpsRequest } from 'node:https'
@@ -42,7 +45,10 @@ export async function endpointOf(node: NodeProcess): Promise<string> {
   return String((await node.running.waitForEvent('s3.listening')).url)
 }
 
-/** The credentials are those of a user with all buckets. More nodes join with `startS3Node(options)`. */
+/**
+ * The credentials are those of a user with all buckets. More nodes join with
+ * `startS3Node(options)`.
+ */
 export async function startS3Cluster(count: number, given: NodeOptions = {}) {
   const options = {
     ...given,

@@ -1,4 +1,7 @@
-/** The S3 requests of the soak. Each is recorded in a history whose values are ETags, and each body that is read is compared with its upload. */
+/**
+ * The S3 requests of the soak. Each is recorded in a history whose values are ETags, and each body
+ * that is read is compared with its upload.
+ */
 import { strict as assert } from 'node:assert'
 import { hash } from 'node:crypto'
 import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
@@ -16,7 +19,10 @@ export interface Version {
   readonly chunks: readonly string[]
 }
 
-/** Where a request goes. With `expected` a write is conditional: on that ETag, or with null on the absence of the key. */
+/**
+ * Where a request goes. With `expected` a write is conditional: on that ETag, or with null on the
+ * absence of the key.
+ */
 export interface Target {
   readonly endpoint: string
   readonly key: string
@@ -40,7 +46,10 @@ export class SoakBucket {
     this.#credentials = credentials
   }
 
-  /** Returns null if the connection failed, or if the cluster could not serve the request. Any other error must be among `allowed`. */
+  /**
+   * Returns null if the connection failed, or if the cluster could not serve the request. Any other
+   * error must be among `allowed`.
+   */
   async send(
     kind: string,
     endpoint: string,

@@ -1,4 +1,7 @@
-/** What must hold at the end of the soak. The checks rely on the clients' records and on the disks, not on the catalog. */
+/**
+ * What must hold at the end of the soak. The checks rely on the clients' records and on the disks,
+ * not on the catalog.
+ */
 import { strict as assert } from 'node:assert'
 import { basename } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -24,7 +27,10 @@ export async function abortUploads(bucket: SoakBucket, endpoint: string): Promis
   })
 }
 
-/** Reads every key that was ever used through every node, and returns the objects. The reads join the history, where a lost object shows. */
+/**
+ * Reads every key that was ever used through every node, and returns the objects. The reads join
+ * the history, where a lost object shows.
+ */
 export async function readAll(
   bucket: SoakBucket,
   endpoints: readonly string[],
@@ -48,7 +54,10 @@ export function checkHistory({ history }: SoakBucket): void {
   if (verdict.ok === 'gave-up') assert.fail(`the history of ${verdict.key} is too hard to check`)
 }
 
-/** Waits until the disks hold each chunk of these versions on exactly three machines, and no other file. Returns the number of files. */
+/**
+ * Waits until the disks hold each chunk of these versions on exactly three machines, and no other
+ * file. Returns the number of files.
+ */
 export async function checkDisks(
   { machines }: SoakCluster,
   versions: readonly Version[],

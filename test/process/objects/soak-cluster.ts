@@ -1,6 +1,7 @@
 /**
- * The five machines of the soak, each with a network namespace and a disk. Nodes talk over the lab's bridge. This process has a cable of its own to
- * each machine, so clients still reach both sides of a partition. It must run in its own network namespace.
+ * The five machines of the soak, each with a network namespace and a disk. Nodes talk over the
+ * lab's bridge. This process has a cable of its own to each machine, so clients still reach both
+ * sides of a partition. It must run in its own network namespace.
  */
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, readFileSync } from 'node:fs'
@@ -27,7 +28,10 @@ export interface Machine {
   readonly node: NodeProcess
 }
 
-/** Connects with the node's own token, because deriving the keys from the topic costs 0.4 s each time. */
+/**
+ * Connects with the node's own token, because deriving the keys from the topic costs 0.4 s each
+ * time.
+ */
 export async function administer<T>(
   { node }: Machine,
   work: (admin: Client) => Promise<T>,
@@ -102,7 +106,10 @@ export class SoakCluster {
     }
   }
 
-  /** Waits until the five machines are the voters, all are linked, and no copy is missing. Returns the leader. */
+  /**
+   * Waits until the five machines are the voters, all are linked, and no copy is missing. Returns
+   * the leader.
+   */
   healthy(): Promise<Machine> {
     let seen = ''
     const names = `${this.machines.map(({ name }) => name).sort()}`
@@ -141,7 +148,8 @@ export class SoakCluster {
     const addresses = this.#lab.hosts.map(({ address }) => address)
     const peers = addresses.filter((_, other) => other !== host).map((one) => `ws://${one}:7700`)
     const node = new NodeProcess({
-      // `ip netns exec` would copy the mounts, and so keep the other machines' disks mounted through their power cuts.
+      // `ip netns exec` would copy the mounts, and so keep the other machines' disks mounted
+      // through their power cuts.
       prefix: ['nsenter', `--net=/run/netns/${this.#namespaceOf(host)}`],
       data: join(disk.path, 'data'),
       listen: `${addresses[host]}:7700`,

@@ -5,8 +5,9 @@ import { join } from 'node:path'
 import { temporaryDirectory } from '../../support/process/harness.ts'
 
 /**
- * Calls EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, as xfstests does to imitate a power cut. It refuses a folder that is not a mount point,
- * because the call would stop the file system around it.
+ * Calls EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, as xfstests does to imitate a power
+ * cut. It refuses a folder that is not a mount point, because the call would stop the file system
+ * around it.
  */
 const SHUT_DOWN = `
   open(my $disk, '<', $ARGV[0]) or die "$!";

@@ -1,4 +1,7 @@
-/** The faults of the soak. Each begins in a healthy cluster, so none takes more copies than an acknowledged object must survive. */
+/**
+ * The faults of the soak. Each begins in a healthy cluster, so none takes more copies than an
+ * acknowledged object must survive.
+ */
 import { strict as assert } from 'node:assert'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '../../../node/raft/random.ts'
@@ -18,7 +21,9 @@ export interface Scene {
   refusals(): number
 }
 
-/** Some faults outlast `--replace-after`, so that copies are made again elsewhere, and some do not. */
+/**
+ * Some faults outlast `--replace-after`, so that copies are made again elsewhere, and some do not.
+ */
 async function endure({ random, progress }: Scene): Promise<void> {
   await Promise.all([sleep(2000 + random.below(14_000)), progress()])
 }
@@ -94,7 +99,10 @@ async function replaceByHand(scene: Scene): Promise<void> {
   scene.cluster.replace(lost)
 }
 
-/** The new machine joins as a stand-by, and takes the lost one's place after `--replace-after`. The lost one remains a stand-by that is out of reach. */
+/**
+ * The new machine joins as a stand-by, and takes the lost one's place after `--replace-after`. The
+ * lost one remains a stand-by that is out of reach.
+ */
 async function replaceByAutopilot({ cluster, machines: [lost] }: Scene): Promise<void> {
   await cluster.destroy(lost)
   cluster.replace(lost)

@@ -1,4 +1,7 @@
-/** The clients of the soak. Some write each key once, and copy, read and delete such keys. Others race with conditional writes on one key. */
+/**
+ * The clients of the soak. Some write each key once, and copy, read and delete such keys. Others
+ * race with conditional writes on one key.
+ */
 import { createCipheriv, hash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Random } from '../../../node/raft/random.ts'

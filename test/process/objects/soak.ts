@@ -1,10 +1,12 @@
 /**
- * Five nodes serve S3 clients through the faults of soak-faults.ts, and then must pass soak-checks.ts. Needs root, iproute2, nftables and loop devices.
+ * Five nodes serve S3 clients through the faults of soak-faults.ts, and then must pass
+ * soak-checks.ts. Needs root, iproute2, nftables and loop devices.
  *
  *   npm run soak:objects -- [--rounds 1] [--megabytes 100] [--seed N] [--only TEXT]
  *
- * A round has each fault once, or each whose name contains the text. The megabytes are those that the bucket holds at a time. The seed fixes the
- * faults and the clients' random numbers, but not the timing.
+ * A round has each fault once, or each whose name contains the text. The megabytes are those that
+ * the bucket holds at a time. The seed fixes the faults and the clients' random numbers, but not
+ * the timing.
  * The soak runs in namespaces of its own, so its processes, mounts and networks end with it.
  */
 import { strict as assert } from 'node:assert'

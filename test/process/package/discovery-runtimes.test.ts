@@ -1,6 +1,9 @@
 // long
 // timeout: 120 s
-/** One DHT, three runtimes: a Node, a Bun and a Deno process find one another on loopback. Times are printed only. */
+/**
+ * One DHT, three runtimes: a Node, a Bun and a Deno process find one another on loopback. Times are
+ * printed only.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'

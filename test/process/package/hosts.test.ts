@@ -1,7 +1,10 @@
 // timeout: 180 s
 // long
 // packed
-/** The package on other systems and under process managers: BusyBox, an old glibc, musl, and the workers of node:cluster. */
+/**
+ * The package on other systems and under process managers: BusyBox, an old glibc, musl, and the
+ * workers of node:cluster.
+ */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -117,7 +120,10 @@ for (const attempt of [() => createNode({ topic: '${topic}' }), () => connect('$
   }
 })
 
-/** Three workers each start a node. The primary prints what they report: a URL once the cluster is ready, or the code of an error. */
+/**
+ * Three workers each start a node. The primary prints what they report: a URL once the cluster is
+ * ready, or the code of an error.
+ */
 const WORKERS = `import cluster from 'node:cluster'
 if (cluster.isPrimary) {
   for (let count = 0; count < 3; count++) cluster.fork().on('message', (text) => console.log(text))

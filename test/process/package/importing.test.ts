@@ -1,7 +1,10 @@
 // timeout: 400 s
 // long
 // registry
-/** The installed library in the tools of other projects: `require`, Jest, TypeScript with each kind of module resolution, and esbuild. */
+/**
+ * The installed library in the tools of other projects: `require`, Jest, TypeScript with each kind
+ * of module resolution, and esbuild.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'

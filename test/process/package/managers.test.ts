@@ -2,8 +2,8 @@
 // long
 // registry
 /**
- * The package as npm, pnpm, Yarn and Bun install it, each in a project outside the checkout. From each install a cluster of three runs, with a
- * client and a deployed function.
+ * The package as npm, pnpm, Yarn and Bun install it, each in a project outside the checkout. From
+ * each install a cluster of three runs, with a client and a deployed function.
  */
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -2,8 +2,8 @@
 // long
 // registry
 /**
- * The package as users have it: packed, and installed into an empty folder without scripts. Each part of the client library works from there in Node, Bun,
- * Deno, and a page of a browser.
+ * The package as users have it: packed, and installed into an empty folder without scripts. Each
+ * part of the client library works from there in Node, Bun, Deno, and a page of a browser.
  */
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'

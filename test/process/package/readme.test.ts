@@ -3,8 +3,9 @@
 // registry
 // alone
 /**
- * Every command and program in README.md and in the first steps of the guides is run as it stands there. Nothing runs beside it: at a
- * path that npx has not seen before it builds the package again, under the feet of whatever uses dist/.
+ * Every command and program in README.md and in the first steps of the guides is run as it stands
+ * there. Nothing runs beside it: at a path that npx has not seen before it builds the package
+ * again, under the feet of whatever uses dist/.
  */
 
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -28,7 +29,10 @@ import { story } from '../../support/story.ts'
 /** This file is part of it. */
 const TEST_COMMAND = 'npm ci && npm test'
 
-/** A page and the heading of a section. They run in this order, after the README has started a cluster. */
+/**
+ * A page and the heading of a section. They run in this order, after the README has started a
+ * cluster.
+ */
 const SECTIONS: readonly (readonly [string, string])[] = [
   ['commands.md', 'Read and write keys'],
   ['commands.md', 'Inspect the cluster'],

@@ -28,7 +28,10 @@ function runtimeName(status: { readonly runtime: string }): string {
   return status.runtime.split(/[ /]/)[0]?.toLowerCase() ?? ''
 }
 
-/** Who is elected is drawn by lot, and the quickest draws the longer straw: leadership is handed over. */
+/**
+ * Who is elected is drawn by lot, and the quickest draws the longer straw: leadership is handed
+ * over.
+ */
 async function lead(wanted: NodeProcess): Promise<void> {
   const { runtime = '' } = wanted.options
   await eventually(`${runtime} leads`, async () => {

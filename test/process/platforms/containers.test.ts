@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** What the image and the Compose file need of a node, in namespaces and without an engine. test/docker/check.ts has the real ones. */
+/**
+ * What the image and the Compose file need of a node, in namespaces and without an engine.
+ * test/docker/check.ts has the real ones.
+ */
 import { rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'

@@ -1,6 +1,9 @@
 // timeout: 180 s
 // long
-/** Programs beside a node that cannot ask the kernel who calls, as on macOS: they find its token, and show it to nobody else. */
+/**
+ * Programs beside a node that cannot ask the kernel who calls, as on macOS: they find its token,
+ * and show it to nobody else.
+ */
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -167,7 +170,8 @@ onMac("no token goes to another address, or to a program on a dead node's port",
   await node.kill()
   const heir = await startStranger(Number(new URL(url).port))
   await eventually('both are dialled', () => heir.offers.length > 2 && other.offers.length > 2)
-  // As while the next node starts: the lock is held again, and the old endpoint file is still there.
+  // As while the next node starts: the lock is held again, and the old endpoint file is still
+  // there.
   const lock = await acquireLock(nodeDisk, data)
   assert.equal(await rolesOf([`'${url}'`, ''], env), ['unauthorised', 'unreachable'])
   await lock.release()

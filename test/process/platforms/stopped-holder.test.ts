@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** A stopped node whose lock refuses connections, as on macOS, keeps its directory: whichever version it is, and whichever asks. */
+/**
+ * A stopped node whose lock refuses connections, as on macOS, keeps its directory: whichever
+ * version it is, and whichever asks.
+ */
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'

@@ -14,7 +14,10 @@ export interface AppContext {
   readonly model: KvModel
   /** Aborts when the world becomes kind. */
   readonly stopped: AbortSignal
-  /** For calls that wait for room. Only where the state may stay full: elsewhere they must end by themselves. */
+  /**
+   * For calls that wait for room. Only where the state may stay full: elsewhere they must end by
+   * themselves.
+   */
   readonly givenUp: AbortSignal | undefined
   readonly count: (what: string, by?: number) => void
 }

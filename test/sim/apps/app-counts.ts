@@ -1,4 +1,7 @@
-/** Applications that count. Each increment runs once, however often the library has to send it, and a read sees all that have an answer. */
+/**
+ * Applications that count. Each increment runs once, however often the library has to send it, and
+ * a read sees all that have an answer.
+ */
 import { RaftError } from '../../../protocol/errors.ts'
 import { wrong } from '../failure.ts'
 import type { AppContext } from './app-context.ts'

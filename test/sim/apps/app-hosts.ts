@@ -1,4 +1,7 @@
-/** Applications that hold the lease of a host of stateful functions. Other hosts take its objects over once that lease has ended, so its gate must close first. */
+/**
+ * Applications that hold the lease of a host of stateful functions. Other hosts take its objects
+ * over once that lease has ended, so its gate must close first.
+ */
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
 import { HostLease } from '../../../functions/workerd/cluster/lease.ts'
 import { wrong } from '../failure.ts'
@@ -6,7 +9,10 @@ import { type AppContext, pause } from './app-context.ts'
 
 const TTL_MS = 3000
 
-/** Sends answers through the gate for a while. Unlike a lock's signal, the gate must be right at the first instant after a freeze. */
+/**
+ * Sends answers through the gate for a while. Unlike a lock's signal, the gate must be right at the
+ * first instant after a freeze.
+ */
 export async function host(
   { app, db, dice, model, stopped, count }: AppContext,
   hasSoundClocks: boolean,

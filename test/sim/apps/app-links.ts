@@ -1,6 +1,7 @@
 /**
- * Connections of applications to the gateways of simulated nodes: the WebSocket that the client library is given on one side, the one that
- * the gateway is given on the other. Frames come in order or not at all.
+ * Connections of applications to the gateways of simulated nodes: the WebSocket that the client
+ * library is given on one side, the one that the gateway is given on the other. Frames come in
+ * order or not at all.
  */
 import type { WebSocketConstructor } from '../../../client/connection/connection.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../../../node/gateway/limits.ts'
@@ -24,7 +25,10 @@ export interface LinkWorld {
 const HOP_US_MAX = 2000
 /** Of the ends of a node, the share that its clients do not hear of. */
 const SILENT_PPM = 250_000
-/** It hides that it has streams, so clients fail over between pushed changes and the long polls of 0.1.0. */
+/**
+ * It hides that it has streams, so clients fail over between pushed changes and the long polls of
+ * 0.1.0.
+ */
 const POLLED_NODE = 'n2'
 const CLOSE = { normal: 1000, lost: 1006 } as const
 

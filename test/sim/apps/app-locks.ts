@@ -1,6 +1,7 @@
 /**
- * Applications that hold locks, places of a semaphore and offices, and what docs/guide/locks.md promises them. Some go on after their signal has
- * aborted, as code does that is at work already. Their writes carry the proof.
+ * Applications that hold locks, places of a semaphore and offices, and what docs/guide/locks.md
+ * promises them. Some go on after their signal has aborted, as code does that is at work already.
+ * Their writes carry the proof.
  */
 import type { Client, Held, LockOptions } from '../../../client/client.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
@@ -133,7 +134,8 @@ export class LockJudge {
 
   #checkEntry({ name }: App, { proof, token }: Held, places: number): void {
     const prefix = String(proof[0]).replace(/[^/]+$/, '')
-    // Claims come behind the others and go, so those that are left now were there when this caller found its place.
+    // Claims come behind the others and go, so those that are left now were there when this caller
+    // found its place.
     const claims = this.#parts.model.claimsIn(prefix)
     const earlier = claims.filter(({ createRevision }) => createRevision < token).length
     if (earlier >= places) {
@@ -146,7 +148,10 @@ export class LockJudge {
     this.#tokens.set(prefix, token)
   }
 
-  /** Call when all code has run that can run now. Another caller can have a lock as soon as the claim of its holder has gone. */
+  /**
+   * Call when all code has run that can run now. Another caller can have a lock as soon as the
+   * claim of its holder has gone.
+   */
   settled(): void {
     if (!this.#parts.hasSoundClocks) return
     const { timeline, model } = this.#parts

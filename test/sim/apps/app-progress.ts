@@ -1,6 +1,7 @@
 /**
- * Liveness of the client library while a minority is broken and stays broken. Clients sit at the leader and at a broken node, call and watch
- * without a pause, and must find the working majority within the bounds of docs/internals/simulation.md.
+ * Liveness of the client library while a minority is broken and stays broken. Clients sit at the
+ * leader and at a broken node, call and watch without a pause, and must find the working majority
+ * within the bounds of docs/internals/simulation.md.
  */
 import { type Client, connect } from '../../../client/client.ts'
 import { Dice } from '../../../node/testing/dice.ts'
@@ -32,13 +33,22 @@ export interface ProgressWorld extends LinkWorld {
 
 /** How long a call or a change for a watch may wait while the majority works. */
 const SERVED_MS_MAX = 500
-/** How long a watch may stay at a node that is cut off, in election timeouts, and at one that is frozen. */
+/**
+ * How long a watch may stay at a node that is cut off, in election timeouts, and at one that is
+ * frozen.
+ */
 const CUT_ELECTIONS_MAX = 3
 const FROZEN_MS_MAX = 3000
-/** How long a caller of a lock may wait for its turn behind one other. A claim whose answer was lost must expire first. */
+/**
+ * How long a caller of a lock may wait for its turn behind one other. A claim whose answer was lost
+ * must expire first.
+ */
 const TURN_MS_MAX = 4000
 const LOCK_TTL_MS = 1000
-/** How long the majority may take until it works without interruption. It may have to fetch a snapshot. */
+/**
+ * How long the majority may take until it works without interruption. It may have to fetch a
+ * snapshot.
+ */
 const MAJORITY_MS_MAX = 60_000
 const LOOK_MS = 50
 const CALL_PAUSE_MS = 100
@@ -47,7 +57,9 @@ const KEY = 'progress'
 /** The bounds are for a disk that takes no longer than this. */
 const DISK_US = 1000
 
-/** The last phase of a world with applications, if a minority can fail there and the state has room. */
+/**
+ * The last phase of a world with applications, if a minority can fail there and the state has room.
+ */
 export async function checkProgress(
   { seed, apps, maxStateBytes }: SimOptions,
   world: Omit<ProgressWorld, 'dice'> & {
@@ -124,7 +136,9 @@ export class ProgressCheck {
     for (const app of this.#apps) app.kill()
   }
 
-  /** All of it follows one leader, and has committed and applied what was there at the last look. */
+  /**
+   * All of it follows one leader, and has committed and applied what was there at the last look.
+   */
   #majorityWorks(): boolean {
     const rafts = this.#fault.majority.flatMap((machine) => raftOf(machine) ?? [])
     const leader = rafts.find(({ termCommitted }) => termCommitted)
@@ -156,8 +170,9 @@ export class ProgressCheck {
   }
 
   /**
-   * The library leaves a node that knows no leader, so only a stream shows whether the node itself ends its watches. Returns null for a frozen
-   * node, which cannot end them, and for one that still receives entries, which may lag without ending them.
+   * The library leaves a node that knows no leader, so only a stream shows whether the node itself
+   * ends its watches. Returns null for a frozen node, which cannot end them, and for one that still
+   * receives entries, which may lag without ending them.
    */
   #startStream(): NodeStream | null {
     const { victims, manner } = this.#fault

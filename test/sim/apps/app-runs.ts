@@ -1,4 +1,7 @@
-/** Applications that run functions with `once` and `schedule`, and what docs/guide/locks.md promises them. */
+/**
+ * Applications that run functions with `once` and `schedule`, and what docs/guide/locks.md promises
+ * them.
+ */
 import { RaftError, type Tick } from '../../../client/client.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
 import { type KvModel, wordOf } from '../../support/kv-model.ts'
@@ -20,7 +23,10 @@ interface Run {
 const EPOCH_US = 10_000_000
 const MEET_MS = 2000
 const KEEP_MS = 2000
-/** Of true time, what passes at least while the fastest clock of a world counts a whole (options.ts: clockPpmSpread). */
+/**
+ * Of true time, what passes at least while the fastest clock of a world counts a whole (options.ts:
+ * clockPpmSpread).
+ */
 const FASTEST_CLOCK = 0.8
 const PERIODS_MS = [5_000, 10_000, 20_000]
 const STAMP_CHARS = 24

@@ -1,6 +1,7 @@
 /**
- * A schedule in a healed world, under one fault after the other: stray deletes and puts, a full state, clocks that jump by a year, and
- * outages. No tick runs twice, registrants are told what stops them, and ticks run again when the fault is over.
+ * A schedule in a healed world, under one fault after the other: stray deletes and puts, a full
+ * state, clocks that jump by a year, and outages. No tick runs twice, registrants are told what
+ * stops them, and ticks run again when the fault is over.
  */
 import { type Client, connect, RaftError, type Tick } from '../../../client/client.ts'
 import { SESSION_BYTES } from '../../../node/state/sessions/sessions.ts'
@@ -97,7 +98,10 @@ class ScheduleCheck {
     await this.#ticksRun('on the last registrant')
   }
 
-  /** Sessions alone can fill a small state. Then the operator raises `max-state`, as the alarm `quota` advises. */
+  /**
+   * Sessions alone can fill a small state. Then the operator raises `max-state`, as the alarm
+   * `quota` advises.
+   */
   async #makeRoomBesideSessions(db: Client): Promise<void> {
     for (let waitedMs = 0; waitedMs <= PATIENCE_MS; waitedMs += PERIOD_MS) {
       const { state } = await persist(() => db.status())
@@ -156,7 +160,10 @@ class ScheduleCheck {
     for (const app of this.#registrants) app.isCutOff = false
   }
 
-  /** A tick hardly grows the state, so the key is deleted, and its room is taken before a registrant makes it again. */
+  /**
+   * A tick hardly grows the state, so the key is deleted, and its room is taken before a registrant
+   * makes it again.
+   */
   async #fill(db: Client): Promise<void> {
     let count = 0
     const fill = async (fromBytes: number): Promise<void> => {

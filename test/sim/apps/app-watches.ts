@@ -1,6 +1,7 @@
 /**
- * Applications that watch keys. Each must be told exactly the committed changes from where it began, in order, whatever happens to
- * connections and nodes in the meantime, or clearly that some are forgotten.
+ * Applications that watch keys. Each must be told exactly the committed changes from where it
+ * began, in order, whatever happens to connections and nodes in the meantime, or clearly that some
+ * are forgotten.
  */
 import type { WatchEvent, WatchOptions } from '../../../client/client.ts'
 import { Dice } from '../../../node/testing/dice.ts'
@@ -22,7 +23,10 @@ export class WatchJudge {
     this.#model = model
   }
 
-  /** Two equal watches, which share requests while the slower one keeps up. Ends when the world is kind and all changes were told. */
+  /**
+   * Two equal watches, which share requests while the slower one keeps up. Ends when the world is
+   * kind and all changes were told.
+   */
   async watch(context: AppContext): Promise<void> {
     const { dice } = context
     const target = dice.pick(TARGETS)
@@ -66,7 +70,9 @@ export class WatchJudge {
     this.#watchers.delete(watcher)
   }
 
-  /** Call when all code has run that can run now: a loop has taken all that the library has for it. */
+  /**
+   * Call when all code has run that can run now: a loop has taken all that the library has for it.
+   */
   settled(): void {
     for (const watcher of this.#watchers) watcher.checkWhole()
   }
@@ -93,7 +99,10 @@ class Watcher {
   readonly app: App
   readonly #model: KvModel
   readonly #watched: Watched
-  /** Of the model's events, the first that the watch was not told; null: it has not told any, and may begin anywhere. */
+  /**
+   * Of the model's events, the first that the watch was not told; null: it has not told any, and
+   * may begin anywhere.
+   */
   #at: number | null = null
   /** The present values that it began with. */
   #initial: Map<string, KvItem> | null = null
@@ -121,7 +130,10 @@ class Watcher {
     return { initial: true, previous }
   }
 
-  /** Whether the history has dropped a change of the watched keys that the watch was not told. Nothing else may end it as compacted. */
+  /**
+   * Whether the history has dropped a change of the watched keys that the watch was not told.
+   * Nothing else may end it as compacted.
+   */
   get hasLostChange(): boolean {
     return this.#model.hasLost((key) => this.#isWatched(wordOf(key)), this.#revision + 1)
   }

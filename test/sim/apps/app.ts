@@ -1,6 +1,6 @@
 /**
- * The process of an application that uses the client library. It can be frozen as by SIGSTOP, sleep with its machine, have its clocks set,
- * be cut off from the nodes, and be killed.
+ * The process of an application that uses the client library. It can be frozen as by SIGSTOP, sleep
+ * with its machine, have its clocks set, be cut off from the nodes, and be killed.
  */
 import type { Event, Runner, Timeline } from '../../../node/testing/timeline.ts'
 import type { Surroundings, VirtualGlobals } from './virtual-globals.ts'
@@ -16,7 +16,10 @@ const EPOCH_MS = Date.UTC(2026, 0, 1)
 const PPM = 1_000_000
 /** A timer of Node waits for one millisecond at least. */
 const TIMER_MS_MIN = 1
-/** Until code that was frozen has run everything that was due, and until a lease has looked at the clock behind a sleep (client/coordination/kept-lease.ts). */
+/**
+ * Until code that was frozen has run everything that was due, and until a lease has looked at the
+ * clock behind a sleep (client/coordination/kept-lease.ts).
+ */
 const THAW_US = 100_000
 const WAKE_US = 1_200_000
 
@@ -34,8 +37,8 @@ export class App implements Runner, Surroundings {
   awakeUs = 0
   isCutOff = false
   /**
-   * Its machine sleeps now and then, or has its time of day set back. With both, neither clock would tell how long a sleep was, and a holder
-   * could not know that its lock is lost.
+   * Its machine sleeps now and then, or has its time of day set back. With both, neither clock
+   * would tell how long a sleep was, and a holder could not know that its lock is lost.
    */
   readonly sleeps: boolean
 

@@ -1,6 +1,7 @@
 /**
- * Applications beside the clients of clients.ts: processes with the production client library, over the production gateway of each node. They
- * lock, elect, watch, and run functions once and at ticks, while they are frozen, cut off and killed, as the nodes are.
+ * Applications beside the clients of clients.ts: processes with the production client library, over
+ * the production gateway of each node. They lock, elect, watch, and run functions once and at
+ * ticks, while they are frozen, cut off and killed, as the nodes are.
  */
 import { connect } from '../../../client/client.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
@@ -95,7 +96,7 @@ export class Apps {
     return left.length === 0 ? null : `${left.map(({ app }) => app.name).join(', ')} has not ended`
   }
 
-  // --- one application ----------------------------------------------------------------------------------------------
+  // --- one application ---------------------------------------------------------------------------
 
   #start(name: string): void {
     const { timeline, globals, failed, options, dice } = this.#world
@@ -181,7 +182,7 @@ export class Apps {
     this.#world.tell(() => `an app meets ${code}: ${message}`)
   }
 
-  // --- faults -------------------------------------------------------------------------------------------------------
+  // --- faults ------------------------------------------------------------------------------------
 
   #disturbLater(): void {
     const { timeline, dice, options } = this.#world

@@ -1,6 +1,7 @@
 /**
- * Callers of etcd's API, at the production EtcdStore of each node. Every answer must be the model's at its revision, and no older than what
- * anybody was told before. Puts, reads and swaps of two further keys go to the judge of histories. Named users share these stores.
+ * Callers of etcd's API, at the production EtcdStore of each node. Every answer must be the model's
+ * at its revision, and no older than what anybody was told before. Puts, reads and swaps of two
+ * further keys go to the judge of histories. Named users share these stores.
  */
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'
@@ -209,7 +210,8 @@ export class EtcdCallers {
     const isKv = ['range', 'put', 'deleteRange', 'txn'].includes(request.type)
     try {
       const answer = await askEtcd(store, request)
-      // The node has died in the turn of this answer, before the oracle saw it. No client would get it.
+      // The node has died in the turn of this answer, before the oracle saw it. No client would get
+      // it.
       if (!process.isAlive) return null
       count(`etcd: ${request.type}`)
       const mayBeStale = JSON.stringify(request, (_, one) => (typeof one === 'bigint' ? 0 : one))

@@ -1,4 +1,7 @@
-/** One watch of etcd's API. It must be told exactly the model's events of its range, in whole revisions, and never claim more progress. */
+/**
+ * One watch of etcd's API. It must be told exactly the model's events of its range, in whole
+ * revisions, and never claim more progress.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import type { EtcdWatch, EtcdWatchAnswer } from '../../../node/gateway/requests/etcd/etcd-watch.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'

@@ -1,4 +1,7 @@
-/** A watch of one key directly at a node. Like an HTTP stream, and unlike the client library, it cannot move to another node by itself. */
+/**
+ * A watch of one key directly at a node. Like an HTTP stream, and unlike the client library, it
+ * cannot move to another node by itself.
+ */
 import { answerWatch } from '../../../node/gateway/requests/watch-answers.ts'
 import type { Service } from '../../../node/service.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
@@ -13,7 +16,10 @@ export interface NodeStream {
 
 const TIMEOUT_MS = 10_000
 
-/** Asks again after each answer, until there is an error. With `from` 0 it starts at the current revision. */
+/**
+ * Asks again after each answer, until there is an error. With `from` 0 it starts at the current
+ * revision.
+ */
 export function streamAt(
   service: Service,
   timeline: Timeline,

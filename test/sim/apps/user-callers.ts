@@ -1,6 +1,7 @@
 /**
- * Named users that write, read and watch at any node, while an administrator revokes and readmits them and leaders come and go. Once a change of
- * users is acknowledged, no request may be judged by an older table, and no watch may tell a write that follows its user's revocation.
+ * Named users that write, read and watch at any node, while an administrator revokes and readmits
+ * them and leaders come and go. Once a change of users is acknowledged, no request may be judged by
+ * an older table, and no watch may tell a write that follows its user's revocation.
  */
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'
 import type { Store } from '../../../node/gateway/requests/store.ts'
@@ -33,7 +34,9 @@ const ACTIONS = [
 
 export class UserCallers {
   readonly #world: EtcdWorld
-  /** The newest table that any answer to the administrator has implied, and the term of that answer. */
+  /**
+   * The newest table that any answer to the administrator has implied, and the term of that answer.
+   */
   #told = { serial: 1, term: 0 }
 
   constructor(world: EtcdWorld) {
@@ -108,7 +111,8 @@ export class UserCallers {
       from: Math.max(1, revision),
       skip: 0,
     })
-    // A linearizable get has made this node catch up. The leader may answer a put while this node is still behind.
+    // A linearizable get has made this node catch up. The leader may answer a put while this node
+    // is still behind.
     const oldestSerial = op === 'get' ? told.serial : 1
     const lastsUntilNow = (serial: number): boolean =>
       serial >= oldestSerial && (users.versions[serial]?.revision ?? revision) >= revision

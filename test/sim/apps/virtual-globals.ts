@@ -1,6 +1,7 @@
 /**
- * The client library and the gateway take time and chance from globals. While a world lives, these globals belong to the simulated process that
- * runs at the moment. So both run here as they are, promises and timers included, and a seed still decides everything.
+ * The client library and the gateway take time and chance from globals. While a world lives, these
+ * globals belong to the simulated process that runs at the moment. So both run here as they are,
+ * promises and timers included, and a seed still decides everything.
  */
 import type { Dice } from '../../../node/testing/dice.ts'
 
@@ -10,7 +11,10 @@ export interface Surroundings {
   steadyMs(): number
   /** Date.now() */
   dateMs(): number
-  /** Calls `run` in this process after this time of its steady clock. Returns a function that cancels. */
+  /**
+   * Calls `run` in this process after this time of its steady clock. Returns a function that
+   * cancels.
+   */
   after(delayMs: number, run: () => void): () => void
   /** Calls `run` in this process now, or when it is thawed, or never if it has ended. */
   run(run: () => void): void
@@ -90,7 +94,8 @@ export class VirtualGlobals {
     this.#replace(performance, { now: () => this.#owner.steadyMs() })
     this.#replace(Date, { now: () => this.#owner.dateMs() })
     this.#replace(Math, { random: () => dice.next() / TWO_TO_32 })
-    // The numbers enter the names of snapshot files. With this start, seed 228650448 has the order of files that it tests.
+    // The numbers enter the names of snapshot files. With this start, seed 228650448 has the order
+    // of files that it tests.
     let uuids = 1000
     this.#replace(crypto, {
       randomUUID: () => `00000000-0000-4000-8000-${(++uuids).toString(16).padStart(12, '0')}`,

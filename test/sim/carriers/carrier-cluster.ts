@@ -1,6 +1,7 @@
 /**
- * A further cluster at the end of some worlds: one or two servers, and homes behind routers (nat-network.ts). Under load its relays and
- * its leader are killed, lines fail, and better carriers appear.
+ * A further cluster at the end of some worlds: one or two servers, and homes behind routers
+ * (nat-network.ts). Under load its relays and its leader are killed, lines fail, and better
+ * carriers appear.
  */
 import type { ServiceRequest } from '../../../node/service.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
@@ -202,7 +203,10 @@ export class CarrierCluster {
     })
   }
 
-  /** Null: all running nodes have links over the best carrier, all of them work, and no surplus circuit is left. */
+  /**
+   * Null: all running nodes have links over the best carrier, all of them work, and no surplus
+   * circuit is left.
+   */
   #wrongLink(): string | null {
     const running = this.#machines.flatMap(({ process }) => process ?? [])
     let surplusEnds = 0

@@ -1,6 +1,7 @@
 /**
- * Hosts behind routers, under the transport of production: its dialers, link table, relay and circuits run as they are, over simulated
- * byte streams. Only Noise and the topic proof are left out.
+ * Hosts behind routers, under the transport of production: its dialers, link table, relay and
+ * circuits run as they are, over simulated byte streams. Only Noise and the topic proof are left
+ * out.
  */
 import { EventEmitter } from 'node:events'
 import type { Dice } from '../../../node/testing/dice.ts'
@@ -113,7 +114,10 @@ export class NatNetwork {
     return this.#stations.get(index)?.transport
   }
 
-  /** The router has forgotten its mappings, as after a change of address: the host's connections are silent. */
+  /**
+   * The router has forgotten its mappings, as after a change of address: the host's connections are
+   * silent.
+   */
   forget(index: number): void {
     for (const socket of this.#sockets) {
       if (socket.process.index === index) socket.isDead = socket.other.isDead = true

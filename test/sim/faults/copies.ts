@@ -1,9 +1,11 @@
 /**
- * Copies of a disk that come alive beside the original, as restored images and careless backups do (rule 14). Two of one
- * disk have one vote between them and no way to share it, so that safety lies in nobody talking to the copy: whoever sees the original,
- * or has seen a later start of it, refuses the other one, both say so, and the copy leads nobody and answers nothing.
+ * Copies of a disk that come alive beside the original, as restored images and careless backups do
+ * (rule 14). Two of one disk have one vote between them and no way to share it, so that safety lies
+ * in nobody talking to the copy: whoever sees the original, or has seen a later start of it,
+ * refuses the other one, both say so, and the copy leads nobody and answers nothing.
  *
- * A copy meets only those who can tell (sim-network.ts), and is never taken of a node that could decide by itself.
+ * A copy meets only those who can tell (sim-network.ts), and is never taken of a node that could
+ * decide by itself.
  */
 
 import type { Configuration, PeerId } from '../../../node/raft/types.ts'
@@ -18,7 +20,10 @@ import { PROBE, READ_PROBE } from '../wire.ts'
 export interface CopyWorld {
   readonly timeline: Timeline
   readonly dice: Dice
-  /** A blank machine beside those of the world, with the same clock, limits and state machine as this one. */
+  /**
+   * A blank machine beside those of the world, with the same clock, limits and state machine as
+   * this one.
+   */
   readonly makeMachine: (original: SimMachine, hooks: MachineHooks) => SimMachine
   /** What every process of this world tells. */
   readonly hooks: MachineHooks

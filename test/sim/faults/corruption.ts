@@ -1,7 +1,7 @@
 /**
- * Machines whose state goes wrong, as memory or a bug would do it: not what they answer, so that the other checks still hold for them,
- * but what they would answer if anybody asked for it. The cluster has to notice (rule 13), and nobody else may be
- * suspected.
+ * Machines whose state goes wrong, as memory or a bug would do it: not what they answer, so that
+ * the other checks still hold for them, but what they would answer if anybody asked for it. The
+ * cluster has to notice (rule 13), and nobody else may be suspected.
  */
 import { majority } from '../../../node/raft/quorum.ts'
 import type { PeerId } from '../../../node/raft/types.ts'
@@ -22,7 +22,9 @@ export class Corruption {
   readonly #dice: Dice
   #spoiledPpm: number
 
-  /** `spoiledPpm`: how many snapshots cannot be read, as a bug of the state machine would have it. */
+  /**
+   * `spoiledPpm`: how many snapshots cannot be read, as a bug of the state machine would have it.
+   */
   constructor(dice: Dice, spoiledPpm: number) {
     this.#dice = dice
     this.#spoiledPpm = spoiledPpm
@@ -33,7 +35,10 @@ export class Corruption {
     this.#spoiledPpm = 0
   }
 
-  /** A snapshot that can be read is not refused, and one that cannot be read is never used. `fields` are those of a log event. */
+  /**
+   * A snapshot that can be read is not refused, and one that cannot be read is never used. `fields`
+   * are those of a log event.
+   */
   heard(process: SimProcess, event: string, fields: object): void {
     const { index, options } = process.machine
     const isSpoiled = this.#spoiled.has(index)
@@ -43,7 +48,8 @@ export class Corruption {
     // Without a code it is an older file that was damaged where it lay.
     const { code, reason } = fields as { readonly code?: string; readonly reason?: string }
     const isRefused = event === 'snapshot.unreadable' && code === 'corrupt-snapshot'
-    // The snapshot of a corrupt state does not have the hash that it names, so that the node is right to refuse it.
+    // The snapshot of a corrupt state does not have the hash that it names, so that the node is
+    // right to refuse it.
     if (isRefused && !isSpoiled && !this.isCorrupt(process)) {
       wrong('read-back', `${options.name} cannot read what it has written: ${reason}`)
     }
@@ -87,7 +93,10 @@ export class Corruption {
     wrong('quarantine', `${process.machine.options.name} is in quarantine, and its state is right`)
   }
 
-  /** Null: everybody whose state is wrong knows it; or, where too few are left to know better, somebody raises an alarm. */
+  /**
+   * Null: everybody whose state is wrong knows it; or, where too few are left to know better,
+   * somebody raises an alarm.
+   */
   unnoticed(members: readonly SimMachine[], voters: readonly PeerId[]): string | null {
     const [process] = this.#living.filter((one) => !comparisonOf(one)?.quarantined)
     if (process === undefined) return null

@@ -1,4 +1,7 @@
-/** What goes wrong on disks: slow, hung, full and failing ones, and a minority that is damaged for good. */
+/**
+ * What goes wrong on disks: slow, hung, full and failing ones, and a minority that is damaged for
+ * good.
+ */
 import {
   decodeRecord,
   decodeSegmentHeader,
@@ -64,7 +67,10 @@ export function strikeDisk(kind: DiskFault, tools: FaultTools): boolean {
   }
 }
 
-/** It has room again and dies soon: its next start reads what the failed writes have left, before the log grows beyond that. */
+/**
+ * It has room again and dies soon: its next start reads what the failed writes have left, before
+ * the log grows beyond that.
+ */
 function dieAfter(machine: SimMachine, { until, restartLater }: FaultTools): void {
   until(1000, SECOND_US / 2, () => {
     if (machine.process === null) return
@@ -74,7 +80,8 @@ function dieAfter(machine: SimMachine, { until, restartLater }: FaultTools): voi
 }
 
 /**
- * The leader's disk hangs while nobody hears it: others go on, and rewrite what it is still saving when they meet again.
+ * The leader's disk hangs while nobody hears it: others go on, and rewrite what it is still saving
+ * when they meet again.
  */
 function stickLeader({ world, until }: FaultTools): boolean {
   const { dice, leader, network, machines } = world
@@ -99,11 +106,13 @@ function stickLeader({ world, until }: FaultTools): boolean {
 function ruin(kind: DiskFault, machine: SimMachine, tools: FaultTools): boolean {
   const { dice, ruined, rotten, mayLose, options } = tools.world
   if (!ruined.has(machine.index) && !mayLose(machine)) return false
-  // One damage at a time: whether the log is found to be well must not hide what has become of the snapshot.
+  // One damage at a time: whether the log is found to be well must not hide what has become of the
+  // snapshot.
   if (rotten.has(machine.index)) return false
   const inLog = (path: string): boolean => path.startsWith(WAL)
   const paths = machine.disk.paths()
-  // Without both of them the disk would be a blank one, on which a machine that may found founds by right (rule 16: 2N - 1 counts disks).
+  // Without both of them the disk would be a blank one, on which a machine that may found founds by
+  // right (rule 16: 2N - 1 counts disks).
   if (!paths.some(inLog) || (kind === 'wipe' && !paths.includes(IDENTITY))) return false
   if (kind === 'rot' && dice.below(3) === 0 && rotSnapshot(machine, tools)) return true
   machine.kill('killed')

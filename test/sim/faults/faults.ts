@@ -1,7 +1,7 @@
 /**
- * What goes wrong in a simulated world, and when it is mended. Each fault is one small function; the weights decide which come. What
- * destroys a disk for good (rot, truncation, a wiped log) is kept to a minority of the founders, because that is what Raft promises
- * to survive.
+ * What goes wrong in a simulated world, and when it is mended. Each fault is one small function;
+ * the weights decide which come. What destroys a disk for good (rot, truncation, a wiped log) is
+ * kept to a minority of the founders, because that is what Raft promises to survive.
  */
 
 import type { Raft } from '../../../node/raft/raft.ts'
@@ -27,7 +27,10 @@ export interface FaultWorld {
   readonly rotten: Map<number, () => void>
   /** Machines whose node was removed from the cluster and has stopped. */
   readonly removed: ReadonlySet<number>
-  /** What this machine's disk holds may be lost for good: the others can still decide, and always will be able to. */
+  /**
+   * What this machine's disk holds may be lost for good: the others can still decide, and always
+   * will be able to.
+   */
   readonly mayLose: (machine: SimMachine) => boolean
   /** The machine is down and its disk is empty; it is invited to what its next start finds. */
   readonly wipe: (machine: SimMachine, keepKey: boolean) => void
@@ -117,7 +120,10 @@ export class Faults {
     }
   }
 
-  /** Told to stop in the middle of something. Without dice, so that worlds in which it does not happen are what they were. */
+  /**
+   * Told to stop in the middle of something. Without dice, so that worlds in which it does not
+   * happen are what they were.
+   */
   #stopInstead(process: SimProcess, effects: number): void {
     const { options, count } = this.#world
     if (!options.stopsAtEffect || this.#told.has(process)) return
@@ -179,7 +185,7 @@ export class Faults {
     return this.#onProcess(kind)
   }
 
-  // --- processes ----------------------------------------------------------------------------------------------------
+  // --- processes ---------------------------------------------------------------------------------
 
   #restartLater(machine: SimMachine, usMax: number): void {
     this.#until(1000, usMax, () => {
@@ -188,7 +194,10 @@ export class Faults {
     })
   }
 
-  /** A start that was refused for want of room, or that was cut short, is tried again by whoever supervises the node. */
+  /**
+   * A start that was refused for want of room, or that was cut short, is tried again by whoever
+   * supervises the node.
+   */
   #insist(machine: SimMachine): void {
     const { timeline, dice, ruined } = this.#world
     const isOver = machine.refusal !== null && ruined.has(machine.index)
@@ -276,9 +285,10 @@ export class Faults {
   }
 
   /**
-   * The leader stands still with a read round under way whose echoes are late; others go on without it. It wakes up to reads that are
-   * new, then to the echoes that were sent before anybody had replaced it, and only then hears of its successor (rule 26).
-   * The stall is longer than an election, and shorter than what a link can be silent.
+   * The leader stands still with a read round under way whose echoes are late; others go on without
+   * it. It wakes up to reads that are new, then to the echoes that were sent before anybody had
+   * replaced it, and only then hears of its successor (rule 26). The stall is longer than an
+   * election, and shorter than what a link can be silent.
    */
   #stallLeader(): boolean {
     const { dice, leader, network, machines, timeline, options, visit } = this.#world

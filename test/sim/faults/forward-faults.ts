@@ -7,8 +7,9 @@ const LOOK_US = 5000
 const LOOKS_MAX = 1000
 
 /**
- * A follower forwards a write, dies, and forwards another one in its next life. Until then the leader hears of no other follower and can
- * hardly commit the first. Its answer must not be taken for that to the second (rule 27).
+ * A follower forwards a write, dies, and forwards another one in its next life. Until then the
+ * leader hears of no other follower and can hardly commit the first. Its answer must not be taken
+ * for that to the second (rule 27).
  */
 export function answerLate({ world }: FaultTools): boolean {
   const { dice, leader, machines, network, options, timeline, visit } = world

@@ -1,4 +1,7 @@
-/** What goes wrong while a cluster is founded, beyond the network: somebody is started with other flags than the rest. */
+/**
+ * What goes wrong while a cluster is founded, beyond the network: somebody is started with other
+ * flags than the rest.
+ */
 import { foundersOf } from '../../../node/founding/record.ts'
 import type { SimMachine } from '../../../node/testing/sim-machine.ts'
 import type { FaultTools } from './faults.ts'
@@ -8,8 +11,9 @@ const LOOK_US = 20_000
 const LOOKS_MAX = 1000
 
 /**
- * Waits for an offer that names somebody who has not answered yet, and starts that one anew with a larger `--expect`: it can pledge
- * this offer no more, and must refuse it (F4). One at a time, so that nobody founds with it. Mended by the flags of the rest.
+ * Waits for an offer that names somebody who has not answered yet, and starts that one anew with a
+ * larger `--expect`: it can pledge this offer no more, and must refuse it (F4). One at a time, so
+ * that nobody founds with it. Mended by the flags of the rest.
  */
 export function mistakeExpect(tools: FaultTools): boolean {
   const { world, until } = tools

@@ -1,6 +1,7 @@
 /**
- * Machines that lose everything they had, and come back as somebody new, under a new key or under the old one; machines that were
- * removed, and come back all the same; and changes of the members that are cut in two.
+ * Machines that lose everything they had, and come back as somebody new, under a new key or under
+ * the old one; machines that were removed, and come back all the same; and changes of the members
+ * that are cut in two.
  */
 import { majority } from '../../../node/raft/quorum.ts'
 import { peerIdOf } from '../../../node/raft/types.ts'
@@ -46,8 +47,9 @@ function someRemoved({ world }: FaultTools): SimMachine | null {
 }
 
 /**
- * A leader has just entered a joint configuration: it keeps the new voters, and a majority of the old ones is cut off before they hear
- * of it, where there is such a majority without it. Both sides are asked by clients while they cannot both be right.
+ * A leader has just entered a joint configuration: it keeps the new voters, and a majority of the
+ * old ones is cut off before they hear of it, where there is such a majority without it. Both sides
+ * are asked by clients while they cannot both be right.
  */
 export function splitJoint(leader: SimMachine, { world, until }: FaultTools): boolean {
   const { dice, machines, network, timeline, options, visit } = world

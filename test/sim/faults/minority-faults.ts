@@ -1,13 +1,22 @@
-/** Faults that break a minority of a healthy cluster and leave a connected majority. Clients still reach every node. */
+/**
+ * Faults that break a minority of a healthy cluster and leave a connected majority. Clients still
+ * reach every node.
+ */
 import { voteResult } from '../../../node/raft/quorum.ts'
 import type { Raft } from '../../../node/raft/raft.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
 import type { SimMachine } from '../../../node/testing/sim-machine.ts'
 import type { SimNetwork } from '../../../node/testing/sim-network.ts'
 
-/** `link`: a follower or learner loses only its link to the leader. The others lose their links to the whole majority. */
+/**
+ * `link`: a follower or learner loses only its link to the leader. The others lose their links to
+ * the whole majority.
+ */
 export const VICTIMS = ['leader', 'follower', 'link', 'leader and follower'] as const
-/** `reset`: both ends notice at once. `outbound` and `inbound` drop one direction, as the victims see it. */
+/**
+ * `reset`: both ends notice at once. `outbound` and `inbound` drop one direction, as the victims
+ * see it.
+ */
 export const MANNERS = ['dropped', 'reset', 'outbound', 'inbound', 'frozen'] as const
 
 export interface MinorityFault {

@@ -6,13 +6,16 @@ export interface Violation {
   readonly ok: false
   readonly key: string
   /**
-   * The longest order that a register could have followed, in real time, counted in operations that took effect. What an unknown
-   * outcome adds is left out where nothing depends on it.
+   * The longest order that a register could have followed, in real time, counted in operations that
+   * took effect. What an unknown outcome adds is left out where nothing depends on it.
    */
   readonly prefix: readonly Operation[]
   /** What the register holds after `prefix`. */
   readonly value: string | null
-  /** One of these would have to come next, because one of them returned before anything else was called; none of them can. */
+  /**
+   * One of these would have to come next, because one of them returned before anything else was
+   * called; none of them can.
+   */
   readonly blocked: readonly Operation[]
   /** The other operations on the key that may matter, by call. */
   readonly others: readonly Operation[]

@@ -1,6 +1,7 @@
 /**
- * Histories of registers that are atomic by construction: each operation takes effect at one moment between its call and its
- * return, or, when its outcome is unknown, at some later moment or never. And small mutations of them, which may be anything.
+ * Histories of registers that are atomic by construction: each operation takes effect at one moment
+ * between its call and its return, or, when its outcome is unknown, at some later moment or never.
+ * And small mutations of them, which may be anything.
  */
 import { Random } from '../../../node/raft/random.ts'
 import type { Operation } from '../history.ts'
@@ -15,7 +16,10 @@ export interface HistoryOptions {
   readonly mix: Readonly<Record<Operation['op'], number>>
   /** Null: a value of its own for each write. Else values are drawn from so many. */
   readonly values: number | null
-  /** How long operations and pauses take, at most; an unknown one takes effect within 20 times as long. */
+  /**
+   * How long operations and pauses take, at most; an unknown one takes effect within 20 times as
+   * long.
+   */
   readonly delayUsMax: number
 }
 
@@ -133,7 +137,10 @@ function afterwards(
   return op === 'append' ? `${before ?? ''}${value}` : value
 }
 
-/** One change at random: a field of one operation, one left out or one doubled. The history stays well-formed. */
+/**
+ * One change at random: a field of one operation, one left out or one doubled. The history stays
+ * well-formed.
+ */
 export function mutate(history: readonly Operation[], random: Random): Operation[] {
   if (history.length === 0) return []
   const index = random.below(history.length)

@@ -1,19 +1,27 @@
 /**
- * The configurations from which the search found no way on, as short records of 32-bit integers: a *name* (state and set of
- * required operations), compared exactly, and the set of optional operations. A hash only says where to look, because a
- * collision taken for a repetition would be a false alarm.
+ * The configurations from which the search found no way on, as short records of 32-bit integers: a
+ * *name* (state and set of required operations), compared exactly, and the set of optional
+ * operations. A hash only says where to look, because a collision taken for a repetition would be a
+ * false alarm.
  *
- * A way on from a configuration is also one from the same configuration with fewer optional operations used up. So where nothing
- * led on, nothing leads on with the same name and more of them used.
+ * A way on from a configuration is also one from the same configuration with fewer optional
+ * operations used up. So where nothing led on, nothing leads on with the same name and more of them
+ * used.
  */
 const TABLE_START = 1024
 const ARENA_START = 8192
-/** Before each record: the place of the next one with the same slot, plus 1, or 0; its hash; its length. */
+/**
+ * Before each record: the place of the next one with the same slot, plus 1, or 0; its hash; its
+ * length.
+ */
 const HEAD = 3
 
 export class Memo {
   #size = 0
-  /** By the low bits of the hash: the place of the latest record, plus 1, or 0. Its length is a power of two. */
+  /**
+   * By the low bits of the hash: the place of the latest record, plus 1, or 0. Its length is a
+   * power of two.
+   */
   #table = new Int32Array(0)
   #arena = new Int32Array(0)
   #used = 0
@@ -22,7 +30,10 @@ export class Memo {
     return this.#size
   }
 
-  /** `record` holds a name of `nameLength` integers, and then a set of words up to `length`. `hash` is of the name. */
+  /**
+   * `record` holds a name of `nameLength` integers, and then a set of words up to `length`. `hash`
+   * is of the name.
+   */
   covers(hash: number, record: Int32Array, nameLength: number, length: number): boolean {
     if (this.#size === 0) return false
     const arena = this.#arena

@@ -1,6 +1,7 @@
 /**
- * The history of one key, made ready for the search: operations as numbers in typed arrays, in the order of their calls, with
- * what cannot matter left out. Each omission says why it changes no verdict.
+ * The history of one key, made ready for the search: operations as numbers in typed arrays, in the
+ * order of their calls, with what cannot matter left out. Each omission says why it changes no
+ * verdict.
  */
 import type { Operation } from '../history.ts'
 import { States, UNSEEN } from './linear-states.ts'
@@ -14,9 +15,9 @@ export const CAS = 3
 export const APPEND = 4
 
 /**
- * Operations are numbered: first the *required* ones, which took effect, then the *optional* ones, whose outcome is unknown;
- * each part by call. A rank is a place among all calls and returns of the key; a precedes b when a's return has a lower rank than
- * b's call.
+ * Operations are numbered: first the *required* ones, which took effect, then the *optional* ones,
+ * whose outcome is unknown; each part by call. A rank is a place among all calls and returns of the
+ * key; a precedes b when a's return has a lower rank than b's call.
  */
 export interface Problem {
   readonly operations: readonly Operation[]
@@ -69,8 +70,8 @@ export function problemOf(history: readonly Operation[]): Problem {
 }
 
 /**
- * What says nothing is left out: a get without an answer, and what certainly had no effect. So is an unknown compare-and-set
- * that would put back what it found.
+ * What says nothing is left out: a get without an answer, and what certainly had no effect. So is
+ * an unknown compare-and-set that would put back what it found.
  */
 function matters({ op, status, value, expected }: Operation): boolean {
   if (status === 'unknown') return op !== 'get' && !(op === 'cas' && value === expected)
@@ -94,7 +95,8 @@ function effectOf(operation: Operation, states: States): Effect {
   const { op, status, value, expected, output } = operation
   if (op === 'get') return { kind: READ, from: states.of(output), to: UNSEEN }
   if (op === 'append') {
-    // Appended to anything it leaves UNSEEN, as a WRITE of UNSEEN does. Only unknown ones are worth the look.
+    // Appended to anything it leaves UNSEEN, as a WRITE of UNSEEN does. Only unknown ones are worth
+    // the look.
     const isLost = status === 'unknown' && !states.mayAppear(value ?? '')
     return { kind: isLost ? WRITE : APPEND, from: UNSEEN, to: UNSEEN }
   }
@@ -107,9 +109,10 @@ function effectOf(operation: Operation, states: States): Effect {
 }
 
 /**
- * Whether an optional operation can only leave UNSEEN behind. On a key without DIFFERS it is left out, and every order stays
- * valid without it: until the next WRITE the state was UNSEEN, where no READ and no CAS fits and appends lead nowhere else, so
- * only appends can stand there, and they fit any state. The WRITE forgets what was before.
+ * Whether an optional operation can only leave UNSEEN behind. On a key without DIFFERS it is left
+ * out, and every order stays valid without it: until the next WRITE the state was UNSEEN, where no
+ * READ and no CAS fits and appends lead nowhere else, so only appends can stand there, and they fit
+ * any state. The WRITE forgets what was before.
  */
 function isIdle({ kind, to }: Effect): boolean {
   return kind !== APPEND && to === UNSEEN
@@ -121,7 +124,10 @@ interface Event {
   readonly of: Entry
 }
 
-/** Ranks the calls and returns, and sorts by call. In one microsecond calls come first: what only meets there is concurrent. */
+/**
+ * Ranks the calls and returns, and sorts by call. In one microsecond calls come first: what only
+ * meets there is concurrent.
+ */
 function rank(entries: Entry[]): void {
   const events: Event[] = []
   for (const of of entries) {

@@ -1,8 +1,9 @@
 // long
 // timeout: 120 s
 /**
- * The judge of histories on random ones: small ones against a search of all orders, larger ones that are right by
- * construction, and larger ones with one certain error. LINEAR_ROUNDS=20 runs that many times as many.
+ * The judge of histories on random ones: small ones against a search of all orders, larger ones
+ * that are right by construction, and larger ones with one certain error. LINEAR_ROUNDS=20 runs
+ * that many times as many.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -32,8 +33,9 @@ const MIXES: Readonly<Record<string, Mix>> = {
 }
 
 /**
- * The definition, word by word and without any thought of speed: some order of the operations that took effect, and of some of
- * the unknown ones, in which nothing stands before what precedes it, and which a register could have followed.
+ * The definition, word by word and without any thought of speed: some order of the operations that
+ * took effect, and of some of the unknown ones, in which nothing stands before what precedes it,
+ * and which a register could have followed.
  */
 function isLinearizableByDefinition(history: readonly Operation[]): boolean {
   const keys = new Set(history.map(({ key }) => key))
@@ -79,7 +81,10 @@ function registerAfter(
   return isEqual ? { value: operation.value } : 'impossible'
 }
 
-/** A few operations on one key that nobody performed: most of these histories are impossible, and many barely so. */
+/**
+ * A few operations on one key that nobody performed: most of these histories are impossible, and
+ * many barely so.
+ */
 function wildHistory(random: Random, mix: Mix): Operation[] {
   const values = ['a', 'b', 'ab', '']
   const ops = (Object.entries(mix) as [Operation['op'], number][]).flatMap(([op, weight]) =>
@@ -113,7 +118,10 @@ function shuffle(history: readonly Operation[], random: Random): Operation[] {
     .map(({ operation }) => operation)
 }
 
-/** Compares with the definition, in the order given and in another; counts both verdicts, so that neither is missing. */
+/**
+ * Compares with the definition, in the order given and in another; counts both verdicts, so that
+ * neither is missing.
+ */
 function compare(
   history: readonly Operation[],
   random: Random,
@@ -138,7 +146,10 @@ interface Counts {
   bad: number
 }
 
-/** What the explanation claims: the prefix is possible and respects real time, and no operation that could be next fits. */
+/**
+ * What the explanation claims: the prefix is possible and respects real time, and no operation that
+ * could be next fits.
+ */
 function checkExplanation(violation: Violation): void {
   const { key, prefix, value, blocked, others } = violation
   let present: string | null = null
@@ -238,8 +249,8 @@ for (const [name, mix] of Object.entries(MIXES)) {
 }
 
 /**
- * Each value is written once, appends included: what was read and then overwritten cannot be read any more. Makes one later get read
- * such a value, or returns null when no three operations suit.
+ * Each value is written once, appends included: what was read and then overwritten cannot be read
+ * any more. Makes one later get read such a value, or returns null when no three operations suit.
  */
 function withStaleRead(history: readonly Operation[], random: Random): Operation[] | null {
   const isRead = ({ op, output }: Operation): boolean => op === 'get' && output !== null

@@ -1,31 +1,36 @@
 /**
- * Searches an order of the operations of one key that respects real time and that a register could have followed: Wing and Gong,
- * "Testing and verifying concurrent objects" (1993), with the memory of configurations of Lowe, "Testing for linearizability"
- * (2017). Depth first: linearize a candidate, go on, and come back when nothing fits.
+ * Searches an order of the operations of one key that respects real time and that a register could
+ * have followed: Wing and Gong, "Testing and verifying concurrent objects" (1993), with the memory
+ * of configurations of Lowe, "Testing for linearizability" (2017). Depth first: linearize a
+ * candidate, go on, and come back when nothing fits.
  *
- * A configuration is {set of linearized operations, state}. A candidate is an operation that no operation outside the set
- * precedes. Optional operations never return, so they precede nothing, and need not be linearized. Call a configuration
- * *winning* when a valid order leads from it to all required operations. The search does not try everything; these reductions
- * keep a winning move wherever there is one.
+ * A configuration is {set of linearized operations, state}. A candidate is an operation that no
+ * operation outside the set precedes. Optional operations never return, so they precede nothing,
+ * and need not be linearized. Call a configuration *winning* when a valid order leads from it to
+ * all required operations. The search does not try everything; these reductions keep a winning move
+ * wherever there is one.
  *
- * 1. A READ or DIFFERS that fits now is linearized at once, and not reconsidered. It changes no state, so a winning order stays
- *    valid when it moves to the front.
- * 2. An optional operation is tried only if some candidate comes to need it. Among the winning orders with the fewest optional
- *    operations, take one where these stand as late as possible (the sum of their places is largest), and let it begin with the
- *    optional X, which leads from s to x. If x were s, if X were last, or if a WRITE came next, the order without X would be valid
+ * 1. A READ or DIFFERS that fits now is linearized at once, and not reconsidered. It changes no
+ *    state, so a winning order stays valid when it moves to the front.
+ * 2. An optional operation is tried only if some candidate comes to need it. Among the winning
+ *    orders with the fewest optional operations, take one where these stand as late as possible
+ *    (the sum of their places is largest), and let it begin with the optional X, which leads from s
+ *    to x. If x were s, if X were last, or if a WRITE came next, the order without X would be valid
  *    and shorter. So next comes a Y which is
  *    - a READ or CAS that compares with x, or
  *    - a DIFFERS. It compares with s, or reduction 1 had taken it before X; or
- *    - an APPEND. Let it lead from x to y, and from s to t. If Y is optional, y is not x, or Y could be left out. If it is required
- *      and X is no CAS, X does not lead from t to y, or X could stand later. And if y is UNSEEN, then t can grow into a value that
- *      a DIFFERS compares with: what follows up to the next WRITE is APPENDs and DIFFERS only, and else all of these would fit
- *      without X.
+ *    - an APPEND. Let it lead from x to y, and from s to t. If Y is optional, y is not x, or Y
+ *      could be left out. If it is required and X is no CAS, X does not lead from t to y, or X
+ *      could stand later. And if y is UNSEEN, then t can grow into a value that a DIFFERS compares
+ *      with: what follows up to the next WRITE is APPENDs and DIFFERS only, and else all of these
+ *      would fit without X.
  *    As X precedes nothing, Y is a candidate before X as well, and it is enough to look at the candidates.
- * 3. Of optional operations that do the same, the one called first is taken first. In a winning order, the two can change
- *    places, or the earlier one can stand in for the later one: its call is earlier, and neither has an end.
+ * 3. Of optional operations that do the same, the one called first is taken first. In a winning
+ *    order, the two can change places, or the earlier one can stand in for the later one: its call
+ *    is earlier, and neither has an end.
  *
- * Reductions 2 and 3 choose among the winning orders of one configuration, and 3 changes neither the number of optional
- * operations nor their places, so they hold together.
+ * Reductions 2 and 3 choose among the winning orders of one configuration, and 3 changes neither
+ * the number of optional operations nor their places, so they hold together.
  */
 import { Memo } from './linear-memo.ts'
 import { APPEND, CAS, DIFFERS, type Problem, READ, WRITE } from './linear-problem.ts'
@@ -45,11 +50,17 @@ export class Search {
   readonly #size: number
   readonly #statesMax: number
   #states = 0
-  /** Doubly linked and circular: calls (i) and returns (required + i) of what is not linearized, around the entry HEAD. */
+  /**
+   * Doubly linked and circular: calls (i) and returns (required + i) of what is not linearized,
+   * around the entry HEAD.
+   */
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #head: number
-  /** Optional operations not linearized, by call; linked as above, by operation, around the entry #size. */
+  /**
+   * Optional operations not linearized, by call; linked as above, by operation, around the entry
+   * #size.
+   */
   readonly #nextOptional: Int32Array
   readonly #previousOptional: Int32Array
   /** Bit sets of what is linearized. */
@@ -59,7 +70,10 @@ export class Search {
   #state: number
   /** Required operations not linearized. */
   #left: number
-  /** By depth: what was linearized, in which state, whether it was forced, and the highest required operation before it. */
+  /**
+   * By depth: what was linearized, in which state, whether it was forced, and the highest required
+   * operation before it.
+   */
   #depth = 0
   readonly #stackOperation: Int32Array
   readonly #stackState: Int32Array
@@ -110,7 +124,10 @@ export class Search {
     return this.#states
   }
 
-  /** After 'linearizable': the order found. Else the longest one (in required operations) from which nothing led on. */
+  /**
+   * After 'linearizable': the order found. Else the longest one (in required operations) from which
+   * nothing led on.
+   */
   get order(): Int32Array {
     if (this.#left === 0) return this.#stackOperation.slice(0, this.#depth)
     return this.#best
@@ -153,7 +170,10 @@ export class Search {
     this.#previousOptional[this.#size] = last
   }
 
-  /** Linearizes every READ and DIFFERS that fits. A return that goes with its call uncovers the calls behind it. */
+  /**
+   * Linearizes every READ and DIFFERS that fits. A return that goes with its call uncovers the
+   * calls behind it.
+   */
   #absorb(): void {
     const { kind, from } = this.#problem
     const next = this.#next
@@ -166,14 +186,18 @@ export class Search {
         entry = next[entry] as number
         continue
       }
-      // The links of a removed entry stay, but its next one may be its own return, which is removed as well.
+      // The links of a removed entry stay, but its next one may be its own return, which is removed
+      // as well.
       entry = next[entry] as number
       if (entry === this.#required + operation) entry = next[entry] as number
       this.#take(operation, FORCED)
     }
   }
 
-  /** The next candidate after `after` (NONE: the first) that is worth trying: required ones first, then optional ones. */
+  /**
+   * The next candidate after `after` (NONE: the first) that is worth trying: required ones first,
+   * then optional ones.
+   */
   #choose(after: number): number {
     if (after < this.#required) {
       let entry = this.#next[after === NONE ? this.#head : after] as number
@@ -219,7 +243,10 @@ export class Search {
     return (((this.#optionalBits[bit >>> 5] as number) >>> (bit & 31)) & 1) === 1
   }
 
-  /** Notes what the candidates compare with and append (reduction 2). Returns the rank of the first return. */
+  /**
+   * Notes what the candidates compare with and append (reduction 2). Returns the rank of the first
+   * return.
+   */
   #lookAhead(): number {
     const { callRank, returnRank } = this.#problem
     this.#stamp++
@@ -308,7 +335,10 @@ export class Search {
     return operation
   }
 
-  /** Takes back everything up to the latest choice, and returns that choice; NONE when there was none. */
+  /**
+   * Takes back everything up to the latest choice, and returns that choice; NONE when there was
+   * none.
+   */
   #undoChoice(): number {
     while (this.#depth > 0) {
       const chosen = this.#stackForced[this.#depth - 1] !== FORCED
@@ -318,7 +348,10 @@ export class Search {
     return NONE
   }
 
-  /** Nothing leads on from here: remembers the configuration, and goes back behind the latest choice. */
+  /**
+   * Nothing leads on from here: remembers the configuration, and goes back behind the latest
+   * choice.
+   */
   #backtrack(): number {
     if (this.#required - this.#left > this.#bestRequired) {
       this.#bestRequired = this.#required - this.#left
@@ -337,8 +370,9 @@ export class Search {
   }
 
   /**
-   * Writes the configuration into #record and returns its length. Below the lowest missing operation every required one is
-   * in the set, above the highest linearized one none is, so the words between the two tell all.
+   * Writes the configuration into #record and returns its length. Below the lowest missing
+   * operation every required one is in the set, above the highest linearized one none is, so the
+   * words between the two tell all.
    */
   #encode(): number {
     const record = this.#record

@@ -1,19 +1,21 @@
 /**
- * The values of one key as small integers, as few of them as the observations can tell apart. Pure arithmetic of values: it
- * knows no operation and no time.
+ * The values of one key as small integers, as few of them as the observations can tell apart. Pure
+ * arithmetic of values: it knows no operation and no time.
  *
- * Let O be every value that some operation of the key compares with (outputs of gets, expectations of compare-and-sets). Only
- * a comparison can tell two values apart, so two values that agree on every comparison now and after any writes to come are
- * one state:
+ * Let O be every value that some operation of the key compares with (outputs of gets, expectations
+ * of compare-and-sets). Only a comparison can tell two values apart, so two values that agree on
+ * every comparison now and after any writes to come are one state:
  *
- * - Without appends, a value outside O equals nothing that anybody compares with, and writes forget it. All of them
- *   are one state, UNSEEN.
- * - With appends, a value that is not a prefix of a member of O stays so whatever is appended. All of these are UNSEEN, and an
- *   append to UNSEEN is UNSEEN.
- * - Absent is a state of its own when something compares with it, or when something can be appended to it.
+ * - Without appends, a value outside O equals nothing that anybody compares with, and writes forget
+ *   it. All of them are one state, UNSEEN.
+ * - With appends, a value that is not a prefix of a member of O stays so whatever is appended. All
+ *   of these are UNSEEN, and an append to UNSEEN is UNSEEN.
+ * - Absent is a state of its own when something compares with it, or when something can be appended
+ *   to it.
  *
- * This is a bisimulation, so a history is linearizable over these states exactly when it is over the values. It is why
- * appends that nobody told apart do not multiply, and why a put that nobody observed costs next to nothing.
+ * This is a bisimulation, so a history is linearizable over these states exactly when it is over
+ * the values. It is why appends that nobody told apart do not multiply, and why a put that nobody
+ * observed costs next to nothing.
  */
 
 export const ABSENT = 0
@@ -33,8 +35,9 @@ export class States {
   /** Without appends: the state of each string of O. */
   readonly #exact = new Map<string, number>()
   /**
-   * With appends a state is a prefix. The strings of O that begin with it stand at [first, end); `first` and its length name it.
-   * Extending it compares the appended text only, however long the value has grown.
+   * With appends a state is a prefix. The strings of O that begin with it stand at [first, end);
+   * `first` and its length name it. Extending it compares the appended text only, however long the
+   * value has grown.
    */
   readonly #prefixes = new Map<number, number>()
   readonly #first: number[] = [0, 0]
@@ -44,7 +47,10 @@ export class States {
   /** How many of the first so many strings of O some DIFFERS compares with. */
   readonly #refuted: Int32Array
 
-  /** `observed` is O and `refuted` the part of it that failed comparisons expected, in any order and with repetitions. */
+  /**
+   * `observed` is O and `refuted` the part of it that failed comparisons expected, in any order and
+   * with repetitions.
+   */
   constructor(
     observed: readonly (string | null)[],
     options: { readonly appends: boolean; readonly refuted: readonly (string | null)[] },
@@ -85,14 +91,20 @@ export class States {
     return this.#longest.some((value) => value.includes(text))
   }
 
-  /** Whether appends to a value (not absent) of `state` can lead to one that a failed comparison expected. */
+  /**
+   * Whether appends to a value (not absent) of `state` can lead to one that a failed comparison
+   * expected.
+   */
   mayBeRefuted(state: number): boolean {
     if (state === UNSEEN) return false
     const first = this.#first[state] as number
     return this.#refuted[this.#end[state] as number] !== this.#refuted[first]
   }
 
-  /** Among the strings at [first, end), which agree on their first `length` code units, the ones that go on with `text`. */
+  /**
+   * Among the strings at [first, end), which agree on their first `length` code units, the ones
+   * that go on with `text`.
+   */
   #narrow(first: number, end: number, length: number, text: string): number {
     const upTo = length + text.length
     let low = first

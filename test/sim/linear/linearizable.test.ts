@@ -1,4 +1,7 @@
-/** The judge of histories on small ones that anybody can judge by hand, the way it explains itself, and the file format. */
+/**
+ * The judge of histories on small ones that anybody can judge by hand, the way it explains itself,
+ * and the file format.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HistoryError, type Operation, readHistory, writeHistory } from '../history.ts'
@@ -6,8 +9,9 @@ import { Memo } from './linear-memo.ts'
 import { checkLinearizable, explain } from './linearizable.ts'
 
 /**
- * `client op what call..return`, on the key k unless the client is written `client@key`. What: the value of a put or append, `=value`
- * for a get, `expected>value` for a cas; `-` is absent and `""` empty. A return of `?` is an unknown outcome; `fail` may follow.
+ * `client op what call..return`, on the key k unless the client is written `client@key`. What: the
+ * value of a put or append, `=value` for a get, `expected>value` for a cas; `-` is absent and `""`
+ * empty. A return of `?` is an unknown outcome; `fail` may follow.
  */
 function operationOf(line: string): Operation {
   const words = line.trim().split(/\s+/)
@@ -175,7 +179,10 @@ table('an empty history', () => {
   assert.equal(checkLinearizable([]), { ok: true, states: 0 })
 })
 
-/** `count` puts at the same time, and then a read of something else: all their orders have to be refused. */
+/**
+ * `count` puts at the same time, and then a read of something else: all their orders have to be
+ * refused.
+ */
 function hopeless(count: number, key = 'k'): Operation[] {
   const puts = Array.from({ length: count }, (_, client) => `${client}@${key} put v${client} 0..9`)
   return history([...puts, `99@${key} get =nothing 10..11`].join(';'))

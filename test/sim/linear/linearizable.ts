@@ -1,10 +1,11 @@
 /**
- * Judges whether a history could be that of one register per key. By locality (Herlihy and Wing, "Linearizability", 1990) each
- * key is judged alone. What an operation means is written on `Operation` in history.ts; the search and why it may leave out what
- * it leaves out is in linear-search.ts and linear-problem.ts.
+ * Judges whether a history could be that of one register per key. By locality (Herlihy and Wing,
+ * "Linearizability", 1990) each key is judged alone. What an operation means is written on
+ * `Operation` in history.ts; the search and why it may leave out what it leaves out is in
+ * linear-search.ts and linear-problem.ts.
  *
- * A history that passes comes with an order of its operations, and that order is replayed here on a plain register: an error in
- * the search can raise a false alarm, but it cannot let anything pass.
+ * A history that passes comes with an order of its operations, and that order is replayed here on a
+ * plain register: an error in the search can raise a false alarm, but it cannot let anything pass.
  */
 import { checkOperation, type Operation } from '../history.ts'
 import { replay, type Violation } from './linear-explain.ts'
@@ -13,7 +14,10 @@ import { Search } from './linear-search.ts'
 
 export { explain, type Violation } from './linear-explain.ts'
 
-/** A configuration takes about 100 bytes. Histories of a few thousand operations need a few thousand, or 100,000 when they are bad. */
+/**
+ * A configuration takes about 100 bytes. Histories of a few thousand operations need a few
+ * thousand, or 100,000 when they are bad.
+ */
 const STATES_MAX_DEFAULT = 1_000_000
 
 export type Linearizability =
@@ -24,8 +28,8 @@ export type Linearizability =
   | { readonly ok: 'gave-up'; readonly key: string; readonly states: number }
 
 /**
- * `statesMax` bounds the configurations of each key. Throws HistoryError when an operation contradicts itself; its `line` is
- * the operation's place in the history, from 1.
+ * `statesMax` bounds the configurations of each key. Throws HistoryError when an operation
+ * contradicts itself; its `line` is the operation's place in the history, from 1.
  */
 export function checkLinearizable(
   history: readonly Operation[],
@@ -57,7 +61,10 @@ function byKey(history: readonly Operation[]): Map<string, Operation[]> {
   return keys
 }
 
-/** Throws unless `order` holds every required operation once, respects real time, and is what a register does. */
+/**
+ * Throws unless `order` holds every required operation once, respects real time, and is what a
+ * register does.
+ */
 function checkWitness(problem: Problem, order: Int32Array): void {
   const required = new Set(order.filter((index) => index < problem.required))
   const refuse = (why: string): never => {

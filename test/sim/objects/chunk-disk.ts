@@ -1,4 +1,7 @@
-/** The chunk files of one simulated machine. As with chunk-files.ts, a write is whole or absent after a power cut, and a removal is not synced. */
+/**
+ * The chunk files of one simulated machine. As with chunk-files.ts, a write is whole or absent
+ * after a power cut, and a removal is not synced.
+ */
 
 import type { Dice } from '../../../node/testing/dice.ts'
 import type { ChunkDisk } from '../../../objects/host.ts'
@@ -10,7 +13,10 @@ const WRITEBACK_MS = 5000
 
 export class SimChunkDisk implements ChunkDisk {
   readonly files = new Map<string, Uint8Array>()
-  /** The paths that a fault has corrupted or deleted, and that the node has not written or removed since. */
+  /**
+   * The paths that a fault has corrupted or deleted, and that the node has not written or removed
+   * since.
+   */
   readonly damaged = new Set<string>()
   isFull = false
   /** The longest duration of an operation. */

@@ -1,5 +1,6 @@
 /**
- * `npx tsx test/sim/objects/cli.ts ...` runs the object store in virtual time, and stops at the first finding.
+ * `npx tsx test/sim/objects/cli.ts ...` runs the object store in virtual time, and stops at the
+ * first finding.
  *
  *   --minutes M    fresh seeds until the time is over; default 1
  *   --from N       the first seed; default a random one

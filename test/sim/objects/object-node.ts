@@ -1,4 +1,7 @@
-/** The object store of one simulated process. NodeHost, the member streams and calls, ObjectStore and its background work are production code. */
+/**
+ * The object store of one simulated process. NodeHost, the member streams and calls, ObjectStore
+ * and its background work are production code.
+ */
 import {
   CHUNKS_PROTOCOL,
   clusterViewOf,
@@ -34,7 +37,10 @@ const LATE_MS_MAX = 12_000
 /** The few chunks of a run share their folders, as the many of a real cluster do. */
 const SHARDS = ['00', '01', '7f', '80', 'c3', 'ff']
 
-/** It also does what `Host.write` allows and sessions make rare: it times out a write, and applies it much later. */
+/**
+ * It also does what `Host.write` allows and sessions make rare: it times out a write, and applies
+ * it much later.
+ */
 class SimHost extends NodeHost {
   /** The chance that a write is held back, in parts per million. */
   latePpm = 0
@@ -139,7 +145,10 @@ export class ObjectNode {
   }
 }
 
-/** Returns what NodeHost uses of the runtime, with callbacks that run under the virtual globals of `app`. */
+/**
+ * Returns what NodeHost uses of the runtime, with callbacks that run under the virtual globals of
+ * `app`.
+ */
 function runtimeIn(app: App, process: SimProcess): Runtime {
   const runtime = () => process.runtime as Runtime
   const used: Pick<Runtime, 'settings' | 'request' | 'isReadable' | 'catalog'> = {

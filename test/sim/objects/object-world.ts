@@ -1,6 +1,7 @@
 /**
- * One seeded run of the object store on replicated nodes. In the fault phase requests and faults overlap. In the recovery phase every chunk must get
- * its wanted copies, everything else must be collected, and every object must be whole. Some runs then restore an older backup.
+ * One seeded run of the object store on replicated nodes. In the fault phase requests and faults
+ * overlap. In the recovery phase every chunk must get its wanted copies, everything else must be
+ * collected, and every object must be whole. Some runs then restore an older backup.
  */
 import { listenToMarks } from '../../../base/pure/marks.ts'
 import { Dice } from '../../../node/testing/dice.ts'
@@ -19,7 +20,10 @@ export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE]
 
 const FAULT_PHASE_MS = 30_000
 const HELD_MS = 8000
-/** A member call gives up after 120 s, a failed removal keeps its mark for 60 s, and a quiet node looks at its files once a minute. */
+/**
+ * A member call gives up after 120 s, a failed removal keeps its mark for 60 s, and a quiet node
+ * looks at its files once a minute.
+ */
 const HEAL_MS_MAX = 300_000
 
 export interface ObjectResult {
@@ -32,7 +36,10 @@ export interface ObjectResult {
 }
 
 export interface Plan {
-  /** Names from TROUBLE_NAMES. By default the seed chooses a few, so that these meet each other often. */
+  /**
+   * Names from TROUBLE_NAMES. By default the seed chooses a few, so that these meet each other
+   * often.
+   */
   readonly troubles?: readonly string[] | undefined
   readonly faultPhaseMs?: number
   /** It gets the story of the run, line by line. */

@@ -1,4 +1,7 @@
-/** Compares the disks with the newest catalog that any node has applied. Each check is a row of "Why nothing is lost" in docs/internals/objects.md. */
+/**
+ * Compares the disks with the newest catalog that any node has applied. Each check is a row of "Why
+ * nothing is lost" in docs/internals/objects.md.
+ */
 import type { Member } from '../../../node/raft/types.ts'
 import type { SimProcess } from '../../../node/testing/sim-machine.ts'
 import { type Catalog, headOf } from '../../../objects/catalog/catalog.ts'
@@ -122,7 +125,10 @@ export class Oracle {
     }
   }
 
-  /** Returns what background work has still to do, or null if each chunk has exactly its wanted copies and nothing is left over. */
+  /**
+   * Returns what background work has still to do, or null if each chunk has exactly its wanted
+   * copies and nothing is left over.
+   */
   get unsettled(): string | null {
     const { catalog, members, chunks } = this
     if (!catalog?.store) return 'there is no bucket'

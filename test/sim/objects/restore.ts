@@ -1,4 +1,7 @@
-/** Backs the cluster up, writes more objects, and restores the backup. The disks then hold chunks that the catalog does not know. */
+/**
+ * Backs the cluster up, writes more objects, and restores the backup. The disks then hold chunks
+ * that the catalog does not know.
+ */
 import { archive } from '../../../directory/directory.ts'
 import { appliedOptions } from '../../../node/runtime/replica-options.ts'
 import { readState } from '../../../node/snapshots/reseed.ts'

@@ -1,4 +1,7 @@
-/** The machines of a cluster that stores objects, with their chunk disks, their network and the oracle that watches them. */
+/**
+ * The machines of a cluster that stores objects, with their chunk disks, their network and the
+ * oracle that watches them.
+ */
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { type MachineHooks, SimMachine } from '../../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../../node/testing/sim-network.ts'

@@ -1,4 +1,7 @@
-/** The faults of a cluster that stores objects. They run in the director, overlap freely, and end by themselves. None destroys the last copy of a chunk. */
+/**
+ * The faults of a cluster that stores objects. They run in the director, overlap freely, and end by
+ * themselves. None destroys the last copy of a chunk.
+ */
 import { encodeChangeRequest } from '../../../node/members/change-request.ts'
 import type { NewBlob } from '../../../objects/catalog/changes.ts'
 import { ObjectError } from '../../../objects/errors.ts'
@@ -83,7 +86,10 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
     }
   },
 
-  /** n1 is down while n4 joins and takes some of its chunks over. n1 comes back with surplus copies, which are the only good ones. */
+  /**
+   * n1 is down while n4 joins and takes some of its chunks over. n1 comes back with surplus copies,
+   * which are the only good ones.
+   */
   async 'flipped bits beside a stopped member'(site, victim) {
     site.kill(victim, 'killed')
     join(site)
@@ -99,7 +105,10 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
 
   'new member': join,
 
-  /** n4 lists itself as a holder, times out, and does it again. n3 gives its copy up. Then the first write arrives, which still names n3. */
+  /**
+   * n4 lists itself as a holder, times out, and does it again. n3 gives its copy up. Then the first
+   * write arrives, which still names n3.
+   */
   async 'new member with late writes'(site) {
     await pause(LASTS_MS_MAX)
     join(site)
@@ -119,7 +128,10 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
     await stopped
   },
 
-  /** New chunks have copies only on n1 and n2, because the other disks are full. Then n1 and n2 are removed at once. */
+  /**
+   * New chunks have copies only on n1 and n2, because the other disks are full. Then n1 and n2 are
+   * removed at once.
+   */
   async 'two removals'(site) {
     const servers = site.world.dice.shuffle(site.servers)
     if (servers.some(({ disk }) => disk.isFull)) return
@@ -130,7 +142,10 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
     join(site)
   },
 
-  /** n3 writes a chunk to n1 and n2 only. Both are removed before n3 commits it, when the catalog shows no last copy on them. */
+  /**
+   * n3 writes a chunk to n1 and n2 only. Both are removed before n3 commits it, when the catalog
+   * shows no last copy on them.
+   */
   async 'two removals during an upload'(site) {
     const servers = site.world.dice.shuffle(site.servers)
     const node = servers[2]?.node
@@ -211,7 +226,8 @@ function damage({ world }: Site, { name, disk }: Server, path: string): void {
 /** Asks for the removal of each victim at another node, as `members remove` does. */
 function remove(site: Site, victims: readonly Server[]): void {
   const { oracle, world, servers, nodes } = site
-  // A removal trusts the catalog, so it may take the last good copy of a chunk whose damage nobody has noticed yet.
+  // A removal trusts the catalog, so it may take the last good copy of a chunk whose damage nobody
+  // has noticed yet.
   const hasDamage = oracle.chunks.some((chunk) =>
     holdersOf(site, chunk).some(({ disk }) => !disk.hasGood(chunk.path)),
   )

@@ -1,4 +1,7 @@
-/** The requests of clients, made inside a node as a front end does. Every write has an ETag of its own, by which a read knows its bytes. */
+/**
+ * The requests of clients, made inside a node as a front end does. Every write has an ETag of its
+ * own, by which a read knows its bytes.
+ */
 import { Dice } from '../../../node/testing/dice.ts'
 import type { Condition } from '../../../objects/catalog/conditions.ts'
 import { CHUNK_BYTES, type Extent, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
@@ -154,7 +157,10 @@ export class Workload {
     )
   }
 
-  /** It may replace a part, leave one out, or abort. After a failure its parts stay, as they do until an upload expires. */
+  /**
+   * It may replace a part, leave one out, or abort. After a failure its parts stay, as they do
+   * until an upload expires.
+   */
   async #multipart({ store, host }: ObjectNode, key: string): Promise<void> {
     const dice = this.#dice
     const path = { bucket, key, upload: host.randomId() }
@@ -289,7 +295,9 @@ export class Workload {
   }
 }
 
-/** Holds the last byte back, so that the earlier chunks lie on the disks while the blob is pending. */
+/**
+ * Holds the last byte back, so that the earlier chunks lie on the disks while the blob is pending.
+ */
 async function* slowly(data: Buffer, waitMs: number): AsyncGenerator<Uint8Array> {
   yield data.subarray(0, -1)
   await pause(waitMs)

@@ -1,6 +1,6 @@
 /**
- * Hosts that find each other only by `--peer` names, through the production code for seeds. Addresses change, and the name server may be
- * late or answer with old ones.
+ * Hosts that find each other only by `--peer` names, through the production code for seeds.
+ * Addresses change, and the name server may be late or answer with old ones.
  */
 
 import type { Announcement } from '../../../discovery/discovery.ts'
@@ -48,7 +48,9 @@ export class Names implements Addressing {
     return `ws://${this.#addresses[index]}:7700`
   }
 
-  /** A dial of a name takes its first address, and the system sorts the host's own first (RFC 6724). */
+  /**
+   * A dial of a name takes its first address, and the system sorts the host's own first (RFC 6724).
+   */
   hostAt(url: string, from: number): number {
     const { hostname } = new URL(url)
     const addresses = hostname.endsWith('.test') ? this.#resolve(hostname) : [hostname]

@@ -1,6 +1,7 @@
 /**
- * A further cluster at the end of some worlds, which checks the diagnosis. After each trouble the state settles. Then a promise of `status`
- * that a failure is tolerated is put to the test, and an operator follows its remedies until every node calls the cluster healthy.
+ * A further cluster at the end of some worlds, which checks the diagnosis. After each trouble the
+ * state settles. Then a promise of `status` that a failure is tolerated is put to the test, and an
+ * operator follows its remedies until every node calls the cluster healthy.
  */
 import { diagnose, type Finding } from '../../../diagnosis/diagnosis.ts'
 import type { BusyWorld } from '../busy-cluster.ts'

@@ -1,5 +1,8 @@
 // long
-/** Each trouble of the operated cluster on its own. `OPERATED_SEEDS=100` runs more seeds, and `OPERATED_TELL=<seed>` prints the story of one. */
+/**
+ * Each trouble of the operated cluster on its own. `OPERATED_SEEDS=100` runs more seeds, and
+ * `OPERATED_TELL=<seed>` prints the story of one.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Dice } from '../../../node/testing/dice.ts'

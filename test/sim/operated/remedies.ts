@@ -1,4 +1,7 @@
-/** An operator who does what a finding says. Names and commands are read from its text, as a person would read them. */
+/**
+ * An operator who does what a finding says. Names and commands are read from its text, as a person
+ * would read them.
+ */
 
 import type { Finding } from '../../../diagnosis/diagnosis.ts'
 import { archive } from '../../../directory/directory.ts'
@@ -18,7 +21,10 @@ import type { Site } from './site.ts'
 
 type Remedy = (site: Site, words: readonly string[]) => unknown
 
-/** The first step of the finding that matches one of these is performed. The operator knows that no lost volume comes back. */
+/**
+ * The first step of the finding that matches one of these is performed. The operator knows that no
+ * lost volume comes back.
+ */
 const REMEDIES: readonly (readonly [RegExp, Remedy])[] = [
   [/^On (.*), start the node as before/, start],
   [/^Bring (.*) back\./, start],

@@ -1,4 +1,7 @@
-/** The machines of an operated cluster, their network, and a client that remembers its acknowledged writes. */
+/**
+ * The machines of an operated cluster, their network, and a client that remembers its acknowledged
+ * writes.
+ */
 import type { EntryId } from '../../../node/raft/types.ts'
 import type { Gauges } from '../../../node/runtime/monitors/member-reports.ts'
 import type { NodeStatus, ServiceAnswer, ServiceRequest } from '../../../node/service.ts'

@@ -1,4 +1,7 @@
-/** What happens to an operated cluster. Each trouble begins in a healthy one. Those that must pass without an operator check that themselves. */
+/**
+ * What happens to an operated cluster. Each trouble begins in a healthy one. Those that must pass
+ * without an operator check that themselves.
+ */
 import type { SimMachine } from '../../../node/testing/sim-machine.ts'
 import { wrong } from '../failure.ts'
 import type { Site } from './site.ts'
@@ -81,7 +84,9 @@ async function fillDisk(site: Site): Promise<void> {
   await writeSome(site, 3)
 }
 
-/** The leader takes a snapshot about every 10 s, and the line never carries one in a single time up. */
+/**
+ * The leader takes a snapshot about every 10 s, and the line never carries one in a single time up.
+ */
 async function flapLine(site: Site): Promise<void> {
   const { dice, timeline } = site.world
   const machine = aFollower(site)
@@ -112,7 +117,10 @@ async function flapLine(site: Site): Promise<void> {
   delete host.bytesPerSecond
 }
 
-/** Once the copy is refused, any process may restart. The copy never gets a link, and the original always returns. */
+/**
+ * Once the copy is refused, any process may restart. The copy never gets a link, and the original
+ * always returns.
+ */
 async function copyDirectory(site: Site): Promise<void> {
   const { spare, world } = site
   const original = world.dice.pick([...site.machines])

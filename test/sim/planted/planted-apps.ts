@@ -1,8 +1,11 @@
-/** Planted bugs of watches, locks, elections, `once` and `schedule`, and of the client library: the simulated applications find them. */
+/**
+ * Planted bugs of watches, locks, elections, `once` and `schedule`, and of the client library: the
+ * simulated applications find them.
+ */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const APP_BUGS: readonly PlantedBug[] = [
-  // --- watches ----------------------------------------------------------------------------------------------------
+  // --- watches -----------------------------------------------------------------------------------
   {
     name: 'a watch goes on behind the change that woke it',
     file: 'node/replica/watch-history.ts',
@@ -85,7 +88,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     check: 'progress',
     seed: 128,
   },
-  // --- hosts of stateful functions --------------------------------------------------------------------------------
+  // --- hosts of stateful functions ---------------------------------------------------------------
   {
     name: "a host's gate stays open beyond its lease",
     file: 'functions/workerd/cluster/lease.ts',
@@ -96,7 +99,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     check: 'gate',
     seed: 4,
   },
-  // --- locks and elections ----------------------------------------------------------------------------------------
+  // --- locks and elections -----------------------------------------------------------------------
   {
     name: 'the signal of a lock comes when the lease has ended',
     file: 'client/coordination/kept-lease.ts',
@@ -184,7 +187,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     check: 'waits',
     seed: 195,
   },
-  // --- once and schedules -----------------------------------------------------------------------------------------
+  // --- once and schedules ------------------------------------------------------------------------
   {
     name: 'two callers that come at the same moment both run the function',
     file: 'client/coordination/once.ts',
@@ -255,7 +258,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     check: 'schedule',
     seed: 222,
   },
-  // --- the client library -----------------------------------------------------------------------------------------
+  // --- the client library ------------------------------------------------------------------------
   {
     name: 'a write that is sent again gets another number',
     file: 'client/connection/dispatcher.ts',

@@ -1,6 +1,7 @@
 /**
- * Bugs that the simulator must find. Each is a change to the text of one production file, made in a temporary bundle, so that nothing
- * of it can ever reach production; a text that no longer stands there exactly once is an error, so that the table stays true.
+ * Bugs that the simulator must find. Each is a change to the text of one production file, made in a
+ * temporary bundle, so that nothing of it can ever reach production; a text that no longer stands
+ * there exactly once is an error, so that the table stays true.
  */
 import type { Preset } from '../options.ts'
 import { APP_BUGS } from './planted-apps.ts'
@@ -32,7 +33,7 @@ export interface PlantedBug {
 }
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
-  // --- saved before said ------------------------------------------------------------------------------------------
+  // --- saved before said -------------------------------------------------------------------------
   {
     name: 'promises leave before they are saved',
     file: 'node/raft/raft.ts',
@@ -146,7 +147,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'rule 12',
     seed: 585,
   },
-  // --- elections --------------------------------------------------------------------------------------------------
+  // --- elections ---------------------------------------------------------------------------------
   {
     name: 'the vote is forgotten over a restart',
     file: 'node/raft/durability.ts',
@@ -222,7 +223,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'paper 5.1, rule 24',
     seed: 22,
   },
-  // --- replication ------------------------------------------------------------------------------------------------
+  // --- replication -------------------------------------------------------------------------------
   {
     name: 'entries of older terms commit by counting',
     file: 'node/raft/leadership.ts',
@@ -265,7 +266,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     check: 'kind',
     seed: 2,
   },
-  // --- reads ------------------------------------------------------------------------------------------------------
+  // --- reads -------------------------------------------------------------------------------------
   {
     name: 'a read is served without confirming leadership',
     file: 'node/raft/leadership.ts',
@@ -309,7 +310,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...OPERATED_BUGS,
   ...DEFINED_BUGS,
   ...OBJECT_BUGS,
-  // --- sessions and requests --------------------------------------------------------------------------------------
+  // --- sessions and requests ---------------------------------------------------------------------
   {
     name: 'a repeated write runs again',
     file: 'node/state/sessions/sessions.ts',
@@ -391,7 +392,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'rule 13',
     seed: 346,
   },
-  // --- log time ---------------------------------------------------------------------------------------------------
+  // --- log time ----------------------------------------------------------------------------------
   {
     name: 'a member leaves out a time entry now and then',
     file: 'node/state/applied-state.ts',
@@ -480,7 +481,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'rule 10',
     seed: 435,
   },
-  // --- founding ---------------------------------------------------------------------------------------------------
+  // --- founding ----------------------------------------------------------------------------------
   {
     name: 'a cluster is founded with N - 1 pledges',
     file: 'node/founding/rules.ts',
@@ -512,7 +513,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'founding F3',
     seed: 358,
   },
-  // --- one state ------------------------------------------------------------------------------------------------
+  // --- one state ---------------------------------------------------------------------------------
   {
     name: 'a hash is sampled at the end of a batch',
     file: 'node/state/applied-state.ts',
@@ -538,7 +539,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'rule 13',
     seed: 100,
   },
-  // --- snapshots ------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
   {
     name: 'the log is dropped though its snapshot cannot be read',
     file: 'node/snapshots/snapshot-taking.ts',

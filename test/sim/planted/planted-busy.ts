@@ -1,4 +1,7 @@
-/** Planted bugs of applying, member streams and `leave`: the busy cluster finds them (busy-cluster.ts). */
+/**
+ * Planted bugs of applying, member streams and `leave`: the busy cluster finds them
+ * (busy-cluster.ts).
+ */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const BUSY_BUGS: readonly PlantedBug[] = [

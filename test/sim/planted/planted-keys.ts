@@ -1,4 +1,6 @@
-/** Planted bugs of transactions, counters, leases and the history of changes (docs/guide/keys.md). */
+/**
+ * Planted bugs of transactions, counters, leases and the history of changes (docs/guide/keys.md).
+ */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const KEY_BUGS: readonly PlantedBug[] = [

@@ -1,4 +1,7 @@
-/** Planted bugs of membership: what a change of the members must never do (docs/internals/membership.md). */
+/**
+ * Planted bugs of membership: what a change of the members must never do
+ * (docs/internals/membership.md).
+ */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const MEMBER_BUGS: readonly PlantedBug[] = [

@@ -1,4 +1,7 @@
-/** Mutants of the object store, at least one for each row of "Why nothing is lost". The simulation in objects/ finds them. */
+/**
+ * Mutants of the object store, at least one for each row of "Why nothing is lost". The simulation
+ * in objects/ finds them.
+ */
 import type { PlantedBug } from './planted-bugs.ts'
 
 const breaks = 'docs/internals/objects.md'

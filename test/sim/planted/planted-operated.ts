@@ -1,4 +1,7 @@
-/** Mutants of the diagnosis and of retries: the operated cluster finds them (operated/operated-cluster.ts). */
+/**
+ * Mutants of the diagnosis and of retries: the operated cluster finds them
+ * (operated/operated-cluster.ts).
+ */
 import type { PlantedBug } from './planted-bugs.ts'
 
 const breaks = 'docs/operating/troubleshooting.md'

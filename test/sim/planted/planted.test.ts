@@ -1,7 +1,7 @@
 // timeout: 300 s
 /**
- * The check of the checks, bounded: the table of planted bugs is sound, and a few of them are found here. All of them are hunted by
- * `npm run sim:planted`.
+ * The check of the checks, bounded: the table of planted bugs is sound, and a few of them are found
+ * here. All of them are hunted by `npm run sim:planted`.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,10 @@ import { huntAll, plant, row, withSeed } from './planted.ts'
 import { PLANTED_BUGS } from './planted-bugs.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
-/** Of different kinds, and quick to find: a promise, an election, a read, a session, a disk, a hostile client. */
+/**
+ * Of different kinds, and quick to find: a promise, an election, a read, a session, a disk, a
+ * hostile client.
+ */
 const HERE = [
   'promises leave before they are saved',
   'a read does not wait until its index is applied',

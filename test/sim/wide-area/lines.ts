@@ -1,7 +1,8 @@
 /**
- * Machines with slow uplinks, in virtual time, under the transport of production. The simulator's own network carries whole frames and
- * has no bandwidth. Here bytes travel in packets, as over TCP: a socket accepts megabytes at once, the sockets of a machine share its
- * uplink, and a lost packet holds up all that follow it.
+ * Machines with slow uplinks, in virtual time, under the transport of production. The simulator's
+ * own network carries whole frames and has no bandwidth. Here bytes travel in packets, as over TCP:
+ * a socket accepts megabytes at once, the sockets of a machine share its uplink, and a lost packet
+ * holds up all that follow it.
  */
 import { EventEmitter } from 'node:events'
 import type { Dice } from '../../../node/testing/dice.ts'
@@ -25,7 +26,10 @@ export interface LineQuality {
 const PACKET_BYTES = 1448
 /** Linux's largest send buffer. */
 const SOCKET_BYTES = 4 * 1024 * 1024
-/** Linux waits this much longer than a round trip before it repeats a packet that no later one has shown to be lost. */
+/**
+ * Linux waits this much longer than a round trip before it repeats a packet that no later one has
+ * shown to be lost.
+ */
 const RETRANSMIT_MS = 200
 
 export class Lines {
@@ -41,7 +45,10 @@ export class Lines {
     this.#quality = quality
   }
 
-  /** Each machine starts once, in the order of their places, and gets the addresses of the earlier ones. */
+  /**
+   * Each machine starts once, in the order of their places, and gets the addresses of the earlier
+   * ones.
+   */
   createTransport(owner: EndpointOwner): PeerTransport {
     const { timeline } = this
     const { hello, index } = owner

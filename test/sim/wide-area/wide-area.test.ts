@@ -1,8 +1,8 @@
 // long
 // timeout: 120 s
 /**
- * Clusters with the default timeouts on home lines, in virtual time: 150 ms round trip, jitter, 1 % loss and an uplink of 10 Mbit/s.
- * `WIDE_AREA_SEEDS=100` runs more of them.
+ * Clusters with the default timeouts on home lines, in virtual time: 150 ms round trip, jitter, 1 %
+ * loss and an uplink of 10 Mbit/s. `WIDE_AREA_SEEDS=100` runs more of them.
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** One founding node by itself: its peers are only the messages they send, its time only the ticks it is given. */
+/**
+ * One founding node by itself: its peers are only the messages they send, its time only the ticks
+ * it is given.
+ */
 
 import {
   Founding,

@@ -1,6 +1,6 @@
 /**
- * The founding records that a walk meets, each with a small number, and what the real rules answer to what a node may have
- * heard. Both walks, the one in single steps and the folded one, ask here.
+ * The founding records that a walk meets, each with a small number, and what the real rules answer
+ * to what a node may have heard. Both walks, the one in single steps and the folded one, ask here.
  */
 import { type FoundingRecord, foundersOf, type KnownRecord } from '../../../node/founding/record.ts'
 import {
@@ -13,7 +13,10 @@ import {
 import { type Disk, disk, viewOf } from './founding-lab.ts'
 import type { Flags, Rules, World } from './founding-model.ts'
 
-/** What one node may have heard of another: a record (its number, or -1) and the cluster its hello named. */
+/**
+ * What one node may have heard of another: a record (its number, or -1) and the cluster its hello
+ * named.
+ */
 export interface Heard {
   readonly record: number
   readonly clusterId: string | null
@@ -62,8 +65,9 @@ export class RecordBook {
   asked = 0
 
   /**
-   * `numbered: false` leaves `seq` out of a record. The rules compare it only with a copy of the node's own record, and
-   * the content of one disk's records never comes back: the floor rises, a pledge ends, or `bound` is set.
+   * `numbered: false` leaves `seq` out of a record. The rules compare it only with a copy of the
+   * node's own record, and the content of one disk's records never comes back: the floor rises, a
+   * pledge ends, or `bound` is set.
    */
   constructor(world: World, numbered: boolean) {
     this.#world = world
@@ -98,8 +102,8 @@ export class RecordBook {
   }
 
   /**
-   * Everything `node` may do next, whichever flags it was started with and whichever set its links let it offer. No peer
-   * is called reachable: that only ever forbids (G).
+   * Everything `node` may do next, whichever flags it was started with and whichever set its links
+   * let it offer. No peer is called reachable: that only ever forbids (G).
    */
   outcomes(question: Question): readonly Outcome[] {
     const all: Outcome[] = []
@@ -159,7 +163,8 @@ export class RecordBook {
     if (decision.rule === 'F2') {
       const round = decision.record.floor
       if (round > roundsMax) return null
-      // A cluster id is random and never comes again. One of proposer, round and set is as good: a disk makes one offer a round.
+      // A cluster id is random and never comes again. One of proposer, round and set is as good: a
+      // disk makes one offer a round.
       const members = (set as readonly number[]).map((member) => member.toString(16)).join('')
       const clusterId = `${node}${round.toString(16).padStart(2, '0')}${members}`.padStart(32, '0')
       decision = this.#rules(own, this.#proposing(view, set as readonly number[], clusterId))
@@ -247,7 +252,10 @@ function addOutcome(all: Outcome[], outcome: Outcome): void {
   all.push(outcome)
 }
 
-/** A record without its number. Nobody looks at the floor of a bound one: `bound` says what it refuses. */
+/**
+ * A record without its number. Nobody looks at the floor of a bound one: `bound` says what it
+ * refuses.
+ */
 export function contentOf({ floor, pledge, bound }: FoundingRecord): string {
   const offer = pledge === null ? '' : `${pledge.clusterId}@${pledge.round}`
   return bound === null ? `${floor}|${offer}|` : `|${offer}|${bound.clusterId}${bound.how}`

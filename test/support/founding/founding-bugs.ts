@@ -1,6 +1,6 @@
 /**
- * Planted bugs for the walks: each must lead to two clusters, or to a kind world that ends unfounded, within a few steps. F8 is
- * ignored, or it would stop most of them before they do harm.
+ * Planted bugs for the walks: each must lead to two clusters, or to a kind world that ends
+ * unfounded, within a few steps. F8 is ignored, or it would stop most of them before they do harm.
  */
 import { foundersOf } from '../../../node/founding/record.ts'
 import { type Decision, decide, hasPledged } from '../../../node/founding/rules.ts'
@@ -106,7 +106,10 @@ export const plantedBugs: readonly PlantedBug[] = [
   inEffects('a wiped disk that keeps its identity', { wipes: true }),
 ]
 
-/** Those that do harm by themselves, among four candidates of three: all of them show within three rounds. */
+/**
+ * Those that do harm by themselves, among four candidates of three: all of them show within three
+ * rounds.
+ */
 export const plantedInFour: readonly PlantedBug[] = plantedBugs
   .filter(({ world }) => world.nodes.every((spec) => spec === two))
   .map(({ name, world, finds }) => {

@@ -1,18 +1,23 @@
 /**
- * The folded walk: a state is only what each disk has had durable, in order. All that a node knows is what it may choose to
- * have heard. Breadth first, exact, and equal to the walk in single steps (founding-steps.ts), because
+ * The folded walk: a state is only what each disk has had durable, in order. All that a node knows
+ * is what it may choose to have heard. Breadth first, exact, and equal to the walk in single steps
+ * (founding-steps.ts), because
  *
- * - what a node knows is volatile. From any state it may crash, which changes nothing durable, and then hear of every
- *   other disk any one record that disk ever saved, or none. So each choice of one record or none from every history
- *   is a state of knowledge that the node can be in; and it can be in no other, since it keeps one record of a disk and
- *   hears only what was saved. Losing a message is never hearing it; a record nobody was told of is one nobody hears.
- * - deciding and saving are one step. Between them the own record stays (one save is in flight) and histories only
- *   grow, so the choice that led to the decision is still there when the save ends. A crash in between leaves what was.
- * - a hello's cluster is a choice of its own, beside any older record of that disk or none. Beside the bound record
- *   itself it adds nothing: the cluster is visible and founded by the record already.
+ * - what a node knows is volatile. From any state it may crash, which changes nothing durable, and
+ *   then hear of every other disk any one record that disk ever saved, or none. So each choice of
+ *   one record or none from every history is a state of knowledge that the node can be in; and it
+ *   can be in no other, since it keeps one record of a disk and hears only what was saved. Losing a
+ *   message is never hearing it; a record nobody was told of is one nobody hears.
+ * - deciding and saving are one step. Between them the own record stays (one save is in flight) and
+ *   histories only grow, so the choice that led to the decision is still there when the save ends.
+ *   A crash in between leaves what was.
+ * - a hello's cluster is a choice of its own, beside any older record of that disk or none. Beside
+ *   the bound record itself it adds nothing: the cluster is visible and founded by the record
+ *   already.
  * - a bound node decides nothing any more, so its knowledge is not looked at.
  *
- * A choice is asked about once: what a state allows is what its parent allowed, and what the parent's newest record adds.
+ * A choice is asked about once: what a state allows is what its parent allowed, and what the
+ * parent's newest record adds.
  */
 import { blankRecord } from '../../../node/founding/record.ts'
 import {
@@ -32,7 +37,10 @@ const STOP_EVERY = 256
 const MOVER_BITS = 3
 const HISTORIES_MAX = 2 ** 24
 
-/** What one disk has had durable. The order does not matter: its newest record is `own`, and no content comes twice. */
+/**
+ * What one disk has had durable. The order does not matter: its newest record is `own`, and no
+ * content comes twice.
+ */
 interface History {
   readonly own: number
   /** Ascending. With a planted bug also what it has told. */
@@ -132,7 +140,10 @@ class FoldedWalk {
     return { from: origin >>> MOVER_BITS, mover: origin & ((1 << MOVER_BITS) - 1) }
   }
 
-  /** Computes what state `at` allows each node, from what its parent allowed, and visits what follows. */
+  /**
+   * Computes what state `at` allows each node, from what its parent allowed, and visits what
+   * follows.
+   */
   #expand(
     at: number,
     level: { before: Uint32Array; inherited: number; allowed: Uint32Array; place: number },
@@ -208,7 +219,10 @@ class FoldedWalk {
     return wrong === null ? null : { what: wrong, trace: this.#trace(at) }
   }
 
-  /** Leaves out the old records that can decide nothing any more, by the rules of founding-forget.ts. */
+  /**
+   * Leaves out the old records that can decide nothing any more, by the rules of
+   * founding-forget.ts.
+   */
   #forget(state: readonly number[]): readonly number[] {
     const histories = state.map((history, node) => this.#at(node, history))
     const needed = this.#forgetting.needed(histories)
@@ -297,7 +311,10 @@ class FoldedWalk {
     return options.length - 1
   }
 
-  /** United with `known`: the choices that hold one of the `fresh` options of the mover (for null, all choices). */
+  /**
+   * United with `known`: the choices that hold one of the `fresh` options of the mover (for null,
+   * all choices).
+   */
   #allowedTo(
     node: number,
     state: readonly number[],

@@ -1,33 +1,38 @@
 /**
- * Which old records still matter. An old record of a disk is one that is not its newest. Left out are, by what the real
- * rules do (rules.ts), those whose every effect another record has as well:
+ * Which old records still matter. An old record of a disk is one that is not its newest. Left out
+ * are, by what the real rules do (rules.ts), those whose every effect another record has as well:
  *
- * What an answer needs. F3 and F4 for an offer X: one record that holds X (any more only take offers away), and for F4 perhaps
- * somebody's hello. F5: one record that refuses the own pledge. F6: for each member one record that holds it, or
- * one bound record. F7: one bound record. F2: for each member one blank record, of which only the floor is used.
+ * What an answer needs. F3 and F4 for an offer X: one record that holds X (any more only take
+ * offers away), and for F4 perhaps somebody's hello. F5: one record that refuses the own pledge.
+ * F6: for each member one record that holds it, or one bound record. F7: one bound record. F2: for
+ * each member one blank record, of which only the floor is used.
  *
- * - What an old record refuses, the newest refuses too: the floor never falls, and an offer at or below it is never
- *   pledged. So for F5 no old record is needed.
- * - Of several records that hold X and are not bound, the last is enough. It holds X for F6. For F3 and F4 it shows X as
- *   well. It refuses more, but nobody who could answer F4 with the earlier one answers otherwise with it: he holds P with
- *   P.round <= his floor < X.round, and both refuse exactly such a P, if their disk is in it.
- * - X is closed when each member is bound or has floor >= X.round. Nobody can pledge or refuse it any more, so F3 and F4 do not
- *   need it. A disk that still holds X has a newest record that says so; one that does not has refused X for good, so F6
- *   can never come of it. So no old record that holds a closed X is needed.
- * - A blank record of disk j serves F2 of nodes with a lower key that are not bound. Each of them makes its round from the
- *   highest floor, its own among them: of the records of j whose floor no such node is below, one is enough. If there is
- *   no such node, none is.
+ * - What an old record refuses, the newest refuses too: the floor never falls, and an offer at or
+ *   below it is never pledged. So for F5 no old record is needed.
+ * - Of several records that hold X and are not bound, the last is enough. It holds X for F6. For F3
+ *   and F4 it shows X as well. It refuses more, but nobody who could answer F4 with the earlier one
+ *   answers otherwise with it: he holds P with P.round <= his floor < X.round, and both refuse
+ *   exactly such a P, if their disk is in it.
+ * - X is closed when each member is bound or has floor >= X.round. Nobody can pledge or refuse it
+ *   any more, so F3 and F4 do not need it. A disk that still holds X has a newest record that says
+ *   so; one that does not has refused X for good, so F6 can never come of it. So no old record that
+ *   holds a closed X is needed.
+ * - A blank record of disk j serves F2 of nodes with a lower key that are not bound. Each of them
+ *   makes its round from the highest floor, its own among them: of the records of j whose floor no
+ *   such node is below, one is enough. If there is no such node, none is.
  *
  * What is left out now would be left out later, too: floors and bonds never go back.
  *
- * Left out is also every bond (F6, F7) to a cluster X that another node has founded, if any two sets that these nodes may offer have
- * a key in common. The node then stays as it was, which only leaves it more to do. Whatever its bound record or its hello would
- * tell others, the first founder's tells as well: that X exists, who founded it, and that each other offer is dead,
- * its set having a key in common with X. And the kind world goes on from the node as it was, by the same bond.
+ * Left out is also every bond (F6, F7) to a cluster X that another node has founded, if any two
+ * sets that these nodes may offer have a key in common. The node then stays as it was, which only
+ * leaves it more to do. Whatever its bound record or its hello would tell others, the first
+ * founder's tells as well: that X exists, who founded it, and that each other offer is dead, its
+ * set having a key in common with X. And the kind world goes on from the node as it was, by the
+ * same bond.
  *
- * The reduction is checked, too. Walked with all records, each state of the smaller worlds allows each node exactly what it
- * allows without the old ones (`forget: 'compare'`); and both walks reach the same sets of durable records in which at most one
- * node is bound, and the same kind states.
+ * The reduction is checked, too. Walked with all records, each state of the smaller worlds allows
+ * each node exactly what it allows without the old ones (`forget: 'compare'`); and both walks reach
+ * the same sets of durable records in which at most one node is bound, and the same kind states.
  */
 import { foundersOf, sameDisk } from '../../../node/founding/record.ts'
 import { flagsOf, type RecordBook } from './founding-book.ts'
@@ -43,7 +48,10 @@ interface Told {
 interface Facts {
   readonly floor: number
   readonly bound: boolean
-  /** Of the pledge: a text that is equal for equal offers, '' for none; its round; its members by number. */
+  /**
+   * Of the pledge: a text that is equal for equal offers, '' for none; its round; its members by
+   * number.
+   */
   readonly offer: string
   readonly round: number
   readonly members: readonly number[]

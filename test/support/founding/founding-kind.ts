@@ -1,7 +1,8 @@
 /**
- * The kind world: nothing fails any more, all nodes are linked, and everybody knows the newest record of everybody. From
- * a set of durable records, in every order of steps, it must end, with everybody bound to one cluster. A world that
- * cannot found by design must say so: each node that waits has a notice.
+ * The kind world: nothing fails any more, all nodes are linked, and everybody knows the newest
+ * record of everybody. From a set of durable records, in every order of steps, it must end, with
+ * everybody bound to one cluster. A world that cannot found by design must say so: each node that
+ * waits has a notice.
  */
 
 import { Knowledge, type Mode } from '../../../node/founding/knowledge.ts'
@@ -116,8 +117,9 @@ export class KindWorld {
   }
 
   /**
-   * Every set whose lowest key is mine, of free nodes that agree with me. A running node offers the first of them that is
-   * fully linked: which one that is may be left open, and with it which links there are.
+   * Every set whose lowest key is mine, of free nodes that agree with me. A running node offers the
+   * first of them that is fully linked: which one that is may be left open, and with it which links
+   * there are.
    */
   #sets(start: number, node: number, records: readonly number[]): readonly (readonly number[])[] {
     const own = this.#flags(start, node)
@@ -153,7 +155,10 @@ export class KindWorld {
     return null
   }
 
-  /** Nothing else may hold a founding up: a pledge that names a lost disk, or too few that could found together. */
+  /**
+   * Nothing else may hold a founding up: a pledge that names a lost disk, or too few that could
+   * found together.
+   */
   #mustWait(start: number, records: readonly number[]): boolean {
     const here = this.#alive.map((at) => this.#book.get(records[at] as number))
     // Whoever sees a cluster drops what can never be founded, and joins.

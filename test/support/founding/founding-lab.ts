@@ -1,4 +1,6 @@
-/** Small builders for tests of founding: named disks, offers among them, records, messages, views. */
+/**
+ * Small builders for tests of founding: named disks, offers among them, records, messages, views.
+ */
 import {
   type FoundingMessage,
   type FoundingRecord,

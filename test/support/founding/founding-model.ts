@@ -1,7 +1,8 @@
 /**
- * What a walk through every interleaving of a few founding nodes is given and what it answers. The rules are the real ones
- * (node/founding/rules.ts). Two walks go the same way: founding-steps.ts with each message, decision, save and crash as
- * a step of its own, and founding-folded.ts, which folds the steps that decide nothing. docs/internals/simulation.md has the bounds.
+ * What a walk through every interleaving of a few founding nodes is given and what it answers. The
+ * rules are the real ones (node/founding/rules.ts). Two walks go the same way: founding-steps.ts
+ * with each message, decision, save and crash as a step of its own, and founding-folded.ts, which
+ * folds the steps that decide nothing. docs/internals/simulation.md has the bounds.
  */
 import type { FoundingRecord } from '../../../node/founding/record.ts'
 import type { Decision, View } from '../../../node/founding/rules.ts'
@@ -21,7 +22,10 @@ export interface NodeSpec extends Flags {
   readonly restartsAs?: readonly Flags[]
   /** Another disk with the key of this node. */
   readonly key?: number
-  /** This disk may be lost for good at any moment: in the kind world it is not there, only what it may have told. */
+  /**
+   * This disk may be lost for good at any moment: in the kind world it is not there, only what it
+   * may have told.
+   */
   readonly lost?: boolean
 }
 
@@ -38,12 +42,18 @@ export interface World {
   readonly ownCopies?: boolean
   /** Planted bugs in the order of effects, for the folded walk. */
   readonly bugs?: Bugs
-  /** Nodes do not stop when they see that they were rolled back: shows what a planted bug leads to without that net. */
+  /**
+   * Nodes do not stop when they see that they were rolled back: shows what a planted bug leads to
+   * without that net.
+   */
   readonly ignoreF8?: boolean
 }
 
 export interface Bugs {
-  /** Records of these rules are told before they are durable (or never are), so that a crash can lose what was told. */
+  /**
+   * Records of these rules are told before they are durable (or never are), so that a crash can
+   * lose what was told.
+   */
   readonly losesTold?: readonly string[]
   /** A disk may lose everything and keep its identity. */
   readonly wipes?: boolean
@@ -54,8 +64,9 @@ export interface Limits {
   /** Asked now and then; true ends the walk. */
   readonly stop?: () => boolean
   /**
-   * True: the folded walk leaves out old records that can decide nothing any more (founding-forget.ts). 'compare': it keeps
-   * them, and each state must allow each node exactly what it would without them.
+   * True: the folded walk leaves out old records that can decide nothing any more
+   * (founding-forget.ts). 'compare': it keeps them, and each state must allow each node exactly
+   * what it would without them.
    */
   readonly forget?: boolean | 'compare'
   /** Receives what every disk has had durable, for each reached state, as text. */

@@ -1,7 +1,8 @@
 /**
- * The walk in single steps: each message heard, decision, finished save, record told and crash is a step of its own. The
- * network is the set of all records ever told: any of them may arrive at any time, late, twice, or never. A crash forgets
- * what is not durable. Breadth first. It shows that the folded walk (founding-folded.ts) leaves nothing out.
+ * The walk in single steps: each message heard, decision, finished save, record told and crash is a
+ * step of its own. The network is the set of all records ever told: any of them may arrive at any
+ * time, late, twice, or never. A crash forgets what is not durable. Breadth first. It shows that
+ * the folded walk (founding-folded.ts) leaves nothing out.
  */
 import { blankRecord } from '../../../node/founding/record.ts'
 import { historiesOf, NOTHING, RecordBook } from './founding-book.ts'
@@ -133,7 +134,8 @@ class StepWalk {
   *#steps(state: readonly number[]): Generator<Move & { readonly node: number }> {
     for (const [i, id] of state.entries()) {
       for (const move of this.#movesOf(i, id)) yield { ...move, node: i }
-      // A bound node decides nothing any more: what it hears, and whether it crashes, is all the same.
+      // A bound node decides nothing any more: what it hears, and whether it crashes, is all the
+      // same.
       if (this.#book.isBound(newest(this.#node(id)))) continue
       for (const [j, other] of state.entries()) {
         if (j === i) continue

@@ -1,6 +1,7 @@
 /**
- * Exact tables of numbers outside the heap, for walks with millions of states: a set of tuples, a map from a number to a
- * number, and sets of small numbers with a number each. Nothing is hashed away: equality is always compared.
+ * Exact tables of numbers outside the heap, for walks with millions of states: a set of tuples, a
+ * map from a number to a number, and sets of small numbers with a number each. Nothing is hashed
+ * away: equality is always compared.
  */
 
 const FIRST_SLOTS = 1 << 12

@@ -1,6 +1,6 @@
 /**
- * A few founding nodes on one thread, with a network, disks and a clock that a seed decides: the real class
- * (node/founding/founding.ts), driven as the runtime drives it. First cruel, then kind.
+ * A few founding nodes on one thread, with a network, disks and a clock that a seed decides: the
+ * real class (node/founding/founding.ts), driven as the runtime drives it. First cruel, then kind.
  */
 
 import { Founding, type FoundingOptions } from '../../../node/founding/founding.ts'

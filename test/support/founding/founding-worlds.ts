@@ -1,6 +1,7 @@
 /**
- * The worlds that are walked (docs/internals/simulation.md, "Founding, exhaustively"), by name. `quick` ones are walked to their end in
- * test/unit, all of them by test/sim/founding-exhaustive.ts.
+ * The worlds that are walked (docs/internals/simulation.md, "Founding, exhaustively"), by name.
+ * `quick` ones are walked to their end in test/unit, all of them by
+ * test/sim/founding-exhaustive.ts.
  */
 import { walkFolded } from './founding-folded.ts'
 import type { Flags, Limits, NodeSpec, Verdict, World } from './founding-model.ts'
@@ -140,7 +141,10 @@ const mixed: readonly NamedWorld[] = [
   },
 ]
 
-/** By design no cluster can come of these, or not in every end; then every node must say what it waits for. */
+/**
+ * By design no cluster can come of these, or not in every end; then every node must say what it
+ * waits for.
+ */
 const waiting: readonly NamedWorld[] = [
   {
     name: 'two nodes of three',
@@ -247,7 +251,10 @@ export function walkWorld({ world, steps, forget }: NamedWorld, limits: Limits =
   return walkFolded(world, forget === true ? { forget, ...limits } : limits)
 }
 
-/** What is wrong with a verdict, or null. One that was cut short by a limit is wrong only if it found something. */
+/**
+ * What is wrong with a verdict, or null. One that was cut short by a limit is wrong only if it
+ * found something.
+ */
 export function isAsExpected(named: NamedWorld, verdict: Verdict, cut = false): string | null {
   const { violation, complete, waits } = verdict
   if (named.finds !== undefined) {

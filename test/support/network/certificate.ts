@@ -1,4 +1,7 @@
-/** A self-signed certificate for localhost and 127.0.0.1. Its key is public here, so it protects nothing but these tests. */
+/**
+ * A self-signed certificate for localhost and 127.0.0.1. Its key is public here, so it protects
+ * nothing but these tests.
+ */
 export const CERTIFICATE = `-----BEGIN CERTIFICATE-----
 MIIBmjCCAUGgAwIBAgIUcJjGNNu3/im7B7dctULTBrlSAqowCgYIKoZIzj0EAwIw
 FDESMBAGA1UEAwwJbG9jYWxob3N0MCAXDTI2MTEyMDIxNTMyMFoYDzIxMjYxMDI3
@@ -33,7 +36,10 @@ RiHzL5XWYXAlgOMm3Zj12XAA3SKiUV2QH5Gb4ko=
 -----END CERTIFICATE-----
 `
 
-/** Signed by it, for `node.example` alone, as a machine has one for its own name. The second one is its renewal. */
+/**
+ * Signed by it, for `node.example` alone, as a machine has one for its own name. The second one is
+ * its renewal.
+ */
 export const NAMED_CERTIFICATES = [
   {
     cert: `-----BEGIN CERTIFICATE-----

@@ -1,6 +1,7 @@
 /**
- * One process that runs one discovery, on any runtime: told by its first argument what to run, it prints each event as a
- * line of JSON on stderr and obeys words on stdin. It never calls process.exit: ending by itself is what is tested.
+ * One process that runs one discovery, on any runtime: told by its first argument what to run, it
+ * prints each event as a line of JSON on stderr and obeys words on stdin. It never calls
+ * process.exit: ending by itself is what is tested.
  */
 import { type CombinedDiscovery, createDiscovery, discover } from '../../../discovery/all.ts'
 import { DhtDiscovery } from '../../../discovery/dht.ts'

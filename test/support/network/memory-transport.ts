@@ -1,7 +1,8 @@
 /**
- * A network in memory with the links of production: the same proofs, hellos, codec, dialer and link table, over queues in place
- * of sockets and with keys that are believed instead of proved. By itself nothing moves: `deliver` carries what was sent, `advance`
- * lets time pass, in an order that depends on nothing but the calls. `runFreely` does both by the wall clock.
+ * A network in memory with the links of production: the same proofs, hellos, codec, dialer and link
+ * table, over queues in place of sockets and with keys that are believed instead of proved. By
+ * itself nothing moves: `deliver` carries what was sent, `advance` lets time pass, in an order that
+ * depends on nothing but the calls. `runFreely` does both by the wall clock.
  */
 import { createHash } from 'node:crypto'
 import type { DialTarget } from '../../../node/transport/carriers/dialer.ts'
@@ -16,7 +17,10 @@ import { PlainChannel } from './plain-channel.ts'
 /** What a sender may have under way on one connection before it has to wait. */
 const WINDOW_BYTES = 256 * 1024
 const FREE_STEP_MS = 2
-/** On a busy machine a step comes late. Catching up would cost more time than was lost, and the next step would be later still. */
+/**
+ * On a busy machine a step comes late. Catching up would cost more time than was lost, and the next
+ * step would be later still.
+ */
 const FREE_STEP_MS_MAX = 20
 
 interface Step {
@@ -50,7 +54,10 @@ export class MemoryNetwork {
     },
   }
 
-  /** `choose` picks which of so many connections delivers next; without it everything arrives in the order it was sent. */
+  /**
+   * `choose` picks which of so many connections delivers next; without it everything arrives in the
+   * order it was sent.
+   */
   constructor(choose: ((count: number) => number) | null = null) {
     this.#choose = choose
   }
@@ -74,7 +81,10 @@ export class MemoryNetwork {
     return transport
   }
 
-  /** Carries what is under way, and what that leads to, until nothing is left or `max` steps were made. Returns the steps. */
+  /**
+   * Carries what is under way, and what that leads to, until nothing is left or `max` steps were
+   * made. Returns the steps.
+   */
   deliver(max = Number.POSITIVE_INFINITY): number {
     let steps = 0
     for (; steps < max; steps++) {
@@ -95,7 +105,10 @@ export class MemoryNetwork {
     return this.#queue.splice(places[this.#choose(places.length)] as number, 1)[0]
   }
 
-  /** Lets time pass; timers run in order of their time, and what they send is delivered before a later one. */
+  /**
+   * Lets time pass; timers run in order of their time, and what they send is delivered before a
+   * later one.
+   */
   advance(ms: number): void {
     const endMs = this.#nowMs + ms
     this.deliver()
@@ -116,7 +129,10 @@ export class MemoryNetwork {
     }
   }
 
-  /** Advances with the wall clock, or slower on a busy machine, until the returned function is called. */
+  /**
+   * Advances with the wall clock, or slower on a busy machine, until the returned function is
+   * called.
+   */
   runFreely(): () => void {
     let lastMs = performance.now()
     const timer = setInterval(() => {
@@ -127,7 +143,10 @@ export class MemoryNetwork {
     return () => clearInterval(timer)
   }
 
-  /** Between these two nodes nothing arrives any more and no dial ends well. Their connections stay half open. */
+  /**
+   * Between these two nodes nothing arrives any more and no dial ends well. Their connections stay
+   * half open.
+   */
   cut(nodeKeyA: string, nodeKeyB: string): void {
     this.#cuts.add(pairOf(nodeKeyA, nodeKeyB))
     for (const connection of this.#connections) {
@@ -140,7 +159,7 @@ export class MemoryNetwork {
     this.#cuts.delete(pairOf(nodeKeyA, nodeKeyB))
   }
 
-  // --- for ports -------------------------------------------------------------------------------------------------
+  // --- for ports ---------------------------------------------------------------------------------
 
   enqueue(lane: object, run: () => void): void {
     this.#queue.push({ lane, run })

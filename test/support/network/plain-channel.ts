@@ -1,4 +1,7 @@
-/** A Channel over a byte stream without Noise, for networks in virtual time: messages have a length in front, and keys are believed. */
+/**
+ * A Channel over a byte stream without Noise, for networks in virtual time: messages have a length
+ * in front, and keys are believed.
+ */
 import { createHash } from 'node:crypto'
 import type { MakeProof } from '../../../node/transport/links/peer-link.ts'
 import type { Channel, ChannelEvents } from '../../../protocol/secure/channel.ts'

@@ -1,6 +1,7 @@
 /**
- * A process that opens silent connections: `silent-flood.ts FROM PORT COUNT`. It says `opened` when it has opened COUNT of them, and then
- * replaces those that the node closes, a few at a time. It ends with its stdin, and by itself after fifteen minutes.
+ * A process that opens silent connections: `silent-flood.ts FROM PORT COUNT`. It says `opened` when
+ * it has opened COUNT of them, and then replaces those that the node closes, a few at a time. It
+ * ends with its stdin, and by itself after fifteen minutes.
  */
 import { connect } from 'node:net'
 import { patience } from '../patience.ts'
@@ -39,6 +40,7 @@ await Promise.all(Array.from({ length: AT_ONCE }, openInARow))
 process.stdout.write('opened\n')
 for (;;) {
   await Promise.all(Array.from({ length: REPLACED_AT_ONCE }, open))
-  // A node with a tenth of a processor gets a tenth of the flood: newcomers push out clients that it had no time to hear.
+  // A node with a tenth of a processor gets a tenth of the flood: newcomers push out clients that
+  // it had no time to hear.
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MS * patience()))
 }

@@ -1,4 +1,7 @@
-/** Nodes that are nothing but a transport, over real sockets or in memory, and a record of what each was told. */
+/**
+ * Nodes that are nothing but a transport, over real sockets or in memory, and a record of what each
+ * was told.
+ */
 import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'

@@ -26,7 +26,10 @@ const PROGRAM = `
   })
   console.log(node.url)`
 
-/** Resolves when all three are ready, the leader first. `library`: the built file that exports `createNode`. */
+/**
+ * Resolves when all three are ready, the leader first. `library`: the built file that exports
+ * `createNode`.
+ */
 export async function startEmbedded(library: string): Promise<[Embedded, Embedded, Embedded]> {
   const topic = randomTopic()
   const nodes: Embedded[] = []

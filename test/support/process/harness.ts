@@ -1,7 +1,8 @@
 /**
- * Starts real nodes of the built product (dist/) as separate processes, reads their log events, signals them by their own
- * process id and talks to them over HTTP. Every wait has a deadline. Nothing here may reach outside this machine: the
- * runner's private DHT is demanded before the first process starts.
+ * Starts real nodes of the built product (dist/) as separate processes, reads their log events,
+ * signals them by their own process id and talks to them over HTTP. Every wait has a deadline.
+ * Nothing here may reach outside this machine: the runner's private DHT is demanded before the
+ * first process starts.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { EventEmitter } from 'node:events'
@@ -35,7 +36,10 @@ export const QUICK_ELECTIONS = [
 
 /** Of nodes that are given none. No other file that runs now has it (runner/lane-topic.ts). */
 export const TOPIC = process.env.TEST_TOPIC ?? 'demo'
-/** Handed to the nodes: to find it costs each of them 0.4 s of processor time (docs/internals/topic.md). */
+/**
+ * Handed to the nodes: to find it costs each of them 0.4 s of processor time
+ * (docs/internals/topic.md).
+ */
 const TOPIC_STRETCHED =
   process.env.TEST_TOPIC_STRETCHED ??
   '5886a92449158f2afc6ba41f0d6392b547926cea2be21103e52df985762ac2cd'
@@ -52,10 +56,16 @@ export interface Exit {
   readonly signal: string | null
 }
 
-/** What the test runner tells V8 holds for nodes too: most live as short as a test. Benchmarks have none. */
+/**
+ * What the test runner tells V8 holds for nodes too: most live as short as a test. Benchmarks have
+ * none.
+ */
 const V8_OPTIONS = process.execArgv.filter((option) => option.startsWith('--interrupt-budget'))
 
-/** The command line that runs the executable; the process id is the runtime's own, never a wrapper's. */
+/**
+ * The command line that runs the executable; the process id is the runtime's own, never a
+ * wrapper's.
+ */
 export function runtimeCommand(runtime: RuntimeName): string[] {
   if (runtime === 'node') return [process.execPath, ...V8_OPTIONS, CLI]
   const binary = join(ROOT, 'node_modules/.bin', runtime)
@@ -67,7 +77,7 @@ export function assertPrivate(env: NodeJS.ProcessEnv): void {
   throw new Error('RAFT_P2P_DHT is not private: run tests with test/run.ts, never outside it')
 }
 
-// --- processes ----------------------------------------------------------------------------------------------------
+// --- processes -----------------------------------------------------------------------------------
 
 export interface StartOptions {
   readonly command: readonly string[]
@@ -78,7 +88,10 @@ export interface StartOptions {
 }
 
 const living = new Set<Running>()
-/** The function hosts of killed nodes. Each gives its functions 2 s to finish, and then ends by itself. */
+/**
+ * The function hosts of killed nodes. Each gives its functions 2 s to finish, and then ends by
+ * itself.
+ */
 const orphanedHosts: string[] = []
 
 /** Returns '' for a process that has ended, and where there is no /proc. */
@@ -241,7 +254,7 @@ export async function raft(
   return { ...exit, stdout: running.stdout, stderr: running.stderr }
 }
 
-// --- nodes --------------------------------------------------------------------------------------------------------
+// --- nodes ---------------------------------------------------------------------------------------
 
 export interface NodeOptions {
   readonly topic?: string
@@ -390,7 +403,7 @@ export async function leaderOf(nodes: readonly NodeProcess[]): Promise<NodeProce
   return leader
 }
 
-// --- HTTP ---------------------------------------------------------------------------------------------------------
+// --- HTTP ----------------------------------------------------------------------------------------
 
 export interface Answer {
   /** 0 when nothing answered. */
@@ -431,7 +444,10 @@ export async function put(url: string, key: string, value: string): Promise<Answ
   return http(url, `/v1/kv/${encodeURIComponent(key)}`, { method: 'PUT', body: value })
 }
 
-/** Repeats until it is acknowledged: any other answer means only that the fate of the write is unknown. */
+/**
+ * Repeats until it is acknowledged: any other answer means only that the fate of the write is
+ * unknown.
+ */
 export async function putUntilAcknowledged(
   url: string,
   key: string,
@@ -448,7 +464,10 @@ export async function putUntilAcknowledged(
   )
 }
 
-/** A linearizable read: the value, or null when the key is absent. Repeats while there is no leader. Throws on anything else. */
+/**
+ * A linearizable read: the value, or null when the key is absent. Repeats while there is no leader.
+ * Throws on anything else.
+ */
 export async function get(url: string, key: string): Promise<string | null> {
   const { status, text } = await answered(url, `/v1/kv/${encodeURIComponent(key)}`)
   if (status === 200) return text
@@ -456,7 +475,10 @@ export async function get(url: string, key: string): Promise<string | null> {
   throw new Error(`GET ${key} at ${url}: ${status} ${text}`)
 }
 
-/** On a busy machine a leader may lose its office at any time; until there is another one, reads are refused. */
+/**
+ * On a busy machine a leader may lose its office at any time; until there is another one, reads are
+ * refused.
+ */
 async function answered(url: string, path: string): Promise<Answer> {
   let last = ''
   return eventually(
@@ -489,7 +511,7 @@ export async function list(url: string, prefix: string): Promise<Map<string, str
   }
 }
 
-// --- temporary places and the end ---------------------------------------------------------------------------------
+// --- temporary places and the end ----------------------------------------------------------------
 
 const directories: string[] = []
 

@@ -29,7 +29,9 @@ export function npm(folder: string, ...args: readonly string[]): Promise<string>
   return succeed(folder, ['npm', ...args, '--ignore-scripts'], REGISTRY_TRUST)
 }
 
-/** Returns the path of the packed file. It does not build: dist/ is built, and other tests use it. */
+/**
+ * Returns the path of the packed file. It does not build: dist/ is built, and other tests use it.
+ */
 export async function pack(folder: string): Promise<string> {
   return join(folder, await npm(folder, 'pack', PACKAGE))
 }

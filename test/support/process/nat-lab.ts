@@ -1,7 +1,8 @@
 /**
- * Homes behind routers on one machine, made of network namespaces and nftables. The "internet" is a bridge, 10.78.0.0/24, with a
- * private DHT on it and no route out. Every home is 192.168.1.0/24, so all first machines have the same private address. Needs
- * root, iproute2 and nftables; ask `natLabAllowed` first.
+ * Homes behind routers on one machine, made of network namespaces and nftables. The "internet" is a
+ * bridge, 10.78.0.0/24, with a private DHT on it and no route out. Every home is 192.168.1.0/24, so
+ * all first machines have the same private address. Needs root, iproute2 and nftables; ask
+ * `natLabAllowed` first.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +17,10 @@ import {
 } from './harness.ts'
 import { namespacesAllowed } from './netns.ts'
 
-/** `keep`: the router keeps source ports. `random`: a random port for each destination. `open`: no router, like a rented server. */
+/**
+ * `keep`: the router keeps source ports. `random`: a random port for each destination. `open`: no
+ * router, like a rented server.
+ */
 export type NatKind = 'keep' | 'random' | 'open'
 
 /** Where nodes listen unless they are told otherwise. */
@@ -27,11 +31,20 @@ export interface NatMachine {
   readonly address: string
   /** Put before a command, to run it on this machine. */
   readonly prefix: readonly string[]
-  /** A home folder and a data root of its own: nothing may be found through files that two machines share. */
+  /**
+   * A home folder and a data root of its own: nothing may be found through files that two machines
+   * share.
+   */
   readonly env: NodeJS.ProcessEnv
-  /** Runs `join` with the topic and `--bootstrap`. Its `url()` works from the test's own namespace, even while the line is cut. */
+  /**
+   * Runs `join` with the topic and `--bootstrap`. Its `url()` works from the test's own namespace,
+   * even while the line is cut.
+   */
   start(options?: NodeOptions): NodeProcess
-  /** Returns an http:// URL in the test's own namespace that leads to this port on the machine's loopback. */
+  /**
+   * Returns an http:// URL in the test's own namespace that leads to this port on the machine's
+   * loopback.
+   */
   door(port: number): Promise<string>
   /** Any program, with this machine's `env`. Its stdin stays open. */
   run(command: readonly string[], env?: NodeJS.ProcessEnv): Running
@@ -39,7 +52,10 @@ export interface NatMachine {
 
 export interface NatHost extends NatMachine {
   readonly kind: NatKind
-  /** Runs a command on its line's outer end, whose interface is `wan`; on the machine itself, with `eth0`, if it is open. */
+  /**
+   * Runs a command on its line's outer end, whose interface is `wan`; on the machine itself, with
+   * `eth0`, if it is open.
+   */
   readonly routerPrefix: readonly string[]
   /** The address that the internet sees now. */
   outside(): string
@@ -57,7 +73,10 @@ export interface NatLab {
   readonly hosts: readonly NatHost[]
   /** The value for `--bootstrap`. */
   readonly bootstrap: string
-  /** Runs a command in the internet's namespace, where the line of host N is the interface `vN`, from 0. */
+  /**
+   * Runs a command in the internet's namespace, where the line of host N is the interface `vN`,
+   * from 0.
+   */
   readonly internetPrefix: readonly string[]
   /** Kills what was started in the lab, and removes it. Idempotent. */
   close(): Promise<void>
@@ -76,7 +95,10 @@ const DHT_SCRIPT = `
     console.log(started.slice(0, 3).join())
   })()`
 
-/** A socket stays in the namespace in which it was made: this accepts in the test's, and connects in its own. */
+/**
+ * A socket stays in the namespace in which it was made: this accepts in the test's, and connects in
+ * its own.
+ */
 const DOOR_SCRIPT = `
   process.on('disconnect', process.exit).on('message', (port, server) => {
     server.on('connection', (outer) => {
@@ -105,7 +127,10 @@ export function natLabAllowed(): boolean {
   return found === null
 }
 
-/** At most 49 hosts and 9 DHT nodes. Hole punching needs three DHT nodes to tell the kind of a router. */
+/**
+ * At most 49 hosts and 9 DHT nodes. Hole punching needs three DHT nodes to tell the kind of a
+ * router.
+ */
 export async function createNatLab(kinds: readonly NatKind[], dhtNodes = 5): Promise<NatLab> {
   const site = new Site()
   try {

@@ -1,6 +1,7 @@
 /**
- * Several hosts on one machine: network namespaces with addresses 10.77.0.1, .2, ... on one bridge, which is itself in a
- * namespace, so that nothing leaves the machine. Needs root and iproute2; ask `namespacesAllowed` first.
+ * Several hosts on one machine: network namespaces with addresses 10.77.0.1, .2, ... on one bridge,
+ * which is itself in a namespace, so that nothing leaves the machine. Needs root and iproute2; ask
+ * `namespacesAllowed` first.
  */
 import { execFileSync } from 'node:child_process'
 
@@ -18,12 +19,17 @@ export interface Lab {
   heal(host: number): Promise<void>
   /** Limits what the host receives. `rate`: as tc takes it, such as `2mbit`. */
   limit(host: number, rate: string): void
-  /** Removes the interface and makes a new one, as a container network does: multicast memberships are lost. */
+  /**
+   * Removes the interface and makes a new one, as a container network does: multicast memberships
+   * are lost.
+   */
   unplug(host: number): Promise<void>
   replug(host: number): Promise<void>
   /** Runs a command on a host to its end and returns what it printed. */
   exec(host: number, command: readonly string[]): string
-  /** Removes everything. Idempotent. Processes that still run there keep running, without a network. */
+  /**
+   * Removes everything. Idempotent. Processes that still run there keep running, without a network.
+   */
   close(): Promise<void>
 }
 

@@ -1,6 +1,7 @@
 /**
- * Situations of the autopilot in one line, so that a table of them can be read. `1* 2 3- | 4 5+ | a b=2`: voters, learners, applicants;
- * parts may be left out from the end. A member is its id and marks, an applicant a letter and marks:
+ * Situations of the autopilot in one line, so that a table of them can be read.
+ * `1* 2 3- | 4 5+ | a b=2`: voters, learners, applicants; parts may be left out from the end. A
+ * member is its id and marks, an applicant a letter and marks:
  *
  *   *  this leader              -   silent, not for long        --  silent for longer than replaceAfter, reached by nobody
  *   x  its disk is lost         --~ the same, but another member still reaches it
@@ -111,7 +112,10 @@ export function situation(text: string, more: More = {}): AutopilotInput {
   }
 }
 
-/** `+a` added, `^4` promoted, `v4` demoted, `-4` removed, `4>2` instead of 2, which stays as a learner, `4>>2` which goes. */
+/**
+ * `+a` added, `^4` promoted, `v4` demoted, `-4` removed, `4>2` instead of 2, which stays as a
+ * learner, `4>>2` which goes.
+ */
 export function shown({ decision }: Pick<Advice, 'decision'>): string {
   return (decision?.changes ?? []).map(shownChange).join(' ')
 }

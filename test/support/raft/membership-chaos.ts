@@ -1,7 +1,9 @@
 /**
- * A bounded random walk over a cluster whose members change all the time: nodes enter, are promoted, demoted, replaced and removed,
- * several at once, while messages are lost, repeated and reordered, nodes crash, leaders are cut off and hand over. After every step
- * what must never go wrong is checked; at the end everything is mended, and the cluster must go on. One seed, one story.
+ * A bounded random walk over a cluster whose members change all the time: nodes enter, are
+ * promoted, demoted, replaced and removed, several at once, while messages are lost, repeated and
+ * reordered, nodes crash, leaders are cut off and hand over. After every step what must never go
+ * wrong is checked; at the end everything is mended, and the cluster must go on. One seed, one
+ * story.
  */
 import type { ConfChange } from '../../../node/raft/change.ts'
 import type { Raft } from '../../../node/raft/raft.ts'
@@ -58,7 +60,10 @@ class MembershipWorld {
     if (flights.length > 200) flights.splice(0, 50)
   }
 
-  /** First cruel, then kind: everything is mended, and whoever is a member in the end has everything. */
+  /**
+   * First cruel, then kind: everything is mended, and whoever is a member in the end has
+   * everything.
+   */
   beKind(): void {
     const cluster = this.#cluster
     cluster.heal()
@@ -76,7 +81,10 @@ class MembershipWorld {
     this.#judge.end(this.#ticket)
   }
 
-  /** One that stays: what is open is committed, a joint configuration is left, and a leader on its way out has handed over. */
+  /**
+   * One that stays: what is open is committed, a joint configuration is left, and a leader on its
+   * way out has handed over.
+   */
   #lastLeader(): ClusterNode {
     const cluster = this.#cluster
     for (let i = 0; i < 2000; i++) {
@@ -92,7 +100,7 @@ class MembershipWorld {
     return this.#judge.fail(`nobody leads in the end: ${roles.join(', ')}`)
   }
 
-  // --- what happens -------------------------------------------------------------------------------------------------
+  // --- what happens ------------------------------------------------------------------------------
 
   #below(bound: number): number {
     return this.#cluster.random.below(bound)
@@ -110,7 +118,10 @@ class MembershipWorld {
     return this.#below(this.#calm) === 0
   }
 
-  /** One input and its turn. What is committed is committed by the configuration in force between the two. */
+  /**
+   * One input and its turn. What is committed is committed by the configuration in force between
+   * the two.
+   */
   #act(node: ClusterNode, input: () => void): void {
     input()
     const { configuration } = node.raft.tracker

@@ -1,6 +1,7 @@
 /**
- * What must never go wrong while the members of a cluster change (paper, figure 3 and section 6; rules 5, 6 and 14). It looks
- * on from outside, over all nodes and all time, and knows nothing of how the core does it.
+ * What must never go wrong while the members of a cluster change (paper, figure 3 and section 6;
+ * rules 5, 6 and 14). It looks on from outside, over all nodes and all time, and knows nothing of
+ * how the core does it.
  */
 import { majority } from '../../../node/raft/quorum.ts'
 import type { Raft } from '../../../node/raft/raft.ts'
@@ -20,7 +21,10 @@ export interface MembershipReport {
   readonly leaders: number
   readonly committed: number
   readonly crashes: number
-  /** Committed configurations, those of them that are joint, and entries of configurations that were never committed. */
+  /**
+   * Committed configurations, those of them that are joint, and entries of configurations that were
+   * never committed.
+   */
   readonly configurations: number
   readonly joint: number
   readonly lost: number
@@ -32,7 +36,9 @@ export interface MembershipReport {
 interface Committed {
   readonly what: string
   readonly entry: Entry
-  /** The highest term anywhere when it was first applied: every leader of a later one must have it. */
+  /**
+   * The highest term anywhere when it was first applied: every leader of a later one must have it.
+   */
   readonly knownAt: Term
 }
 
@@ -100,7 +106,10 @@ export class MembershipJudge {
     if (ticket !== undefined) this.fail(`change ${ticket} of ${tickets} was never answered`)
   }
 
-  /** A node has had a turn. `inForce`: the configuration by which it has committed; null where that is not known. */
+  /**
+   * A node has had a turn. `inForce`: the configuration by which it has committed; null where that
+   * is not known.
+   */
   checkTurn(node: ClusterNode, inForce: Configuration | null): void {
     if (inForce !== null) this.#checkCommit(node, inForce)
     this.#noteApplied(node)
@@ -110,9 +119,12 @@ export class MembershipJudge {
     this.#checkCampaign(node)
   }
 
-  // --- commits ------------------------------------------------------------------------------------------------------
+  // --- commits -----------------------------------------------------------------------------------
 
-  /** What a leader commits by counting lies on the disks of a majority of each half (rule 2, rule 5). */
+  /**
+   * What a leader commits by counting lies on the disks of a majority of each half (rule 2,
+   * rule 5).
+   */
   #checkCommit(node: ClusterNode, { members, voters, votersOutgoing }: Configuration): void {
     const { role, term, log } = node.raft
     const before = this.#commitSeen.get(node) ?? log.commitIndex
@@ -170,7 +182,7 @@ export class MembershipJudge {
     }
   }
 
-  // --- leaders ------------------------------------------------------------------------------------------------------
+  // --- leaders -----------------------------------------------------------------------------------
 
   #noteOutcomes(node: ClusterNode): void {
     for (const { ticket, result } of node.changes) {
@@ -205,7 +217,10 @@ export class MembershipJudge {
     })
   }
 
-  /** Rule 5: not before an entry of the own term is committed, never two that are not committed, and rule 6. */
+  /**
+   * Rule 5: not before an entry of the own term is committed, never two that are not committed, and
+   * rule 6.
+   */
   #checkOwnConfigurations({ name, raft }: ClusterNode): void {
     const { log, term, tracker } = raft
     const present = log.configuration
@@ -224,8 +239,8 @@ export class MembershipJudge {
   }
 
   /**
-   * Rule 6: whoever is not in its own configuration does not campaign, unless what leaves it out may still be undone. A learner does
-   * when its log alone is new enough (campaign.ts).
+   * Rule 6: whoever is not in its own configuration does not campaign, unless what leaves it out
+   * may still be undone. A learner does when its log alone is new enough (campaign.ts).
    */
   #checkCampaign({ name, raft }: ClusterNode): void {
     if (raft.role !== 'candidate' && raft.role !== 'preCandidate') return
@@ -244,7 +259,10 @@ function mayBeNeeded({ log, self }: Raft): boolean {
   return [...before.voters, ...before.votersOutgoing].includes(member.memberId)
 }
 
-/** What is wrong with one committed configuration behind another; null: it is a step of joint consensus (paper, section 6). */
+/**
+ * What is wrong with one committed configuration behind another; null: it is a step of joint
+ * consensus (paper, section 6).
+ */
 export function wrongStep(before: Configuration, after: Configuration): string | null {
   const same = (a: readonly MemberId[], b: readonly MemberId[]): boolean => `${a}` === `${b}`
   if (after.nextMemberId < before.nextMemberId) return 'nextMemberId falls'

@@ -1,4 +1,7 @@
-/** What the tests of membership share: changes asked for by hand, and joint configurations that last. */
+/**
+ * What the tests of membership share: changes asked for by hand, and joint configurations that
+ * last.
+ */
 import * as assert from 'uvu/assert'
 import type { ConfChange } from '../../../node/raft/change.ts'
 import type { ChangeOutcome } from '../../../node/raft/reconfiguration.ts'
@@ -7,7 +10,9 @@ import { type Cluster, type ClusterNode, memberIdentity } from './raft-cluster.t
 
 let ticket = 0
 
-/** Asks and lets everything happen that follows without time passing. Null: it is not answered yet. */
+/**
+ * Asks and lets everything happen that follows without time passing. Null: it is not answered yet.
+ */
 export function ask(
   cluster: Cluster,
   node: ClusterNode,
@@ -26,7 +31,10 @@ export function change(cluster: Cluster, node: ClusterNode, ...changes: ConfChan
   return result?.ok ? result.id.index : 0
 }
 
-/** As `change`, and no acknowledgement of its entry, or of anything behind it, arrives from here on: a joint configuration lasts. */
+/**
+ * As `change`, and no acknowledgement of its entry, or of anything behind it, arrives from here on:
+ * a joint configuration lasts.
+ */
 export function changeHeld(cluster: Cluster, node: ClusterNode, ...changes: ConfChange[]): Index {
   const { lastIndex } = node.raft.log
   cluster.hold = ({ to, message }) =>
@@ -47,7 +55,10 @@ export const promote = (memberId: number): ConfChange => ({ type: 'promote', mem
 export const demote = (memberId: number): ConfChange => ({ type: 'demote', memberId })
 export const remove = (memberId: number): ConfChange => ({ type: 'remove', memberId })
 
-/** `voters|outgoing|learners` as the node sees them, by the names of the nodes that stand behind the ids. */
+/**
+ * `voters|outgoing|learners` as the node sees them, by the names of the nodes that stand behind the
+ * ids.
+ */
 export function shapeOf(cluster: Cluster, node: ClusterNode): string {
   const configuration: Configuration = node.raft.tracker.configuration
   const nameOf = (id: number): string => {

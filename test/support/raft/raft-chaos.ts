@@ -1,7 +1,7 @@
 /**
- * A bounded random walk over a cluster of consensus cores: messages are lost, repeated and reordered, saves finish late or find
- * no room, nodes crash and restart, leaders are cut off and asked for reads. After every step what must never go wrong is
- * checked. One seed, one story.
+ * A bounded random walk over a cluster of consensus cores: messages are lost, repeated and
+ * reordered, saves finish late or find no room, nodes crash and restart, leaders are cut off and
+ * asked for reads. After every step what must never go wrong is checked. One seed, one story.
  */
 import type { RaftMessage } from '../../../node/raft/messages.ts'
 import { majority } from '../../../node/raft/quorum.ts'
@@ -20,7 +20,9 @@ export interface ChaosReport {
 
 interface Committed {
   readonly what: string
-  /** The highest term anywhere when it was first applied: every leader of a later one must have it. */
+  /**
+   * The highest term anywhere when it was first applied: every leader of a later one must have it.
+   */
   readonly knownAt: Term
 }
 
@@ -104,7 +106,7 @@ class World {
     this.#checkLogs()
   }
 
-  // --- what happens -------------------------------------------------------------------------------------------------
+  // --- what happens ------------------------------------------------------------------------------
 
   #below(bound: number): number {
     return this.#cluster.random.below(bound)
@@ -175,7 +177,10 @@ class World {
     }
   }
 
-  /** The leader hears nobody, or nobody hears it, or both. Sometimes the others go on at once while it stands still. */
+  /**
+   * The leader hears nobody, or nobody hears it, or both. Sometimes the others go on at once while
+   * it stands still.
+   */
   #cutOffLeader(): void {
     const cluster = this.#cluster
     const { leader } = cluster
@@ -206,7 +211,7 @@ class World {
     }
   }
 
-  // --- what must never go wrong ---------------------------------------------------------------------------------------
+  // --- what must never go wrong ------------------------------------------------------------------
 
   #fail(what: string): never {
     throw new Error(`seed ${this.#seed}: ${what}`)
@@ -261,7 +266,8 @@ class World {
     const { nodes } = this.#cluster
     const knownAt = Math.max(...nodes.map(({ raft }) => raft.term))
     this.#committed[entry.index - 1] = { what, knownAt }
-    // The founding entry apart, an entry is committed when the disks of a majority hold it or its successors (rule 2).
+    // The founding entry apart, an entry is committed when the disks of a majority hold it or its
+    // successors (rule 2).
     const saved = nodes.filter(({ disk }) => disk.entries[entry.index - 1]?.term === entry.term)
     if (saved.length < majority(nodes.length)) {
       this.#fail(`entry ${entry.index} was committed with ${saved.length} disks`)
@@ -286,7 +292,10 @@ class World {
     })
   }
 
-  /** Log matching (paper 5.3): where two logs hold the same (index, term), they are the same up to there. */
+  /**
+   * Log matching (paper 5.3): where two logs hold the same (index, term), they are the same up to
+   * there.
+   */
   #checkLogs(): void {
     const [first, ...others] = this.#cluster.nodes as [ClusterNode, ...ClusterNode[]]
     for (const node of others) {
@@ -300,7 +309,10 @@ class World {
   }
 }
 
-/** In some worlds entries travel and are saved one by one, which shows what whole batches hide (paper, figure 8). */
+/**
+ * In some worlds entries travel and are saved one by one, which shows what whole batches hide
+ * (paper, figure 8).
+ */
 function limitsOf(seed: number): NonNullable<ClusterOptions['options']> {
   const random = new Random(seed)
   return {

@@ -1,6 +1,6 @@
 /**
- * A few consensus cores on one thread with a network and disks that the test moves by hand. Nothing happens between two calls;
- * the order of everything is decided by a seed. It never reads a clock.
+ * A few consensus cores on one thread with a network and disks that the test moves by hand. Nothing
+ * happens between two calls; the order of everything is decided by a seed. It never reads a clock.
  */
 
 import { encodeConfigurationRecord } from '../../../node/raft/configuration.ts'
@@ -77,7 +77,9 @@ export interface ClusterOptions {
   readonly learners?: number
   /** Nodes beyond the members, with nothing on their disks. */
   readonly blanks?: number
-  /** By node name, the terms of its entries from index 1 on; the first one is the configuration's. */
+  /**
+   * By node name, the terms of its entries from index 1 on; the first one is the configuration's.
+   */
   readonly logs?: Readonly<Record<string, readonly Term[]>>
   readonly options?: Partial<RaftOptions>
 }
@@ -262,7 +264,9 @@ export class Cluster {
     }
   }
 
-  /** The node's election timer fires, and nobody hears a leader any more; nothing is delivered yet. */
+  /**
+   * The node's election timer fires, and nobody hears a leader any more; nothing is delivered yet.
+   */
   campaign(name: string): ClusterNode {
     for (const { raft } of this.nodes) {
       const { leader, term } = raft

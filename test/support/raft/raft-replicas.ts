@@ -1,6 +1,6 @@
 /**
- * A few whole replicas (core, sessions, key-value machine, waiting requests) on one thread, with a network and disks that the test
- * moves by hand. It never reads a clock.
+ * A few whole replicas (core, sessions, key-value machine, waiting requests) on one thread, with a
+ * network and disks that the test moves by hand. It never reads a clock.
  */
 
 import type { PeerFrame } from '../../../node/frames.ts'
@@ -130,7 +130,10 @@ export class ReplicaCluster {
     return { replica, machine }
   }
 
-  /** A node with an empty log that knows the cluster and waits for admission. It is linked to nobody yet. */
+  /**
+   * A node with an empty log that knows the cluster and waits for admission. It is linked to nobody
+   * yet.
+   */
   join(member: Omit<Member, 'memberId'>): ReplicaNode {
     const peer = peerIdOf(member)
     const disk: DiskImage = { hardState: { term: 0, vote: null, commit: 0 }, entries: [] }
@@ -198,7 +201,10 @@ export class ReplicaCluster {
     this.cut.clear()
   }
 
-  /** The process dies; its peers see their links to it close unless `silently`. What was not saved is lost. */
+  /**
+   * The process dies; its peers see their links to it close unless `silently`. What was not saved
+   * is lost.
+   */
   crash(node: ReplicaNode, silently = false): void {
     node.up = false
     node.saving = null
@@ -264,7 +270,7 @@ export function start(options: ConstructorParameters<typeof ReplicaCluster>[0] =
   return { cluster, leader, follower, other, session: sessionIn(opened) }
 }
 
-// --- requests and answers as text ---------------------------------------------------------------------------------
+// --- requests and answers as text ----------------------------------------------------------------
 
 export function openSession(timeoutMs = 10_000): ServiceRequest {
   const operation = new Uint8Array(0)

@@ -1,6 +1,6 @@
 /**
- * A starter for the lock test. Reads lines: `lock <directory>` tries to lock it and prints `won` or `lost <code>`;
- * `release` gives it up and prints `released`. Ends with its stdin.
+ * A starter for the lock test. Reads lines: `lock <directory>` tries to lock it and prints `won` or
+ * `lost <code>`; `release` gives it up and prints `released`. Ends with its stdin.
  */
 import { createInterface } from 'node:readline'
 import { acquireLock, type DirectoryLock } from '../../../directory/lock.ts'

@@ -1,6 +1,6 @@
 /**
- * The plainest idea of what a log must hold: entries behind a base, a hard state, and how much of it may be forgotten. What a log
- * gives back after a restart is compared with it.
+ * The plainest idea of what a log must hold: entries behind a base, a hard state, and how much of
+ * it may be forgotten. What a log gives back after a restart is compared with it.
  */
 import type { Entry, EntryId, HardState, Index } from '../../../node/raft/types.ts'
 import type { Recovered, Save } from '../../../node/storage/storage.ts'

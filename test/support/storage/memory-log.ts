@@ -1,6 +1,6 @@
 /**
- * A log that keeps nothing: for tests, and for a node that is told to live in memory. It passes the same contract suite as the
- * one on disk; `stored` is what a restart would find.
+ * A log that keeps nothing: for tests, and for a node that is told to live in memory. It passes the
+ * same contract suite as the one on disk; `stored` is what a restart would find.
  */
 
 import type { StorageError } from '../../../directory/storage-error.ts'
@@ -112,7 +112,8 @@ export class MemoryLog implements LogStorage {
     }
     const [first] = entries
     if (first === undefined) return
-    // The log may have been compacted up to an entry that this batch rewrites only if it was committed: never.
+    // The log may have been compacted up to an entry that this batch rewrites only if it was
+    // committed: never.
     this.#entries.length = first.index - this.#base.index - 1
     for (const entry of entries) this.#entries.push(entry)
   }

@@ -1,6 +1,7 @@
 /**
- * Snapshots that are kept in memory, as the bytes the files would have: for tests, and for a node that is told to live in memory.
- * It passes the same contract suite as the folder on disk; `files` is what a restart would find.
+ * Snapshots that are kept in memory, as the bytes the files would have: for tests, and for a node
+ * that is told to live in memory. It passes the same contract suite as the folder on disk; `files`
+ * is what a restart would find.
  */
 import { createHash } from 'node:crypto'
 import { StorageError } from '../../../directory/storage-error.ts'

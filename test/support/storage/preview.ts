@@ -1,4 +1,7 @@
-/** The fixtures of the preview (test/fixtures/preview/write.ts), and one form in which its keys and today's are compared. */
+/**
+ * The fixtures of the preview (test/fixtures/preview/write.ts), and one form in which its keys and
+ * today's are compared.
+ */
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,4 +1,7 @@
-/** A node's snapshot driver on files in memory, with a leader that offers it a later state. Nothing happens unless the test says so. */
+/**
+ * A node's snapshot driver on files in memory, with a leader that offers it a later state. Nothing
+ * happens unless the test says so.
+ */
 import * as assert from 'uvu/assert'
 import { encodeConfigurationRecord } from '../../../node/raft/configuration.ts'
 import { RaftLog } from '../../../node/raft/log.ts'

@@ -1,6 +1,6 @@
 /**
- * What the storage tests share: temporary directories that vanish at the end, entries, saves as promises, and a disk that
- * fails on demand.
+ * What the storage tests share: temporary directories that vanish at the end, entries, saves as
+ * promises, and a disk that fails on demand.
  */
 import fs from 'node:fs'
 import os from 'node:os'

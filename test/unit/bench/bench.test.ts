@@ -1,4 +1,7 @@
-/** What the benchmark computes, and that its load generator for etcd speaks HTTP/2. No time is asserted. */
+/**
+ * What the benchmark computes, and that its load generator for etcd speaks HTTP/2. No time is
+ * asserted.
+ */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
@@ -62,7 +65,8 @@ arithmetic('the cost of an operation is what changed between the samples', () =>
     writtenBytes: 1_000_000,
     rssMb: 60,
   }
-  // 2,000 operations in two seconds. The two processors had 4,000 ms; 640 were used, 240 of them by servers and load.
+  // 2,000 operations in two seconds. The two processors had 4,000 ms; 640 were used, 240 of them by
+  // servers and load.
   const figures = figuresOf(load, { from: zero, to, processors: 2 })
   assert.equal(figures, {
     ...load,

@@ -1,4 +1,7 @@
-/** When a node asks V8 for a young collection, and that this V8 then frees dead buffers without a full one. */
+/**
+ * When a node asks V8 for a young collection, and that this V8 then frees dead buffers without a
+ * full one.
+ */
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

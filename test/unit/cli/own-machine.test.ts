@@ -1,4 +1,7 @@
-/** A program that embeds a node with a custom state machine, used through the public client as the README promises. */
+/**
+ * A program that embeds a node with a custom state machine, used through the public client as the
+ * README promises.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

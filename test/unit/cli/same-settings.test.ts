@@ -1,6 +1,7 @@
 /**
- * A variable or config key means the same as its flag for every command. Each command is given a cluster that is not there, in each
- * way, and must fail as it does with the flag. One that ignored the setting would look at the other nodes of the machine.
+ * A variable or config key means the same as its flag for every command. Each command is given a
+ * cluster that is not there, in each way, and must fail as it does with the flag. One that ignored
+ * the setting would look at the other nodes of the machine.
  */
 import { writeFileSync } from 'node:fs'
 import { PassThrough, Readable } from 'node:stream'
@@ -43,7 +44,10 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'snapshot save': [`${FOLDER}/backup`],
 }
 const FLAGS: Readonly<Record<string, Invocation['flags']>> = { deploy: { rollback: true } }
-/** `context add` saves flags, and reads no variable. `join` prints what it has read: cli/inputs.test.ts. */
+/**
+ * `context add` saves flags, and reads no variable. `join` prints what it has read:
+ * cli/inputs.test.ts.
+ */
 const OTHERS = ['context', 'join']
 
 interface Setting {

@@ -1,4 +1,6 @@
-/** Durations, sizes, numbers, tokens, secrets and lines of the shell in the forms that people write. */
+/**
+ * Durations, sizes, numbers, tokens, secrets and lines of the shell in the forms that people write.
+ */
 
 import { X509Certificate } from 'node:crypto'
 import { writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** Admin operations through the client library are never resent when they may have run, and never go to another node than the intended one. */
+/**
+ * Admin operations through the client library are never resent when they may have run, and never go
+ * to another node than the intended one.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect, leaveCluster, removeMember } from '../../../client/node.ts'

@@ -1,4 +1,7 @@
-/** The browser bundle: client/client.ts reaches only client/, protocol/ and base/, compiles without Node, and stays small. */
+/**
+ * The browser bundle: client/client.ts reaches only client/, protocol/ and base/, compiles without
+ * Node, and stays small.
+ */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
@@ -73,7 +76,10 @@ browser('no global of Node is named, and none of a page but the few that every r
   }
 })
 
-/** The library can not import the service's type, so it is written twice: this line fails to compile when they differ. */
+/**
+ * The library can not import the service's type, so it is written twice: this line fails to compile
+ * when they differ.
+ */
 browser('a leader has the shape that a node answers', () => {
   const leader = (info: ServiceLeaderInfo): LeaderInfo => info
   assert.is(typeof leader, 'function')

@@ -40,7 +40,8 @@ connecting('a token that is withdrawn fails the calls that wait', async () => {
     db = await within(connect([cluster.node(1).url, other.node(1).url], { token: 'right' }))
     await db.put('k', 'v')
     await cluster.stop()
-    // One node refuses and the other is down. That differs from "all refuse", so the call waits for its timeout.
+    // One node refuses and the other is down. That differs from "all refuse", so the call waits for
+    // its timeout.
     const error = await failure(db.get('k', { timeoutMs: 400 }))
     assert.is(error.code, 'unauthorised')
     assert.is(error.maybeApplied, false)

@@ -1,4 +1,7 @@
-/** The client library at a node that is cut off from the others but talks to clients: it must find one that can serve. */
+/**
+ * The client library at a node that is cut off from the others but talks to clients: it must find
+ * one that can serve.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { transferLeadership } from '../../../client/admin.ts'
@@ -26,7 +29,10 @@ async function atNodeCutOff(nodes: number, body: (lab: Lab) => Promise<void>): P
   }
 }
 
-/** Keeps sending a request that node 1 can answer alone, while a write waits. The write must still find node 2. */
+/**
+ * Keeps sending a request that node 1 can answer alone, while a write waits. The write must still
+ * find node 2.
+ */
 async function leavesDespite(lab: Lab, ask: (lab: Lab) => Promise<unknown>): Promise<void> {
   let done = false
   const write = lab.db.put('k', 'w', { timeoutMs: 8_000 }).finally(() => {

@@ -1,5 +1,8 @@
 // timeout: 90 s
-/** The client library among faults: lost connections, elections, moving leaders, silent nodes, forgotten sessions. */
+/**
+ * The client library among faults: lost connections, elections, moving leaders, silent nodes,
+ * forgotten sessions.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -118,7 +121,8 @@ once('a node that takes only some requests at a time is not sent all others agai
     await Promise.all(Array.from({ length: 2000 }, (_, i) => db.put(`k${i}`, 'v')))
     assert.is(cluster.runs, 2001)
     const refused = node.requests.length - cluster.runs - 1
-    // The refusals are the first window of 1,024 writes, half of the next one, and so on. Resending all waiting writes each time would cause 25,000.
+    // The refusals are the first window of 1,024 writes, half of the next one, and so on. Resending
+    // all waiting writes each time would cause 25,000.
     assert.ok(refused < 4000, `${refused} writes were refused`)
   }),
 )
@@ -183,7 +187,8 @@ once('a random history of faults: every write succeeds, in order, and exactly on
   )
   await fc.assert(
     fc.asyncProperty(
-      // One entry for each request that meets a fault: how many are served before it, and what it meets.
+      // One entry for each request that meets a fault: how many are served before it, and what it
+      // meets.
       fc.array(fc.tuple(fc.nat(12), verdicts), { minLength: 5, maxLength: 25 }),
       fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 4 }),
       async (faults, leaders) => {
@@ -362,10 +367,12 @@ leading('a move waits for the answers that are due and sends nothing twice', () 
     })
     const early = [db.put('a', '1'), db.put('b', '2')]
     await eventually('the early writes at node 1', () => one.requests.length === 2)
-    // A crowded node is given a whole second before it counts as stalled, which is enough for a slow machine.
+    // A crowded node is given a whole second before it counts as stalled, which is enough for a
+    // slow machine.
     cluster.clients = 4000
     cluster.lead(2)
-    // It is not enough that node 2 has accepted the connection: the client still sends to node 1 until node 2 has sent its status.
+    // It is not enough that node 2 has accepted the connection: the client still sends to node 1
+    // until node 2 has sent its status.
     await eventually('the client to know node 2', () => two.introduced === 1)
     const late = [db.put('a', '3'), db.get('b')]
     release()

@@ -1,4 +1,7 @@
-/** The client library after an hour in which nobody called: the cluster has forgotten its session, and no write is in doubt for it. */
+/**
+ * The client library after an hour in which nobody called: the cluster has forgotten its session,
+ * and no write is in doubt for it.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'

@@ -1,5 +1,8 @@
 // long
-/** When a value takes longer to transfer than the silence timeout, the client keeps its connection and sends the value once. */
+/**
+ * When a value takes longer to transfer than the silence timeout, the client keeps its connection
+ * and sends the value once.
+ */
 import { once } from 'node:events'
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net'
 import { test } from 'uvu'

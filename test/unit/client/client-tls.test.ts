@@ -1,4 +1,6 @@
-/** A token is sent only to a server with a trusted certificate. Any other server receives nothing. */
+/**
+ * A token is sent only to a server with a trusted certificate. Any other server receives nothing.
+ */
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import { createServer, type Server } from 'node:tls'
 import { suite } from 'uvu'

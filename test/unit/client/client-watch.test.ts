@@ -1,4 +1,7 @@
-/** The library's watches against real gateways that share one state: in order, once, without a gap, whatever happens to the nodes. */
+/**
+ * The library's watches against real gateways that share one state: in order, once, without a gap,
+ * whatever happens to the nodes.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect, type WatchEvent, type WatchOptions } from '../../../client/node.ts'

@@ -163,7 +163,9 @@ test('a result that is too large counts as a run that did not finish', async (le
   assert.equal([await first, await second], ['too-large', 'unfinished'])
 })
 
-/** The next transaction of the process is applied, and then `fault` happens instead of its answer. */
+/**
+ * The next transaction of the process is applied, and then `fault` happens instead of its answer.
+ */
 function loseAnswer(process: SimulatedProcess, fault = () => {}): void {
   process.losesAnswer = (operation) => {
     if (operation[0] !== OPERATIONS.transaction.code) return false

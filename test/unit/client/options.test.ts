@@ -1,4 +1,7 @@
-/** What the library does with options and transactions that it does not know, or whose values are wrong. */
+/**
+ * What the library does with options and transactions that it does not know, or whose values are
+ * wrong.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { keyvStore } from '../../../client/keyv.ts'

@@ -1,4 +1,7 @@
-/** `pullLoop` against the engine's own async generators: any calls, overlapping or not, get the same answers. */
+/**
+ * `pullLoop` against the engine's own async generators: any calls, overlapping or not, get the same
+ * answers.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

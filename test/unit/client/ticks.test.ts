@@ -1,4 +1,7 @@
-/** Cron expressions in time zones, against the rules of Vixie cron, and the dialect that docs/guide/locks.md describes. */
+/**
+ * Cron expressions in time zones, against the rules of Vixie cron, and the dialect that
+ * docs/guide/locks.md describes.
+ */
 import { Cron } from 'croner'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -55,7 +58,10 @@ const FIXED: Readonly<Record<string, RegExp>> = {
 }
 const WILD: Readonly<Record<string, RegExp>> = { '30 * * * *': /:30/, '*/15 1-2 * * *': /0[12]:/ }
 
-/** As the daemon does it: wake, read the local clock, and run fixed jobs for the local times that it has not handled yet. */
+/**
+ * As the daemon does it: wake, read the local clock, and run fixed jobs for the local times that it
+ * has not handled yet.
+ */
 function daemon(shown: readonly number[], matches: RegExp, isFixed: boolean): boolean[] {
   const isDue = (localMs: number) => matches.test(new Date(localMs).toISOString().slice(11, 16))
   let handledMs = (shown[0] ?? 0) - STEP_MS

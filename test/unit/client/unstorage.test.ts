@@ -1,4 +1,7 @@
-/** The driver for unstorage, through unstorage itself: what its own tests ask of each driver, and watches. */
+/**
+ * The driver for unstorage, through unstorage itself: what its own tests ask of each driver, and
+ * watches.
+ */
 
 import { createStorage, prefixStorage, type Storage, type WatchEvent } from 'unstorage'
 import { suite } from 'uvu'
@@ -112,7 +115,10 @@ test('a watch that cannot begin fails, and one that ends too early says why', as
   assert.is(told, expired)
 })
 
-/** Returns the TTL in seconds, or Infinity when the item does not expire. Log time does not advance in this service. */
+/**
+ * Returns the TTL in seconds, or Infinity when the item does not expire. Log time does not advance
+ * in this service.
+ */
 async function endOf(key: string): Promise<number> {
   const { lease = 0 } = (await db.getItem(`unstorage/${key}`)) ?? {}
   return lease === 0 ? Number.POSITIVE_INFINITY : Math.floor(deadlineOf(lease) / 1000)

@@ -1,4 +1,7 @@
-/** discovery/dht-nodes.ts overrides private parts of dht-rpc. They are the ones that it was written for. */
+/**
+ * discovery/dht-nodes.ts overrides private parts of dht-rpc. They are the ones that it was written
+ * for.
+ */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'

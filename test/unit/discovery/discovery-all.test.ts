@@ -33,7 +33,9 @@ interface Heard {
   readonly log: string[]
 }
 
-/** As a class, so that its methods live on the prototype: events must not be copied by spreading. */
+/**
+ * As a class, so that its methods live on the prototype: events must not be copied by spreading.
+ */
 function listener(): Heard {
   const log: string[] = []
   class Events implements DiscoveryEvents {

@@ -1,4 +1,7 @@
-/** The DHT source: what may never be in a private DHT, what is announced, and how it copes with being alone. */
+/**
+ * The DHT source: what may never be in a private DHT, what is announced, and how it copes with
+ * being alone.
+ */
 import { createSocket } from 'node:dgram'
 import type { Duplex } from 'node:stream'
 import * as fc from 'fast-check'

@@ -1,4 +1,7 @@
-/** The LAN's records: what a member says is understood, what a stranger sends is dropped and costs little. */
+/**
+ * The LAN's records: what a member says is understood, what a stranger sends is dropped and costs
+ * little.
+ */
 import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

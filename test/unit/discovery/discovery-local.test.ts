@@ -1,4 +1,6 @@
-/** The same-machine source: its files, and what it makes of files that are not what they should be. */
+/**
+ * The same-machine source: its files, and what it makes of files that are not what they should be.
+ */
 import {
   existsSync,
   mkdirSync,

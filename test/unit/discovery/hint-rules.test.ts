@@ -1,4 +1,7 @@
-/** A stranger gives hints, and a service that only this machine reaches counts the requests that a node sends it. */
+/**
+ * A stranger gives hints, and a service that only this machine reaches counts the requests that a
+ * node sends it.
+ */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'

@@ -1,4 +1,6 @@
-/** Which addresses of a listener count as open to the internet: a guessable topic is refused there. */
+/**
+ * Which addresses of a listener count as open to the internet: a guessable topic is refused there.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { OwnAddress } from '../../../discovery/addresses.ts'

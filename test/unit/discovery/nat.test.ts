@@ -1,4 +1,7 @@
-/** The kind of NAT from the replies of DHT nodes, what a record says of it, and which nodes may punch. */
+/**
+ * The kind of NAT from the replies of DHT nodes, what a record says of it, and which nodes may
+ * punch.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decodeRecord, encodeRecord } from '../../../discovery/dht-record.ts'

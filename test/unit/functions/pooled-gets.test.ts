@@ -1,4 +1,7 @@
-/** Plain GETs through the host, with a stand-in for workerd whose answers the test writes byte for byte. */
+/**
+ * Plain GETs through the host, with a stand-in for workerd whose answers the test writes byte for
+ * byte.
+ */
 import { once } from 'node:events'
 import { createServer as createHttpServer, get, type IncomingMessage } from 'node:http'
 import { createServer, type Socket } from 'node:net'

@@ -3,7 +3,10 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { followTriggers } from '../../../functions/host/triggers.ts'
 
-/** Returns the keys that the function gets, when its stored position is `stored` and the watch yields `events`. */
+/**
+ * Returns the keys that the function gets, when its stored position is `stored` and the watch
+ * yields `events`.
+ */
 async function delivered(stored: string, events: [revision: number, key: string][]) {
   const stop = new AbortController()
   const keys: unknown[] = []

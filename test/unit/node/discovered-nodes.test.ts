@@ -1,7 +1,8 @@
 // timeout: 120 s
 /**
- * Commands on a host without a node use discovery, which anybody who has seen the discovery key can answer. Such an impostor must learn nothing
- * useful: no token, and nothing to check guesses of the topic phrase against.
+ * Commands on a host without a node use discovery, which anybody who has seen the discovery key can
+ * answer. Such an impostor must learn nothing useful: no token, and nothing to check guesses of the
+ * topic phrase against.
  */
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'

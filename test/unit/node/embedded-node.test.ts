@@ -1,5 +1,8 @@
 // timeout: 90 s
-/** A node inside a program: its options are checked, it emits events, and nothing that goes wrong in it ends the program. */
+/**
+ * A node inside a program: its options are checked, it emits events, and nothing that goes wrong in
+ * it ends the program.
+ */
 import { readdirSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

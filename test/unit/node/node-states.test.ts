@@ -1,4 +1,7 @@
-/** Tests, in virtual time, the status that a node reports: it is ready as soon as it can serve, and names a disk fault that prevents that. */
+/**
+ * Tests, in virtual time, the status that a node reports: it is ready as soon as it can serve, and
+ * names a disk fault that prevents that.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../node/state/kv/kv.ts'

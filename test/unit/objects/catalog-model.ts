@@ -1,4 +1,7 @@
-/** What each change of the catalog means, once more and as simply as possible. It has no counters and no reference counts: it searches instead. */
+/**
+ * What each change of the catalog means, once more and as simply as possible. It has no counters
+ * and no reference counts: it searches instead.
+ */
 import type { Change, NewBlob, Outcome } from '../../../objects/catalog/changes.ts'
 import type { Condition } from '../../../objects/catalog/conditions.ts'
 import type { ListRequest } from '../../../objects/catalog/listing.ts'

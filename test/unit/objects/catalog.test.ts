@@ -1,4 +1,7 @@
-/** The object catalog in the key-value machine, against a plain model with random changes. `CATALOG_SEEDS=200` runs more of them. */
+/**
+ * The object catalog in the key-value machine, against a plain model with random changes.
+ * `CATALOG_SEEDS=200` runs more of them.
+ */
 import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -57,7 +60,10 @@ const CREATE: Change = {
   createdMs: 0,
   settings: {},
 }
-/** A change that the quota always admits may add a row for a set of holders or a counter, or a garbage row for each blob that it releases. */
+/**
+ * A change that the quota always admits may add a row for a set of holders or a counter, or a
+ * garbage row for each blob that it releases.
+ */
 const ADMITTED_BYTES_MAX = 150
 /** Random changes reach these marks rarely or never, so each has a test of its own. */
 const UPLOAD_ENDED = 'catalog: an upload ends with its bucket'

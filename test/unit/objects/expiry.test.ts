@@ -73,7 +73,10 @@ class Lab {
     }
   }
 
-  /** Runs the job at this wall-clock time, lets `passingMs` pass, and returns the keys of the objects and uploads that are left. */
+  /**
+   * Runs the job at this wall-clock time, lets `passingMs` pass, and returns the keys of the
+   * objects and uploads that are left.
+   */
   async leftAt(wallMs: number, passingMs = 2 * HOUR_MS): Promise<string[]> {
     const { catalog } = this.host
     this.host.wallMs = wallMs

@@ -1,4 +1,7 @@
-/** A Host for one node with no log: a change is applied at once. Its clocks move only in `run`, or when a test sets the wall clock. */
+/**
+ * A Host for one node with no log: a change is applied at once. Its clocks move only in `run`, or
+ * when a test sets the wall clock.
+ */
 
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'

@@ -1,4 +1,7 @@
-/** Draws changes of the catalog. Most fit the model's state, and some name what is gone or has changed. */
+/**
+ * Draws changes of the catalog. Most fit the model's state, and some name what is gone or has
+ * changed.
+ */
 import type { Dice } from '../../../node/testing/dice.ts'
 import type { Change, ChangeType, NewBlob } from '../../../objects/catalog/changes.ts'
 import type { Condition } from '../../../objects/catalog/conditions.ts'

@@ -1,4 +1,7 @@
-/** A removal relies on a member's copies only when that member has compared its disk with the catalog. The clock is fake. */
+/**
+ * A removal relies on a member's copies only when that member has compared its disk with the
+ * catalog. The clock is fake.
+ */
 import { crc32 } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -11,7 +11,10 @@ import { FakeHost } from './fake-host.ts'
 const KIB = 1024
 const RATE = 1024 * KIB
 
-/** Starts the background work of n1, which holds `held` chunks of this size and lacks `missing` ones. n2 has them all. */
+/**
+ * Starts the background work of n1, which holds `held` chunks of this size and lacks `missing`
+ * ones. n2 has them all.
+ */
 function start({ size = 256 * KIB, held = 0, missing = 0, scrubIntervalMs = 2 ** 40 }): FakeHost {
   const host = new FakeHost()
   const [store, data] = [host.randomId(), new Uint8Array(size).fill(7)]

@@ -13,7 +13,8 @@ test('a key pair is the one that libsodium makes of its seed', () => {
 
 test('a garbage collection while a key pair is made does not hang the process', () => {
   const source = new URL('../../../options/key-pair.ts', import.meta.url)
-  // Node sets this field of a JWK while it holds the key's lock, so the setter collects at the worst moment.
+  // Node sets this field of a JWK while it holds the key's lock, so the setter collects at the
+  // worst moment.
   const script = `
     const { newKeyPair } = await import('${source}')
     Object.defineProperty(Object.prototype, 'crv', { set: () => gc() })

@@ -1,4 +1,7 @@
-/** The limits stand together: whatever one part takes in, the next one can carry. Each test adds up the constants themselves. */
+/**
+ * The limits stand together: whatever one part takes in, the next one can carry. Each test adds up
+ * the constants themselves.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'

@@ -1,4 +1,7 @@
-/** The replicated settings as they are changed while the cluster runs: the rules of the flags, and what is shown. */
+/**
+ * The replicated settings as they are changed while the cluster runs: the rules of the flags, and
+ * what is shown.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../options/config.ts'

@@ -1,4 +1,7 @@
-/** The grammar of topics and their derived keys. Known values are fixed here: another value is another cluster. */
+/**
+ * The grammar of topics and their derived keys. Known values are fixed here: another value is
+ * another cluster.
+ */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

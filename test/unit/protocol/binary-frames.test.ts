@@ -69,7 +69,10 @@ const frames = fc.array(
   { maxLength: 6 },
 )
 
-/** What a server makes of the chunks. `pausesAt`: from this chunk on they wait in the socket until it closes. */
+/**
+ * What a server makes of the chunks. `pausesAt`: from this chunk on they wait in the socket until
+ * it closes.
+ */
 async function readBy(path: 'ws' | 'messages' | 'stream', chunks: Buffer[], pausesAt: number) {
   const wire = new Wire()
   const seen: unknown[] = []

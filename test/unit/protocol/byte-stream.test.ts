@@ -1,4 +1,7 @@
-/** A link's byte stream shares the event loop: it moves a bounded amount in each turn, and loses nothing by pausing. */
+/**
+ * A link's byte stream shares the event loop: it moves a bounded amount in each turn, and loses
+ * nothing by pausing.
+ */
 import { EventEmitter, once } from 'node:events'
 import http from 'node:http'
 import https from 'node:https'

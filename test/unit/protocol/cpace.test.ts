@@ -1,6 +1,6 @@
 /**
- * CPace against the vectors of draft-irtf-cfrg-cpace (appendix "Test vector for CPace using group X25519 and hash SHA-512"), and what
- * an attacker gets who takes part in the topic proof.
+ * CPace against the vectors of draft-irtf-cfrg-cpace (appendix "Test vector for CPace using group
+ * X25519 and hash SHA-512"), and what an attacker gets who takes part in the topic proof.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -83,7 +83,7 @@ cpace('points of small order are refused, others multiplied as the draft says', 
   }
 })
 
-// --- the topic proof ------------------------------------------------------------------------------------------------------
+// --- the topic proof -----------------------------------------------------------------------------
 
 const hash = new Uint8Array(seededBytes(64))
 
@@ -102,7 +102,10 @@ function proofs(
   return [dialler as TopicProof, responder as TopicProof]
 }
 
-/** Passes messages back and forth until one side has nothing to say: how it ended for the dialler and for the responder. */
+/**
+ * Passes messages back and forth until one side has nothing to say: how it ended for the dialler
+ * and for the responder.
+ */
 function outcomes([dialler, responder]: readonly [TopicProof, TopicProof]): string[] {
   const ends = ['', '']
   let message: Uint8Array | null = dialler.start()

@@ -1,4 +1,7 @@
-/** What follows from the table of operations: levels, growth, the generators of the tests, and the simulator's workload. */
+/**
+ * What follows from the table of operations: levels, growth, the generators of the tests, and the
+ * simulator's workload.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -31,7 +34,10 @@ import { encodedOperations } from '../../support/kv-codecs.ts'
 const table = suite('the table of operations')
 
 const ROWS = { ...OPERATIONS, ...QUERIES }
-/** The keys have two lengths, because an operation that moves a value grows the state only through a longer key. */
+/**
+ * The keys have two lengths, because an operation that moves a value grows the state only through a
+ * longer key.
+ */
 const key = fc.constantFrom([0], [1], [2], [255], [1, 0]).map((bytes) => Uint8Array.from(bytes))
 const operations = encodedOperations({
   key,

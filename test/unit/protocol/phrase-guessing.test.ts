@@ -1,6 +1,7 @@
 /**
- * A stranger who knows a list of words meets a node whose topic is one of them. He connects to the node, lures it into dialling him,
- * takes part in the handshake as far as he can, and writes everything down. What he has then must not tell him which word it is.
+ * A stranger who knows a list of words meets a node whose topic is one of them. He connects to the
+ * node, lures it into dialling him, takes part in the handshake as far as he can, and writes
+ * everything down. What he has then must not tell him which word it is.
  */
 import { createHmac } from 'node:crypto'
 import type { AddressInfo } from 'node:net'

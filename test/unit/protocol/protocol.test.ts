@@ -1,4 +1,7 @@
-/** The client protocol: what is written is read back, and any other bytes give MalformedError and nothing else. */
+/**
+ * The client protocol: what is written is read back, and any other bytes give MalformedError and
+ * nothing else.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -120,7 +123,8 @@ for (const { name, values, encode, decode } of CODECS) {
       fc.property(values, (value) => {
         const encoded = encode(value as never)
         assert.equal(comparable(decode(encoded)), comparable(value))
-        // The same bytes are decoded from the middle of a larger buffer, which exposes a forgotten byteOffset.
+        // The same bytes are decoded from the middle of a larger buffer, which exposes a forgotten
+        // byteOffset.
         const shifted = new Uint8Array(encoded.length + 14)
         shifted.fill(0xa5)
         shifted.set(encoded, 7)
@@ -227,7 +231,8 @@ const numbers = suite('bytes')
 numbers('what a writer has finished is its own, whatever is written next', () => {
   const text = (byte: number, count: number) => new Uint8Array(count).fill(byte)
   const finished: [Uint8Array, Uint8Array][] = []
-  // Sizes on both sides of what a writer begins with, and capacities that fit exactly, are too small, and too large.
+  // Sizes on both sides of what a writer begins with, and capacities that fit exactly, are too
+  // small, and too large.
   for (const [at, count] of [0, 1, 63, 64, 65, 255, 256, 257, 5000, 70_000].entries()) {
     for (const capacity of [0, 64, count, 2 * count]) {
       const writer = new ByteWriter(capacity)

@@ -1,4 +1,7 @@
-/** The queue that spreads bulk work over event-loop turns, and the order of one connection's messages in it. */
+/**
+ * The queue that spreads bulk work over event-loop turns, and the order of one connection's
+ * messages in it.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
 import { test } from 'uvu'

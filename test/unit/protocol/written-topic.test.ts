@@ -1,4 +1,6 @@
-/** A topic as people write and paste it is the clean one or is refused. It is never another cluster. */
+/**
+ * A topic as people write and paste it is the clean one or is refused. It is never another cluster.
+ */
 import { createHash } from 'node:crypto'
 import fc from 'fast-check'
 import { test } from 'uvu'

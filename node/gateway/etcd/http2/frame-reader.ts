@@ -1,4 +1,7 @@
-/** Splits a client's bytes into frames. It pauses while the client does not read the replies (backpressure), and limits its work per event-loop turn. */
+/**
+ * Splits a client's bytes into frames. It pauses while the client does not read the replies
+ * (backpressure), and limits its work per event-loop turn.
+ */
 import type { Socket } from 'node:net'
 import { TurnBudget } from '../../../../base/turn-budget.ts'
 import {

@@ -1,4 +1,7 @@
-/** Writes the frames of an HTTP/2 connection. Frames queued together leave in one write, and streams share the client's window round-robin. */
+/**
+ * Writes the frames of an HTTP/2 connection. Frames queued together leave in one write, and streams
+ * share the client's window round-robin.
+ */
 import type { Socket } from 'node:net'
 import { ChurnMap } from '../../../../base/churn-map.ts'
 import { FLAG, FRAME_HEAD_BYTES, PAYLOAD_BYTES_MAX, TYPE, WINDOW_DEFAULT } from './frames.ts'
@@ -6,7 +9,10 @@ import { NO_TABLE } from './hpack.ts'
 
 /** No further DATA frame is made while this many bytes wait to be written to the socket. */
 const UNSENT_BYTES_MAX = 256 * 1024
-/** Frames other than DATA cannot be held back. When more than this many of their bytes are unsent, the node stops reading the client's frames. */
+/**
+ * Frames other than DATA cannot be held back. When more than this many of their bytes are unsent,
+ * the node stops reading the client's frames.
+ */
 const UNSENT_CONTROL_BYTES_MAX = 64 * 1024
 
 /** Called with the size of each part of a body that has left the process, or was dropped. */
@@ -14,7 +20,10 @@ export type Taken = (bytes: number) => void
 
 export interface Sender {
   readonly id: number
-  /** Adds one DATA frame of at most this size. Returns false when the stream has no data, or no window. */
+  /**
+   * Adds one DATA frame of at most this size. Returns false when the stream has no data, or no
+   * window.
+   */
   sendFrame(bytesMax: number): boolean
 }
 
@@ -106,7 +115,10 @@ export class Http2Writer {
     while (next.length > 0) next = next.filter((sender) => this.#serve(sender))
   }
 
-  /** Lets a stream send one frame. If the stream sent one and has more data, it moves to the end of the queue and the result is true. */
+  /**
+   * Lets a stream send one frame. If the stream sent one and has more data, it moves to the end of
+   * the queue and the result is true.
+   */
   #serve(sender: Sender): boolean {
     if (this.window <= 0 || this.#unsentBytes >= UNSENT_BYTES_MAX) return false
     const hasSent = sender.sendFrame(Math.min(this.window, PAYLOAD_BYTES_MAX))

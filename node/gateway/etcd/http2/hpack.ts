@@ -1,12 +1,21 @@
-/** Header compression (RFC 7541). Requests may use all of it. Responses use no dynamic table, so that a block can be encoded once and reused. */
+/**
+ * Header compression (RFC 7541). Requests may use all of it. Responses use no dynamic table, so
+ * that a block can be encoded once and reused.
+ */
 import { ConnectionError } from './frames.ts'
 import { decodeHuffman } from './huffman.ts'
 
 export type HeaderField = readonly [name: string, value: string]
 
-/** The size limit of a request's header list. Each field counts as its name and value plus `FIELD_BYTES`. */
+/**
+ * The size limit of a request's header list. Each field counts as its name and value plus
+ * `FIELD_BYTES`.
+ */
 export const HEADER_LIST_BYTES_MAX = 16 * 1024
-/** The HPACK instruction that sets the dynamic table's size to 0. It is sent once: no limit that the client announces later can be lower. */
+/**
+ * The HPACK instruction that sets the dynamic table's size to 0. It is sent once: no limit that the
+ * client announces later can be lower.
+ */
 export const NO_TABLE = Buffer.of(0x20)
 const FIELD_BYTES = 32
 const TABLE_BYTES_MAX = 4096
@@ -28,7 +37,10 @@ const STATIC_TABLE =
       return [name, value]
     })
 
-/** Encodes a header block without the dynamic table or Huffman coding. Names and values must be ASCII. */
+/**
+ * Encodes a header block without the dynamic table or Huffman coding. Names and values must be
+ * ASCII.
+ */
 export function encodeHeaders(fields: Readonly<Record<string, string>>): Buffer {
   const parts = Object.entries(fields).flatMap(([name, value]) => {
     const whole = STATIC_TABLE.findIndex((entry) => entry[0] === name && entry[1] === value)

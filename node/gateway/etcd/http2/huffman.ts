@@ -1,7 +1,13 @@
-/** The Huffman code of HPACK (RFC 7541, appendix B). It is canonical: the codes of one length count up in the order of their symbols. */
+/**
+ * The Huffman code of HPACK (RFC 7541, appendix B). It is canonical: the codes of one length count
+ * up in the order of their symbols.
+ */
 import { ConnectionError } from './frames.ts'
 
-/** The length of each byte's code, in bits. The code of EOS, 30 ones, is left out: it must not occur in a string. */
+/**
+ * The length of each byte's code, in bits. The code of EOS, 30 ones, is left out: it must not occur
+ * in a string.
+ */
 // biome-ignore format: a table
 const LENGTHS: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
@@ -27,7 +33,10 @@ export function decodeHuffman(bytes: Uint8Array): string {
   const text = Buffer.allocUnsafe(Math.ceil((bytes.length * 8) / CODE_BITS_MIN))
   let length = 0
   let bits = 0
-  /** The bits of the current code read so far, as a number, minus the first code of that length. It is an index into `SYMBOLS[bits]`. */
+  /**
+   * The bits of the current code read so far, as a number, minus the first code of that length. It
+   * is an index into `SYMBOLS[bits]`.
+   */
   let rank = 0
   for (const byte of bytes) {
     for (let shift = 7; shift >= 0; shift--) {

@@ -1,7 +1,10 @@
 /** What makes the headers of a request well-formed (RFC 9113, sections 8.2 and 8.3). */
 import type { HeaderField } from './hpack.ts'
 
-/** The headers by name, pseudo-headers included. The values of a repeated name are joined with commas. */
+/**
+ * The headers by name, pseudo-headers included. The values of a repeated name are joined with
+ * commas.
+ */
 export type RequestHeaders = ReadonlyMap<string, string>
 
 const PSEUDO_HEADERS = new Set([':method', ':scheme', ':authority', ':path'])
@@ -15,7 +18,10 @@ const OF_HTTP_1 = new Set([
 const NAME = /^[!-9;-@[-~]+$/
 const BREAKS_VALUE = /[\0\r\n]/
 
-/** Checks the headers of one connection's requests. A client usually repeats them, and then gets the same map again. */
+/**
+ * Checks the headers of one connection's requests. A client usually repeats them, and then gets the
+ * same map again.
+ */
 export class RequestHeaderChecker {
   #fields: readonly HeaderField[] = []
   #headers: RequestHeaders | null = null

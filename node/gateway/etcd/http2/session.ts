@@ -1,6 +1,7 @@
 /**
- * The server side of one HTTP/2 connection (RFC 9113), as far as gRPC needs it: no push and no priorities. `node:http2` is not used,
- * because its stream objects alone cost more CPU time than etcd needs for a whole read (docs/internals/decisions.md).
+ * The server side of one HTTP/2 connection (RFC 9113), as far as gRPC needs it: no push and no
+ * priorities. `node:http2` is not used, because its stream objects alone cost more CPU time than
+ * etcd needs for a whole read (docs/internals/decisions.md).
  */
 import type { Socket } from 'node:net'
 import { ChurnMap } from '../../../../base/churn-map.ts'
@@ -24,7 +25,10 @@ import { HEADER_LIST_BYTES_MAX, HeaderDecoder, tooManyHeaders } from './hpack.ts
 import { RequestHeaderChecker } from './request-headers.ts'
 import { Http2Stream } from './stream.ts'
 
-/** The receive window of the whole connection. It is renewed as data arrives, since the windows of the streams bound the memory. */
+/**
+ * The receive window of the whole connection. It is renewed as data arrives, since the windows of
+ * the streams bound the memory.
+ */
 const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
 const PRIORITY_BYTES = 5
 const PING_BYTES = 8
@@ -63,7 +67,9 @@ export class Http2Session {
   #hasSettings = false
   #isPingDue = false
   #takenAtPing = 0
-  /** The highest stream id that is still served, as GOAWAY announced it. Null until GOAWAY is sent. */
+  /**
+   * The highest stream id that is still served, as GOAWAY announced it. Null until GOAWAY is sent.
+   */
   #finalStreamId: number | null = null
   #isOver = false
 
@@ -87,8 +93,10 @@ export class Http2Session {
   }
 
   /**
-   * Sends a ping. Returns false, and sends nothing, if since the previous ping the client has sent no ack or WINDOW_UPDATE and the socket has taken
-   * less than 64 KiB of data. Reading counts as liveness because a ping queues behind buffered data: a slow reader may see it only after minutes.
+   * Sends a ping. Returns false, and sends nothing, if since the previous ping the client has sent
+   * no ack or WINDOW_UPDATE and the socket has taken less than 64 KiB of data. Reading counts as
+   * liveness because a ping queues behind buffered data: a slow reader may see it only after
+   * minutes.
    */
   ping(): boolean {
     const { takenBytes } = this.#writer
@@ -135,7 +143,10 @@ export class Http2Session {
     }
   }
 
-  /** Returns the frame's stream, or undefined if it is closed, since frames may still have been in flight. Throws if it was never opened. */
+  /**
+   * Returns the frame's stream, or undefined if it is closed, since frames may still have been in
+   * flight. Throws if it was never opened.
+   */
   #streamOf({ streamId }: Frame): Http2Stream | undefined {
     if (streamId % 2 === 0 || streamId > this.#lastStreamId)
       throw violation(`stream ${streamId} was never opened`)

@@ -23,7 +23,10 @@ export class Http2Stream implements Sender {
   readonly #forget: (stream: Http2Stream) => void
   readonly #unsent: { bytes: Uint8Array; readonly taken: Taken }[] = []
   #trailers: Buffer | null = null
-  /** The send window minus the initial window size. The two are kept apart because the client may change the initial size at any time. */
+  /**
+   * The send window minus the initial window size. The two are kept apart because the client may
+   * change the initial size at any time.
+   */
   #credit = 0
   #receiveWindow = WINDOW_DEFAULT
   #receivedBytes = 0
@@ -47,7 +50,10 @@ export class Http2Stream implements Sender {
     return this.#isEnded
   }
 
-  /** Raises the receive window to `bytes`, if it is smaller. Without such calls the client can send 64 KiB in all. */
+  /**
+   * Raises the receive window to `bytes`, if it is smaller. Without such calls the client can send
+   * 64 KiB in all.
+   */
   allow(bytes: number): void {
     if (this.#isEnded || this.#isClosed || bytes <= this.#receiveWindow) return
     this.#writer.control(TYPE.windowUpdate, 0, this.id, uint32Bytes(bytes - this.#receiveWindow))
@@ -66,13 +72,17 @@ export class Http2Stream implements Sender {
     this.#writer.schedule()
   }
 
-  /** Sends the last header block once all data has been sent: the trailers, or the whole of a response without a body. */
+  /**
+   * Sends the last header block once all data has been sent: the trailers, or the whole of a
+   * response without a body.
+   */
   end(block: Buffer): void {
     if (this.#isClosed) return
     this.#trailers = block
     if (this.#unsent.length > 0) return
     this.#writer.headers(this.id, block, true)
-    // If the client is still sending its request, RST_STREAM with NO_ERROR tells it to stop (RFC 9113, section 8.1).
+    // If the client is still sending its request, RST_STREAM with NO_ERROR tells it to stop (RFC
+    // 9113, section 8.1).
     if (this.#isEnded) this.close()
     else this.reset('none')
   }
@@ -83,7 +93,10 @@ export class Http2Stream implements Sender {
     this.close()
   }
 
-  /** Closes the stream and drops its unsent data. This method and those below are for the session and its writer, not for listeners. */
+  /**
+   * Closes the stream and drops its unsent data. This method and those below are for the session
+   * and its writer, not for listeners.
+   */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -95,7 +108,10 @@ export class Http2Stream implements Sender {
     this.#forget(this)
   }
 
-  /** Takes the data of one frame. `frameBytes` is its size for flow control, which includes the padding. */
+  /**
+   * Takes the data of one frame. `frameBytes` is its size for flow control, which includes the
+   * padding.
+   */
   receive(data: Buffer, frameBytes: number, isLast: boolean): void {
     if (this.#isEnded) return this.reset('streamClosed')
     if (frameBytes > this.#receiveWindow) return this.reset('flowControl')

@@ -1,12 +1,15 @@
 /**
- * A write takes only the inputs that its route declares for the OpenAPI document. If the node ignored `?dryRun=true` or `If-Match`, it would
- * write or delete what the caller meant to guard.
+ * A write takes only the inputs that its route declares for the OpenAPI document. If the node
+ * ignored `?dryRun=true` or `If-Match`, it would write or delete what the caller meant to guard.
  */
 import { refuse } from '../../requests/refusal.ts'
 import type { Exchange } from '../wire/exchange.ts'
 import type { Json, Operation } from './openapi-parts.ts'
 
-/** The guard headers, which limit a write or change its meaning. All other headers are let through, since clients and proxies add many. */
+/**
+ * The guard headers, which limit a write or change its meaning. All other headers are let through,
+ * since clients and proxies add many.
+ */
 const GUARD_HEADERS = [
   ...['If-Match', 'If-None-Match', 'If-Unmodified-Since', 'If-Modified-Since', 'If-Range', 'If'],
   ...['Content-Range', 'Range', 'Idempotency-Key', 'X-HTTP-Method-Override'],
@@ -22,7 +25,9 @@ export function declaredNames(operation: Operation, where: 'query' | 'header'): 
   return parameters.filter((one) => one.in === where).map(({ name }) => String(name))
 }
 
-/** Refuses query parameters and guard headers that the operation does not declare. Throws a Refusal. */
+/**
+ * Refuses query parameters and guard headers that the operation does not declare. Throws a Refusal.
+ */
 export function requireDeclared(exchange: Exchange, operation: Operation): void {
   for (const name of exchange.target.query.keys()) {
     requireAmong('the query', name, declaredNames(operation, 'query'))
@@ -37,14 +42,20 @@ export function requireDeclared(exchange: Exchange, operation: Operation): void 
   }
 }
 
-/** For a route that declares no body: rejects with a Refusal unless the request's body counts as empty. */
+/**
+ * For a route that declares no body: rejects with a Refusal unless the request's body counts as
+ * empty.
+ */
 export async function requireEmptyBody(exchange: Exchange): Promise<void> {
   const body = await exchange.body('the body', UNDECLARED_BODY_BYTES_MAX)
   if (EMPTY_BODY.test(Buffer.from(body).toString())) return
   throw refuse('bad-request', 'this request takes no body')
 }
 
-/** Refuses undeclared top-level fields of the body. Nested objects have parsers of their own. Throws a Refusal. */
+/**
+ * Refuses undeclared top-level fields of the body. Nested objects have parsers of their own. Throws
+ * a Refusal.
+ */
 export function requireDeclaredFields(body: Json, operation: Operation | null): void {
   const content = operation?.body?.['application/json'] as { readonly schema: Json } | undefined
   const fields = content?.schema.properties as Json | undefined

@@ -1,4 +1,7 @@
-/** What the description of a route is made of: schemas, parameters and headers in the form of OpenAPI 3.1. */
+/**
+ * What the description of a route is made of: schemas, parameters and headers in the form of
+ * OpenAPI 3.1.
+ */
 import type { ErrorCode } from '../../../../protocol/protocol.ts'
 import { IDEMPOTENCY_KEY_CHARS_MAX } from '../../requests/idempotent-writes.ts'
 

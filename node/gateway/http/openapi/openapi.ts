@@ -1,7 +1,8 @@
 /**
- * The HTTP interface as an OpenAPI 3.1 document, which `GET /v1/openapi.json` answers. Paths, methods and roles come from the router, and the
- * rest from the tables of the gateway. The routes of the store describe themselves (store-routes.ts), as does that of tickets.
- * The others are described here.
+ * The HTTP interface as an OpenAPI 3.1 document, which `GET /v1/openapi.json` answers. Paths,
+ * methods and roles come from the router, and the rest from the tables of the gateway. The routes
+ * of the store describe themselves (store-routes.ts), as does that of tickets. The others are
+ * described here.
  */
 
 import { CARRIERS } from '../../../../protocol/carriers.ts'
@@ -53,7 +54,7 @@ export interface RouteRow {
   readonly role: ClientRole | null
 }
 
-// --- schemas --------------------------------------------------------------------------------------------------------
+// --- schemas -------------------------------------------------------------------------------------
 
 const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
 const ALARMS = list(object({ kind: TEXT, detail: TEXT, since: TEXT }))
@@ -233,10 +234,13 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
   }),
 }
 
-// --- parameters and headers -----------------------------------------------------------------------------------------
+// --- parameters and headers ----------------------------------------------------------------------
 
 const CLUSTER = inHeader('Raft-Cluster-Id', TEXT, 'refuse this if the node is in another cluster')
-/** The headers of error responses, by status. The ETag of a refused write is the present revision of its key, if the key exists. */
+/**
+ * The headers of error responses, by status. The ETag of a refused write is the present revision of
+ * its key, if the key exists.
+ */
 const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
   400: ['ETag'],
   401: ['WWW-Authenticate'],
@@ -247,7 +251,7 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
   503: ['Retry-After'],
 }
 
-// --- operations -----------------------------------------------------------------------------------------------------
+// --- operations ----------------------------------------------------------------------------------
 
 const PLAIN = { 'text/plain': { schema: TEXT } }
 
@@ -376,7 +380,7 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
   }
 }
 
-// --- the document ---------------------------------------------------------------------------------------------------
+// --- the document --------------------------------------------------------------------------------
 
 /** Throws when a route is not described here. */
 export function openApiOf(routes: readonly RouteRow[], limits: GatewayLimits): Json {
@@ -429,7 +433,8 @@ function operationJson({ method, path, role }: RouteRow, operation: Operation): 
   return {
     operationId: nameOf(method, path),
     summary,
-    // The empty requirement makes the token optional: a program that runs on the node's host as the same OS user needs none.
+    // The empty requirement makes the token optional: a program that runs on the node's host as the
+    // same OS user needs none.
     security: role === null ? [] : role === 'admin' ? [needsToken] : [needsToken, {}],
     parameters: role === null ? all : [...all, { $ref: '#/components/parameters/cluster' }],
     ...(body !== undefined && { requestBody: { required: !isBodyOptional, content: body } }),
@@ -461,7 +466,10 @@ function headersJson(names: readonly HeaderName[]): Json {
   return Object.fromEntries(names.map((name) => [name, HEADERS[name]]))
 }
 
-/** The description of the error response for each HTTP status, with the error codes that it may carry. */
+/**
+ * The description of the error response for each HTTP status, with the error codes that it may
+ * carry.
+ */
 const PROBLEMS = Object.fromEntries(
   [...new Set(ERROR_CODES.map((code) => MEANINGS[code].status))].map((status) => {
     const codes = ERROR_CODES.filter((code) => MEANINGS[code].status === status)

@@ -1,6 +1,7 @@
 /**
- * Changes of the cluster itself, over HTTP: members, leader, settings, users. This file checks the shape of a request and passes it on by name.
- * The leader decides whether the change may be made now.
+ * Changes of the cluster itself, over HTTP: members, leader, settings, users. This file checks the
+ * shape of a request and passes it on by name. The leader decides whether the change may be made
+ * now.
  */
 import { decodeJsonObject } from '../../../../base/json.ts'
 import { flag, integer, isInteger, isObject, oneOf, text } from '../../../../base/pure/shapes.ts'
@@ -58,7 +59,10 @@ export type Field = keyof typeof FIELDS
 /** These fields are required by every admin operation that takes them. */
 export const REQUIRED: readonly Field[] = ['id', 'settings', 'name']
 
-/** The fields of each admin operation, by its name. `members.add` is at /v1/members/add; `config.set` is PUT /v1/config. */
+/**
+ * The fields of each admin operation, by its name. `members.add` is at /v1/members/add;
+ * `config.set` is PUT /v1/config.
+ */
 export const ADMIN_FIELDS = {
   'members.add': ['id', 'dryRun', 'ifConfig'],
   'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs', 'loseData'],
@@ -99,7 +103,10 @@ export async function showConfig(parts: AdminParts, exchange: Exchange): Promise
   exchange.json(await askAdmin(parts, exchange, 'config.get'))
 }
 
-/** Parses and checks the arguments of an admin operation. An empty body means no arguments. Throws a Refusal. */
+/**
+ * Parses and checks the arguments of an admin operation. An empty body means no arguments. Throws a
+ * Refusal.
+ */
 export function parseArguments(name: AdminOperation, bytes: Uint8Array): Record<string, unknown> {
   const fields: readonly Field[] = ADMIN_FIELDS[name]
   const body = bytes.length === 0 ? {} : decodeJsonObject(bytes)

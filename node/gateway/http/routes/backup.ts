@@ -1,4 +1,7 @@
-/** Sends a backup of the whole state over HTTP, as one checksummed file. It is read in parts, only as fast as the client takes them. */
+/**
+ * Sends a backup of the whole state over HTTP, as one checksummed file. It is read in parts, only
+ * as fast as the client takes them.
+ */
 import type { ErrorBody } from '../../../../protocol/protocol.ts'
 import type { Backup, Service } from '../../../service.ts'
 import { BACKUP_PART_BYTES } from '../../limits.ts'

@@ -1,4 +1,7 @@
-/** ETags are revisions: `"17"`. Conditional requests become conditions of the state machine, checked where the write is applied. */
+/**
+ * ETags are revisions: `"17"`. Conditional requests become conditions of the state machine, checked
+ * where the write is applied.
+ */
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Condition } from '../../../../protocol/protocol.ts'
 import { refuse } from '../../requests/refusal.ts'
@@ -8,11 +11,17 @@ export function etagOf(revision: number): string {
   return `"${revision}"`
 }
 
-/** `*`, or the revisions that a list of entity tags names (RFC 9110, 8.8.3). A tag that is no revision matches nothing. */
+/**
+ * `*`, or the revisions that a list of entity tags names (RFC 9110, 8.8.3). A tag that is no
+ * revision matches nothing.
+ */
 type Tags = '*' | readonly number[]
 
 const ABSENT = 0
-/** Matches one entity tag of a list and the commas after it. Splitting would fail: a tag may contain commas, and elements may be empty. */
+/**
+ * Matches one entity tag of a list and the commas after it. Splitting would fail: a tag may contain
+ * commas, and elements may be empty.
+ */
 const LISTED_TAG = /(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,[ \t,]*|$)/gy
 
 /** The condition of a write. Throws a Refusal for a malformed header. */
@@ -27,7 +36,10 @@ export function writeCondition(headers: IncomingHttpHeaders): Condition | Revisi
   return { type: 'noneOf', revisions: match === '*' ? [ABSENT, ...noneMatch] : noneMatch }
 }
 
-/** Returns the status that the conditional headers give a read of a key at `revision`. A malformed header matches nothing. */
+/**
+ * Returns the status that the conditional headers give a read of a key at `revision`. A malformed
+ * header matches nothing.
+ */
 export function readStatus(headers: IncomingHttpHeaders, revision: number): 200 | 304 | 412 {
   const { 'if-match': match, 'if-none-match': noneMatch } = headers
   const lists = (tags: Tags | null): boolean => tags === '*' || tags?.includes(revision) === true

@@ -1,4 +1,7 @@
-/** The keys over HTTP: one handler per endpoint. Each parses a request, calls the store, and prints the result. */
+/**
+ * The keys over HTTP: one handler per endpoint. Each parses a request, calls the store, and prints
+ * the result.
+ */
 import {
   type Attributes,
   type Consistency,
@@ -18,7 +21,10 @@ export const KEY_PATH = '/v1/kv/'
 /** The route of every path that begins with KEY_PATH. */
 export const KEY_ROUTE = `${KEY_PATH}{key}`
 
-/** Runs the write `type` on the key in the path: put (PUT), delete (DELETE), append (POST) or increment (PATCH). */
+/**
+ * Runs the write `type` on the key in the path: put (PUT), delete (DELETE), append (POST) or
+ * increment (PATCH).
+ */
 export async function writeKey(
   store: Store,
   exchange: Exchange,
@@ -33,7 +39,8 @@ export async function writeKey(
   const body = OPERATIONS[type].hasValue
     ? await exchange.body('a value', store.limits.valueBytesMax)
     : null
-  // The amount of an increment is trimmed, because a number from `echo` or a file ends with a line break.
+  // The amount of an increment is trimmed, because a number from `echo` or a file ends with a line
+  // break.
   const value = body !== null && type === 'increment' ? trimmed(body) : body
   const operation = (
     value === null ? { type, key, condition } : { type, key, condition, value }
@@ -73,14 +80,16 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
 }
 
 /**
- * The Content-Security-Policy of stored values. A writer chooses a value and its type, so HTML or SVG could otherwise read what a browser has
- * stored for the dashboard. With this policy a browser runs no script in the value, loads nothing for it, and gives it an origin of its own.
+ * The Content-Security-Policy of stored values. A writer chooses a value and its type, so HTML or
+ * SVG could otherwise read what a browser has stored for the dashboard. With this policy a browser
+ * runs no script in the value, loads nothing for it, and gives it an origin of its own.
  */
 const SANDBOX = "sandbox; default-src 'none'"
 
 /**
- * Returns the Content-Type to serve. It is application/octet-stream when the stored type is empty; or x-www-form-urlencoded, which
- * `curl --data` sends by default; or multipart, whose parts could bring headers of their own without the sandbox.
+ * Returns the Content-Type to serve. It is application/octet-stream when the stored type is empty;
+ * or x-www-form-urlencoded, which `curl --data` sends by default; or multipart, whose parts could
+ * bring headers of their own without the sandbox.
  */
 function contentTypeOf(mediaType: string): string {
   const isKept =
@@ -107,7 +116,8 @@ export async function listKeys(store: Store, exchange: Exchange): Promise<void> 
   const { query } = exchange.target
   const prefix = query.get('prefix') ?? new Uint8Array(0)
   const after = query.get('after') ?? null
-  // The store checks `prefix` and `after` too. Checking them here gives their errors precedence over those of the other parameters.
+  // The store checks `prefix` and `after` too. Checking them here gives their errors precedence
+  // over those of the other parameters.
   requireBound(prefix, store.limits)
   requireBound(after, store.limits)
   const print = printPage(exchange, keyListPieces)

@@ -1,11 +1,17 @@
-/** The JSON of lists in pieces that each take about a millisecond. Joined, they are the text that JSON.stringify makes of the whole. */
+/**
+ * The JSON of lists in pieces that each take about a millisecond. Joined, they are the text that
+ * JSON.stringify makes of the whole.
+ */
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
 import { bytesJson, itemJson } from '../../../../protocol/kv/kv-json.ts'
 import type { KvItem, KvList, LeaseList } from '../../../../protocol/protocol.ts'
 
 const PIECE_ITEMS = 256
-/** A piece ends once it has this many characters, or PIECE_ITEMS items. A longer value is cut into parts of this many bytes. */
+/**
+ * A piece ends once it has this many characters, or PIECE_ITEMS items. A longer value is cut into
+ * parts of this many bytes.
+ */
 const PIECE_LENGTH = 32 * 1024
 
 export function* keyListPieces({ items, more }: KvList, revision: number): Generator<string> {
@@ -44,7 +50,8 @@ function itemTexts(item: KvItem): Iterable<string> {
 /** Yields the JSON of `itemJson` in pieces, for an item with a long value. */
 function* longItemTexts({ key, value, revision }: KvItem): Generator<string> {
   const isText = isUtf8(value)
-  // The decoder keeps back the bytes of an unfinished character, or group of base64, for the next piece.
+  // The decoder keeps back the bytes of an unfinished character, or group of base64, for the next
+  // piece.
   const decoder = new StringDecoder(isText ? 'utf8' : 'base64')
   yield JSON.stringify(bytesJson('key', key)).slice(0, -1)
   yield isText ? ',"value":"' : ',"valueBase64":"'

@@ -1,4 +1,7 @@
-/** Locks, elections and `once` over HTTP (docs/reference/http.md). The node waits on behalf of the caller, who then keeps the lease alive. */
+/**
+ * Locks, elections and `once` over HTTP (docs/reference/http.md). The node waits on behalf of the
+ * caller, who then keeps the lease alive.
+ */
 import { isUtf8 } from 'node:buffer'
 import { decodeJson } from '../../../../base/json.ts'
 import type { Delegate } from '../../../../client/coordination/delegate.ts'
@@ -24,7 +27,10 @@ import type { Exchange } from '../wire/exchange.ts'
 import { pageOf, printPage } from './kv.ts'
 import { jsonBody } from './multi-key.ts'
 
-/** Returns the delegate: a client inside the node that waits on behalf of HTTP callers. Each named user has its own, with its grants. */
+/**
+ * Returns the delegate: a client inside the node that waits on behalf of HTTP callers. Each named
+ * user has its own, with its grants.
+ */
 export type FindDelegate = (user?: User) => Promise<Delegate>
 
 type Fields = Readonly<Record<string, unknown>>
@@ -127,7 +133,10 @@ export async function finishOnce(
   exchange.json({ token })
 }
 
-/** Calls `run` with the delegate, and with a signal that aborts when the client disconnects, its credentials expire, or the node closes. */
+/**
+ * Calls `run` with the delegate, and with a signal that aborts when the client disconnects, its
+ * credentials expire, or the node closes.
+ */
 function delegated<T>(
   { call }: Exchange,
   find: FindDelegate,
@@ -147,7 +156,7 @@ function delegated<T>(
   }, true)
 }
 
-// --- fields: each of these throws a Refusal ----------------------------------------------------------------------------
+// --- fields: each of these throws a Refusal ------------------------------------------------------
 
 function queryOf({ target }: Exchange): Readonly<Record<string, string>> {
   return Object.fromEntries([...target.query].map(([name, bytes]) => [name, utf8Of(name, bytes)]))
@@ -168,7 +177,10 @@ function keepMsIn(fields: Fields): number | undefined {
   return wholeIn(fields, 'keepMs', LEASE_TTL_MS_MIN, KEY_TTL_MS_MAX)
 }
 
-/** Reads a required string. An empty one is refused, or all scripts with an unset variable would share one lock. */
+/**
+ * Reads a required string. An empty one is refused, or all scripts with an unset variable would
+ * share one lock.
+ */
 function nameIn(fields: Fields, name: string): string {
   const text = textIn(fields, name)
   if (text === undefined || text === '') throw invalidField(name, 'a non-empty string', text)

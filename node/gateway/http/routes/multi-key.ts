@@ -11,12 +11,16 @@ import type { Store } from '../../requests/store.ts'
 import { requireDeclaredFields } from '../openapi/declared-inputs.ts'
 import type { Exchange } from '../wire/exchange.ts'
 
-/** A body may be this many times `valueBytesMax`, which fits the largest value as base64. Parsing more JSON would stall the node. */
+/**
+ * A body may be this many times `valueBytesMax`, which fits the largest value as base64. Parsing
+ * more JSON would stall the node.
+ */
 const BODY_VALUES_MAX = 2
 
 export async function runTransaction(store: Store, exchange: Exchange): Promise<void> {
   const { transaction, checked } = await jsonBody(store, exchange, (json) => {
-    // Check the number of comparisons and operations first, because converting as many as fit into a body takes too long.
+    // Check the number of comparisons and operations first, because converting as many as fit into
+    // a body takes too long.
     requireSteps([json.compare, json.then, json.else], store.limits)
     const parsed = wellFormed(() => parseTransaction(json))
     return { transaction: parsed, checked: store.checkTransaction(toTransaction(parsed)) }
@@ -51,7 +55,10 @@ export async function changeLease(
   exchange.json({ lease, ttlMs })
 }
 
-/** Refuses a `ttlMs` other than the lease's own, which cannot change. The field is allowed because programs send back the whole answer of a grant. */
+/**
+ * Refuses a `ttlMs` other than the lease's own, which cannot change. The field is allowed because
+ * programs send back the whole answer of a grant.
+ */
 function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown): Promise<void> {
   const page = { after: id - 1, limit: 1, consistency: 'linearizable' } as const
   return store.listLeases(call, page, ({ value }) => {
@@ -64,7 +71,10 @@ function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown
   })
 }
 
-/** Reads the body as one JSON object, and returns the result of `parse`. A large body waits for the read budget before it is parsed. */
+/**
+ * Reads the body as one JSON object, and returns the result of `parse`. A large body waits for the
+ * read budget before it is parsed.
+ */
 export async function jsonBody<T>(
   { limits }: Store,
   exchange: Exchange,

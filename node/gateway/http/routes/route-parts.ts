@@ -16,7 +16,10 @@ export interface StoreRoute {
   readonly hasHead?: true
   readonly path: string
   readonly role: 'read' | 'write'
-  /** Parses the request, calls the store, and sends the result. `delegate` gives the client that waits for locks on the caller's behalf. */
+  /**
+   * Parses the request, calls the store, and sends the result. `delegate` gives the client that
+   * waits for locks on the caller's behalf.
+   */
   readonly run: (store: Store, exchange: Exchange, delegate: FindDelegate) => Promise<void>
   readonly describe: (limits: GatewayLimits) => Operation
 }

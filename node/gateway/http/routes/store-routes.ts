@@ -1,6 +1,7 @@
 /**
- * The route of each operation and query of the store, with its handler and its part of the OpenAPI document, which lists them in this order. An
- * operation of protocol/kv/operation-table.ts without a row here fails the type check.
+ * The route of each operation and query of the store, with its handler and its part of the OpenAPI
+ * document, which lists them in this order. An operation of protocol/kv/operation-table.ts without
+ * a row here fails the type check.
  */
 import type { OperationType, QueryType, StepType } from '../../../../protocol/kv/operation-table.ts'
 import {
@@ -37,7 +38,10 @@ import { CONSISTENCY, LEASE_TIME, limitOf, type StoreRoute, WRITE_ERRORS } from 
 import { watchKeys } from './watch-stream.ts'
 import { TICKET } from './watch-tickets.ts'
 
-/** A row's `step` is the schema of the operation's fields in a transaction. The query `range` has no row: the routes `get` and `list` serve it. */
+/**
+ * A row's `step` is the schema of the operation's fields in a transaction. The query `range` has no
+ * row: the routes `get` and `list` serve it.
+ */
 type StoreRoutes = typeof LOCK_ROUTES & {
   readonly [Type in OperationType | Exclude<QueryType, 'range'> | 'watch']: StoreRoute &
     (Type extends StepType ? { readonly step: Json } : unknown)
@@ -246,7 +250,10 @@ export const STORE_ROUTES: StoreRoutes = {
   ...LOCK_ROUTES,
 }
 
-/** Builds the route of a write on one key. `own` overrides parts of the description that such writes share. */
+/**
+ * Builds the route of a write on one key. `own` overrides parts of the description that such writes
+ * share.
+ */
 function keyRoute(
   type: KvOperation['type'],
   method: Method,

@@ -45,7 +45,10 @@ function requestOf(exchange: Exchange): WatchRequest {
   }
 }
 
-/** Returns where the watch starts. A browser reconnects with the same URL, so its Last-Event-ID takes precedence over `from`. */
+/**
+ * Returns where the watch starts. A browser reconnects with the same URL, so its Last-Event-ID
+ * takes precedence over `from`.
+ */
 function startOf({ target, request }: Exchange): WatchPosition {
   const last = request.headers['last-event-id'] || undefined
   const [word = ''] = String(last ?? wordOf(target, 'from') ?? '0').split(RENEWAL_MARK)
@@ -108,9 +111,10 @@ class WatchStream implements StreamSource {
 }
 
 /**
- * Returns the formatter of server-sent events. With `hasCursors` the id of each event is its cursor, the position just after it. Otherwise only the
- * last event of a revision has an id, the revision: a client that resumes after it gets each revision whole. When there are no events, only the
- * retry delay and the id are sent, which browsers do not show to the page.
+ * Returns the formatter of server-sent events. With `hasCursors` the id of each event is its
+ * cursor, the position just after it. Otherwise only the last event of a revision has an id, the
+ * revision: a client that resumes after it gets each revision whole. When there are no events, only
+ * the retry delay and the id are sent, which browsers do not show to the page.
  */
 function printerFrom(
   start: WatchPosition,

@@ -50,7 +50,8 @@ export async function sendTicket(parts: TicketParts, exchange: Exchange): Promis
     throw invalidField('validMs', `an integer from ${minimum} to ${maximum}`, validMs)
   }
   const { user } = exchange.call
-  // A caller that is known by its certificate or network has no generation. Its ticket gets the current one, so that a revocation ends it for good.
+  // A caller that is known by its certificate or network has no generation. Its ticket gets the
+  // current one, so that a revocation ends it for good.
   const account =
     user?.generation === BY_NAME ? parts.service.users?.()?.find('user', user.name) : null
   const ticket = issueTicket(
@@ -62,7 +63,10 @@ export async function sendTicket(parts: TicketParts, exchange: Exchange): Promis
   exchange.json({ ticket, validMs })
 }
 
-/** Authenticates a request by its ticket. Returns null when it has no ticket, has an Authorization header, or its route accepts no tickets. */
+/**
+ * Authenticates a request by its ticket. Returns null when it has no ticket, has an Authorization
+ * header, or its route accepts no tickets.
+ */
 export function ticketHolderOf(
   parts: TicketParts,
   exchange: Exchange,
@@ -80,7 +84,8 @@ export function ticketHolderOf(
     const user = parts.userAccess.userOf(named.name, named.generation)
     return parts.userAccess.orCaughtUp(() => user.rank && { ...holder, user }, USER_REVOKED)
   }
-  // A node that has not caught up may not know the newest tokens. It answers with a retriable error, since a 401 would end the EventSource.
+  // A node that has not caught up may not know the newest tokens. It answers with a retriable
+  // error, since a 401 would end the EventSource.
   const { ready, reason } = parts.service.readiness()
   return ready ? holder : refuse('no-leader', reason)
 }

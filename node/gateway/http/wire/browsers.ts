@@ -1,4 +1,7 @@
-/** What web pages need of an answer: CORS headers, and refusals that do not end an EventSource for good. */
+/**
+ * What web pages need of an answer: CORS headers, and refusals that do not end an EventSource for
+ * good.
+ */
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import type { ErrorBody } from '../../../../protocol/protocol.ts'
 import { HEADERS, type Operation } from '../openapi/openapi-parts.ts'
@@ -6,7 +9,10 @@ import { HEADERS, type Operation } from '../openapi/openapi-parts.ts'
 export const EVENT_STREAM = 'text/event-stream'
 /** Without `x-accel-buffering`, nginx holds events back until its buffer is full. */
 export const EVENT_STREAM_HEADERS = { 'content-type': EVENT_STREAM, 'x-accel-buffering': 'no' }
-/** The `retry` field of server-sent events: how long a browser waits before it reconnects with the id of the last event. */
+/**
+ * The `retry` field of server-sent events: how long a browser waits before it reconnects with the
+ * id of the last event.
+ */
 export const RETRY_MS = 500
 
 const EXPOSED = Object.keys(HEADERS).join(', ')
@@ -26,8 +32,9 @@ export function errorEvent(error: ErrorBody): string {
 }
 
 /**
- * An EventSource gives up after any status but 200, and reconnects after a stream that ends. So a retriable refusal is sent to it as a stream with
- * one error event. Returns that body, or null for other refusals and callers. `operation` is null before the route is known.
+ * An EventSource gives up after any status but 200, and reconnects after a stream that ends. So a
+ * retriable refusal is sent to it as a stream with one error event. Returns that body, or null for
+ * other refusals and callers. `operation` is null before the route is known.
  */
 export function retryStream(
   request: IncomingMessage,
@@ -40,6 +47,7 @@ export function retryStream(
       ? accept === EVENT_STREAM
       : EVENT_STREAM in operation.answer && accept.includes(EVENT_STREAM)
   if (!error.retriable || request.method !== 'GET' || !isStream) return null
-  // Repeat the client's id: by the HTML standard, an event without an id at the start of a stream would clear its Last-Event-ID.
+  // Repeat the client's id: by the HTML standard, an event without an id at the start of a stream
+  // would clear its Last-Event-ID.
   return `retry: ${RETRY_MS}\n${id === undefined ? '' : `id: ${id}\n`}${errorEvent(error)}`
 }

@@ -1,4 +1,7 @@
-/** Compressed request bodies (RFC 9110, 8.4). A value is stored decoded, because the store keeps no coding with it. */
+/**
+ * Compressed request bodies (RFC 9110, 8.4). A value is stored decoded, because the store keeps no
+ * coding with it.
+ */
 import type { IncomingHttpHeaders } from 'node:http'
 import { gunzipSync, inflateSync } from 'node:zlib'
 import { type Refusal, refuse } from '../../requests/refusal.ts'
@@ -29,7 +32,8 @@ export function codingOf(headers: IncomingHttpHeaders): string {
 
 /** Returns the refusal for a coding that the node cannot decode, and otherwise null. */
 export function unknownCoding(headers: IncomingHttpHeaders): [Refusal, ProblemOptions] | null {
-  // For `Transfer-Encoding: gzip, chunked` the HTTP parser would undo only the chunking, so anything but `chunked` is refused.
+  // For `Transfer-Encoding: gzip, chunked` the HTTP parser would undo only the chunking, so
+  // anything but `chunked` is refused.
   const transfer = headers['transfer-encoding'] ?? 'chunked'
   if (transfer.toLowerCase() !== 'chunked') {
     return [
@@ -46,12 +50,18 @@ export function unknownCoding(headers: IncomingHttpHeaders): [Refusal, ProblemOp
   return [refusal, { status: UNKNOWN_CODING, headers: { 'accept-encoding': 'gzip, deflate' } }]
 }
 
-/** Returns the size limit of a compressed body, which allows for incompressible data growing a little. */
+/**
+ * Returns the size limit of a compressed body, which allows for incompressible data growing a
+ * little.
+ */
 export function codedBytesMax(bytesMax: number): number {
   return bytesMax + Math.ceil(bytesMax / 100) + 1024
 }
 
-/** Decompresses a body, and stops at `bytesMax` however far the input would expand. Throws a Refusal. */
+/**
+ * Decompresses a body, and stops at `bytesMax` however far the input would expand. Throws a
+ * Refusal.
+ */
 export function uncompressed(
   coded: Uint8Array,
   coding: string,

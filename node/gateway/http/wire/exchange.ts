@@ -1,6 +1,7 @@
 /**
- * One HTTP request and its answer. Unless the client disconnects first, it is answered exactly once: by its handler, by a refusal, or by
- * `interrupt` when the node closes. Knows nothing of keys or of Raft.
+ * One HTTP request and its answer. Unless the client disconnects first, it is answered exactly
+ * once: by its handler, by a refusal, or by `interrupt` when the node closes. Knows nothing of keys
+ * or of Raft.
  */
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import type { ErrorBody } from '../../../../protocol/protocol.ts'
@@ -27,7 +28,10 @@ export class Exchange {
   target: Target = NO_TARGET
   /** The OpenAPI description of the request's route, or null until the route is found. */
   operation: Operation | null = null
-  /** Who sent the request. It is null before authentication, and for routes that are open to every caller. */
+  /**
+   * Who sent the request. It is null before authentication, and for routes that are open to every
+   * caller.
+   */
   #caller: Caller | null = null
   readonly hasBody: boolean
   readonly #headers: OutgoingHttpHeaders = {
@@ -70,7 +74,10 @@ export class Exchange {
     Object.assign(this.#headers, headers)
   }
 
-  /** Reads and decodes the whole body, and refuses it before holding much more than `bytesMax`. `what` names the body in the error. */
+  /**
+   * Reads and decodes the whole body, and refuses it before holding much more than `bytesMax`.
+   * `what` names the body in the error.
+   */
   async body(what: string, bytesMax: number): Promise<Uint8Array> {
     const coding = this.hasBody ? codingOf(this.request.headers) : ''
     if (coding === '') return this.#receive(what, bytesMax, bytesMax)
@@ -79,7 +86,10 @@ export class Exchange {
     return this.call.whenRoom('read', decode, ({ length }) => length)
   }
 
-  /** Reads the body as it was sent, up to `sentBytesMax`. A refusal names `bytesMax`, the limit after decompression. */
+  /**
+   * Reads the body as it was sent, up to `sentBytesMax`. A refusal names `bytesMax`, the limit
+   * after decompression.
+   */
   #receive(what: string, bytesMax: number, sentBytesMax: number): Uint8Array | Promise<Uint8Array> {
     const announced = Number(this.request.headers['content-length'] ?? 0)
     if (announced > sentBytesMax) throw tooLarge(what, announced, bytesMax)
@@ -100,7 +110,10 @@ export class Exchange {
     this.#wire.send(reply, headers)
   }
 
-  /** Sends a body in parts, each made when the socket has room for it. The connection is cut when a part cannot be made. */
+  /**
+   * Sends a body in parts, each made when the socket has room for it. The connection is cut when a
+   * part cannot be made.
+   */
   stream(source: StreamSource): void {
     if (this.answered) return source.close()
     this.call.answered()
@@ -120,7 +133,10 @@ export class Exchange {
     this.reply({ status: 200, headers, body: `${JSON.stringify(value)}\n` })
   }
 
-  /** Works like `json`, but takes the text in pieces. It yields the size of each, so that the read budget can pause it between them. */
+  /**
+   * Works like `json`, but takes the text in pieces. It yields the size of each, so that the read
+   * budget can pause it between them.
+   */
   *jsonInSlices(pieces: Iterable<string>): Generator<number, void> {
     const parts: Uint8Array[] = []
     for (const piece of pieces) {
@@ -143,7 +159,10 @@ export class Exchange {
     this.reply({ status, headers, body: text })
   }
 
-  /** Called when the node closes. It refuses the request with `closing` and cancels what the handler waits for, or interrupts a running stream. */
+  /**
+   * Called when the node closes. It refuses the request with `closing` and cancels what the handler
+   * waits for, or interrupts a running stream.
+   */
   interrupt(): void {
     this.header({ connection: 'close' })
     const refusal = new Refusal(errorBody('closing', 'the node is stopping'))
@@ -151,7 +170,10 @@ export class Exchange {
     else if (!this.call.abandon(refusal)) this.refuse(refusal)
   }
 
-  /** Called when the caller's token expires. An ordinary request is still answered, but an endless stream or a wait for a lock is ended. */
+  /**
+   * Called when the caller's token expires. An ordinary request is still answered, but an endless
+   * stream or a wait for a lock is ended.
+   */
   expire(error: ErrorBody): void {
     this.#expired = error
     this.call.expire(new Refusal(error))

@@ -1,14 +1,23 @@
-/** Adapts the runtime's HTTP parser to RFC 9110 and 9112: `Upgrade` headers, absolute-form targets, and requests that do not parse. */
+/**
+ * Adapts the runtime's HTTP parser to RFC 9110 and 9112: `Upgrade` headers, absolute-form targets,
+ * and requests that do not parse.
+ */
 import { IncomingMessage } from 'node:http'
 import { type Refusal, refuse } from '../../requests/refusal.ts'
 import { splitAuthority } from './request-target.ts'
 
-/** Only an upgrade to WebSocket is taken. A server may ignore other offers, such as the h2c that Java's HttpClient sends with every request. */
+/**
+ * Only an upgrade to WebSocket is taken. A server may ignore other offers, such as the h2c that
+ * Java's HttpClient sends with every request.
+ */
 function wantsWebSocket({ headers }: IncomingMessage): boolean {
   return /\bwebsocket\b/i.test(headers.upgrade ?? '')
 }
 
-/** Hides other upgrade offers from Node 20 and Deno, which ignore `shouldUpgradeCallback`. With `upgrade` false they serve an ordinary request. */
+/**
+ * Hides other upgrade offers from Node 20 and Deno, which ignore `shouldUpgradeCallback`. With
+ * `upgrade` false they serve an ordinary request.
+ */
 class WebSocketUpgradesOnly extends IncomingMessage {
   /** Not private, and without an initial value: the constructor of the base class sets it. */
   declare offersUpgrade: boolean | null
@@ -22,13 +31,18 @@ class WebSocketUpgradesOnly extends IncomingMessage {
   }
 }
 
-/** The options of `createServer` that make it ignore offers to upgrade to anything but WebSocket. */
+/**
+ * The options of `createServer` that make it ignore offers to upgrade to anything but WebSocket.
+ */
 export const UPGRADE_SETTINGS = {
   IncomingMessage: WebSocketUpgradesOnly,
   shouldUpgradeCallback: wantsWebSocket,
 }
 
-/** The authority of an absolute target replaces `Host` (RFC 9112, 3.2.2), so that the access rules judge the name that the caller used. */
+/**
+ * The authority of an absolute target replaces `Host` (RFC 9112, 3.2.2), so that the access rules
+ * judge the name that the caller used.
+ */
 export function useOriginForm(request: IncomingMessage): void {
   const absolute = splitAuthority(request.url ?? '')
   if (absolute === null) return
@@ -36,12 +50,18 @@ export function useOriginForm(request: IncomingMessage): void {
   request.headers.host = absolute.authority
 }
 
-/** Returns the size limit of a request head. It fits two percent-encoded keys, as in `prefix` and `after`, and the headers. */
+/**
+ * Returns the size limit of a request head. It fits two percent-encoded keys, as in `prefix` and
+ * `after`, and the headers.
+ */
 export function headBytesMaxFor(keyBytesMax: number): number {
   return Math.max(16 * 1024, 10 * 1024 + 6 * keyBytesMax)
 }
 
-/** Returns the refusal and the status for a request that the HTTP parser rejected, or that timed out. */
+/**
+ * Returns the refusal and the status for a request that the HTTP parser rejected, or that timed
+ * out.
+ */
 export function refusalOfUnparsed(
   { code }: NodeJS.ErrnoException,
   headBytesMax: number,

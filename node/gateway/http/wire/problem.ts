@@ -1,4 +1,7 @@
-/** Errors as the outside sees them: one status for each code, and `application/problem+json` (RFC 9457). */
+/**
+ * Errors as the outside sees them: one status for each code, and `application/problem+json` (RFC
+ * 9457).
+ */
 import type { OutgoingHttpHeaders } from 'node:http'
 import type { ErrorCode } from '../../../../protocol/protocol.ts'
 import type { Refusal } from '../../requests/refusal.ts'
@@ -36,7 +39,10 @@ export const MEANINGS: Readonly<Record<ErrorCode, Meaning>> = {
 /** The status when an `Idempotency-Key` was already used for a different request. */
 export const OTHER_REQUEST = 422
 
-/** Options for an error response: a status that replaces the usual one of its error code, such as 405, and extra headers. */
+/**
+ * Options for an error response: a status that replaces the usual one of its error code, such as
+ * 405, and extra headers.
+ */
 export interface ProblemOptions {
   readonly status?: number
   readonly headers?: OutgoingHttpHeaders

@@ -1,6 +1,6 @@
 /**
- * Request targets. Keys are arbitrary bytes. A URL parser would decode them as UTF-8, or take `..` in a key for a dot segment, so this
- * file undoes percent-encoding itself.
+ * Request targets. Keys are arbitrary bytes. A URL parser would decode them as UTF-8, or take `..`
+ * in a key for a dot segment, so this file undoes percent-encoding itself.
  */
 import { invalidField, refuse } from '../../requests/refusal.ts'
 
@@ -13,7 +13,10 @@ export interface Target {
 
 export const NO_QUERY: Target['query'] = new Map()
 
-/** Splits an absolute target such as `http://host:7700/v1/kv`. Returns null for any other form, and for `user@host`, which could disguise the host. */
+/**
+ * Splits an absolute target such as `http://host:7700/v1/kv`. Returns null for any other form, and
+ * for `user@host`, which could disguise the host.
+ */
 export function splitAuthority(
   url: string,
 ): { readonly authority: string; readonly rest: string } | null {
@@ -51,7 +54,10 @@ function nameOf(encoded: string): string {
   return encoded.replaceAll('+', ' ').replace(/%[0-7][0-9a-f]/gi, decodeURIComponent)
 }
 
-/** Undoes percent-encoding. In a `form` (the query), "+" is a space; in a `path` it is itself. Throws a Refusal. */
+/**
+ * Undoes percent-encoding. In a `form` (the query), "+" is a space; in a `path` it is itself.
+ * Throws a Refusal.
+ */
 export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array {
   const bytes = new Uint8Array(text.length)
   let length = 0
@@ -73,17 +79,24 @@ export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array 
     }
     bytes[length++] = code
   }
-  // Avoid subarray(): the first view of a small array moves it off the engine's heap, which costs more than all of the above.
+  // Avoid subarray(): the first view of a small array moves it off the engine's heap, which costs
+  // more than all of the above.
   return length === bytes.length ? bytes : bytes.slice(0, length)
 }
 
-/** A parameter as text, cut to 64 bytes, or null when it is absent. Only for parameters whose values are ASCII words and numbers. */
+/**
+ * A parameter as text, cut to 64 bytes, or null when it is absent. Only for parameters whose values
+ * are ASCII words and numbers.
+ */
 export function wordOf(target: Target, name: string): string | null {
   const bytes = target.query.get(name)
   return bytes === undefined ? null : String.fromCharCode(...bytes.subarray(0, 64))
 }
 
-/** Parses a boolean parameter, which is false when absent. It accepts Python's `True` and PHP's `1`. Throws a Refusal. */
+/**
+ * Parses a boolean parameter, which is false when absent. It accepts Python's `True` and PHP's `1`.
+ * Throws a Refusal.
+ */
 export function flagOf(target: Target, name: string): boolean {
   const word = wordOf(target, name)?.toLowerCase() ?? 'false'
   if (word === 'true' || word === '1') return true

@@ -1,11 +1,17 @@
-/** A request and its answer on node:http: bodies that come in pieces, `100 Continue`, early answers, and streams. */
+/**
+ * A request and its answer on node:http: bodies that come in pieces, `100 Continue`, early answers,
+ * and streams.
+ */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { BULK_BYTES_MIN } from '../../../../base/turn-budget.ts'
 import type { ErrorBody } from '../../../../protocol/protocol.ts'
 import type { Call } from '../../requests/call.ts'
 import { refuse, tooLarge } from '../../requests/refusal.ts'
 
-/** After an answer that precedes the end of the request, the rest of the body is discarded. Beyond this many bytes the connection is cut. */
+/**
+ * After an answer that precedes the end of the request, the rest of the body is discarded. Beyond
+ * this many bytes the connection is cut.
+ */
 const LINGER_BYTES_MAX = 8 * 1024 * 1024
 
 const SMALL_BODY_BYTES = 64 * 1024
@@ -16,7 +22,10 @@ function ignore(): void {}
 export interface Reply {
   readonly status: number
   readonly headers?: OutgoingHttpHeaders
-  /** Pieces of the response body that precede `body`. They are written one by one, which saves copying them into one buffer. */
+  /**
+   * Pieces of the response body that precede `body`. They are written one by one, which saves
+   * copying them into one buffer.
+   */
   readonly parts?: readonly Uint8Array[]
   /** A string is sent as UTF-8. A stored value must be given as bytes. */
   readonly body?: Uint8Array | string
@@ -26,11 +35,14 @@ export interface StreamSource {
   readonly headers: OutgoingHttpHeaders
   /** The length of the body. When it is null, an empty part ends the stream. */
   readonly sizeBytes: number | null
-  /** Calls `give` with the next part, now or later. Null means a failure, and cuts the connection. */
+  /**
+   * Calls `give` with the next part, now or later. Null means a failure, and cuts the connection.
+   */
   next(give: (bytes: Uint8Array | null) => void): void
   /**
-   * Tells the stream to end, because the node closes or the caller's token has expired. A started stream also gets it before `close`.
-   * A stream without this method continues: briefly when the node closes, and to its end when the token has expired.
+   * Tells the stream to end, because the node closes or the caller's token has expired. A started
+   * stream also gets it before `close`. A stream without this method continues: briefly when the
+   * node closes, and to its end when the token has expired.
    */
   interrupt?(error: ErrorBody): void
   /** Called once, when the answer has left or the client is gone. */
@@ -39,7 +51,10 @@ export interface StreamSource {
 
 export interface BodyLimit {
   readonly what: string
-  /** The limit after decompression, which a refusal names. `sentBytesMax` is the limit on the bytes as they arrive. */
+  /**
+   * The limit after decompression, which a refusal names. `sentBytesMax` is the limit on the bytes
+   * as they arrive.
+   */
   readonly bytesMax: number
   readonly sentBytesMax: number
 }
@@ -60,7 +75,8 @@ export class Wire {
     this.request = request
     this.#response = response
     this.#lingerMs = lingerMs
-    // A client may disconnect in the middle of a request. Without a listener Bun would end the process.
+    // A client may disconnect in the middle of a request. Without a listener Bun would end the
+    // process.
     request.on('error', ignore)
     response.on('error', ignore)
     response.on('close', () => this.onClose())
@@ -73,7 +89,8 @@ export class Wire {
   ): Uint8Array | Promise<Uint8Array> {
     const { request } = this
     if (!hasBody(request)) return NO_BODY
-    // Fast path: a small body usually arrives with the headers, and is read from the buffer without stream events.
+    // Fast path: a small body usually arrives with the headers, and is read from the buffer without
+    // stream events.
     const { readableLength } = request
     const isWhole = readableLength === Number(request.headers['content-length'])
     if (isWhole && readableLength < BULK_BYTES_MIN) return request.read(readableLength)
@@ -88,7 +105,8 @@ export class Wire {
           stop()
           reject(tooLarge(what, length, bytesMax))
         } else if (length > SMALL_BODY_BYTES && !call.reader.received(chunk.length)) {
-          // The turn's read budget is spent, so pause until the next turn. Node would otherwise read up to 2 MiB per connection and turn.
+          // The turn's read budget is spent, so pause until the next turn. Node would otherwise
+          // read up to 2 MiB per connection and turn.
           request.pause()
           resuming = setImmediate(() => request.resume())
         }
@@ -151,7 +169,10 @@ export class Wire {
     step()
   }
 
-  /** Returns whether the client sends its body now. It does not while it waits for a `100 Continue` that has not been sent. */
+  /**
+   * Returns whether the client sends its body now. It does not while it waits for a `100 Continue`
+   * that has not been sent.
+   */
   #expectsMore(): boolean {
     // HTTP/1.0 has no interim answers (RFC 9110, 10.1.1).
     const { headers, httpVersion } = this.request
@@ -165,8 +186,8 @@ export class Wire {
   }
 
   /**
-   * Closing a socket with unread bytes in it resets the connection, and the client would lose the answer. So the rest of the
-   * body is thrown away for a while before the connection ends.
+   * Closing a socket with unread bytes in it resets the connection, and the client would lose the
+   * answer. So the rest of the body is thrown away for a while before the connection ends.
    */
   #linger(body: Uint8Array | string): void {
     const { request } = this

@@ -1,4 +1,7 @@
-/** The checks of etcd's requests before they are encoded, in etcd's order and with its messages where it has some. Each throws a Refusal. */
+/**
+ * The checks of etcd's requests before they are encoded, in etcd's order and with its messages
+ * where it has some. Each throws a Refusal.
+ */
 import {
   COMPARE_RESULT,
   COMPARE_TARGET,
@@ -20,10 +23,16 @@ import {
 import { Refusal, refuse } from '../refusal.ts'
 import { requireKey, requireSize, type SizeLimits } from '../request-checks.ts'
 
-/** The most comparisons and steps (operations) of a transaction, over all nesting levels. Three times `stepsMax` applies if that is more. */
+/**
+ * The most comparisons and steps (operations) of a transaction, over all nesting levels. Three
+ * times `stepsMax` applies if that is more.
+ */
 const NESTED_STEPS_MAX = 4096
 
-/** The error code and message of each reason. etcd's clients recognise errors by the texts, so those without `raft-p2p:` are etcd's own. */
+/**
+ * The error code and message of each reason. etcd's clients recognise errors by the texts, so those
+ * without `raft-p2p:` are etcd's own.
+ */
 const REASONS: Readonly<Record<EtcdReason, readonly [code: ErrorCode, message: string]>> = {
   'empty-key': ['bad-request', 'etcdserver: key is not provided'],
   'key-not-found': ['not-found', 'etcdserver: key not found'],
@@ -62,7 +71,10 @@ export function requireKvRequest(request: KvRequest, limits: SizeLimits): void {
   writesOf(request.failure)
 }
 
-/** Checks a range. A bound may be one byte longer than a key, because a client continues a list from the last key plus a zero byte. */
+/**
+ * Checks a range. A bound may be one byte longer than a key, because a client continues a list from
+ * the last key plus a zero byte.
+ */
 export function requireSpan({ key, rangeEnd }: Span, limits: SizeLimits): void {
   if (key.length === 0) throw refuseEtcd('empty-key')
   requireSize('a bound of a range', key, limits.keyBytesMax + 1)
@@ -95,7 +107,10 @@ function requireStep(
   throw refuseEtcd('invalid-sort')
 }
 
-/** Checks a transaction. A nested one gets its parent's `stepsMax` minus the length of the parent's longest list. */
+/**
+ * Checks a transaction. A nested one gets its parent's `stepsMax` minus the length of the parent's
+ * longest list.
+ */
 function requireTxn(
   { compare, success, failure }: TxnRequest,
   limits: SizeLimits,
@@ -131,8 +146,9 @@ interface Writes {
 }
 
 /**
- * Collects the writes of the steps, and refuses a put of a key that another step may put or delete. As in etcd, a put does not conflict with
- * a delete that has no upper bound, nor a put in a nested transaction with a delete in a later nested one. Such steps run in their order.
+ * Collects the writes of the steps, and refuses a put of a key that another step may put or delete.
+ * As in etcd, a put does not conflict with a delete that has no upper bound, nor a put in a nested
+ * transaction with a delete in a later nested one. Such steps run in their order.
  */
 function writesOf(steps: readonly KvRequest[]): Writes {
   const all: Writes = { puts: new Map(), deletes: [] }

@@ -1,6 +1,7 @@
 /**
- * The store with etcd's semantics, for a front end: typed requests and results (protocol/etcd/messages.ts), and a Refusal for all that
- * fails. It shares the sessions, limits and read budget of `Store`, and knows neither gRPC nor JSON.
+ * The store with etcd's semantics, for a front end: typed requests and results
+ * (protocol/etcd/messages.ts), and a Refusal for all that fails. It shares the sessions, limits and
+ * read budget of `Store`, and knows neither gRPC nor JSON.
  */
 import type {
   KvRequest,
@@ -34,7 +35,10 @@ import { PERMISSION_DENIED } from '../users/user-service.ts'
 import { refuseEtcd, requireKvRequest } from './etcd-checks.ts'
 import { EtcdWatch, rangeOfWatch } from './etcd-watch.ts'
 
-/** The most attempts of a request, alternately through the log and as a query (`#run`). Many are needed only if the compared keys keep changing. */
+/**
+ * The most attempts of a request, alternately through the log and as a query (`#run`). Many are
+ * needed only if the compared keys keep changing.
+ */
 const ROUTES_MAX = 32
 const MISROUTED = Symbol()
 const LONG = Symbol()
@@ -43,10 +47,16 @@ const BRIEF_BYTES_MAX = 256 * 1024
 /** The pause between two attempts to open a watch while there is no leader. */
 const RETRY_MS = 250
 
-/** Formats a result, inside the read budget unless it is the small result of a write. It may be called more than once. */
+/**
+ * Formats a result, inside the read budget unless it is the small result of a write. It may be
+ * called more than once.
+ */
 type Print<Result, Printed> = (result: Result) => Printed
 
-/** Streams a large result to the client, in the slices of `job`. The result's lists may be read only until the returned promise settles. */
+/**
+ * Streams a large result to the client, in the slices of `job`. The result's lists may be read only
+ * until the returned promise settles.
+ */
 export type SendLong<Result, Printed> = (result: Long<Result>, job: Job) => Promise<Printed>
 
 export interface EtcdStoreParts {
@@ -65,7 +75,10 @@ export interface EtcdStoreParts {
 
 export class EtcdStore {
   readonly #parts: EtcdStoreParts
-  /** The highest revision in an answer of this node. It can exceed the applied revision, since a follower answers a write before it applies it. */
+  /**
+   * The highest revision in an answer of this node. It can exceed the applied revision, since a
+   * follower answers a write before it applies it.
+   */
   #answeredRevision = 0
 
   constructor(parts: EtcdStoreParts) {
@@ -77,7 +90,10 @@ export class EtcdStore {
     return Math.max(1, this.#parts.service.revision())
   }
 
-  /** Runs a Range, Put, DeleteRange or Txn. Without `sendLong`, even a long result goes to `print`, in one piece. */
+  /**
+   * Runs a Range, Put, DeleteRange or Txn. Without `sendLong`, even a long result goes to `print`,
+   * in one piece.
+   */
   async kv<Request extends KvRequest, Printed>(
     call: Call,
     request: Request,
@@ -92,7 +108,10 @@ export class EtcdStore {
     return this.#ask(call, { type: 'compact', revision })
   }
 
-  /** Grants a lease. With `id` 0 the cluster chooses the id. `ttl` is in seconds, and is raised to the minimum. */
+  /**
+   * Grants a lease. With `id` 0 the cluster chooses the id. `ttl` is in seconds, and is raised to
+   * the minimum.
+   */
   async grant(call: Call, { id, ttl }: { id: bigint; ttl: number }): Promise<LeaseStatus> {
     if (ttl > LEASE_SECONDS.max) throw refuseEtcd('lease-ttl-too-large')
     return await this.#ask(call, { type: 'grant', id, ttl: Math.max(ttl, LEASE_SECONDS.min) })
@@ -124,8 +143,9 @@ export class EtcdStore {
   }
 
   /**
-   * Opens a watch. It begins with a linearizable read, so that a watch from the current revision misses no write that was answered before. While this
-   * node has no leader, at the opening or later, a watch with `isPatient` waits, and one without it fails.
+   * Opens a watch. It begins with a linearizable read, so that a watch from the current revision
+   * misses no write that was answered before. While this node has no leader, at the opening or
+   * later, a watch with `isPatient` waits, and one without it fails.
    */
   async watch(call: Call, request: WatchCreateRequest, isPatient = false): Promise<EtcdWatch> {
     const { limits } = this.#parts
@@ -154,9 +174,11 @@ export class EtcdStore {
   }
 
   /**
-   * Runs a read-only request as a query, and sends any other through the log. The state machine answers `misrouted`, with no effect, when the
-   * request must take the other way. For example, a logged transaction whose chosen branch only reads much data is asked again as a query, so that
-   * members need not keep the large reply of a failed compare-and-swap in their session tables. A query that would write goes back to the log.
+   * Runs a read-only request as a query, and sends any other through the log. The state machine
+   * answers `misrouted`, with no effect, when the request must take the other way. For example, a
+   * logged transaction whose chosen branch only reads much data is asked again as a query, so that
+   * members need not keep the large reply of a failed compare-and-swap in their session tables. A
+   * query that would write goes back to the log.
    */
   async #run<Result, Printed>(
     call: Call,
@@ -172,8 +194,9 @@ export class EtcdStore {
       let printed: Printed | typeof MISROUTED | typeof LONG
       if (isLogged) {
         const body = await write(call, encoded)
-        // `revisions` goes through the log only to move an empty store to revision 1. Ask again as a query: the logged answer also reports history
-        // dropped for any key as compacted, even if the watched keys lost none.
+        // `revisions` goes through the log only to move an empty store to revision 1. Ask again as
+        // a query: the logged answer also reports history dropped for any key as compacted, even if
+        // the watched keys lost none.
         if (request.type === 'revisions') continue
         printed = await (sendLong === undefined || body.length <= BRIEF_BYTES_MAX
           ? call.convert('write', body.length, () => finish(body))
@@ -205,7 +228,10 @@ export class EtcdStore {
     )
   }
 
-  /** Reruns a query that answered `long` as a long read. Its state is no older than that attempt's, so a linearizable query stays linearizable. */
+  /**
+   * Reruns a query that answered `long` as a long read. Its state is no older than that attempt's,
+   * so a linearizable query stays linearizable.
+   */
   #readLong<Result, Printed>(
     call: Call,
     query: Uint8Array,
@@ -228,7 +254,10 @@ export class EtcdStore {
     })
   }
 
-  /** Passes a successful result to `print`. Returns MISROUTED or LONG if the request must be rerun, and throws a Refusal for any other failure. */
+  /**
+   * Passes a successful result to `print`. Returns MISROUTED or LONG if the request must be rerun,
+   * and throws a Refusal for any other failure.
+   */
   #finish<Result, Printed>(
     result: Revised | EtcdFailure,
     print: Print<Result, Printed>,
@@ -240,21 +269,30 @@ export class EtcdStore {
     return print(result as Result)
   }
 
-  /** As in etcd, a serializable read must see every write that this node has answered. Until those are applied here, it runs as linearizable. */
+  /**
+   * As in etcd, a serializable read must see every write that this node has answered. Until those
+   * are applied here, it runs as linearizable.
+   */
   #consistencyOf(request: EtcdRequest): Consistency {
     const isStale = isSerializable(request) && this.revision >= this.#answeredRevision
     return isStale ? 'stale' : 'linearizable'
   }
 }
 
-/** Whether the request allows a stale read. A transaction without steps does not, although etcd answers such a transaction locally. */
+/**
+ * Whether the request allows a stale read. A transaction without steps does not, although etcd
+ * answers such a transaction locally.
+ */
 function isSerializable(request: EtcdRequest): boolean {
   if (request.type !== 'txn') return request.type === 'range' && request.serializable
   const steps = [...request.success, ...request.failure]
   return steps.length > 0 && steps.every((step) => step.type === 'range' && step.serializable)
 }
 
-/** Rethrows a failure to send the answer of an applied write. It must not read as a refusal, after which a client would write again. */
+/**
+ * Rethrows a failure to send the answer of an applied write. It must not read as a refusal, after
+ * which a client would write again.
+ */
 function afterWrite(error: unknown): never {
   if (!(error instanceof Refusal)) throw error
   throw new Refusal(

@@ -1,6 +1,7 @@
 /**
- * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. The node wakes watches only by a key or a prefix
- * (watch-answers.ts), so this one waits on a prefix that covers its range, and then reads just the range.
+ * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. The node
+ * wakes watches only by a key or a prefix (watch-answers.ts), so this one waits on a prefix that
+ * covers its range, and then reads just the range.
  */
 
 import { LongList } from '../../../../base/pure/long-list.ts'
@@ -35,11 +36,14 @@ export type EtcdWatchAnswer =
   /** The events of complete revisions, up to `revision`. The list may be empty. */
   | { readonly events: readonly WatchEvent[]; readonly revision: number }
   /**
-   * The events of one revision that is too large for one read. The list may be empty. It is lazy: iterating it reads the change history, so iterate
-   * only in the slices of a job (long-reads.ts). Iteration throws a Refusal if the history has dropped the events meanwhile.
+   * The events of one revision that is too large for one read. The list may be empty. It is lazy:
+   * iterating it reads the change history, so iterate only in the slices of a job (long-reads.ts).
+   * Iteration throws a Refusal if the history has dropped the events meanwhile.
    */
   | { readonly manyEvents: LongList<WatchEvent>; readonly revision: number }
-  /** The watch has ended because its history was compacted. A new one can begin at this revision. */
+  /**
+   * The watch has ended because its history was compacted. A new one can begin at this revision.
+   */
   | { readonly compactRevision: number }
   | ErrorBody
 
@@ -88,7 +92,10 @@ export class EtcdWatch {
     }
   }
 
-  /** The revision up to which every event was delivered. While it is below the node's revision, `next` answers soon. */
+  /**
+   * The revision up to which every event was delivered. While it is below the node's revision,
+   * `next` answers soon.
+   */
   get progress(): number {
     const { service } = this.#parts
     const quiet = this.#isWaiting ? (service.watched?.()?.revision ?? 0) : 0
@@ -96,8 +103,9 @@ export class EtcdWatch {
   }
 
   /**
-   * Calls `answer` once, and returns a function that cancels. The call is deferred to a microtask: while the node is waking the watches of a
-   * revision, a watch that is not woken yet would report that revision as its `progress` before delivering its events.
+   * Calls `answer` once, and returns a function that cancels. The call is deferred to a microtask:
+   * while the node is waking the watches of a revision, a watch that is not woken yet would report
+   * that revision as its `progress` before delivering its events.
    */
   next(answer: (given: EtcdWatchAnswer) => void): () => void {
     const { service } = this.#parts
@@ -138,7 +146,8 @@ export class EtcdWatch {
         : given
     }
     const { from, skip, events } = decodeChanges(given.body)
-    // With `skip`, the read has ended inside revision `from`. That revision is read again from its start, once the earlier ones are delivered.
+    // With `skip`, the read has ended inside revision `from`. That revision is read again from its
+    // start, once the earlier ones are delivered.
     const whole = skip === 0 ? events : events.filter(({ item }) => item.revision < from)
     const isLarge = skip > 0 && whole.length === 0
     this.#cursor = cursorAt(this.#cursor, { from: isLarge ? from + 1 : from, skip: 0 })

@@ -1,15 +1,27 @@
-/** Makes and checks the tokens and passwords of named users. The replicated state stores only their hashes. */
+/**
+ * Makes and checks the tokens and passwords of named users. The replicated state stores only their
+ * hashes.
+ */
 import { hash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { refuse } from '../refusal.ts'
 
-/** The prefix of a named user's token. The read, write and admin tokens contain no dot, so none of them starts with it. */
+/**
+ * The prefix of a named user's token. The read, write and admin tokens contain no dot, so none of
+ * them starts with it.
+ */
 export const USER_TOKEN_PREFIX = 'user.'
 
-/** A password hash is this name, the salt and the derived key, joined by colons. The name stands for scrypt with N = 2^14, r = 8 and p = 1. */
+/**
+ * A password hash is this name, the salt and the derived key, joined by colons. The name stands for
+ * scrypt with N = 2^14, r = 8 and p = 1.
+ */
 const METHOD = 'scrypt-14'
 const SALT_BYTES = 16
 const KEY_BYTES = 32
-/** The most passwords queued for hashing. One hash takes about 50 ms, so the last in a full queue waits several seconds. */
+/**
+ * The most passwords queued for hashing. One hash takes about 50 ms, so the last in a full queue
+ * waits several seconds.
+ */
 const WAITING_MAX = 128
 
 export function hashOfToken(token: string): string {
@@ -22,7 +34,10 @@ export function newToken(): { readonly token: string; readonly tokenHash: string
   return { token, tokenHash: hashOfToken(token) }
 }
 
-/** Hashes one password at a time, because anybody may try to log in, and the log's fsyncs need the same thread pool. */
+/**
+ * Hashes one password at a time, because anybody may try to log in, and the log's fsyncs need the
+ * same thread pool.
+ */
 export class Passwords {
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
@@ -45,7 +60,10 @@ export class Passwords {
     return `${METHOD}:${salt}:${(await key.finally(() => this.#waiting--)).toString('base64url')}`
   }
 
-  /** Checks a password against its stored hash. The password is hashed even if `stored` is null, so that timing does not reveal which users exist. */
+  /**
+   * Checks a password against its stored hash. The password is hashed even if `stored` is null, so
+   * that timing does not reveal which users exist.
+   */
   async matches(password: string, stored: string | null): Promise<boolean> {
     return isSameText(await this.hash(password, stored?.split(':')[1]), stored ?? '')
   }

@@ -9,7 +9,10 @@ import { invalidField, refuse } from '../refusal.ts'
 import { newToken } from './secrets.ts'
 import type { UserStore } from './user-store.ts'
 
-/** The arguments that each operation accepts. `name` is required where it is listed; `read` and `write` are lists of GrantedKeys. */
+/**
+ * The arguments that each operation accepts. `name` is required where it is listed; `read` and
+ * `write` are lists of GrantedKeys.
+ */
 export const USER_FIELDS = {
   'users.list': [],
   'users.show': ['name'],
@@ -26,7 +29,10 @@ export function isUserOperation(name: string): name is UserOperation {
   return Object.hasOwn(USER_FIELDS, name)
 }
 
-/** Returns `{ users }` for the list, a UserInfo for `show`, and `{ name }` for a change, with the `token` if it has made one. Throws a Refusal. */
+/**
+ * Returns `{ users }` for the list, a UserInfo for `show`, and `{ name }` for a change, with the
+ * `token` if it has made one. Throws a Refusal.
+ */
 export async function runUserOperation(
   store: UserStore,
   call: Call,
@@ -143,7 +149,10 @@ export function describeGrant({ access, kind, key, end }: Grant): {
   return { access, keys: { from: from.toString(), to: to && Buffer.from(to).toString() } }
 }
 
-/** Returns the fields of the log event for a change. They say that a token or password was set, and never hold its hash. */
+/**
+ * Returns the fields of the log event for a change. They say that a token or password was set, and
+ * never hold its hash.
+ */
 export function describeChange(
   call: Call,
   { action, of, name, grants, roles, tokenHash, passwordHash }: UserChange,

@@ -1,6 +1,8 @@
 /**
- * The node's Service as one named user sees it. Operations and queries go into the user's envelope, and the state machine checks them
- * (node/state/kv/users/permissions.ts). Watches, lock waits, reports and admin operations bypass the state machine, so they are checked here, by the same rights.
+ * The node's Service as one named user sees it. Operations and queries go into the user's envelope,
+ * and the state machine checks them (node/state/kv/users/permissions.ts). Watches, lock waits,
+ * reports and admin operations bypass the state machine, so they are checked here, by the same
+ * rights.
  */
 import { createHash } from 'node:crypto'
 import { type ByteWriter, encodeBriefly } from '../../../../protocol/bytes.ts'
@@ -62,7 +64,10 @@ export class User {
     this.service = this.restrict(node)
   }
 
-  /** The user's privilege level (`Rights.rank`) in this node's applied state. Null means locked out: removed, revoked, or the credentials replaced. */
+  /**
+   * The user's privilege level (`Rights.rank`) in this node's applied state. Null means locked out:
+   * removed, revoked, or the credentials replaced.
+   */
   get rank(): 'root' | 'writer' | 'user' | null {
     return this.isUnchecked
       ? 'writer'
@@ -70,8 +75,9 @@ export class User {
   }
 
   /**
-   * True for a caller with a client certificate while the cluster's feature level has no named users. Such a caller has the write role on all keys,
-   * and its requests get no envelope, which members cannot decode at that level.
+   * True for a caller with a client certificate while the cluster's feature level has no named
+   * users. Such a caller has the write role on all keys, and its requests get no envelope, which
+   * members cannot decode at that level.
    */
   get isUnchecked(): boolean {
     return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
@@ -112,8 +118,9 @@ export class User {
         this.mayRead(scope?.range ?? rangeOfCursor(cursor))
           ? node.readChanges(cursor, scope)
           : PERMISSION_DENIED,
-      // Skip the permission check while this node has not applied the claim (`token` is its revision), because the user's grant may be unapplied too.
-      // That reveals nothing: the answer is then `waiting`, whatever the queue holds.
+      // Skip the permission check while this node has not applied the claim (`token` is its
+      // revision), because the user's grant may be unapplied too. That reveals nothing: the answer
+      // is then `waiting`, whatever the queue holds.
       readClaim: (request) =>
         this.mayRead(rangeOf(request.queue)) || node.revision() < request.token
           ? node.readClaim(request)
@@ -152,7 +159,8 @@ export class User {
         if (!this.mayRead(ALL_KEYS)) throw new Refusal(PERMISSION_DENIED)
         return node.metrics()
       },
-      // The other methods tell of no key, or are called only after `readChanges` has allowed the range.
+      // The other methods tell of no key, or are called only after `readChanges` has allowed the
+      // range.
       isReadable: (resume) => node.isReadable?.(resume) ?? true,
       awaitChange: (cursor, wake, isPatient) => node.awaitChange(cursor, wake, isPatient),
       watched: () => node.watched?.() ?? null,
@@ -167,7 +175,10 @@ export class User {
     }
   }
 
-  /** Checks the role root after catching up with the leader, because admin operations do not pass the state machine. Returns a function that cancels. */
+  /**
+   * Checks the role root after catching up with the leader, because admin operations do not pass
+   * the state machine. Returns a function that cancels.
+   */
   #confirmRoot(done: (error: ErrorBody | null) => void): () => void {
     const read = {
       query: new Uint8Array(0),
@@ -236,7 +247,8 @@ export class User {
       bytes,
     )
     if (kind === 'operation') return enclosed
-    // Scope the idempotency key to this user. Otherwise repeating another user's request would return its stored result with no permission check.
+    // Scope the idempotency key to this user. Otherwise repeating another user's request would
+    // return its stored result with no permission check.
     const key = enclosed.subarray(
       COMMAND_HEADER_BYTES,
       COMMAND_HEADER_BYTES + IDEMPOTENCY_HASH_BYTES,
@@ -253,12 +265,18 @@ function withOperation(command: Command, operation: Uint8Array): Command {
   return { kind, session, sessionKey, sequence, firstOutstanding, operation }
 }
 
-/** Turns a write that the state machine denied into PERMISSION_DENIED. Byte 0 of the body is the session's status, and byte 1 the result's. */
+/**
+ * Turns a write that the state machine denied into PERMISSION_DENIED. Byte 0 of the body is the
+ * session's status, and byte 1 the result's.
+ */
 function unlessDenied(answer: ServiceAnswer): ServiceAnswer {
   return answer.ok && answer.body[1] === DENIED ? { ok: false, error: PERMISSION_DENIED } : answer
 }
 
-/** Returns the status without the fields that reveal other users, or the number, size or content of the store's keys. */
+/**
+ * Returns the status without the fields that reveal other users, or the number, size or content of
+ * the store's keys.
+ */
 function withoutCounts({ keys: _, networkUsers: __, ...status }: NodeStatus): NodeStatus {
   return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
 }

@@ -1,4 +1,7 @@
-/** Reads and changes users and roles for every front end, and reports each change with who made it. The front end must have required the admin role. */
+/**
+ * Reads and changes users and roles for every front end, and reports each change with who made it.
+ * The front end must have required the admin role.
+ */
 import type { ErrorCode } from '../../../../protocol/protocol.ts'
 import {
   CHANGE_OUTCOMES,

@@ -22,17 +22,26 @@ export interface Allowance {
   readonly items: number
 }
 
-/** The limits for each kind of request. `write` and `loggedRead` affect how log entries apply, so a change needs a feature level. */
+/**
+ * The limits for each kind of request. `write` and `loggedRead` affect how log entries apply, so a
+ * change needs a feature level.
+ */
 export const ALLOWANCES = {
-  /** A query that is answered in one turn. A larger answer fails as `long` and is retried as a long read, unless it has only one item. */
+  /**
+   * A query that is answered in one turn. A larger answer fails as `long` and is retried as a long
+   * read, unless it has only one item.
+   */
   brief: { bytes: 256 * 1024, items: Number.POSITIVE_INFINITY },
   /** A long read runs in slices, on a frozen part of one node's state. */
   long: { bytes: 128 * 1024 * 1024, items: 8_000_000 },
-  /** Every member computes a write's answer and keeps it for retries, and it must fit into a frame to the follower that forwarded it. */
+  /**
+   * Every member computes a write's answer and keeps it for retries, and it must fit into a frame
+   * to the follower that forwarded it.
+   */
   write: { bytes: 8 * 1024 * 1024, items: 4_000_000 },
   /**
-   * A request from the log that turns out only to read single keys, such as a failed compare-and-swap. If its answer is larger, it fails as
-   * `misrouted` and is retried as a query.
+   * A request from the log that turns out only to read single keys, such as a failed
+   * compare-and-swap. If its answer is larger, it fails as `misrouted` and is retried as a query.
    */
   loggedRead: { bytes: 4096, items: Number.POSITIVE_INFINITY },
 } as const satisfies Record<string, Allowance>
@@ -63,7 +72,10 @@ export function keyValueOf({ leaseIds }: Source, item: KvItem, keysOnly: boolean
 
 export class Answer {
   readonly writer: ByteWriter = beginEtcdResult()
-  /** A long read's lists of items, in the order of the answer. `writer` holds an empty list in place of each. */
+  /**
+   * A long read's lists of items, in the order of the answer. `writer` holds an empty list in place
+   * of each.
+   */
   readonly longLists: LongList<KeyValue>[] = []
   readonly pace = new Pace()
   /** The ItemLists that the request has in use. They count towards a long read's memory. */
@@ -126,7 +138,10 @@ export class Answer {
       throw this.#exceeded('answer-too-large')
   }
 
-  /** Throws early if `count` key-value pairs cannot fit into the answer even with empty keys and values. */
+  /**
+   * Throws early if `count` key-value pairs cannot fit into the answer even with empty keys and
+   * values.
+   */
   expect(count: number): void {
     if (count * KEY_VALUE_HEADER_BYTES <= this.#allowance.bytes) return
     throw this.#exceeded('answer-too-large')

@@ -1,4 +1,7 @@
-/** Estimates what an etcd request would cost if it ran now: its growth in bytes towards `max-state`, and its extra work in single-key writes. Pure. */
+/**
+ * Estimates what an etcd request would cost if it ran now: its growth in bytes towards `max-state`,
+ * and its extra work in single-key writes. Pure.
+ */
 import type { Span } from '../../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, isReadOnly, rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import { itemBytes } from '../key-operations.ts'
@@ -25,8 +28,9 @@ export function growthOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
 
 export function extraWorkOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
   if (request.type !== 'txn') return isReadOnly(request) ? 0 : workOf(keyspace, request)
-  // A `success` or `failure` list that only reads is not counted. When it is applied from the log, it may only get single keys and return
-  // 4 KiB (ALLOWANCES.loggedRead). Anything larger fails there, and is retried as a query on one node.
+  // A `success` or `failure` list that only reads is not counted. When it is applied from the log,
+  // it may only get single keys and return 4 KiB (ALLOWANCES.loggedRead). Anything larger fails
+  // there, and is retried as a query on one node.
   const [success, failure] = [request.success, request.failure].map((steps) =>
     steps.every(isReadOnly) ? [] : steps,
   )
@@ -72,7 +76,10 @@ function countIn({ items }: Keyspace, span: Span): number {
   return span.rangeEnd.length === 0 ? 1 : items.count(rangeOfSpan(span), COUNTED_MAX)
 }
 
-/** Estimates the work of copying `count` items, assuming that all are as large as the first one at or after `key`. */
+/**
+ * Estimates the work of copying `count` items, assuming that all are as large as the first one at
+ * or after `key`.
+ */
 function copyingWork({ items }: Keyspace, key: Uint8Array, count: number): number {
   const [first] = items.entries(key)
   return Math.floor((count * (first?.bytes ?? 0)) / BYTES_PER_WRITE)

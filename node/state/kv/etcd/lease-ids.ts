@@ -1,9 +1,11 @@
 /**
  * The ids under which etcd clients know leases. Part of the replicated state. Pure.
  *
- * An item stores its lease id as a safe integer, but an etcd client may choose any 64 bits. A chosen id is used directly only if it is above the
- * counter of granted leases and below ETCD_LEASE_BASE, so the id of a lock's lease is never reused. Every other lease of an etcd client gets an id
- * above ETCD_LEASE_BASE, and the chosen id, if any, is its *alias*. An alias outlives its lease while the history has items that name the lease.
+ * An item stores its lease id as a safe integer, but an etcd client may choose any 64 bits. A
+ * chosen id is used directly only if it is above the counter of granted leases and below
+ * ETCD_LEASE_BASE, so the id of a lock's lease is never reused. Every other lease of an etcd client
+ * gets an id above ETCD_LEASE_BASE, and the chosen id, if any, is its *alias*. An alias outlives
+ * its lease while the history has items that name the lease.
  */
 import { type ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import { readInt64, writeInt64 } from '../../../../protocol/etcd/requests.ts'
@@ -38,10 +40,16 @@ interface Alias {
 
 export class LeaseIds {
   readonly #aliases: SortedMap<number, Alias>
-  /** Dropped aliases, for the events that this node alone retains (history/retention.ts). They are in no snapshot and no hash. */
+  /**
+   * Dropped aliases, for the events that this node alone retains (history/retention.ts). They are
+   * in no snapshot and no hash.
+   */
   readonly #retained: SortedMap<number, Alias>
   #prunedAt = 0
-  /** Maps each chosen id, in decimal, to its lease. Invariant: it holds exactly the aliases whose leases have not ended. */
+  /**
+   * Maps each chosen id, in decimal, to its lease. Invariant: it holds exactly the aliases whose
+   * leases have not ended.
+   */
   readonly #leases: SortedMap<string, number>
   readonly #hash: MultisetHash
   /** The last id that was issued, minus ETCD_LEASE_BASE. */
@@ -60,7 +68,10 @@ export class LeaseIds {
     return new LeaseIds(this)
   }
 
-  /** Forgets the dropped aliases whose leases occur in no event from `oldestRevision` on. It runs at most once per SWEEP_EVERY issued ids. */
+  /**
+   * Forgets the dropped aliases whose leases occur in no event from `oldestRevision` on. It runs at
+   * most once per SWEEP_EVERY issued ids.
+   */
   prune(oldestRevision: number): void {
     if (this.#last < this.#prunedAt + SWEEP_EVERY) return
     this.#prunedAt = this.#last
@@ -93,7 +104,10 @@ export class LeaseIds {
     return this.#leases.get(String(id)) ?? (isOwn ? lease : 0)
   }
 
-  /** Returns the id for a new lease, which the caller then grants. `chosen` must be an unused id, or 0 if the client chose none. */
+  /**
+   * Returns the id for a new lease, which the caller then grants. `chosen` must be an unused id, or
+   * 0 if the client chose none.
+   */
   take(chosen: bigint, leases: Leases, firstRevision: number): number {
     if (chosen > leases.lastId && chosen < ETCD_LEASE_BASE) return Number(chosen)
     this.#last = Math.max(this.#last, Math.floor(leases.lastId / FLOOR_DIVISOR))
@@ -136,9 +150,12 @@ export class LeaseIds {
     this.#hash.add(hashOf(lease, alias))
   }
 
-  // --- snapshots ------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
 
-  /** Yields at least one record. Each is u64 last id, then for each alias u64 lease, i64 chosen id, u64 last revision. */
+  /**
+   * Yields at least one record. Each is u64 last id, then for each alias u64 lease, i64 chosen id,
+   * u64 last revision.
+   */
   *records(): Generator<Uint8Array> {
     let record = new ByteWriter().u64(this.#last)
     let count = 0

@@ -1,6 +1,7 @@
 /**
- * Answers an etcd request on this node alone. A query is first tried in one turn. If it needs too much work or has a large answer, it fails as
- * `long`, and the gateway asks it again as a long read, which runs in slices on a frozen part of the state. Pure.
+ * Answers an etcd request on this node alone. A query is first tried in one turn. If it needs too
+ * much work or has a large answer, it fails as `long`, and the gateway asks it again as a long
+ * read, which runs in slices on a frozen part of the state. Pure.
  */
 import { type LongList, longList } from '../../../../base/pure/long-list.ts'
 import { runWhole, type Sliced } from '../../../../base/pure/slices.ts'
@@ -28,13 +29,22 @@ import { ALLOWANCES, Answer, answerOfFailure, keyValueOf } from './answer.ts'
 import { selectsOneItem } from './ranges.ts'
 import { queryKv } from './transactions.ts'
 
-/** A query fails as `long` beyond BRIEF_SLICES_MAX slices, or BRIEF_LIST_MAX leases or keys of a lease. Each is about a millisecond of work. */
+/**
+ * A query fails as `long` beyond BRIEF_SLICES_MAX slices, or BRIEF_LIST_MAX leases or keys of a
+ * lease. Each is about a millisecond of work.
+ */
 const BRIEF_SLICES_MAX = 32
 const BRIEF_LIST_MAX = 512
-/** The assumed size of a listed lease id, and the overhead of a listed key. It is used to estimate memory and to cut the answer into chunks. */
+/**
+ * The assumed size of a listed lease id, and the overhead of a listed key. It is used to estimate
+ * memory and to cut the answer into chunks.
+ */
 const ELEMENT_BYTES = 32
 
-/** `logTimeMs` is this node's estimate of log time. With a `user`, a list of leases has only those of that user. */
+/**
+ * `logTimeMs` is this node's estimate of log time. With a `user`, a list of leases has only those
+ * of that user.
+ */
 export function queryEtcd(
   keyspace: Keyspace,
   request: EtcdRequest,

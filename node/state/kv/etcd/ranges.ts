@@ -24,20 +24,29 @@ const SORTED_FIELDS = ['key', 'version', 'createRevision', 'revision', 'value'] 
 /** Comparing so many bytes takes about as long as looking at an item. */
 const BYTES_PER_ITEM = 256
 
-/** Returns the items of the span (etcd's `key` and `range_end`: one key or a range) as `Items.entries` does. */
+/**
+ * Returns the items of the span (etcd's `key` and `range_end`: one key or a range) as
+ * `Items.entries` does.
+ */
 export function itemsIn(view: Items, span: Span): Iterable<KvItem | null> {
   if (span.rangeEnd.length > 0) return view.entries(rangeOfSpan(span))
   const item = view.get(span.key)
   return item === null ? [] : [item]
 }
 
-/** Whether the request's answer is the present item of one key, if there is one. A limit or a sort order cannot change such an answer. */
+/**
+ * Whether the request's answer is the present item of one key, if there is one. A limit or a sort
+ * order cannot change such an answer.
+ */
 export function selectsOneItem(request: RangeRequest): boolean {
   const { rangeEnd, revision, countOnly } = request
   return rangeEnd.length === 0 && revision <= 0 && !countOnly && !hasFilter(request)
 }
 
-/** Returns how many items from the start of the range are enough to select the request's items, or Infinity if all may be needed. */
+/**
+ * Returns how many items from the start of the range are enough to select the request's items, or
+ * Infinity if all may be needed.
+ */
 export function leadingItemsOf(request: RangeRequest): number {
   if (request.countOnly) return 1
   const isCut = request.limit > 0 && !hasFilter(request) && !needsAll(request)
@@ -45,8 +54,9 @@ export function leadingItemsOf(request: RangeRequest): number {
 }
 
 /**
- * For an unfiltered request in descending key order, returns the subrange with the last `limit` + 1 keys, which is all that must be scanned. Returns
- * null for any other request, without a limit, or if the range has no more keys than that.
+ * For an unfiltered request in descending key order, returns the subrange with the last `limit` + 1
+ * keys, which is all that must be scanned. Returns null for any other request, without a limit, or
+ * if the range has no more keys than that.
  */
 export function tailOf({ sorted }: Source, request: RangeRequest): KeyRange | null {
   const { sortOrder, sortTarget, limit } = request
@@ -58,8 +68,9 @@ export function tailOf({ sorted }: Source, request: RangeRequest): KeyRange | nu
 }
 
 /**
- * Runs a Range request, and writes its result: `more` (whether the limit left items out), the count of keys in the range, and the items. Returns
- * `more`. With a `tail` (see `tailOf`), only that subrange is scanned for items.
+ * Runs a Range request, and writes its result: `more` (whether the limit left items out), the count
+ * of keys in the range, and the items. Returns `more`. With a `tail` (see `tailOf`), only that
+ * subrange is scanned for items.
  */
 export function* writeRange(
   answer: Answer,
@@ -82,7 +93,10 @@ export function* writeRange(
   return more
 }
 
-/** Fills `into` with the filtered and sorted items, with one beyond the limit if there is one. Ties stay in the order of their keys. */
+/**
+ * Fills `into` with the filtered and sorted items, with one beyond the limit if there is one. Ties
+ * stay in the order of their keys.
+ */
 function* select(
   answer: Answer,
   items: Iterable<KvItem | null>,
@@ -105,7 +119,8 @@ function* select(
     else if (!isExhaustive && count > limit) break
     else if (into.hasOutgrown(countMax)) yield* into.sort(order, countMax)
   }
-  // Charge the sort by an n log n formula and not by actual comparisons, so that all members charge the same whatever their sort algorithm.
+  // Charge the sort by an n log n formula and not by actual comparisons, so that all members charge
+  // the same whatever their sort algorithm.
   const rounds = 32 - Math.clz32(count)
   if (field !== 'key') answer.spend((rounds * (count + valueBytes / BYTES_PER_ITEM)) / 4)
   if (field !== 'key' || order.isDescending) yield* into.sort(order, countMax)
@@ -114,7 +129,8 @@ function* select(
 /** Whether all items must be seen before the limit can be applied. */
 function needsAll(request: RangeRequest): boolean {
   if (request.sortTarget === SORT_TARGET.key) return request.sortOrder === SORT_ORDER.descend
-  // With a sort target but neither a sort order nor a filter, etcd 3.5 reads only the first `limit` + 1 keys and sorts those. So does this.
+  // With a sort target but neither a sort order nor a filter, etcd 3.5 reads only the first `limit`
+  // + 1 keys and sorts those. So does this.
   return request.sortOrder !== SORT_ORDER.none || hasFilter(request)
 }
 
@@ -132,7 +148,10 @@ function passes({ revision, createRevision }: KvItem, request: RangeRequest): bo
   )
 }
 
-/** Whether the comparison holds for all keys in its span. If there are none, version, revisions and lease count as 0, and comparing values fails. */
+/**
+ * Whether the comparison holds for all keys in its span. If there are none, version, revisions and
+ * lease count as 0, and comparing values fails.
+ */
 export function* holds(
   source: Source,
   view: Items,

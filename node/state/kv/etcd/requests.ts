@@ -1,4 +1,7 @@
-/** Applies an etcd request from the log. This file handles leases and compaction, and transactions.ts handles keys. Pure. */
+/**
+ * Applies an etcd request from the log. This file handles leases and compaction, and
+ * transactions.ts handles keys. Pure.
+ */
 import type { Sliced } from '../../../../base/pure/slices.ts'
 import type { EtcdRequest } from '../../../../protocol/etcd/requests.ts'
 import { encodeLeaseStatus, encodeRevisions } from '../../../../protocol/etcd/results.ts'
@@ -11,8 +14,9 @@ import { applyKv } from './transactions.ts'
 type Asked<Type> = Extract<EtcdRequest, { readonly type: Type }>
 
 /**
- * etcd's revisions begin at 1, and clients take 0 for "none". So the first operation moves an empty store to revision 1, without a change.
- * Merely showing 0 as 1 would let a watch from revision 2 miss the first write.
+ * etcd's revisions begin at 1, and clients take 0 for "none". So the first operation moves an empty
+ * store to revision 1, without a change. Merely showing 0 as 1 would let a watch from revision 2
+ * miss the first write.
  */
 export function* applyEtcd(keyspace: Keyspace, request: EtcdRequest): Sliced<Uint8Array> {
   keyspace.revision ||= 1
@@ -40,7 +44,10 @@ export function* applyEtcd(keyspace: Keyspace, request: EtcdRequest): Sliced<Uin
   }
 }
 
-/** Only records the revision, below which reads are refused. It drops no events: the history is limited by size, and running watches need them. */
+/**
+ * Only records the revision, below which reads are refused. It drops no events: the history is
+ * limited by size, and running watches need them.
+ */
 function compact(keyspace: Keyspace, revision: number): void {
   const isFirst = revision === 0 && keyspace.compactedRevision === 0
   if (revision <= keyspace.compactedRevision && !isFirst) throw new Failed('compacted')

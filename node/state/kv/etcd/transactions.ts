@@ -1,6 +1,7 @@
 /**
- * Runs etcd's Range, Put, DeleteRange and Txn. The whole answer is computed on a View (the keys with the pending changes laid over them) before
- * the first key changes, so a request that fails or exceeds a limit leaves nothing behind. Pure.
+ * Runs etcd's Range, Put, DeleteRange and Txn. The whole answer is computed on a View (the keys
+ * with the pending changes laid over them) before the first key changes, so a request that fails or
+ * exceeds a limit leaves nothing behind. Pure.
  */
 
 import type { Sliced } from '../../../../base/pure/slices.ts'
@@ -44,7 +45,10 @@ export function* applyKv(keyspace: Keyspace, request: KvRequest): Sliced<Uint8Ar
   )
 }
 
-/** Runs a request as a query on `source`, which is the keyspace or a frozen part of it. Throws Failed. */
+/**
+ * Runs a request as a query on `source`, which is the keyspace or a frozen part of it. Throws
+ * Failed.
+ */
 export function queryKv(
   keyspace: Keyspace,
   source: Source,
@@ -70,7 +74,10 @@ class Execution {
   /** What the steps so far will put and delete, in order. */
   readonly #changes: (KvItem | KeyRange)[] = []
 
-  /** `queried` is what a query reads. It is null for a request from the log, which reads and writes the keyspace. */
+  /**
+   * `queried` is what a query reads. It is null for a request from the log, which reads and writes
+   * the keyspace.
+   */
   constructor(keyspace: Keyspace, queried: Source | null, answer: Answer) {
     this.#keyspace = keyspace
     this.#source = queried ?? keyspace
@@ -166,8 +173,8 @@ class Execution {
       if (this.#isLogged) yield* past.chargeAsLogged()
       yield* past.load(leadingItemsOf(request))
     }
-    // A request from the log must not use `tailOf`: scanning less would change the work that it is charged, which must be equal in all versions at one
-    // feature level.
+    // A request from the log must not use `tailOf`: scanning less would change the work that it is
+    // charged, which must be equal in all versions at one feature level.
     const tail = this.#isLogged || past !== null ? null : tailOf(this.#source, request)
     writeHead(answer.writer, 'range', this.#revision)
     const more = yield* writeRange(answer, past ?? this.#view, request, tail)
@@ -237,7 +244,10 @@ function checkLease({ leaseIds, leases }: Keyspace, { lease }: PutRequest): void
   if (lease !== 0n && leaseIds.find(lease, leases) === 0) throw new Failed('lease-not-found')
 }
 
-/** Returns the item that the put stores. It holds no views into the keyspace, so it stays valid while other keys change. */
+/**
+ * Returns the item that the put stores. It holds no views into the keyspace, so it stays valid
+ * while other keys change.
+ */
 function itemAfter(keyspace: Keyspace, request: PutRequest, before: KvItem | null): KvItem {
   const { key, ignoreValue, ignoreLease } = request
   if (before === null && (ignoreValue || ignoreLease)) throw new Failed('key-not-found')
@@ -246,7 +256,8 @@ function itemAfter(keyspace: Keyspace, request: PutRequest, before: KvItem | nul
   const named = request.lease === 0n ? 0 : keyspace.leaseIds.find(request.lease, keyspace.leases)
   const lease = ignoreLease ? (before as KvItem).lease : named
   const revision = keyspace.revision + 1
-  // An existing key that becomes a claim counts as newly created, so that it joins the end of its queue.
+  // An existing key that becomes a claim counts as newly created, so that it joins the end of its
+  // queue.
   const isNew = before === null || (lease > 0 && keyspace.isProtected({ key, lease }))
   return {
     key,

@@ -1,10 +1,12 @@
 /**
- * Remembers which keys were deleted at which revisions, long after the history has dropped those events. It may report a deletion that did not
- * happen, which ends a watch needlessly, but it never misses one. It is in snapshots from feature level 3 on. It is not hashed, and members may
- * differ in it, so applying an entry must never read it. Pure.
+ * Remembers which keys were deleted at which revisions, long after the history has dropped those
+ * events. It may report a deletion that did not happen, which ends a watch needlessly, but it never
+ * misses one. It is in snapshots from feature level 3 on. It is not hashed, and members may differ
+ * in it, so applying an entry must never read it. Pure.
  *
- * The latest deletions are kept one by one. Older ones are merged into *spans* of keys and revisions, those with the longest common prefix first,
- * so that one application's deletions rarely cover another's keys. Example, if there were room for two spans:
+ * The latest deletions are kept one by one. Older ones are merged into *spans* of keys and
+ * revisions, those with the longest common prefix first, so that one application's deletions rarely
+ * cover another's keys. Example, if there were room for two spans:
  *
  *   deletions   config/a@3, jobs/17@5, jobs/42@9
  *   spans       config/a at 3; jobs/17 to jobs/42 at 5 to 9
@@ -16,7 +18,10 @@ import type { KeyRange } from '../../../../protocol/protocol.ts'
 import { packBytes, unpackBytes } from '../../sessions/kept-reply.ts'
 import { compareStored } from '../packed-item.ts'
 
-/** Only this much of a key is kept, so a deletion also counts for all keys that share such a long prefix with its own. */
+/**
+ * Only this much of a key is kept, so a deletion also counts for all keys that share such a long
+ * prefix with its own.
+ */
 const KEY_BYTES_MAX = 255
 const CHUNK_BYTES = 32 * 1024
 /** This is room for some 50,000 single deletions. */
@@ -38,7 +43,10 @@ export class Deletions {
   #knownFrom: number
   /** Invariant: the spans are sorted by key and do not overlap. */
   #spans: readonly Span[] = []
-  /** The single deletions, oldest first, each as u64 revision, u8 length, key. A chunk never changes. */
+  /**
+   * The single deletions, oldest first, each as u64 revision, u8 length, key. A chunk never
+   * changes.
+   */
   #chunks: Uint8Array[] = []
   readonly #open = new ByteWriter()
 
@@ -63,7 +71,9 @@ export class Deletions {
     if (surplus.length > 0) this.#spans = merged([...this.#spans, ...surplus.flatMap(spansIn)])
   }
 
-  /** Returns false only if no key of the range was deleted at any revision from `first` to `last`. */
+  /**
+   * Returns false only if no key of the range was deleted at any revision from `first` to `last`.
+   */
   mayHave(range: KeyRange, { first, last }: Pick<Span, 'first' | 'last'>): boolean {
     if (first < this.#knownFrom) return true
     const [from, to] = [range.from.subarray(0, KEY_BYTES_MAX), range.to]
@@ -157,7 +167,9 @@ function joinedWhere(spans: readonly Span[], joins: (left: Span, right: Span) =>
   return joined
 }
 
-/** Returns the length of the prefix that the keys on both sides of the gap between two spans share. */
+/**
+ * Returns the length of the prefix that the keys on both sides of the gap between two spans share.
+ */
 function sharedLength({ high }: Span, { low }: Span): number {
   let length = 0
   while (length < high.length && high[length] === low[length]) length++

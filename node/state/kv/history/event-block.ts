@@ -1,10 +1,16 @@
-/** A run of the history's events in one byte array, each as `u32 length, event` (protocol/kv/events.ts), and a fast way to search it. Pure. */
+/**
+ * A run of the history's events in one byte array, each as `u32 length, event`
+ * (protocol/kv/events.ts), and a fast way to search it. Pure.
+ */
 import { viewOf } from '../../../../base/pure/data-view.ts'
 import { compareBytes } from '../../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KeyRange } from '../../../../protocol/protocol.ts'
 import { compareStored } from '../packed-item.ts'
 
-/** The offsets of an event's item, and of that item's fields (protocol/kv/items.ts), from the start of the event's length. */
+/**
+ * The offsets of an event's item, and of that item's fields (protocol/kv/items.ts), from the start
+ * of the event's length.
+ */
 const ITEM_AT = 4 + 1
 const VERSION_AT = ITEM_AT + 2 * 8
 const KEY_AT = ITEM_AT + ITEM_HEADER_BYTES
@@ -25,11 +31,20 @@ export class EventBlock {
   readonly lastRevision: number
   /** The total size of the events that delete a key. */
   deletedBytes = 0
-  /** The copy-on-write token (history.ts). A clone may share the block unless this is null or the history's current token. */
+  /**
+   * The copy-on-write token (history.ts). A clone may share the block unless this is null or the
+   * history's current token.
+   */
   owner: object | null = null
-  /** Whether a long read has ever held the block. Its array is then left to the garbage collector, and never reused. */
+  /**
+   * Whether a long read has ever held the block. Its array is then left to the garbage collector,
+   * and never reused.
+   */
   isFrozen = false
-  /** When the block left the replicated history, and when a watch last read it after that, on the clock of `Retention`. */
+  /**
+   * When the block left the replicated history, and when a watch last read it after that, on the
+   * clock of `Retention`.
+   */
   retainedMs = 0
   readMs = 0
   #outline: Outline | null = null
@@ -39,7 +54,10 @@ export class EventBlock {
     this.lastRevision = lastRevision
   }
 
-  /** Returns the block's Outline, which the first call computes and caches. The block must not be empty. */
+  /**
+   * Returns the block's Outline, which the first call computes and caches. The block must not be
+   * empty.
+   */
   outline(): Outline {
     if (this.#outline !== null) return this.#outline
     const events = new EventCursor(this.bytes)
@@ -67,7 +85,10 @@ export class EventBlock {
   }
 }
 
-/** Steps through the events of a block, and reads their fields in place. It starts before the first event. */
+/**
+ * Steps through the events of a block, and reads their fields in place. It starts before the first
+ * event.
+ */
 export class EventCursor {
   readonly bytes: Uint8Array
   readonly #view: DataView
@@ -87,7 +108,10 @@ export class EventCursor {
     return true
   }
 
-  /** Moves to the next event whose key is in the range and whose revision is at least `revision`. Returns false if there is none. */
+  /**
+   * Moves to the next event whose key is in the range and whose revision is at least `revision`.
+   * Returns false if there is none.
+   */
   nextIn({ from, to }: KeyRange, revision: number): boolean {
     while (this.next()) {
       if (this.revision < revision || this.compareKey(from) < 0) continue
@@ -145,7 +169,9 @@ export class EventCursor {
   }
 }
 
-/** Returns the blocks that have events at `revision` or later. `blocks` must be sorted by revision. */
+/**
+ * Returns the blocks that have events at `revision` or later. `blocks` must be sorted by revision.
+ */
 export function blocksFrom(blocks: readonly EventBlock[], revision: number): EventBlock[] {
   let at = blocks.length
   while (at > 0 && (blocks[at - 1] as EventBlock).lastRevision >= revision) at--

@@ -1,10 +1,11 @@
 /**
- * The recent changes of the key-value machine, in order, for watches: one event for each key that a revision changed. It is replicated state, so a
- * watch can resume at any node. Pure.
+ * The recent changes of the key-value machine, in order, for watches: one event for each key that a
+ * revision changed. It is replicated state, so a watch can resume at any node. Pure.
  *
- * Events are stored in blocks of bytes, each as `u32 length, event` (protocol/kv/events.ts). When the blocks exceed the limit, the oldest is
- * dropped. Block boundaries depend on the events alone, so all members drop the same ones. Example, if a block held two events and the limit were
- * three (`b@2` is a change of the key b at revision 2):
+ * Events are stored in blocks of bytes, each as `u32 length, event` (protocol/kv/events.ts). When
+ * the blocks exceed the limit, the oldest is dropped. Block boundaries depend on the events alone,
+ * so all members drop the same ones. Example, if a block held two events and the limit were three
+ * (`b@2` is a change of the key b at revision 2):
  *
  *   operation                  sealed blocks   open block   firstRevision
  *   put a                                      a@1          1
@@ -13,7 +14,8 @@
  *
  * The last put drops the block with b@2. So revision 2 is incomplete, although c@2 is still stored.
  *
- * Watches and queries see more than this replicated part: the blocks that this node retains (retention.ts), and the deleted keys (deletions.ts).
+ * Watches and queries see more than this replicated part: the blocks that this node retains
+ * (retention.ts), and the deleted keys (deletions.ts).
  */
 
 import { viewOf } from '../../../../base/pure/data-view.ts'
@@ -75,7 +77,9 @@ export class History implements KnownEvents {
   /** Invariant: it is at most `firstRevision`. */
   oldestRevision: number
   #retention = new Retention()
-  /** The sealed blocks of the replicated history, and for each the sum of the hashes of its items. */
+  /**
+   * The sealed blocks of the replicated history, and for each the sum of the hashes of its items.
+   */
   #blocks: EventBlock[]
   #blockHashes: Lanes[]
   #owner: object = {}
@@ -90,7 +94,10 @@ export class History implements KnownEvents {
   #openHash: MultisetHash
   /** Invariant: it is the sum of the hashes of all items in `#blocks` and `#open`. */
   readonly #hash: MultisetHash
-  /** Invariant: it is the size of `#blocks` and `#open` together. An append leaves it above `#bytesMax` only if `#blocks` is empty. */
+  /**
+   * Invariant: it is the size of `#blocks` and `#open` together. An append leaves it above
+   * `#bytesMax` only if `#blocks` is empty.
+   */
   #bytes: number
   #bytesMax: number
   /** Invariant: every event from this revision on is stored, in the order of the revisions. */
@@ -142,7 +149,10 @@ export class History implements KnownEvents {
     return this.#hash.lanes
   }
 
-  /** Sets the size limit, which is equal on all members at the same index, and drops old blocks to meet it. The open block is never dropped. */
+  /**
+   * Sets the size limit, which is equal on all members at the same index, and drops old blocks to
+   * meet it. The open block is never dropped.
+   */
   limit(bytesMax: number): void {
     this.#bytesMax = bytesMax
     this.#forget()
@@ -163,7 +173,10 @@ export class History implements KnownEvents {
     this.#firstRevision = revision + 1
   }
 
-  /** Appends an event, and may drop old blocks. Returns the encoded item, which is valid until the next change. */
+  /**
+   * Appends an event, and may drop old blocks. Returns the encoded item, which is valid until the
+   * next change.
+   */
   append(type: KvEvent['type'], item: KvItem, previous: Previous | null): Encoded {
     const { key, value, mediaType } = item
     const itemBytes = ITEM_HEADER_BYTES + key.length + mediaType.length + value.length
@@ -205,19 +218,26 @@ export class History implements KnownEvents {
     this.#retention.paged()
   }
 
-  /** Returns all changes from this revision on, oldest first, or null if the replicated history has dropped some of them. */
+  /**
+   * Returns all changes from this revision on, oldest first, or null if the replicated history has
+   * dropped some of them.
+   */
   from(revision: number): Iterable<Change> | null {
     return revision < this.#firstRevision
       ? null
       : this.changesIn(ALL_KEYS, { from: revision, skip: 0 })
   }
 
-  /** Yields the range's changes that this node has from the position on, oldest first. The history must not change while they are read. */
+  /**
+   * Yields the range's changes that this node has from the position on, oldest first. The history
+   * must not change while they are read.
+   */
   *changesIn(range: KeyRange, { from, skip }: WatchPosition): Generator<Change> {
     const blocks = this.blocksFrom(from)
     let left = skip
     for (const block of blocks) {
-      // `mayTouch` scans a block to build its outline, which pays off only if reused. Skip it for an up-to-date watch, which reads at most two blocks.
+      // `mayTouch` scans a block to build its outline, which pays off only if reused. Skip it for
+      // an up-to-date watch, which reads at most two blocks.
       if (blocks.length > 2 && !block.mayTouch(range)) continue
       if (left > 0 && block.lastRevision === from) {
         const { lowestKey, highestKey, firstRevision, count } = block.outline()
@@ -246,7 +266,10 @@ export class History implements KnownEvents {
     return blocks
   }
 
-  /** Returns the events from this revision on as they are now. `keptBytes` is the size of those that the node has dropped since. */
+  /**
+   * Returns the events from this revision on as they are now. `keptBytes` is the size of those that
+   * the node has dropped since.
+   */
   freeze(revision: number): KnownEvents & { keptBytes(): number } {
     const blocks = this.blocksFrom(revision)
     for (const block of blocks) block.isFrozen = true
@@ -254,7 +277,8 @@ export class History implements KnownEvents {
     open?.moveTo(open.bytes.slice())
     return {
       oldestRevision: this.oldestRevision,
-      // Shared without a copy: deletions that are added later have higher revisions than any that the frozen read looks up.
+      // Shared without a copy: deletions that are added later have higher revisions than any that
+      // the frozen read looks up.
       deletions: this.deletions,
       blocksFrom: (from) => blocksFrom(blocks, from),
       keptBytes: () =>
@@ -270,7 +294,8 @@ export class History implements KnownEvents {
     const block = new EventBlock(this.#open.since(0), this.#lastRevision)
     block.owner = this.#owner
     block.deletedBytes = this.#openDeletedBytes
-    // A range delete can fill thousands of blocks. Computing their outlines here, while the delete runs in slices, spares the first watch a long scan.
+    // A range delete can fill thousands of blocks. Computing their outlines here, while the delete
+    // runs in slices, spares the first watch a long scan.
     if (block.deletedBytes === block.bytes.length) block.outline()
     this.#openDeletedBytes = 0
     this.#blocks.push(block)
@@ -284,7 +309,8 @@ export class History implements KnownEvents {
       const block = this.#blocks.shift() as EventBlock
       this.#bytes -= block.bytes.length
       this.#hash.remove(this.#blockHashes.shift() as Lanes)
-      // The next block may begin with the rest of this revision, and a transaction is seen whole or not at all.
+      // The next block may begin with the rest of this revision, and a transaction is seen whole or
+      // not at all.
       this.#firstRevision = block.lastRevision + 1
       if (this.#clones.has(this)) this.oldestRevision = this.#firstRevision
       else this.#retain(block)
@@ -295,7 +321,8 @@ export class History implements KnownEvents {
   #retain(block: EventBlock): void {
     const { bytes } = block
     if (block.owner === this.#owner || this.#clones.isEmpty) block.owner = null
-    // Retention counts only the events, so a block with much unused room moves into an array of the exact size.
+    // Retention counts only the events, so a block with much unused room moves into an array of the
+    // exact size.
     if (!block.isFrozen && bytes.buffer.byteLength > bytes.length * SPARE_TIMES_MAX) {
       block.moveTo(bytes.slice())
       this.#spares.add(bytes)
@@ -303,7 +330,10 @@ export class History implements KnownEvents {
     this.#retention.add(block)
   }
 
-  /** Drops the surplus retained blocks, and keeps some of their arrays for reuse. Clones that share such a block get a copy (clones.ts). */
+  /**
+   * Drops the surplus retained blocks, and keeps some of their arrays for reuse. Clones that share
+   * such a block get a copy (clones.ts).
+   */
   #trimRetained(): void {
     for (;;) {
       const block = this.#retention.takeSurplus(this.#bytesMax)
@@ -317,11 +347,12 @@ export class History implements KnownEvents {
     }
   }
 
-  // --- snapshots ------------------------------------------------------------------------------------------------
+  // --- snapshots ---------------------------------------------------------------------------------
 
   /**
-   * Yields the blocks of a clone that does not change, for `read`. Each is valid until the original changes. `isLastUse` promises that the
-   * clone is not read again, so the original need not copy the blocks that were already yielded.
+   * Yields the blocks of a clone that does not change, for `read`. Each is valid until the original
+   * changes. `isLastUse` promises that the clone is not read again, so the original need not copy
+   * the blocks that were already yielded.
    */
   *pieces(isLastUse = false): Generator<Uint8Array> {
     for (const block of this.#blocks) {
@@ -331,7 +362,10 @@ export class History implements KnownEvents {
     if (this.#open.length > 0) yield this.#open.since(0)
   }
 
-  /** Reads the next block of a snapshot. Without `isKept` it is only validated and hashed. Throws MalformedError. */
+  /**
+   * Reads the next block of a snapshot. Without `isKept` it is only validated and hashed. Throws
+   * MalformedError.
+   */
   read(block: Uint8Array, isKept = true): void {
     this.#seal(block.length)
     const view = viewOf(block)

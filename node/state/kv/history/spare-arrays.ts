@@ -1,12 +1,16 @@
 /**
- * The arrays of the history's dropped blocks, kept for the next blocks: allocating one costs more than filling it. Pure.
+ * The arrays of the history's dropped blocks, kept for the next blocks: allocating one costs more
+ * than filling it. Pure.
  *
- * Retention allows more bytes after a pause in the writes, and drops them all at once in the next burst. So the pool is large, and is emptied
- * when the node is idle.
+ * Retention allows more bytes after a pause in the writes, and drops them all at once in the next
+ * burst. So the pool is large, and is emptied when the node is idle.
  */
 /// <reference lib="es2023.array" />
 
-/** An array is reused only if it is at most this many times the needed size, because the history's limit does not count the excess. */
+/**
+ * An array is reused only if it is at most this many times the needed size, because the history's
+ * limit does not count the excess.
+ */
 export const SPARE_TIMES_MAX = 1.25
 /** No array is added once the pool has this size. */
 const BYTES_MAX = 16 * 1024 * 1024
@@ -14,7 +18,9 @@ const IDLE_MS = 10_000
 
 export class SpareArrays {
   readonly #usualBytes: number
-  /** Arrays of the usual size and larger ones are kept apart, so that a small write need not search. */
+  /**
+   * Arrays of the usual size and larger ones are kept apart, so that a small write need not search.
+   */
   readonly #usual: ArrayBufferLike[] = []
   readonly #large: ArrayBufferLike[] = []
   #bytes = 0
@@ -58,7 +64,10 @@ export class SpareArrays {
     return bytes > this.#usualBytes ? this.#large : this.#usual
   }
 
-  /** Gives up an old array while the pool is over half full, so that sizes which are no longer written cannot keep the others out. */
+  /**
+   * Gives up an old array while the pool is over half full, so that sizes which are no longer
+   * written cannot keep the others out.
+   */
   #surplus(): ArrayBufferLike | undefined {
     return this.#bytes > BYTES_MAX / 2 ? (this.#large.shift() ?? this.#usual.shift()) : undefined
   }

@@ -1,4 +1,7 @@
-/** A list of items that takes 12 bytes for each, outside the JavaScript heap. It refers to their blocks, which must not change. Pure. */
+/**
+ * A list of items that takes 12 bytes for each, outside the JavaScript heap. It refers to their
+ * blocks, which must not change. Pure.
+ */
 import { Pace, type Sliced, sortedIndices } from '../../../../base/pure/slices.ts'
 import { ByteReader, compareBytes } from '../../../../protocol/bytes.ts'
 import { itemFrom, type KvItem } from '../../../../protocol/protocol.ts'
@@ -11,7 +14,10 @@ export interface ItemOrder {
 
 export const KEY_ORDER: ItemOrder = { field: 'key', isDescending: false }
 
-/** An item takes three words: the index of its array in `#arrays`, its start, and its end. The end is 0 for an item in the wire encoding. */
+/**
+ * An item takes three words: the index of its array in `#arrays`, its start, and its end. The end
+ * is 0 for an item in the wire encoding.
+ */
 const WORDS = 3
 /** Sorting takes a sort key and two indices for each item. */
 const SORTING_BYTES = 8 + 4 + 4
@@ -31,7 +37,10 @@ export function pastItemAt(array: Uint8Array, start: number): PastItem {
 export class ItemList {
   /** The number of items. A caller may lower it to truncate the list. */
   length = 0
-  /** The arrays that hold the items. A transaction's pending put is in no array yet, so its KvItem is stored here directly. */
+  /**
+   * The arrays that hold the items. A transaction's pending put is in no array yet, so its KvItem
+   * is stored here directly.
+   */
   readonly #arrays: (Uint8Array | KvItem)[] = []
   #words = new Uint32Array(4 * WORDS)
   #isSorting = false
@@ -95,7 +104,10 @@ export class ItemList {
     this.#isSorting = false
   }
 
-  /** Whether a caller that wants only the first `countMax` items in some order should now sort the list, to drop the others. */
+  /**
+   * Whether a caller that wants only the first `countMax` items in some order should now sort the
+   * list, to drop the others.
+   */
   hasOutgrown(countMax: number): boolean {
     return this.length >= 2 * countMax + 256
   }

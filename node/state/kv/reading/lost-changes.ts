@@ -1,15 +1,20 @@
 /**
- * Finds out whether the history has dropped a change of a given range. Only then must a watch or a past read of that range fail. Pure.
+ * Finds out whether the history has dropped a change of a given range. Only then must a watch or a
+ * past read of that range fail. Pure.
  *
- * A dropped put needs no record of its own. Take a key's last change before the oldest event that is left. If it was a put, its item is still
- * the present one, or is the previous item of a later event, and shows its revision. If it was a delete, `Deletions` knows it.
+ * A dropped put needs no record of its own. Take a key's last change before the oldest event that
+ * is left. If it was a put, its item is still the present one, or is the previous item of a later
+ * event, and shows its revision. If it was a delete, `Deletions` knows it.
  */
 import type { Sliced } from '../../../../base/pure/slices.ts'
 import type { KeyRange } from '../../../../protocol/protocol.ts'
 import { EventCursor } from '../history/event-block.ts'
 import type { Source } from './source.ts'
 
-/** Returns true if this node may have dropped an event of the range at revision `first` or later. False positives are possible (deletions.ts). */
+/**
+ * Returns true if this node may have dropped an event of the range at revision `first` or later.
+ * False positives are possible (deletions.ts).
+ */
 export function* hasLostChanges(
   { history, sorted }: Source,
   range: KeyRange,

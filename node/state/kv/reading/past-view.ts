@@ -1,6 +1,7 @@
 /**
- * A key range as it was at a past revision R. Each of its items had a revision of at most R, and either is still present or is the previous item
- * of exactly one later event. So the view merges those two sets. Pure.
+ * A key range as it was at a past revision R. Each of its items had a revision of at most R, and
+ * either is still present or is the previous item of exactly one later event. So the view merges
+ * those two sets. Pure.
  */
 import type { Sliced } from '../../../../base/pure/slices.ts'
 import { compareBytes } from '../../../../protocol/bytes.ts'
@@ -18,7 +19,10 @@ export class PastView implements Items {
   readonly #range: KeyRange
   readonly #revision: number
   readonly #spend: Spend
-  /** The work that each listing or count is charged for the changed keys. Only `chargeAsLogged` sets it. */
+  /**
+   * The work that each listing or count is charged for the changed keys. Only `chargeAsLogged` sets
+   * it.
+   */
   #changedKeys = 0
 
   /** The source must have every event of the range after `revision`. Call `load` before reading. */
@@ -29,7 +33,10 @@ export class PastView implements Items {
     this.#spend = spend
   }
 
-  /** Collects the replaced items. If there are `countMax` or more, only the first `countMax` items of the view are right. */
+  /**
+   * Collects the replaced items. If there are `countMax` or more, only the first `countMax` items
+   * of the view are right.
+   */
   *load(countMax: number): Sliced {
     const { replaced } = this
     let range = this.#range
@@ -52,8 +59,9 @@ export class PastView implements Items {
   }
 
   /**
-   * Charges the work limit for every event after the view's revision, and counts the range's changed keys, which `entries` and `count` charge. For a
-   * request from the log this formula is part of feature level 2, so it must not change.
+   * Charges the work limit for every event after the view's revision, and counts the range's
+   * changed keys, which `entries` and `count` charge. For a request from the log this formula is
+   * part of feature level 2, so it must not change.
    */
   *chargeAsLogged(): Sliced {
     const keys = new Set<string>()

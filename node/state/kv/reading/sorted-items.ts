@@ -1,4 +1,7 @@
-/** Reads key ranges from the blocks of a map of items (packed-items.ts), or from a frozen part of them. Pure. */
+/**
+ * Reads key ranges from the blocks of a map of items (packed-items.ts), or from a frozen part of
+ * them. Pure.
+ */
 import type { KeyRange } from '../../../../protocol/protocol.ts'
 import type { SortedMap } from '../../ordered-map.ts'
 import { packBytes } from '../../sessions/kept-reply.ts'
@@ -17,13 +20,19 @@ export class SortedItems {
   readonly #order: SortedMap<string, number>
   readonly #blockOf: (number: number) => Block
 
-  /** `order` maps the low key of each block to its number. Neither it nor a block may change during an iteration. */
+  /**
+   * `order` maps the low key of each block to its number. Neither it nor a block may change during
+   * an iteration.
+   */
   constructor(order: SortedMap<string, number>, blockOf: (number: number) => Block) {
     this.#order = order
     this.#blockOf = blockOf
   }
 
-  /** Yields the range's part of each block that could hold one of its keys, in key order. Only the first and the last block are searched. */
+  /**
+   * Yields the range's part of each block that could hold one of its keys, in key order. Only the
+   * first and the last block are searched.
+   */
   *runs({ from, to }: KeyRange): Generator<Run> {
     const [low, high] = [packBytes(from), to && packBytes(to)]
     if (high !== null && high <= low) return
@@ -44,7 +53,10 @@ export class SortedItems {
     }
   }
 
-  /** Counts the keys in the range, and stops once the count exceeds `countMax`. It visits each block, not each item. */
+  /**
+   * Counts the keys in the range, and stops once the count exceeds `countMax`. It visits each
+   * block, not each item.
+   */
   count(range: KeyRange, countMax = Number.POSITIVE_INFINITY): number {
     let count = 0
     for (const { start, end } of this.runs(range)) {
@@ -54,7 +66,10 @@ export class SortedItems {
     return count
   }
 
-  /** Returns the part of the range that remains without its first `count` keys. The range must have more keys than that. */
+  /**
+   * Returns the part of the range that remains without its first `count` keys. The range must have
+   * more keys than that.
+   */
   without(range: KeyRange, count: number): KeyRange {
     let left = count
     for (const { block, start, end } of this.runs(range)) {

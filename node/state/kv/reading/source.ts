@@ -1,4 +1,7 @@
-/** What a read sees: the keyspace itself, or a frozen part of it that later writes do not change. Pure. */
+/**
+ * What a read sees: the keyspace itself, or a frozen part of it that later writes do not change.
+ * Pure.
+ */
 import { type KeyRange, type KvItem, keyAfter, unionOf } from '../../../../protocol/protocol.ts'
 import type { LeaseIds } from '../etcd/lease-ids.ts'
 import type { History, KnownEvents } from '../history/history.ts'
@@ -15,7 +18,10 @@ export interface Source {
 }
 
 export interface FrozenSource extends Source {
-  /** Returns the size of the blocks that the keyspace has replaced or dropped since it was frozen, and that this source keeps in memory. */
+  /**
+   * Returns the size of the blocks that the keyspace has replaced or dropped since it was frozen,
+   * and that this source keeps in memory.
+   */
   keptBytes(): number
   /** Call it once. Neither the source nor an item from it may be used afterwards. */
   release(): void
@@ -27,7 +33,10 @@ interface Freezable extends Source {
   readonly leaseIds: LeaseIds
 }
 
-/** Freezes the keys in the ranges, and the events from `oldestRevision` on. It copies no item: a later write copies the block that it changes. */
+/**
+ * Freezes the keys in the ranges, and the events from `oldestRevision` on. It copies no item: a
+ * later write copies the block that it changes.
+ */
 export function freeze(
   keyspace: Freezable,
   ranges: readonly KeyRange[],

@@ -1,4 +1,7 @@
-/** The present items, with an overlay of what a transaction's earlier steps would change. It is valid until its source changes. Pure. */
+/**
+ * The present items, with an overlay of what a transaction's earlier steps would change. It is
+ * valid until its source changes. Pure.
+ */
 
 import { Pace, type Sliced } from '../../../../base/pure/slices.ts'
 import { compareBytes } from '../../../../protocol/bytes.ts'
@@ -6,13 +9,19 @@ import { isClaim, isInRange, type KeyRange, type KvItem } from '../../../../prot
 import { createOrderedMap, type OrderedMap } from '../../ordered-map.ts'
 import type { Source } from './source.ts'
 
-/** Charges a request for the items or events that were scanned. It may throw to abort a request that takes too long. */
+/**
+ * Charges a request for the items or events that were scanned. It may throw to abort a request that
+ * takes too long.
+ */
 export type Spend = (items: number) => void
 
 export interface Items {
   get(key: Uint8Array): KvItem | null
   count(range: KeyRange): Sliced<number>
-  /** Yields the items of the range in key order. It yields null for each stored item that it skips, so that the caller can pause there too. */
+  /**
+   * Yields the items of the range in key order. It yields null for each stored item that it skips,
+   * so that the caller can pause there too.
+   */
   entries(range: KeyRange): Iterable<KvItem | null>
 }
 
@@ -21,7 +30,10 @@ export class View implements Items {
   readonly #spend: Spend
   /** The items that differ from the keyspace. A null value means that the key is absent. */
   #overlay: OrderedMap<KvItem | null> | null = null
-  /** The keyspace's items in these ranges count as deleted, except for protected claims and keys that the overlay sets. */
+  /**
+   * The keyspace's items in these ranges count as deleted, except for protected claims and keys
+   * that the overlay sets.
+   */
   readonly #deleted: KeyRange[] = []
 
   constructor(source: Source, spend: Spend) {
@@ -34,7 +46,10 @@ export class View implements Items {
     this.#overlay.set(key, item)
   }
 
-  /** Makes the keys in the range absent in this view. Protected lock claims stay, because only the end of their lease removes them. */
+  /**
+   * Makes the keys in the range absent in this view. Protected lock claims stay, because only the
+   * end of their lease removes them.
+   */
   deleteRange(range: KeyRange): void {
     this.#deleted.push(range)
     for (const [key, item] of this.#overlayIn(range)) {
@@ -104,7 +119,10 @@ export class View implements Items {
   }
 }
 
-/** Counting this many keys is charged as scanning one item, because a count adds up whole blocks of items without reading them. */
+/**
+ * Counting this many keys is charged as scanning one item, because a count adds up whole blocks of
+ * items without reading them.
+ */
 const COUNTED_PER_ITEM = 16
 
 /** Counts the source's keys in the range, and charges for that. */

@@ -1,7 +1,8 @@
 /**
- * The one place that decides whether a user may run an operation or query on keys, whichever API it came through. A write is checked when it is applied, so
- * every member refuses one that follows a revocation in the log. Both branches of a transaction are checked, and no decision depends on a key that
- * the user may not read. Pure.
+ * The one place that decides whether a user may run an operation or query on keys, whichever API it
+ * came through. A write is checked when it is applied, so every member refuses one that follows a
+ * revocation in the log. Both branches of a transaction are checked, and no decision depends on a
+ * key that the user may not read. Pure.
  */
 import { orNull } from '../../../../protocol/bytes.ts'
 import type { Span } from '../../../../protocol/etcd/messages.ts'
@@ -26,10 +27,16 @@ import { IMPORTED_LEASE_OWNER } from '../leases.ts'
 import type { KeySet, Rights } from './rights.ts'
 
 const SLASH = 0x2f
-/** A renewal checks the keys of a lease only if it has at most this many, as that of a lock does. This bounds the cost of a renewal. */
+/**
+ * A renewal checks the keys of a lease only if it has at most this many, as that of a lock does.
+ * This bounds the cost of a renewal.
+ */
 const RENEWAL_KEYS_MAX = 128
 
-/** Returns the rights of the envelope's user if they allow its content. It returns null if they do not, or the content is malformed. */
+/**
+ * Returns the rights of the envelope's user if they allow its content. It returns null if they do
+ * not, or the content is malformed.
+ */
 export function authorize(
   keyspace: Keyspace,
   envelope: Uint8Array,
@@ -74,8 +81,9 @@ function allows(keyspace: Keyspace, rights: Rights, request: Operation | KvQuery
       // The answer lists only the user's own leases.
       return true
     case 'queues':
-      // Listing a whole namespace, such as `lock/`, is allowed, and the answer is filtered to what the user may read. A longer prefix needs read
-      // access, because a filtered answer would make a held lock look free.
+      // Listing a whole namespace, such as `lock/`, is allowed, and the answer is filtered to what
+      // the user may read. A longer prefix needs read access, because a filtered answer would make
+      // a held lock look free.
       return (
         request.prefix.indexOf(SLASH) === request.prefix.length - 1 ||
         read.covers(rangeOf(request.prefix))
@@ -153,15 +161,18 @@ function spans(keys: KeySet, span: Span): boolean {
   return span.rangeEnd.length === 0 ? keys.has(span.key) : keys.covers(rangeOfSpan(span))
 }
 
-/** Returns the lease with this etcd id, or 0. A shared lease's id is returned even without keys, so that a refusal does not reveal whether it exists. */
+/**
+ * Returns the lease with this etcd id, or 0. A shared lease's id is returned even without keys, so
+ * that a refusal does not reveal whether it exists.
+ */
 function leaseOf({ leases, leaseIds }: Keyspace, id: bigint): number {
   const isShared = Number.isSafeInteger(Number(id)) && isSharedLease(Number(id))
   return leaseIds.find(id, leases) || (isShared ? Number(id) : 0)
 }
 
 /**
- * Whether a put may attach the key to the lease. A shared lease is allowed only if the key already has it: probing other shared leases would reveal
- * when other users' keys expire.
+ * Whether a put may attach the key to the lease. A shared lease is allowed only if the key already
+ * has it: probing other shared leases would reveal when other users' keys expire.
  */
 function mayAttach(keyspace: Keyspace, rights: Rights, key: Uint8Array, lease: number): boolean {
   if (lease === 0) return true
@@ -171,8 +182,9 @@ function mayAttach(keyspace: Keyspace, rights: Rights, key: Uint8Array, lease: n
 }
 
 /**
- * Whether the user may use the lease, which takes some write grant and ownership of the lease. An unknown lease counts as owned, so that the request
- * fails with its usual error. For a lease imported from etcd, write access to all its keys replaces ownership, as in etcd.
+ * Whether the user may use the lease, which takes some write grant and ownership of the lease. An
+ * unknown lease counts as owned, so that the request fails with its usual error. For a lease
+ * imported from etcd, write access to all its keys replaces ownership, as in etcd.
  */
 function mayUse({ leases }: Keyspace, { id, write }: Rights, lease: number): boolean {
   const user = leases.userOf(lease)

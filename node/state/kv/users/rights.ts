@@ -1,4 +1,7 @@
-/** The keys that one user may read and write: its own grants and those of its roles, merged into sorted ranges. Pure. */
+/**
+ * The keys that one user may read and write: its own grants and those of its roles, merged into
+ * sorted ranges. Pure.
+ */
 import { compareBytes, equalBytes, startsWith } from '../../../../protocol/bytes.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import type { ObjectRights } from '../../../../protocol/objects.ts'
@@ -6,7 +9,10 @@ import { type KeyRange, rangeOf, unionOf } from '../../../../protocol/protocol.t
 import type { Grant } from '../../../../protocol/users.ts'
 import { unpackBytes } from '../../sessions/kept-reply.ts'
 
-/** The client library keeps a lock, election, `once` run or schedule under one of these, followed by its percent-encoded name. */
+/**
+ * The client library keeps a lock, election, `once` run or schedule under one of these, followed by
+ * its percent-encoded name.
+ */
 const NAME_SPACES = ['lock/', 'election/', 'once/', 'schedule/']
 /** The range of all keys. It can start at the zero byte, because no key is empty. */
 const ALL_KEYS: KeyRange = { from: Uint8Array.of(0), to: null }
@@ -24,7 +30,10 @@ function isPrefix({ from, to }: KeyRange): boolean {
 export class KeySet {
   /** Invariant: the ranges are sorted, not empty, and neither overlap nor touch. */
   readonly #ranges: readonly GrantedRange[]
-  /** The prefix that granted the last key, because a user's requests come in runs. Invariant: all keys with it are in the set. */
+  /**
+   * The prefix that granted the last key, because a user's requests come in runs. Invariant: all
+   * keys with it are in the set.
+   */
   #lastPrefix: Uint8Array | null = null
 
   constructor(ranges: readonly KeyRange[]) {
@@ -68,9 +77,15 @@ export class KeySet {
 }
 
 export interface Rights {
-  /** The id of the user, which owns the leases that it is granted. It is 0 for a caller that is no user. */
+  /**
+   * The id of the user, which owns the leases that it is granted. It is 0 for a caller that is no
+   * user.
+   */
   readonly id: number
-  /** A `root` may do everything, and a `writer` everything but change users. A `user` is limited to `read`, `write` and its own leases. */
+  /**
+   * A `root` may do everything, and a `writer` everything but change users. A `user` is limited to
+   * `read`, `write` and its own leases.
+   */
   readonly rank: 'root' | 'writer' | 'user'
   readonly read: KeySet
   readonly write: KeySet
@@ -100,7 +115,8 @@ export function rightsFrom(id: number, rank: Rights['rank'], grants: readonly Gr
 function rangesOf({ kind, key, end }: Grant): KeyRange[] {
   if (kind === 'bucket') return []
   if (kind === 'range') return [rangeOfSpan({ key: unpackBytes(key), rangeEnd: unpackBytes(end) })]
-  // This is `encodeURIComponent` for bytes, which also works on a prefix that ends inside a character.
+  // This is `encodeURIComponent` for bytes, which also works on a prefix that ends inside a
+  // character.
   const name = key.replace(
     /[^\w.!~*'()-]/g,
     (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`,

@@ -1,4 +1,7 @@
-/** The replicated table of users and roles. It holds only hashes of tokens and passwords. Cloning is O(1). Pure. */
+/**
+ * The replicated table of users and roles. It holds only hashes of tokens and passwords. Cloning is
+ * O(1). Pure.
+ */
 import { decodeAsciiJson, encodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
 import {
   type Checked,
@@ -34,7 +37,10 @@ import { hashItem, type Lanes, MultisetHash } from '../../hash.ts'
 import { createSortedMap, type SortedMap } from '../../ordered-map.ts'
 import { type Rights, rightsFrom } from './rights.ts'
 
-/** The limits on the JSON of one account and of all. They do not count towards `max-state`, so a user can be revoked in a full state. */
+/**
+ * The limits on the JSON of one account and of all. They do not count towards `max-state`, so a
+ * user can be revoked in a full state.
+ */
 const ACCOUNT_BYTES_MAX = 256 * 1024
 const TABLE_BYTES_MAX = 8 * 1024 * 1024
 const CACHED_HEADS_MAX = 4096
@@ -45,11 +51,20 @@ const WRITER = rightsFrom(0, 'writer', [])
 const isAccount = objectOf({
   of: oneOf(['user', 'role']),
   name: isName,
-  /** The table's `serial` when the account was added. A later user of the same name has another id, and so does not own its leases. */
+  /**
+   * The table's `serial` when the account was added. A later user of the same name has another id,
+   * and so does not own its leases.
+   */
   id: integer(0),
-  /** The table's `serial` when the user was added, or last revoked or given credentials. A token or password check of an older generation is void. */
+  /**
+   * The table's `serial` when the user was added, or last revoked or given credentials. A token or
+   * password check of an older generation is void.
+   */
   generation: integer(0),
-  /** A removed user stays as a tombstone. Otherwise a client certificate of that name would get the write role on all keys (BY_NAME_OR_WRITER). */
+  /**
+   * A removed user stays as a tombstone. Otherwise a client certificate of that name would get the
+   * write role on all keys (BY_NAME_OR_WRITER).
+   */
   state: oneOf(['active', 'revoked', 'removed']),
   tokenHash: orNull(hex(64)),
   passwordHash: orNull(text(256)),
@@ -66,7 +81,10 @@ interface KnownHead {
 }
 
 export class Users {
-  /** A counter of changes, which supplies ids and generations. It starts at BY_NAME_OR_WRITER, so that no generation equals that value or BY_NAME. */
+  /**
+   * A counter of changes, which supplies ids and generations. It starts at BY_NAME_OR_WRITER, so
+   * that no generation equals that value or BY_NAME.
+   */
   serial: number
   /** The users and the roles, each by its percent-encoded name. */
   readonly #accounts: Readonly<Record<Account['of'], SortedMap<string, Account>>>
@@ -74,9 +92,14 @@ export class Users {
   readonly #byToken: SortedMap<string, Account>
   readonly #hash: MultisetHash
   #bytes: number
-  /** A cache of the rights of active users, by their percent-encoded names. Each change clears it. */
+  /**
+   * A cache of the rights of active users, by their percent-encoded names. Each change clears it.
+   */
   readonly #rights = new Map<string, { readonly generation: number; readonly rights: Rights }>()
-  /** A cache of the heads of recent envelopes with their rights, by `slotOf`. A hit spares decoding the name. Each change clears it. */
+  /**
+   * A cache of the heads of recent envelopes with their rights, by `slotOf`. A hit spares decoding
+   * the name. Each change clears it.
+   */
   readonly #heads = new Map<number, KnownHead>()
   /** The last hit in `#heads`, because a user's requests come in runs. Each change clears it. */
   #lastHead: KnownHead | null = null
@@ -115,8 +138,9 @@ export class Users {
   }
 
   /**
-   * Returns the caller's current rights, or null if its user is unknown, revoked or removed, or got new credentials after the caller authenticated.
-   * With BY_NAME_OR_WRITER an unknown user gets a writer's rights instead.
+   * Returns the caller's current rights, or null if its user is unknown, revoked or removed, or got
+   * new credentials after the caller authenticated. With BY_NAME_OR_WRITER an unknown user gets a
+   * writer's rights instead.
    */
   rightsOf({ key, generation }: Principal): Rights | null {
     let known = this.#rights.get(key)
@@ -236,7 +260,10 @@ export class Users {
       this.#byToken.set(account.tokenHash, account)
   }
 
-  /** Yields the records of a snapshot, each u64 `serial` and an account as JSON. The first has no account. */
+  /**
+   * Yields the records of a snapshot, each u64 `serial` and an account as JSON. The first has no
+   * account.
+   */
   *records(): Generator<Uint8Array> {
     yield new ByteWriter().u64(this.serial).finish()
     for (const accounts of Object.values(this.#accounts)) {
@@ -279,7 +306,9 @@ function keysOf({ kind, key, end }: Grant): string {
   return `${kind}\u0100${key}\u0100${end}`
 }
 
-/** Maps the head of an envelope to a number below CACHED_HEADS_MAX. Different heads may share one. */
+/**
+ * Maps the head of an envelope to a number below CACHED_HEADS_MAX. Different heads may share one.
+ */
 function slotOf(envelope: Uint8Array): number {
   const end = Math.min(headBytesOf(envelope), envelope.length)
   let sum = 0

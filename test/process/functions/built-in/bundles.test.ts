@@ -1,5 +1,7 @@
 // long
-/** The modules that `deploy` makes for workerd load and run on the bare workerd, without a cluster. */
+/**
+ * The modules that `deploy` makes for workerd load and run on the bare workerd, without a cluster.
+ */
 import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -68,7 +68,10 @@ export class Caller {
     return { ...headOf(response), body: `${body}`.replaceAll(this.#id, 'ID') }
   }
 
-  /** One request as text, on a connection of its own. `PATH` stands for the path, and the usual headers follow its line. */
+  /**
+   * One request as text, on a connection of its own. `PATH` stands for the path, and the usual
+   * headers follow its line.
+   */
   raw(route: string, line: string): Promise<string> {
     const socket = connect(this.#port, '127.0.0.1')
     const head = line.replace('PATH', this.#path({}))

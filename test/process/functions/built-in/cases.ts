@@ -1,4 +1,7 @@
-/** Calls to the modules in test/fixtures/workers. Each gives a value, which must be the same on workerd and on the product. */
+/**
+ * Calls to the modules in test/fixtures/workers. Each gives a value, which must be the same on
+ * workerd and on the product.
+ */
 import { once } from 'node:events'
 import { type Call, type Caller, headOf } from './caller.ts'
 

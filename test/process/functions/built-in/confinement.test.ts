@@ -46,7 +46,10 @@ async function start(runtime: RuntimeName): Promise<FunctionNode> {
   return started
 }
 
-/** Runs the body of an async function inside the deployed function. `file` is a path that must not come to exist. */
+/**
+ * Runs the body of an async function inside the deployed function. `file` is a path that must not
+ * come to exist.
+ */
 async function evaluate(code: string, { url }: FunctionNode = host): Promise<string> {
   const body = `const file = ${JSON.stringify(join(folder, 'file'))}; ${code}`
   const answer = await (await fetch(`${url}/fn/evaluate/`, { method: 'POST', body })).text()

@@ -1,5 +1,8 @@
 // long
-/** The built-in engine runs bundles that replace or change Node's globals, as the output of Cloudflare's Vite plugin and of OpenNext does. */
+/**
+ * The built-in engine runs bundles that replace or change Node's globals, as the output of
+ * Cloudflare's Vite plugin and of OpenNext does.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp } from '../../../support/process/harness.ts'

@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** The built-in engine, where workerd cannot be the reference: stack traces, ticks, time limits, and the documented differences. */
+/**
+ * The built-in engine, where workerd cannot be the reference: stack traces, ticks, time limits, and
+ * the documented differences.
+ */
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'

@@ -1,6 +1,7 @@
 /**
- * KV and static assets. workerd has neither by itself, so the reference is Cloudflare's simulator, Miniflare. It is too large to install for
- * this, so its answers are recorded: `MINIFLARE=<its folder> npm run test:all -- workerd` records them again.
+ * KV and static assets. workerd has neither by itself, so the reference is Cloudflare's simulator,
+ * Miniflare. It is too large to install for this, so its answers are recorded:
+ * `MINIFLARE=<its folder> npm run test:all -- workerd` records them again.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'

@@ -1,6 +1,9 @@
 // timeout: 500 s
 // long
-/** The same modules run on workerd alone and on both engines, and must give the same answers. `SHOW=1` prints them. */
+/**
+ * The same modules run on workerd alone and on both engines, and must give the same answers.
+ * `SHOW=1` prints them.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
@@ -34,7 +37,10 @@ const EXCEPTIONS = {
     'headers beyond Latin-1',
   ],
 } satisfies Record<string, string[]>
-/** These cases call an origin server on loopback, which a function on the workerd engine must not reach. */
+/**
+ * These cases call an origin server on loopback, which a function on the workerd engine must not
+ * reach.
+ */
 const CALLS_ORIGIN =
   /passed on$|^fetch |^WebSocket: opened|^a response with (one more header|another body)$|accepts gzip|followed otherwise|^cloudflare:sockets$|^proxy$/
 

@@ -1,4 +1,7 @@
-/** Workers projects, deployed as they are into a cluster of three. One test file for each engine runs this suite. */
+/**
+ * Workers projects, deployed as they are into a cluster of three. One test file for each engine
+ * runs this suite.
+ */
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -64,7 +67,10 @@ async function blobCount(name: string): Promise<number> {
   return (await db.list(`functions/${name}/blobs/`, { keysOnly: true })).items.length
 }
 
-/** While the deploy waits for the function's lock, its last asset becomes a pipe. So it stops there, with the others uploaded. */
+/**
+ * While the deploy waits for the function's lock, its last asset becomes a pipe. So it stops there,
+ * with the others uploaded.
+ */
 async function killInUpload(site: string): Promise<void> {
   const [name, last] = ['functions/site/deploy', join(site, 'public/z')]
   const before = await blobCount('site')

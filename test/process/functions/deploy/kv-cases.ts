@@ -1,4 +1,7 @@
-/** Calls of a KV binding, in order, each with what it gives as JSON or throws. The answers are those of miniflare 4. */
+/**
+ * Calls of a KV binding, in order, each with what it gives as JSON or throws. The answers are those
+ * of miniflare 4.
+ */
 
 const ENTRY = '"cacheStatus":null'
 

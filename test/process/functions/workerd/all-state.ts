@@ -1,4 +1,7 @@
-/** Uses each binding of the stateful app through every node, and checks the result through the next one. */
+/**
+ * Uses each binding of the stateful app through every node, and checks the result through the next
+ * one.
+ */
 import * as assert from 'uvu/assert'
 import type { AppNode } from './app-cluster.ts'
 

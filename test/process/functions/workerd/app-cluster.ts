@@ -1,4 +1,7 @@
-/** Nodes that run functions on workerd, on this machine or in a lab, driven by the command line as a user would. */
+/**
+ * Nodes that run functions on workerd, on this machine or in a lab, driven by the command line as a
+ * user would.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

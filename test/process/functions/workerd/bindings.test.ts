@@ -1,5 +1,8 @@
 // timeout: 180 s
-/** What the host adds to workerd: the client in `env`, secrets, triggers, logs, and bindings between functions. `HOST_RUNTIME=bun` changes the runtime. */
+/**
+ * What the host adds to workerd: the client in `env`, secrets, triggers, logs, and bindings between
+ * functions. `HOST_RUNTIME=bun` changes the runtime.
+ */
 import { readdirSync, readlinkSync } from 'node:fs'
 import { connect } from 'node:net'
 import { suite } from 'uvu'

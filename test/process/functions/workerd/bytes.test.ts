@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** A plain GET bypasses the client of node:http on its way to workerd, and a DELETE does not. Both must get the same answers, on every runtime. */
+/**
+ * A plain GET bypasses the client of node:http on its way to workerd, and a DELETE does not. Both
+ * must get the same answers, on every runtime.
+ */
 import { once } from 'node:events'
 import { request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'

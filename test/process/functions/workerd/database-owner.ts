@@ -1,4 +1,7 @@
-/** Finds the node that runs the stateful app's D1 database. A Worker cannot ask for that, so this reads the objects' owners from the bucket. */
+/**
+ * Finds the node that runs the stateful app's D1 database. A Worker cannot ask for that, so this
+ * reads the objects' owners from the bucket.
+ */
 import { randomUUID } from 'node:crypto'
 import { getFile, listFiles } from '../../../../functions/workerd/files.ts'
 import { eventually } from '../../../support/process/harness.ts'

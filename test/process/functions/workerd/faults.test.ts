@@ -1,8 +1,8 @@
 // timeout: 600 s
 // long
 /**
- * A counter and a register, in a Durable Object and in D1, and a queue, in three homes behind NAT. The faults hit the home that runs the register's
- * object, and then the one that runs the database.
+ * A counter and a register, in a Durable Object and in D1, and a queue, in three homes behind NAT.
+ * The faults hit the home that runs the register's object, and then the one that runs the database.
  * `BALLAST_MB=100` makes the register's object and the database that large.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -122,7 +122,8 @@ for (const [at, [name, begin]] of Object.entries(FAULTS).entries()) {
   step(`the others take over after ${name}, and the old owner serves no stale read`, async () => {
     const owner = await ownerOf(apps, 'register')
     const other = apps.find((app) => app !== owner) as AppNode
-    // A pending write blocks an object's reads, which would hide a stale one. So this object gets no other requests.
+    // A pending write blocks an object's reads, which would hide a stale one. So this object gets
+    // no other requests.
     await owner.until(`object-write/quiet-${at}?old`)
     const end = begin(owner)
     await other.until(`object-write/quiet-${at}?new`)

@@ -2,8 +2,9 @@
 // long
 // registry
 /**
- * Apps for React Router, Next.js and Astro, built by their own tools and deployed on workerd. Each serves the same page: a greeting, a style sheet,
- * and a form that stores a note through a binding. They are workspaces of one project, so that they share one install.
+ * Apps for React Router, Next.js and Astro, built by their own tools and deployed on workerd. Each
+ * serves the same page: a greeting, a style sheet, and a form that stores a note through a binding.
+ * They are workspaces of one project, so that they share one install.
  */
 import { spawnSync } from 'node:child_process'
 import { cpSync } from 'node:fs'
@@ -86,7 +87,10 @@ async function read(url: string, path: string, type: string): Promise<string> {
   return text
 }
 
-/** Posts the page's form as a browser without scripts would. Next.js names its server action in a hidden field. */
+/**
+ * Posts the page's form as a browser without scripts would. Next.js names its server action in a
+ * hidden field.
+ */
 async function submitNote(url: string, page: string): Promise<void> {
   const body = new FormData()
   body.set('note', NOTE)

@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** Functions on workerd on two machines: what they may connect to, and a loopback port that one machine lacks. */
+/**
+ * Functions on workerd on two machines: what they may connect to, and a loopback port that one
+ * machine lacks.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

@@ -93,7 +93,8 @@ test('a deploy, a setting and a rollback under load count each acknowledged incr
   } finally {
     isOver = true
   }
-  // The waits of a deploy are bounded, so a busy machine may fail a request. bench/workerd.ts counts those.
+  // The waits of a deploy are bounded, so a busy machine may fail a request. bench/workerd.ts
+  // counts those.
   for (const { kind, counts, failures } of await Promise.all(loads)) {
     const total = await first.until(`${kind}-read/deploys`)
     assert.is(new Set(counts).size, counts.length)

@@ -1,8 +1,9 @@
 // timeout: 240 s
 // long
 /**
- * Every pinned workerd must open the buckets that earlier ones wrote. Each file in test/fixtures/workerd-buckets is a backup over S3, made as the
- * manual says. `WRITE_FIXTURE=1` adds the one of a new version. Never rewrite one.
+ * Every pinned workerd must open the buckets that earlier ones wrote. Each file in
+ * test/fixtures/workerd-buckets is a backup over S3, made as the manual says. `WRITE_FIXTURE=1`
+ * adds the one of a new version. Never rewrite one.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -71,7 +72,8 @@ for (const file of readdirSync(FOLDER)) {
     assert.is(await app.until('d1-read/kept'), 'd1')
     assert.equal(await app.until('r2-read/kept'), ['r2', { name: 'kept' }])
     assert.is(await app.until('object-read/clock', Boolean), 1)
-    // The fixture's message and its Workflow's wait expire within days, so only the instance's existence is checked.
+    // The fixture's message and its Workflow's wait expire within days, so only the instance's
+    // existence is checked.
     assert.type((await app.until('order-status/open')).status, 'string')
 
     const code = readFileSync(join(STATEFUL_APP, 'index.js'), 'utf8').replace(

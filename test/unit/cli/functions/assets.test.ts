@@ -1,4 +1,7 @@
-/** Static assets from their folder to the response. The statuses and redirects are those of miniflare 4. */
+/**
+ * Static assets from their folder to the response. The statuses and redirects are those of
+ * miniflare 4.
+ */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,9 +1,10 @@
 // long
 // timeout: 120 s
 /**
- * Every interleaving of messages, saves, losses and crashes for a few nodes, on the real rules; the same with mutants,
- * each of which must be found; and the reductions of the walk, against the walk without them. The worlds that take
- * longer: npx tsx test/sim/founding-exhaustive.ts (docs/internals/simulation.md, "Founding, exhaustively").
+ * Every interleaving of messages, saves, losses and crashes for a few nodes, on the real rules; the
+ * same with mutants, each of which must be found; and the reductions of the walk, against the walk
+ * without them. The worlds that take longer: npx tsx test/sim/founding-exhaustive.ts
+ * (docs/internals/simulation.md, "Founding, exhaustively").
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

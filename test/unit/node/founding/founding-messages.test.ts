@@ -1,4 +1,7 @@
-/** What strangers may send as a founding message: everything that is not exactly right is refused, without a throw. */
+/**
+ * What strangers may send as a founding message: everything that is not exactly right is refused,
+ * without a throw.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

@@ -1,4 +1,7 @@
-/** The helpers of the founding rules: offers, when an offer is dead, and which nodes can form a cluster. */
+/**
+ * The helpers of the founding rules: offers, when an offer is dead, and which nodes can form a
+ * cluster.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { firstClique, unlinkedPairs } from '../../../../node/founding/candidates.ts'

@@ -1,8 +1,9 @@
 // long
 // timeout: 120 s
 /**
- * Seeded worlds of founding nodes: loss, delay, reordering, cuts, crashes around every save, late and invited nodes. There must never be two
- * clusters, and after the recovery phase every node must be in one.
+ * Seeded worlds of founding nodes: loss, delay, reordering, cuts, crashes around every save, late
+ * and invited nodes. There must never be two clusters, and after the recovery phase every node must
+ * be in one.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** Large writes that arrive together on many connections reach the log over several event-loop turns, whole. */
+/**
+ * Large writes that arrive together on many connections reach the log over several event-loop
+ * turns, whole.
+ */
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
 import { test } from 'uvu'
@@ -20,7 +23,8 @@ const WRITERS: Record<string, (lab: EtcdLab) => Promise<Put>> = {
     const client = lab.connect()
     return (key, value) => client.ask('KV/Put', { key: b(key), value })
   },
-  // A bare socket sends its request at once, where an HTTP client would spread the requests over turns by itself.
+  // A bare socket sends its request at once, where an HTTP client would spread the requests over
+  // turns by itself.
   async HTTP({ port }) {
     const socket = createConnection(port, '127.0.0.1')
     opened.push({ close: () => socket.destroy() })

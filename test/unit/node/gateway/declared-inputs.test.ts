@@ -1,4 +1,7 @@
-/** No write ignores a parameter, a precondition, a field or a body. The routes come from the OpenAPI document, so new ones are covered. */
+/**
+ * No write ignores a parameter, a precondition, a field or a body. The routes come from the OpenAPI
+ * document, so new ones are covered.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

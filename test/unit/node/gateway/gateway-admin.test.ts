@@ -1,4 +1,7 @@
-/** Members, leader and settings over HTTP: who may, what a request looks like, and what becomes of refusals. */
+/**
+ * Members, leader and settings over HTTP: who may, what a request looks like, and what becomes of
+ * refusals.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { errorBody } from '../../../../protocol/protocol.ts'

@@ -412,7 +412,9 @@ function gets(count: number) {
   return Array.from({ length: count }, () => get('a'))
 }
 
-/** Sends so many reads to a service that holds them. Returns how many the gateway has let through. */
+/**
+ * Sends so many reads to a service that holds them. Returns how many the gateway has let through.
+ */
 async function admitted(client: TestClient, count: number): Promise<number> {
   const ids = client.send(...gets(count), { type: 'status' })
   await client.answerTo(ids.pop() as number)

@@ -26,7 +26,10 @@ connections.after.each(async () => {
   await closeLabs()
 })
 
-/** Opens connections one after the other; each says the same, waits for the answer to a whole request, and says nothing more. */
+/**
+ * Opens connections one after the other; each says the same, waits for the answer to a whole
+ * request, and says nothing more.
+ */
 async function flood(
   lab: Pick<Lab, 'port'>,
   { count, says = '', from = '127.0.0.1' }: { count: number; says?: string; from?: string },
@@ -135,7 +138,7 @@ connections('a client and a proven peer that are silent keep their slots', async
   assert.is(lab.gateway.clientCount, LIMITS.clientsMax + LIMITS.sparesMax - 1)
 })
 
-// --- the order, without sockets -------------------------------------------------------------------------------------
+// --- the order, without sockets ------------------------------------------------------------------
 
 class FakeSocket extends EventEmitter {
   readonly remoteAddress: string

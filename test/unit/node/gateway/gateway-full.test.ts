@@ -54,7 +54,10 @@ function bearer(role: Role): Record<string, string> {
   return { authorization: `Bearer ${TOKENS[role]}` }
 }
 
-/** Opens a node whose only client slot is taken. The reserve has two slots for the admin role, and two more for operators. */
+/**
+ * Opens a node whose only client slot is taken. The reserve has two slots for the admin role, and
+ * two more for operators.
+ */
 async function openFull({ requireToken = false } = {}): Promise<Lab> {
   const limits = { clientsMax: 1, sparesMax: 20, reservedMax: 4 }
   const lab = await openLab({ limits, requireToken, isSameUser: async () => true })

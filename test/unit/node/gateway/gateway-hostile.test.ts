@@ -1,5 +1,8 @@
 // long
-/** What a hostile or broken client costs: it meets a limit, the node lives on, and others are served. */
+/**
+ * What a hostile or broken client costs: it meets a limit, the node lives on, and others are
+ * served.
+ */
 import type { Duplex } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -171,7 +174,8 @@ hostile(
     const get = { type: 'query' as const, timeoutMs: 0, consistency: 'stale' as const, query }
     const ids = client.send(...Array.from({ length: 200 }, () => get))
     await eventually('the first answer', () => lab.service.reads > 0)
-    // Others are served meanwhile. The system itself takes a few megabytes for a client that does not read.
+    // Others are served meanwhile. The system itself takes a few megabytes for a client that does
+    // not read.
     for (let i = 0; i < 20; i++) assert.is((await http(lab, '/v1/kv/none')).status, 404)
     const { reads } = lab.service
     assert.ok(reads < 20 + 40, `${reads} reads for a client that takes nothing`)
@@ -233,7 +237,8 @@ hostile('1,500 reads of a megabyte, confirmed at once, leave each turn to other 
     await new Promise((resolve) => setImmediate(resolve))
     readsByTurn.push(lab.service.reads - before)
   }
-  // Between two samples one turn may end and the next one begin. Each may exceed its limit by its last answer.
+  // Between two samples one turn may end and the next one begin. Each may exceed its limit by its
+  // last answer.
   const readsMax = 2 * (Math.floor(READ_LIMITS.turnBytesMax / valueBytes) + 1)
   assert.ok(Math.max(...readsByTurn) <= readsMax, `reads by turn: ${readsByTurn}`)
   assert.ok(lab.service.reads >= clients.length, 'every client got an answer')

@@ -1,4 +1,7 @@
-/** Transactions, range deletes, leases and types of values over HTTP, as docs/reference/http.md promises them. */
+/**
+ * Transactions, range deletes, leases and types of values over HTTP, as docs/reference/http.md
+ * promises them.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -12,7 +15,10 @@ import {
 const multiKey = suite('operations on several keys over HTTP')
 multiKey.after.each(closeLabs)
 
-/** The key `then` is a constant, because linters mistake an object with a literal `then` for a promise. */
+/**
+ * The key `then` is a constant, because linters mistake an object with a literal `then` for a
+ * promise.
+ */
 const THEN = 'then'
 
 function post(lab: Lab, path: string, body: unknown, headers = {}): Promise<HttpAnswer> {

@@ -1,4 +1,7 @@
-/** The gateway's shared session: writes of callers without a session run exactly once, and every uncertain outcome is reported. */
+/**
+ * The gateway's shared session: writes of callers without a session run exactly once, and every
+ * uncertain outcome is reported.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

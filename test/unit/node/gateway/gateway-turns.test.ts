@@ -1,7 +1,8 @@
 // long
 /**
- * Large answers over HTTP and WebSocket: the work in one turn of the event loop is bounded, and the answers stay what they are. Time is
- * virtual: only the bytes that the state machine answers, and the JSON that is made or parsed, move the clock.
+ * Large answers over HTTP and WebSocket: the work in one turn of the event loop is bounded, and the
+ * answers stay what they are. Time is virtual: only the bytes that the state machine answers, and
+ * the JSON that is made or parsed, move the clock.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'

@@ -1,4 +1,7 @@
-/** The life of an HTTP connection: pipelined and split requests, a client that goes, a node that stops, and idle time. */
+/**
+ * The life of an HTTP connection: pipelined and split requests, a client that goes, a node that
+ * stops, and idle time.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** docs/reference/http.md against the gateway: each request of its tables exists and needs the role it names; each code has its status. */
+/**
+ * docs/reference/http.md against the gateway: each request of its tables exists and needs the role
+ * it names; each code has its status.
+ */
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

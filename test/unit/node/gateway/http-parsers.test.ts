@@ -1,4 +1,7 @@
-/** Seeded properties of the parsers of request targets and conditions, against the URL standard and the rules of RFC 9110, 13.2.2. */
+/**
+ * Seeded properties of the parsers of request targets and conditions, against the URL standard and
+ * the rules of RFC 9110, 13.2.2.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

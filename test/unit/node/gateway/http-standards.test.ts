@@ -1,4 +1,7 @@
-/** The gateway against RFC 9110, RFC 9112 and the draft of Idempotency-Key. Each test names its section. */
+/**
+ * The gateway against RFC 9110, RFC 9112 and the draft of Idempotency-Key. Each test names its
+ * section.
+ */
 import { deflateSync, gzipSync } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

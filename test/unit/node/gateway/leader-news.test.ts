@@ -1,4 +1,7 @@
-/** What clients are told of the leader, on a node that hears of the leader before it knows the members. */
+/**
+ * What clients are told of the leader, on a node that hears of the leader before it knows the
+ * members.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { LeaderInfo } from '../../../../node/service.ts'

@@ -1,4 +1,6 @@
-/** Leases that end with their process: what the kernel must say first, and how a client could lie. */
+/**
+ * Leases that end with their process: what the kernel must say first, and how a client could lie.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -72,7 +74,10 @@ holders.after.each(async () => {
   await closeLabs()
 })
 
-/** A holder whose connection has ended, after the node has learned its process and `others`, and a client that looks on. */
+/**
+ * A holder whose connection has ended, after the node has learned its process and `others`, and a
+ * client that looks on.
+ */
 async function left(
   processes: Table,
   hold: (client: Client) => Promise<unknown>,

@@ -1,4 +1,6 @@
-/** The form of the OpenAPI document. test/process/gateway/ holds real nodes against what it says. */
+/**
+ * The form of the OpenAPI document. test/process/gateway/ holds real nodes against what it says.
+ */
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** The read budget: limits per event-loop turn, per client and for all clients, and round-robin fairness. */
+/**
+ * The read budget: limits per event-loop turn, per client and for all clients, and round-robin
+ * fairness.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Call } from '../../../../node/gateway/requests/call.ts'
@@ -102,7 +105,8 @@ budget('reads that wait have a limit, and a client that asks for little is not r
 })
 
 budget('a call gets its answer wherever the time of the turn runs out', async () => {
-  // Each reading of the clock takes 1 ms, so these limits end the turn between every pair of readings.
+  // Each reading of the clock takes 1 ms, so these limits end the turn between every pair of
+  // readings.
   for (let turnMsMax = 1; turnMsMax <= 6; turnMsMax++) {
     let nowMs = 0
     const reads = new ReadScheduler({ ...LIMITS, turnMsMax }, () => nowMs++)

@@ -1,4 +1,7 @@
-/** Whose process is at the other end of a loopback connection: the kernel's tables, and the ways to be mistaken for another. */
+/**
+ * Whose process is at the other end of a loopback connection: the kernel's tables, and the ways to
+ * be mistaken for another.
+ */
 import { readFileSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { suite } from 'uvu'
@@ -29,7 +32,8 @@ async function pair(listen = '127.0.0.1', host = listen): Promise<Pair> {
   servers.push(server)
   await new Promise<void>((resolve) => server.listen({ host: listen, port: 0 }, resolve))
   const { port } = server.address() as { port: number }
-  // A socket that is bound first shares its port with no other connection, so that a successor can bind it again.
+  // A socket that is bound first shares its port with no other connection, so that a successor can
+  // bind it again.
   const client = connect({ host, port, ...(host === '127.0.0.1' && { localAddress: host }) })
   client.on('error', () => {})
   sockets.push(client)
@@ -111,7 +115,8 @@ user('a port that another process has taken over proves nothing', async () => {
   let successor: Socket | null = null
   const readTables = async (): Promise<string> => {
     if (successor === null) {
-      // A stranger sends its request and is gone; the node has not read that far. Then a program of the node's user gets the port.
+      // A stranger sends its request and is gone; the node has not read that far. Then a program of
+      // the node's user gets the port.
       client.resetAndDestroy()
       await eventually('the end of the stranger', () => client.closed)
       successor = connect({ host: '127.0.0.1', port: remotePort, localPort })

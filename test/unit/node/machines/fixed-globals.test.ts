@@ -1,4 +1,7 @@
-/** The globals that a function of `defineMachine` sees. Other hosts and runtimes: test/process/machines/machine-hosts.test.ts. */
+/**
+ * The globals that a function of `defineMachine` sees. Other hosts and runtimes:
+ * test/process/machines/machine-hosts.test.ts.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { withFixedGlobals } from '../../../../node/machines/fixed-globals.ts'

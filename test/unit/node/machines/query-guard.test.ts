@@ -1,4 +1,7 @@
-/** `--machine-exec`: a query that changes the program's state is named, and its member does not diverge. */
+/**
+ * `--machine-exec`: a query that changes the program's state is named, and its member does not
+ * diverge.
+ */
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'

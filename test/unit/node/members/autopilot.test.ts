@@ -1,6 +1,6 @@
 /**
- * The autopilot's rules as a table: a situation, what is proposed in it, and why. Then what must hold in any situation: quorum safety, odd
- * targets, the limit, and termination.
+ * The autopilot's rules as a table: a situation, what is proposed in it, and why. Then what must
+ * hold in any situation: quorum safety, odd targets, the limit, and termination.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -18,7 +18,10 @@ import {
 
 const autopilot = suite('autopilot')
 
-/** Situation, what is proposed (autopilot-situations.ts explains both notations), the reason, and what is unusual. */
+/**
+ * Situation, what is proposed (autopilot-situations.ts explains both notations), the reason, and
+ * what is unusual.
+ */
 type Row = readonly [string, string, string, More?]
 
 const at = (maxVoters: number): More => ({ settings: { maxVoters } })
@@ -230,7 +233,7 @@ autopilot('what an operator should look at', () => {
   )
 })
 
-// --- in any situation -------------------------------------------------------------------------------------------
+// --- in any situation ----------------------------------------------------------------------------
 
 const memberMarks = fc.constantFrom('', '', '', '', '-', '--', '--~', 'x', '+', '<', '?')
 const member = fc.record({ marks: memberMarks, keyOf: fc.option(fc.integer({ min: 1, max: 12 })) })

@@ -1,4 +1,6 @@
-/** What the leader answers to a request for a change when its leadership ends at the wrong moment. */
+/**
+ * What the leader answers to a request for a change when its leadership ends at the wrong moment.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ChangeAnswer } from '../../../../node/members/change-request.ts'
@@ -14,7 +16,10 @@ function recordOf(learners: number): ConfigurationRecord {
   return { clusterId: 'c'.repeat(32), foundingSet: [], settings: {}, configuration }
 }
 
-/** A leader whose core has been asked for a change under the ticket, and what the requester was told. */
+/**
+ * A leader whose core has been asked for a change under the ticket, and what the requester was
+ * told.
+ */
 function asked(role: 'leader' | 'follower', commitIndex: number) {
   const tickets: number[] = []
   const proposed: unknown[] = []

@@ -1,4 +1,7 @@
-/** Members join, change their role and leave, in a whole simulated cluster: the production node, its founding, its log and its links. */
+/**
+ * Members join, change their role and leave, in a whole simulated cluster: the production node, its
+ * founding, its log and its links.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
@@ -237,7 +240,8 @@ members('every member shows the alarms of whoever leads', () => {
   const [{ since } = { since: '' }] = cluster.status(others[0] as number)?.alarms ?? []
   assert.match(since, /^2026-/)
 
-  // Two voters, and a leader that is another one: what was its own alarm is now one that it hears of.
+  // Two voters, and a leader that is another one: what was its own alarm is now one that it hears
+  // of.
   cluster.kill(first)
   cluster.start(first)
   cluster.untilReady()

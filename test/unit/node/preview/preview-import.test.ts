@@ -1,4 +1,7 @@
-/** Data that the real preview wrote (test/fixtures/preview) is imported as the preview listed it; damage and other versions are told apart. */
+/**
+ * Data that the real preview wrote (test/fixtures/preview) is imported as the preview listed it;
+ * damage and other versions are told apart.
+ */
 import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -179,7 +182,8 @@ detection('what this version writes is never taken for the preview', async () =>
   await writeCluster({ snapshots: openSnapshots(), createLog, ...parts }, old)
   assert.not.ok(isPreviewDirectory(nodeDisk, path))
   assert.not.ok(isPreviewSnapshot(nodeDisk, pathsIn(`${path}/snapshots`)[0] as string))
-  // The version number alone does not make it a log of the preview: the header's checksum must hold.
+  // The version number alone does not make it a log of the preview: the header's checksum must
+  // hold.
   const [segment = ''] = pathsIn(`${path}/wal`)
   writeFileSync(segment, readFileSync(segment).fill(2, 9, 10))
   assert.not.ok(isPreviewDirectory(nodeDisk, path))

@@ -1,7 +1,8 @@
 /**
- * Entries are touched more often than anything else, in loops that see them from everywhere. All of them are made with the same fields
- * in the same order, so that the engine has one hidden class for them. `{ ...id, kind, payload }` would do the opposite: a literal that
- * begins with a spread and adds to it makes, in Node 20, a class for each object, and every access to one of them is slow.
+ * Entries are touched more often than anything else, in loops that see them from everywhere. All of
+ * them are made with the same fields in the same order, so that the engine has one hidden class for
+ * them. `{ ...id, kind, payload }` would do the opposite: a literal that begins with a spread and
+ * adds to it makes, in Node 20, a class for each object, and every access to one of them is slow.
  */
 import v8 from 'node:v8'
 import { suite } from 'uvu'

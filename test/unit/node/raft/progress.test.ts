@@ -1,4 +1,7 @@
-/** What a leader knows of one follower: the states of Progress, its window, and late or lost answers. */
+/**
+ * What a leader knows of one follower: the states of Progress, its window, and late or lost
+ * answers.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Progress } from '../../../../node/raft/progress.ts'

@@ -1,4 +1,7 @@
-/** Quorum arithmetic, joint configurations included: tables, and a slow definition that the fast one must agree with. */
+/**
+ * Quorum arithmetic, joint configurations included: tables, and a slow definition that the fast one
+ * must agree with.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { agreedIndex, majority, type Quorum, voteResult } from '../../../../node/raft/quorum.ts'

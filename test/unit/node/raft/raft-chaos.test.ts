@@ -16,7 +16,8 @@ for (const size of [1, 2, 3, 5]) {
       for (const key of Object.keys(sum) as (keyof typeof sum)[]) sum[key] += report[key]
     }
     console.log(`${size} nodes: ${JSON.stringify(sum)}`)
-    // A walk that elects nobody, commits nothing or never meets a deposed leader would prove nothing.
+    // A walk that elects nobody, commits nothing or never meets a deposed leader would prove
+    // nothing.
     assert.ok(sum.leaders > SEEDS, 'leaders changed')
     assert.ok(sum.committed > 10 * SEEDS, 'entries were committed')
     assert.ok(sum.crashes > SEEDS && sum.reads > SEEDS, 'nodes crashed and reads were answered')

@@ -1,4 +1,7 @@
-/** The invariant checks compare each event-loop turn with the previous one, even when nothing else has changed in between. */
+/**
+ * The invariant checks compare each event-loop turn with the previous one, even when nothing else
+ * has changed in between.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { InvariantError } from '../../../../base/pure/assert.ts'

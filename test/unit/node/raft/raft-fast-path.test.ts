@@ -1,4 +1,7 @@
-/** How often a node asks for votes after the last link to its leader has closed, while no other node answers. */
+/**
+ * How often a node asks for votes after the last link to its leader has closed, while no other node
+ * answers.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'

@@ -1,6 +1,7 @@
 /**
- * A learner may be the only one who can lead: it has the newest log, and whoever else may campaign counts on its vote (hell, seed
- * 2384723528). It leads without counting itself, makes its log safe, and hands over.
+ * A learner may be the only one who can lead: it has the newest log, and whoever else may campaign
+ * counts on its vote (hell, seed 2384723528). It leads without counting itself, makes its log safe,
+ * and hands over.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,7 +9,9 @@ import { Cluster } from '../../../support/raft/raft-cluster.ts'
 
 const learner = suite('a learner that is needed')
 
-/** n3 led term 2 and told the learner alone of it before it died; n1 and n2 have what was before. */
+/**
+ * n3 led term 2 and told the learner alone of it before it died; n1 and n2 have what was before.
+ */
 function bereaved(): Cluster {
   const cluster = new Cluster({
     size: 3,

@@ -1,4 +1,7 @@
-/** The log of one node: merging, truncation, what is stable (ABA included), configurations, conflict back-up. */
+/**
+ * The log of one node: merging, truncation, what is stable (ABA included), configurations, conflict
+ * back-up.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'

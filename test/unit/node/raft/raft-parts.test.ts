@@ -1,4 +1,7 @@
-/** The small parts of the core: the gate before the disk, the durability it depends on, read rounds, and which heartbeats are answered. */
+/**
+ * The small parts of the core: the gate before the disk, the durability it depends on, read rounds,
+ * and which heartbeats are answered.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Durability } from '../../../../node/raft/durability.ts'

@@ -1,4 +1,6 @@
-/** An idle leader sends half as many heartbeats, but never so few that a follower could time out. */
+/**
+ * An idle leader sends half as many heartbeats, but never so few that a follower could time out.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { bytesOf, Cluster, type ClusterNode } from '../../../support/raft/raft-cluster.ts'

@@ -1,4 +1,7 @@
-/** How much one turn of the event loop applies: all that is cheap, of whatever kind, and little of what takes long. */
+/**
+ * How much one turn of the event loop applies: all that is cheap, of whatever kind, and little of
+ * what takes long.
+ */
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

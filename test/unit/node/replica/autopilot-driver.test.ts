@@ -1,4 +1,7 @@
-/** The autopilot at work in whole replicas: what it sees, what becomes of it, and when it must hold still. */
+/**
+ * The autopilot at work in whole replicas: what it sees, what becomes of it, and when it must hold
+ * still.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Member } from '../../../../node/raft/types.ts'

@@ -1,4 +1,7 @@
-/** Comparing states: which member has diverged, which is told, and that only a minority can ever be in quarantine. */
+/**
+ * Comparing states: which member has diverged, which is told, and that only a minority can ever be
+ * in quarantine.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -90,7 +93,7 @@ rule('whatever is reported: a quorum agrees, and no voter of it is odd', () => {
   )
 })
 
-// --- a node among others ------------------------------------------------------------------------------------------------
+// --- a node among others -------------------------------------------------------------------------
 
 const NOBODY = { voters: [], votersOutgoing: [], learners: [], members: [], nextMemberId: 1 }
 

@@ -1,4 +1,7 @@
-/** Writes that no Append or no record could carry: they are refused before they enter the log, wherever they come from. */
+/**
+ * Writes that no Append or no record could carry: they are refused before they enter the log,
+ * wherever they come from.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

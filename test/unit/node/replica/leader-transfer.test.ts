@@ -1,4 +1,7 @@
-/** Leadership is handed over on request, in a whole simulated cluster: through any node, to anybody who may lead, or not at all. */
+/**
+ * Leadership is handed over on request, in a whole simulated cluster: through any node, to anybody
+ * who may lead, or not at all.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'

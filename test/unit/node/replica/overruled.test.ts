@@ -1,4 +1,7 @@
-/** A flag that the cluster's settings overrule is named in the log: at a restart, and by a node that has just joined or founded. */
+/**
+ * A flag that the cluster's settings overrule is named in the log: at a restart, and by a node that
+ * has just joined or founded.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

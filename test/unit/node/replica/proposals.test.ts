@@ -1,4 +1,7 @@
-/** A request that is asked for again while its first entry is on its way joins that entry; nothing else is ever taken for it. */
+/**
+ * A request that is asked for again while its first entry is on its way joins that entry; nothing
+ * else is ever taken for it.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { EntryId } from '../../../../node/raft/types.ts'

@@ -1,4 +1,7 @@
-/** Whole replicas, one of whose states has gone wrong: who notices, what the odd one still does, and who leads afterwards. */
+/**
+ * Whole replicas, one of whose states has gone wrong: who notices, what the odd one still does, and
+ * who leads afterwards.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeKvOperation } from '../../../../protocol/protocol.ts'

@@ -1,4 +1,7 @@
-/** Linearizable and stale reads at leaders and followers, and what stays behind when requests are given up. */
+/**
+ * Linearizable and stale reads at leaders and followers, and what stays behind when requests are
+ * given up.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ServiceRequest } from '../../../../node/replica/request-table.ts'
@@ -157,7 +160,8 @@ reads('a follower that falls further and further behind is caught up no more, an
   const { cluster, leader, follower, session } = start()
   cluster.tick(20)
   assert.ok(follower.replica.caughtUp)
-  // It hears its leader all the time, but can acknowledge nothing, and in the end nothing is sent to it any more.
+  // It hears its leader all the time, but can acknowledge nothing, and in the end nothing is sent
+  // to it any more.
   follower.fullDisk = true
   for (let i = 1; i <= 100; i++) {
     leader.replica.request(i + 10, put({ session, sequence: i, firstOutstanding: i }, 'k', `${i}`))

@@ -1,4 +1,7 @@
-/** A replica's requests: forwarded, sent again, answered exactly once, and what happens when they can not be answered. */
+/**
+ * A replica's requests: forwarded, sent again, answered exactly once, and what happens when they
+ * can not be answered.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -52,7 +55,8 @@ forwarding('a follower forwards a write and answers with what the leader made of
 
 forwarding('an operation that older members do not know waits for its feature level', () => {
   const { cluster, leader, follower, session } = start()
-  // The follower runs a newer version than the leader, which would take the operation for a malformed one.
+  // The follower runs a newer version than the leader, which would take the operation for a
+  // malformed one.
   follower.machine.levelOf = () => 2
   const write = put({ session, sequence: 1 }, 'k', 'v')
   const { raft } = leader.replica

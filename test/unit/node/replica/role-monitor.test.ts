@@ -1,4 +1,7 @@
-/** What the log says of roles and leaders: each change once, and the leader's memberId as soon as it is known. */
+/**
+ * What the log says of roles and leaders: each change once, and the leader's memberId as soon as it
+ * is known.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Raft } from '../../../../node/raft/raft.ts'

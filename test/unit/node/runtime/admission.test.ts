@@ -1,4 +1,7 @@
-/** Tests when a new node shows its invitation. A member disconnects a peer that shows none in time, and reports that it has none. */
+/**
+ * Tests when a new node shows its invitation. A member disconnects a peer that shows none in time,
+ * and reports that it has none.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { peerIdOf } from '../../../../node/raft/types.ts'

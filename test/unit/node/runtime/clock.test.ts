@@ -1,9 +1,14 @@
-/** Tests a node's clock and wake-ups in virtual time: after a stall, pending input is read first. */
+/**
+ * Tests a node's clock and wake-ups in virtual time: after a stall, pending input is read first.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { startClock, type Timers, wakeIn } from '../../../../node/runtime/clock.ts'
 
-/** `pass` moves time with timers running; `stall` moves it with nothing running, as a blocked event loop does. */
+/**
+ * `pass` moves time with timers running; `stall` moves it with nothing running, as a blocked event
+ * loop does.
+ */
 class HandTimers implements Timers {
   #nowMs = 0
   #timers: { dueMs: number; run: () => void }[] = []
@@ -43,7 +48,10 @@ class HandTimers implements Timers {
     this.#nowMs += ms
   }
 
-  /** One turn of the event loop: timers that are due, then the sockets (`inputs`), then what waits for them. */
+  /**
+   * One turn of the event loop: timers that are due, then the sockets (`inputs`), then what waits
+   * for them.
+   */
   turn(inputs: () => void = () => {}): void {
     const due = this.#timers.filter(({ dueMs }) => dueMs <= this.#nowMs)
     this.#timers = this.#timers.filter((one) => !due.includes(one))

@@ -1,4 +1,7 @@
-/** Tests the class around the founding rules: time (F9, F10), saves before messages, the bound role, and what the operator is told. */
+/**
+ * Tests the class around the founding rules: time (F9, F10), saves before messages, the bound role,
+ * and what the operator is told.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { toHex } from '../../../../base/pure/hex.ts'

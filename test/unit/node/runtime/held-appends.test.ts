@@ -8,8 +8,8 @@ import { HELD_BYTES_MAX, HeldAppends, HOLD_MS } from '../../../../node/runtime/h
 const payload = new Uint8Array(HELD_BYTES_MAX / 4)
 
 /**
- * `e34`: an Append with the entries 3 and 4. `n3`: the notice of the commit of 3. `h3`: a heartbeat of read round 3. The suffix `'` means the
- * next term, and `!` that all is committed.
+ * `e34`: an Append with the entries 3 and 4. `n3`: the notice of the commit of 3. `h3`: a heartbeat
+ * of read round 3. The suffix `'` means the next term, and `!` that all is committed.
  */
 function frameOf(word: string): PeerFrame {
   if (word === 'other') return { type: 'forwardReply', replies: [] }
@@ -25,7 +25,10 @@ function frameOf(word: string): PeerFrame {
   return { type: 'raft', message: { type: 'append', ...message } }
 }
 
-/** `a+b` are sent together. `pause` lets one wait pass, and a digit that many quarters of one. The follower is spare from `spare` to `needed`. */
+/**
+ * `a+b` are sent together. `pause` lets one wait pass, and a digit that many quarters of one. The
+ * follower is spare from `spare` to `needed`.
+ */
 function sentOf(script: string): PeerFrame[] {
   const sent: PeerFrame[] = []
   const timers = new Map<() => void, number>()

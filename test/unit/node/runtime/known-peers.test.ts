@@ -1,4 +1,7 @@
-/** Whose frames count: members that this node knows, members that it has not heard of yet, strangers, and those that were removed. */
+/**
+ * Whose frames count: members that this node knows, members that it has not heard of yet,
+ * strangers, and those that were removed.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../../node/frames.ts'

@@ -1,4 +1,7 @@
-/** Tests the admin operations: how their arguments become requests, and how the leader handles transfers and settings. */
+/**
+ * Tests the admin operations: how their arguments become requests, and how the leader handles
+ * transfers and settings.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

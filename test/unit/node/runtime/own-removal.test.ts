@@ -1,4 +1,7 @@
-/** A request that removes a node succeeds whenever the node does go, whoever carries it and whatever is not applied yet. */
+/**
+ * A request that removes a node succeeds whenever the node does go, whoever carries it and whatever
+ * is not applied yet.
+ */
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** When a node says that too few voters can be reached, what it says, and what becomes of requests meanwhile. */
+/**
+ * When a node says that too few voters can be reached, what it says, and what becomes of requests
+ * meanwhile.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Tracker } from '../../../../node/raft/tracker.ts'

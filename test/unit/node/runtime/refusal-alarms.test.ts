@@ -1,4 +1,7 @@
-/** Tests the alarms about refused peers: each is announced once, however many refusals there are, and cleared when they stop. */
+/**
+ * Tests the alarms about refused peers: each is announced once, however many refusals there are,
+ * and cleared when they stop.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Alarms, RefusalAlarms } from '../../../../node/runtime/monitors/alarms.ts'

@@ -62,7 +62,8 @@ start('who was admitted, and finds no room for a log, does not start', () => {
   const { parts, fatal } = admitted(() => {
     throw noRoom
   })
-  // `fatal` must not be called here: its handler could not stop a runtime that is still being constructed.
+  // `fatal` must not be called here: its handler could not stop a runtime that is still being
+  // constructed.
   assert.throws(
     () => new Runtime(parts),
     (error: unknown) => error instanceof StorageError && error.code === 'disk-full',

@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** Interrupts `recover` at every step: it can be completed, the old data stays, and no start in between forgets the cluster. */
+/**
+ * Interrupts `recover` at every step: it can be completed, the old data stays, and no start in
+ * between forgets the cluster.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { failureOf } from '../../../../cli/command.ts'
@@ -76,14 +79,18 @@ async function recover(directory: string, disk: HostDisk): Promise<void> {
   await reseed({ ...parts, identity: identityOf(directory) }, await stateOf(directory))
 }
 
-/** Checks that a start finds the old cluster or the new one, or is refused. It must never create a new identity. */
+/**
+ * Checks that a start finds the old cluster or the new one, or is refused. It must never create a
+ * new identity.
+ */
 function start(directory: string, when: string): void {
   try {
     const { clusterId } = openIdentity(nodeDisk, directory, { makeKeyPair: newKeyPair }).record
     assert.ok(clusterId === OLD || clusterId === NEW, `${when}: a start forgets the cluster`)
   } catch (error) {
     assert.is((error as { code?: string }).code, 'storage-lost')
-    // The message must not advise `rejoin`, which would archive the new files and so lose the cluster.
+    // The message must not advise `rejoin`, which would archive the new files and so lose the
+    // cluster.
     const { message } = error as Error
     if (isReseedOpen(nodeDisk, directory)) assert.match(message, /raft-p2p recover/, when)
     assert.is(failureOf(error).hint, null, when)

@@ -1,4 +1,7 @@
-/** Tests making a new cluster from an old state: all data is kept, no number is issued twice, and this node is the only voter. */
+/**
+ * Tests making a new cluster from an old state: all data is kept, no number is issued twice, and
+ * this node is the only voter.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -32,7 +32,10 @@ const OPENING = encodeCommandBatch([
   }),
 ])
 
-/** Models a backup as the steps applied to an empty state: a number is a restore at that time, and null is a round of client writes. */
+/**
+ * Models a backup as the steps applied to an empty state: a number is a restore at that time, and
+ * null is a round of client writes.
+ */
 type History = readonly (number | null)[]
 
 /** The revision, the lease id and the session id of the last use. */

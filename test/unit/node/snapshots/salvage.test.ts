@@ -1,4 +1,7 @@
-/** Whatever is damaged in the directory of a single node, what is salvaged is a state that the node once had, and as new as the damage allows. */
+/**
+ * Whatever is damaged in the directory of a single node, what is salvaged is a state that the node
+ * once had, and as new as the damage allows.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { appliedOptions } from '../../../../node/runtime/replica-options.ts'

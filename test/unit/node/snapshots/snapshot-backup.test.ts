@@ -1,4 +1,7 @@
-/** Tests the queue of backup requests: a backup is never older than its request, and no request waits forever. */
+/**
+ * Tests the queue of backup requests: a backup is never older than its request, and no request
+ * waits forever.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Backup } from '../../../../node/service.ts'

@@ -1,8 +1,9 @@
 // timeout: 120 s
 // long
 /**
- * Tests snapshot files under fault injection: the process dies, or the disk fails, at every disk operation. A file with its final name is complete,
- * acknowledged files exist, removed ones may still exist, and partial transfers resume.
+ * Tests snapshot files under fault injection: the process dies, or the disk fails, at every disk
+ * operation. A file with its final name is complete, acknowledged files exist, removed ones may
+ * still exist, and partial transfers resume.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -74,7 +75,10 @@ class Machine {
     this.disk = new SimDisk(new Dice(seed))
   }
 
-  /** Runs a process that dies at its `nth` disk operation (never for 0), or whose `failsAt`th background operation fails. */
+  /**
+   * Runs a process that dies at its `nth` disk operation (never for 0), or whose `failsAt`th
+   * background operation fails.
+   */
   process(
     how: Death,
     run: () => void,

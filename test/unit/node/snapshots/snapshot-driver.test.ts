@@ -1,4 +1,7 @@
-/** Taking, sending and fetching snapshots: how much is in flight, and failures during a transfer. The test delivers the frames itself. */
+/**
+ * Taking, sending and fetching snapshots: how much is in flight, and failures during a transfer.
+ * The test delivers the frames itself.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { StorageError } from '../../../../directory/storage-error.ts'

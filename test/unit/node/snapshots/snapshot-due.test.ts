@@ -1,4 +1,7 @@
-/** Tests when a snapshot is due, which depends on the growth of the log relative to the size of the last snapshot. */
+/**
+ * Tests when a snapshot is due, which depends on the growth of the log relative to the size of the
+ * last snapshot.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { StorageError } from '../../../../directory/storage-error.ts'

@@ -1,4 +1,7 @@
-/** Which snapshot files stay while one is taken and another is fetched: never less than what a restart needs. */
+/**
+ * Which snapshot files stay while one is taken and another is fetched: never less than what a
+ * restart needs.
+ */
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -130,7 +133,10 @@ kept('the log behind a file that is pulled, for who has it and goes on from ther
   assert.equal(grown(40), [40, 40], 'the follower has not asked for a while')
 })
 
-/** Damages the file of this index. Returns its right bytes, and a function by which a follower pulls it to its end. */
+/**
+ * Damages the file of this index. Returns its right bytes, and a function by which a follower pulls
+ * it to its end.
+ */
 function damage({ storage, driver, later }: ReturnType<typeof settled>, index: number) {
   const file = [...storage.files.whole.values()].find(({ info }) => info.index === index)
   if (file === undefined) throw new Error('no snapshot')
@@ -167,7 +173,10 @@ kept('damage in an older file does not call off the repair of the newest', () =>
   assert.equal(lab.chunks.at(-1), newest.right)
 })
 
-/** Returns the state that a start restores, given intact and damaged files and a log that starts after `base`. */
+/**
+ * Returns the state that a start restores, given intact and damaged files and a log that starts
+ * after `base`.
+ */
 function restored(files: { readonly whole: number[]; readonly damaged: number[] }, base: number) {
   const later = new Later()
   const made = new MemorySnapshots({ soon: later.soon })
@@ -223,7 +232,10 @@ kept('a start takes the whole file that was written to replace a damaged one of 
   assert.equal(restored({ whole: [15], damaged: [15] }, 15), [15])
 })
 
-/** A snapshot folder whose disk renames files at once, but reports each rename only when the test says so. */
+/**
+ * A snapshot folder whose disk renames files at once, but reports each rename only when the test
+ * says so.
+ */
 function folder(): { open: () => SnapshotStorage; moves: (() => void)[] } {
   const directory = `${temporaryDirectory()}/snapshots`
   const moves: (() => void)[] = []

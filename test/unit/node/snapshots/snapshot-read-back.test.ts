@@ -1,4 +1,7 @@
-/** Neither the log nor an old snapshot is removed before the snapshot that replaces it was read back. */
+/**
+ * Neither the log nor an old snapshot is removed before the snapshot that replaces it was read
+ * back.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'

@@ -1,4 +1,7 @@
-/** Claims in the key-value machine, and the callers that wait for a permit: against the model, and by example. */
+/**
+ * Claims in the key-value machine, and the callers that wait for a permit: against the model, and
+ * by example.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,8 @@
 // long
-/** A snapshot is written while every block of the original changes. The states are large enough for the resizable buffer of clones.ts. */
+/**
+ * A snapshot is written while every block of the original changes. The states are large enough for
+ * the resizable buffer of clones.ts.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'

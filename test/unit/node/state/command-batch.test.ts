@@ -1,4 +1,7 @@
-/** All writes of one event-loop turn share an entry. Each has its own answer, revision and session, whatever happens to the others. */
+/**
+ * All writes of one event-loop turn share an entry. Each has its own answer, revision and session,
+ * whatever happens to the others.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ReplicaOptions } from '../../../../node/replica/replica.ts'
@@ -178,7 +181,8 @@ batches('a short entry with long answers takes little memory, and each answer co
     assert.is(answer.ok && decodeOutcome(answer.body).body.length > 60_000, true)
   }
 
-  // The same commands are applied to a bare state, which then goes through a snapshot with all of these answers.
+  // The same commands are applied to a bare state, which then goes through a snapshot with all of
+  // these answers.
   const options = { machine: new KvMachine(), hashEveryEntries: 8, hashesKept: 4 }
   const restorer = AppliedState.restorer(options)
   for (const piece of leader.replica.capture()?.pieces() ?? []) restorer.write(piece)

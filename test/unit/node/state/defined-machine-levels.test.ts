@@ -1,6 +1,7 @@
 /**
- * A defined machine at feature level 1, and across the rise to 2. test/fixtures/bank-0.1.0.json is a log with the outcomes, hashes and
- * snapshot that the released 0.1.0 made of it, under both kinds of NODE_ENV.
+ * A defined machine at feature level 1, and across the rise to 2. test/fixtures/bank-0.1.0.json is
+ * a log with the outcomes, hashes and snapshot that the released 0.1.0 made of it, under both kinds
+ * of NODE_ENV.
  */
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'

@@ -1,4 +1,7 @@
-/** Random commands give the same state and result as the same function on a plain deep copy. `MACHINE_SEEDS=2000` for more. */
+/**
+ * Random commands give the same state and result as the same function on a plain deep copy.
+ * `MACHINE_SEEDS=2000` for more.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

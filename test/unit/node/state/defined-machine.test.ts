@@ -1,4 +1,7 @@
-/** State machines from plain functions: equal on all members, whatever the functions do and clients send. */
+/**
+ * State machines from plain functions: equal on all members, whatever the functions do and clients
+ * send.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { defineMachine } from '../../../../node/machines/define-machine.ts'

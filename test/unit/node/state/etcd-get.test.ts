@@ -1,4 +1,7 @@
-/** A Range of one key takes a fast path, and the same Range in a transaction takes the general one. Both must agree. */
+/**
+ * A Range of one key takes a fast path, and the same Range in a transaction takes the general one.
+ * Both must agree.
+ */
 import { deepStrictEqual, ok } from 'node:assert'
 import fc from 'fast-check'
 import { test } from 'uvu'

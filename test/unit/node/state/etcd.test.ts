@@ -1,5 +1,8 @@
 // long
-/** etcd's requests in the key-value machine: against the model among native operations and snapshots, and by example. */
+/**
+ * etcd's requests in the key-value machine: against the model among native operations and
+ * snapshots, and by example.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

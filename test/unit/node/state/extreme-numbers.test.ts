@@ -1,4 +1,7 @@
-/** The highest numbers that a client can send: what they leave behind can be written and read back, or they are refused before they enter the log. */
+/**
+ * The highest numbers that a client can send: what they leave behind can be written and read back,
+ * or they are refused before they enter the log.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -18,7 +21,10 @@ const OPTIONS = { hashEveryEntries: 64, hashesKept: 3 }
 /** The size of a command's version, kind, session and session key. */
 const SEQUENCE_AT = 1 + 1 + 8 + 16
 
-/** Encodes a command by hand, as a third-party client might: our encoder would refuse some of these sequences. */
+/**
+ * Encodes a command by hand, as a third-party client might: our encoder would refuse some of these
+ * sequences.
+ */
 function write(sequence: number, firstOutstanding = 0): Uint8Array {
   const condition = { type: 'none' } as const
   const key = Uint8Array.of(1)

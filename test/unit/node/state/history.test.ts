@@ -1,4 +1,7 @@
-/** The history of changes: what it still holds, whole revisions only, clones, and damage in a snapshot. */
+/**
+ * The history of changes: what it still holds, whole revisions only, clones, and damage in a
+ * snapshot.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashBytes } from '../../../../node/state/hash.ts'

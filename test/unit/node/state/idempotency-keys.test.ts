@@ -1,4 +1,7 @@
-/** Writes under a key: once, whatever fails meanwhile; the table alone, and through a simulated cluster. */
+/**
+ * Writes under a key: once, whatever fails meanwhile; the table alone, and through a simulated
+ * cluster.
+ */
 
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -227,7 +230,7 @@ table('the first writes after a long silence are not late, however far log time 
   )
 })
 
-// --- through a cluster that fails -----------------------------------------------------------------------------------------
+// --- through a cluster that fails ----------------------------------------------------------------
 
 const text = (bytes: Uint8Array = NOTHING) => new TextDecoder().decode(bytes)
 const bytesOf = (value: string) => new TextEncoder().encode(value)

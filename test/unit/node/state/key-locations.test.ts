@@ -1,4 +1,6 @@
-/** The table of hints: a key that it forgets costs time and nothing else, so only this test notices. */
+/**
+ * The table of hints: a key that it forgets costs time and nothing else, so only this test notices.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { viewOf } from '../../../../base/pure/data-view.ts'

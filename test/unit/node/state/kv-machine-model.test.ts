@@ -1,4 +1,7 @@
-/** The key-value machine against its reference model, over random histories: answers, items, pages, events, leases, size, clones and snapshots. */
+/**
+ * The key-value machine against its reference model, over random histories: answers, items, pages,
+ * events, leases, size, clones and snapshots.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

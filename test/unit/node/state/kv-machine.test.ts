@@ -1,4 +1,7 @@
-/** The key-value machine: tables of single operations, lists, malformed input and the size of the state. */
+/**
+ * The key-value machine: tables of single operations, lists, malformed input and the size of the
+ * state.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashItem, lanesOfHex, MultisetHash } from '../../../../node/state/hash.ts'
@@ -94,7 +97,10 @@ operations('a state restored from a snapshot goes on behind its last revision', 
   assert.is(put(restored, 'k', 'v').revision, 1004)
 })
 
-/** What each operation makes of an absent key and of `1`, with the value `2`. Null means that the key is absent. */
+/**
+ * What each operation makes of an absent key and of `1`, with the value `2`. Null means that the
+ * key is absent.
+ */
 const EXAMPLES: Readonly<
   Record<KvOperation['type'], readonly [absent: string | null, present: string | null]>
 > = {

@@ -1,4 +1,7 @@
-/** What the key-value machine does beyond one key: numbers of items, counters, transactions, range deletes, leases, and the history of it all. */
+/**
+ * What the key-value machine does beyond one key: numbers of items, counters, transactions, range
+ * deletes, leases, and the history of it all.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
@@ -82,7 +85,10 @@ function keys(machine: KvMachine): string {
   return items.map(({ key }) => text(key)).join(' ')
 }
 
-/** `+key=value@revision` for a put, `-key@revision` for a delete, with what was there before in brackets. */
+/**
+ * `+key=value@revision` for a put, `-key@revision` for a delete, with what was there before in
+ * brackets.
+ */
 function history(machine: KvMachine, from = 1): string {
   const changes = machine.changesFrom(from)
   if (changes === null) return 'compacted'

@@ -1,4 +1,7 @@
-/** Log time: who moves it and when, what expires by it, and that no clock can make anything expire early. */
+/**
+ * Log time: who moves it and when, what expires by it, and that no clock can make anything expire
+ * early.
+ */
 
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -140,7 +143,8 @@ expiry('lives at least the TTL after its last use, at most twice that and a mome
           else lastUse.delete(id)
         }
       }
-      // One entry causes at most one more, a TTL later; the first after a long silence comes at once.
+      // One entry causes at most one more, a TTL later; the first after a long silence comes at
+      // once.
       assert.ok(entries <= 2 * (realMs / TTL_MS) + 2, `${entries} entries in ${realMs} ms`)
     }),
     { numRuns: times(300) },
@@ -205,7 +209,7 @@ expiry('no client uses a session that is old enough to have expired', () => {
   assert.ok(SESSION_IDLE_MS * 10 < SESSION_TTL_MS)
 })
 
-// --- the leader's clock -----------------------------------------------------------------------------------------------
+// --- the leader's clock --------------------------------------------------------------------------
 
 function clockLab() {
   const proposed: Uint8Array[] = []
@@ -381,7 +385,7 @@ clocks('log time is eight bytes and nothing else', () => {
   }
 })
 
-// --- whole replicas -----------------------------------------------------------------------------------------------------
+// --- whole replicas ------------------------------------------------------------------------------
 
 const OPTIONS = { sessionTtlMs: 1000, keyTtlMs: 1000 }
 const TTL_TICKS = Math.ceil(1000 / TICK_MS) + 1
@@ -442,7 +446,8 @@ replicas('a leader that was replaced expires nothing with its own time', () => {
   const old = cluster.elect()
   const session = open(cluster, old, 1)
   cluster.isolate(old.name)
-  // It believes that it leads until its check of the quorum, and finds something due meanwhile or not: nothing of it commits.
+  // It believes that it leads until its check of the quorum, and finds something due meanwhile or
+  // not: nothing of it commits.
   cluster.tick(2)
   for (let i = 0; i < 5 * TTL_TICKS; i++) old.replica.tick()
   cluster.settle()
@@ -467,7 +472,7 @@ replicas('cut off from a quorum, a whole cluster stands still in time', () => {
   assert.is(write(cluster, next, 2, session), 'done')
 })
 
-// --- leases on whole replicas -------------------------------------------------------------------------------------------
+// --- leases on whole replicas --------------------------------------------------------------------
 
 /** Any operation of the session, as a request. */
 function operate(

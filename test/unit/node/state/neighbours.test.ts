@@ -1,6 +1,9 @@
 // long
 // timeout: 300 s
-/** What keeps one client's load from another inside the state machine: lost changes by range, retention, frozen reads, slices and outages. */
+/**
+ * What keeps one client's load from another inside the state machine: lost changes by range,
+ * retention, frozen reads, slices and outages.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { runWhole, sortedIndices } from '../../../../base/pure/slices.ts'

@@ -1,4 +1,7 @@
-/** The packed map against a plain one: any sizes, any order, clones in both directions, sums, and memory that comes back. */
+/**
+ * The packed map against a plain one: any sizes, any order, clones in both directions, sums, and
+ * memory that comes back.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -20,7 +23,9 @@ interface Step {
   readonly clone: boolean
 }
 
-/** Most blocks hold dozens of items; some values need a block of their own, and some keys are long. */
+/**
+ * Most blocks hold dozens of items; some values need a block of their own, and some keys are long.
+ */
 const size = fc.oneof(
   { weight: 6, arbitrary: fc.nat(600) },
   { weight: 2, arbitrary: fc.integer({ min: 600, max: 8200 }) },

@@ -1,4 +1,7 @@
-/** Prefetching reads the memory of a large state by hints that may be out of date, for requests that nobody has checked. */
+/**
+ * Prefetching reads the memory of a large state by hints that may be out of date, for requests that
+ * nobody has checked.
+ */
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** The limit on the replicated state: what grows it is refused before it enters the log, and whatever makes room works. */
+/**
+ * The limit on the replicated state: what grows it is refused before it enters the log, and
+ * whatever makes room works.
+ */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

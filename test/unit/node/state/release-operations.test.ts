@@ -1,6 +1,9 @@
 // timeout: 300 s
 // long
-/** Whatever this build lets into a log of a released level, that release applies alike: the same result, and the same state hash. */
+/**
+ * Whatever this build lets into a log of a released level, that release applies alike: the same
+ * result, and the same state hash.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -189,7 +192,8 @@ large('0.2.0: large transactions reach the limit on work at the same step', asyn
     const name = `k${dice.below(2000)}`
     succeeds(dice.below(5) === 0 ? deleteRange(span(name)) : put(name, String(dice.below(50))))
   }
-  // Comparing with an operand of 256 * n bytes is charged n for each key, and is quick if the first byte differs.
+  // Comparing with an operand of 256 * n bytes is charged n for each key, and is quick if the first
+  // byte differs.
   const costly = (of: ReturnType<typeof span>, work: number) => ({
     ...of,
     result: 3,

@@ -9,7 +9,10 @@ const MIB = 1024 * 1024
 for (const historyMib of [16, 1]) {
   const [historyBytes, bytes] = [historyMib * MIB, new Uint8Array((historyMib * MIB) / 16)]
 
-  /** Each step adds blocks, which count as 1 MiB of the default history, and then waits. Returns the most blocks that were retained. */
+  /**
+   * Each step adds blocks, which count as 1 MiB of the default history, and then waits. Returns the
+   * most blocks that were retained.
+   */
   const peakOf = (steps: (readonly [blocks: number, ms: number])[]) => {
     const retention = new Retention()
     let peak = 0

@@ -1,4 +1,7 @@
-/** The replicated sessions: exactly once, the floor, expiry of the least recently used, the limit on replies, and the hash. */
+/**
+ * The replicated sessions: exactly once, the floor, expiry of the least recently used, the limit on
+ * replies, and the hash.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'
@@ -280,7 +283,8 @@ sessions('equal contents have equal hashes, whatever way led there', () => {
     lab.open()
     lab.open()
   }
-  // The machine's replies are numbered, so the same reply must come to the same operation: floors hide the difference.
+  // The machine's replies are numbered, so the same reply must come to the same operation: floors
+  // hide the difference.
   a.run(1, 1)
   a.run(2, 1)
   b.run(2, 1)

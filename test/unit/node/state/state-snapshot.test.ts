@@ -1,4 +1,7 @@
-/** Capturing the applied state while writes go on, and reading it back: equal in everything that can be asked, or refused. */
+/**
+ * Capturing the applied state while writes go on, and reading it back: equal in everything that can
+ * be asked, or refused.
+ */
 
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -53,7 +56,10 @@ function put(key: Uint8Array, value: Uint8Array): Uint8Array {
   return encodeKvOperation({ type: 'put', key, value, condition: { type: 'none' } })
 }
 
-/** Sessions that open, write, repeat themselves, raise their floors and close; also those that are not there. */
+/**
+ * Sessions that open, write, repeat themselves, raise their floors and close; also those that are
+ * not there.
+ */
 function life(seed: number, entries: number): Entry[] {
   const random = new Random(seed)
   return Array.from({ length: entries }, (_, at) => {

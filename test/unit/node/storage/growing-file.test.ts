@@ -1,4 +1,7 @@
-/** A writer that appends several parts for each answer, as a busy node's snapshot does, gets one answer in a turn and none while the disk lags. */
+/**
+ * A writer that appends several parts for each answer, as a busy node's snapshot does, gets one
+ * answer in a turn and none while the disk lags.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

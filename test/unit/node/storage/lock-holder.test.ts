@@ -1,4 +1,7 @@
-/** Tests a lock whose socket refuses connections: its holder may be alive, or its process id may have been reused. */
+/**
+ * Tests a lock whose socket refuses connections: its holder may be alive, or its process id may
+ * have been reused.
+ */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'

@@ -1,6 +1,7 @@
 /**
- * Checks the system calls of the real disk, one by one: nothing is reported as done before the fsync that makes it durable, and a failed fsync is
- * reported, never retried. No other test would notice, because unsynced data is lost only in a power cut.
+ * Checks the system calls of the real disk, one by one: nothing is reported as done before the
+ * fsync that makes it durable, and a failed fsync is reported, never retried. No other test would
+ * notice, because unsynced data is lost only in a power cut.
  */
 import fs from 'node:fs'
 import { suite } from 'uvu'
@@ -18,8 +19,8 @@ const CHANGES = ['write', 'writev', 'rename', 'unlink', 'rm', 'mkdir', ...SYNCS]
 const root = temporaryDirectory()
 
 /**
- * Runs `work` and returns its system calls, with file names. The fsync of the file named `fails` fails. A write to a file that was opened with
- * O_DSYNC counts as a write and an fdatasync.
+ * Runs `work` and returns its system calls, with file names. The fsync of the file named `fails`
+ * fails. A write to a file that was opened with O_DSYNC counts as a write and an fdatasync.
  */
 async function calls(work: (done: Done) => void, fails = ''): Promise<string[]> {
   const system = fs as unknown as Record<string, Call>

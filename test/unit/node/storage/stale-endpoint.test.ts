@@ -1,4 +1,7 @@
-/** A killed node's endpoint file holds its tokens. It must not count as live when the next process has the lock, and has not removed it yet. */
+/**
+ * A killed node's endpoint file holds its tokens. It must not count as live when the next process
+ * has the lock, and has not removed it yet.
+ */
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import { test } from 'uvu'

@@ -1,4 +1,7 @@
-/** Tests compaction of the log on disk: removing old segments, replacing the log by a base, and logs begun in an older format. */
+/**
+ * Tests compaction of the log on disk: removing old segments, replacing the log by a base, and logs
+ * begun in an older format.
+ */
 import fs from 'node:fs'
 import path from 'node:path'
 import { suite } from 'uvu'
@@ -61,7 +64,10 @@ async function reopened(log: LogStorage, directory: string): Promise<LogStorage>
   return open(directory)
 }
 
-/** A log of `count` entries of 1,500 bytes, two a segment, with a hard state in the first batch only. */
+/**
+ * A log of `count` entries of 1,500 bytes, two a segment, with a hard state in the first batch
+ * only.
+ */
 async function long(count: number): Promise<{ directory: string; log: LogStorage }> {
   const directory = `${temporaryDirectory()}/wal`
   const log = open(directory, { create: true })
@@ -224,7 +230,10 @@ compaction.run()
 
 const reuse = suite('segments that are used again')
 
-/** Nine entries in five segments; the first four segments are compacted, and reused as spares 6 to 9. */
+/**
+ * Nine entries in five segments; the first four segments are compacted, and reused as spares 6
+ * to 9.
+ */
 async function reused(): Promise<{ directory: string; log: LogStorage }> {
   const { directory, log } = await long(9)
   log.compact(8)

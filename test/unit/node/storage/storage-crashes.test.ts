@@ -1,8 +1,9 @@
 // long
 // timeout: 120 s
 /**
- * The process dies at every disk operation of the log, with and without a power cut, and the next process at every operation of its recovery. Every
- * acknowledged batch must survive, and nothing else except the batch that was in flight.
+ * The process dies at every disk operation of the log, with and without a power cut, and the next
+ * process at every operation of its recovery. Every acknowledged batch must survive, and nothing
+ * else except the batch that was in flight.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -30,7 +31,10 @@ import {
 type Step = Partial<Save> | { readonly compact: number }
 type Death = 'killed' | 'powerCut'
 
-/** The script fills segments of two or three batches, overwrites entries in later terms, compacts in between, and installs a snapshot. */
+/**
+ * The script fills segments of two or three batches, overwrites entries in later terms, compacts in
+ * between, and installs a snapshot.
+ */
 const SCRIPT: readonly Step[] = [
   { hardState: hardState(1, 0, 'n.s'), entries: entries(1, 2, 1, 700) },
   { entries: entries(3, 4, 1, 900) },
@@ -154,7 +158,8 @@ for (const how of ['killed', 'powerCut'] as const) {
         const machine = new Machine(seed)
         machine.process(nth, how, () => machine.play(machine.open(), 0))
         assert.ok(machine.died, label)
-        // Every other time the next process dies in its recovery, as often as there are effects in it; the last one lives.
+        // Every other time the next process dies in its recovery, as often as there are effects in
+        // it; the last one lives.
         for (let again = seed % 2 === 0 ? 8 : 1; ; again++) {
           let log: LogStorage | null = null
           machine.process(again < 8 ? again : 0, how, () => {

@@ -1,4 +1,7 @@
-/** The identity file: made once, counted at each boot, replaced as a whole, and refused when anything about it is wrong. */
+/**
+ * The identity file: made once, counted at each boot, replaced as a whole, and refused when
+ * anything about it is wrong.
+ */
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -100,7 +103,8 @@ identity('any flipped bit, cut or foreign text is refused and left as it is', ()
   opened.update({ members: [member(3)], clusterId: 'd'.repeat(32), memberId: 1 })
   const whole = fs.readFileSync(path)
   const refused = (bytes: Uint8Array) => {
-    // The file is overwritten in place, because a file system may flush a file that is truncated and written again.
+    // The file is overwritten in place, because a file system may flush a file that is truncated
+    // and written again.
     fs.writeFileSync(path, bytes, { flag: 'r+' })
     fs.truncateSync(path, bytes.length)
     const error = refusal(() => openIdentity(nodeDisk, directory, { makeKeyPair }))

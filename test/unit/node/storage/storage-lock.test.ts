@@ -1,6 +1,9 @@
 // timeout: 120 s
 // long
-/** One live process a data directory: twenty starters at once, dead holders, deep directories, and slots. */
+/**
+ * One live process a data directory: twenty starters at once, dead holders, deep directories, and
+ * slots.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import fs from 'node:fs'
 import net from 'node:net'
@@ -129,7 +132,8 @@ lock('of twenty starters at once exactly one wins, over a dead lock as well', as
   const [first, second, ...others] = starters as [Starter, Starter, ...Starter[]]
   for (const other of others) other.child.stdin?.end()
   assert.is(await first.ask(`lock ${directory}`), 'won')
-  // By pid: Deno takes any signal sent through the ChildProcess for the child's end, and closes its stdin.
+  // By pid: Deno takes any signal sent through the ChildProcess for the child's end, and closes its
+  // stdin.
   process.kill(first.child.pid as number, 'SIGSTOP')
   assert.is(await second.ask(`lock ${directory}`), 'lost locked', 'a stopped holder lives')
   process.kill(first.child.pid as number, 'SIGKILL')

@@ -1,4 +1,7 @@
-/** The write-ahead log on a simulated disk, where what happens in the background ends exactly when a test wants it to. */
+/**
+ * The write-ahead log on a simulated disk, where what happens in the background ends exactly when a
+ * test wants it to.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { StorageError } from '../../../../directory/storage-error.ts'
@@ -66,7 +69,8 @@ test('a save after a failure that nobody has seen ends once, with that failure',
   const { timeline, log, fates } = lab()
   const first = begin(log, { entries: entries(1, 1) })
   timeline.runUntil(2000)
-  // The preparation of the next segment fails while a batch is being written, and another one begins after it.
+  // The preparation of the next segment fails while a batch is being written, and another one
+  // begins after it.
   fates.allocation = 'io'
   begin(log, { entries: entries(2, 2, 1, 2000) })
   timeline.runUntil(2000 + 100 + TURN_US)

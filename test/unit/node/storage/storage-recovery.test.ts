@@ -1,4 +1,7 @@
-/** Tests recovery of a damaged log: only a torn last batch is truncated, and any other damage is refused with file and offset. */
+/**
+ * Tests recovery of a damaged log: only a torn last batch is truncated, and any other damage is
+ * refused with file and offset.
+ */
 
 import fs from 'node:fs'
 import { crc32 } from 'node:zlib'
@@ -154,7 +157,8 @@ torn('is cut when it was the first one of a new segment', async () => {
       .subarray(HEADER_BYTES)
       .every((byte) => byte === 0),
   )
-  // A small batch fits after the second entry, and the batch after it starts the next segment again.
+  // A small batch fits after the second entry, and the batch after it starts the next segment
+  // again.
   await saved(log, { entries: entries(3, 3, 2) })
   await saved(log, { entries: entries(4, 5, 2, 1500) })
   await close(log)
@@ -349,7 +353,8 @@ hostile('a value that is itself a piece of a log is never taken for a record', a
   const last = records(directory).at(-1)
   if (last === undefined) throw new Error('no record')
   assert.is(last.sequence, 4)
-  // The batch is torn before both embedded pieces. They stay intact, and the batch is still truncated.
+  // The batch is torn before both embedded pieces. They stay intact, and the batch is still
+  // truncated.
   const bytes = fs.readFileSync(file)
   bytes[last.offset + 33] = (bytes[last.offset + 33] ?? 0) ^ 1
   fs.writeFileSync(file, bytes)

@@ -168,7 +168,8 @@ full('a save without room leaves the log as it was, and later ones succeed', asy
     const asItWas = `${directory}-copy`
     fs.cpSync(directory, asItWas, { recursive: true })
     const held = await reopenedContents(asItWas)
-    // Nothing was acknowledged: the batch may be there as a whole, when all of it was written, or not at all.
+    // Nothing was acknowledged: the batch may be there as a whole, when all of it was written, or
+    // not at all.
     assert.ok(held.length === 2 || (prefixBytes === 1000 && held.length === 6), `${held}`)
     await saved(log, { entries: entries(3, 3, 2) })
     await saved(log, { entries: entries(4, 4, 2) })

@@ -37,7 +37,10 @@ turns('known callers go first, and strangers in their order behind them', () => 
   assert.equal(ran.slice(200), ['member 1', 'member 2', 'stranger 200', 'stranger 201'])
 })
 
-/** Connections that ask for an exchange and do not know the topic: more than the node serves, or keeps open, in the time of the test. */
+/**
+ * Connections that ask for an exchange and do not know the topic: more than the node serves, or
+ * keeps open, in the time of the test.
+ */
 const STRANGERS = 600
 
 turns('a member that comes back does not wait behind a flood of strangers', () => {

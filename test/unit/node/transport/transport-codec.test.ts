@@ -1,4 +1,7 @@
-/** The bytes between nodes: every frame survives the trip, and nothing a peer can send does worse than a MalformedFrame. */
+/**
+ * The bytes between nodes: every frame survives the trip, and nothing a peer can send does worse
+ * than a MalformedFrame.
+ */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -114,7 +117,8 @@ codec('mutated batches', () => {
         const bytes = encodeBatch(clusterId, frames)
         for (const { at, byte } of changes) bytes[at % bytes.length] = byte
         const decoded = tryDecode(bytes)
-        // What is accepted is canonical: nothing hides in it that another reader would see differently.
+        // What is accepted is canonical: nothing hides in it that another reader would see
+        // differently.
         if (decoded !== null) {
           assert.equal(encodeBatch(decoded.clusterId, decoded.frames), bytes)
         }

@@ -1,6 +1,9 @@
 // long
 // timeout: 90 s
-/** What a hostile or broken peer costs a node, over real sockets: it is cut off within a limit, and good links are made as before. */
+/**
+ * What a hostile or broken peer costs a node, over real sockets: it is cut off within a limit, and
+ * good links are made as before.
+ */
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
@@ -56,7 +59,8 @@ async function stillGood(peer: TestPeer): Promise<void> {
 
 hostile('garbage instead of Noise', async () => {
   const peer = await victim({ limits: { handshakeMs: 500 } })
-  // Each ends another way: a bad key, a length without end, a large length, text, many small messages.
+  // Each ends another way: a bad key, a length without end, a large length, text, many small
+  // messages.
   const endings: (string | Buffer)[][] = [
     [
       Buffer.concat([Buffer.from([32, 0, 0]), seededBytes(32)]),
@@ -367,7 +371,8 @@ hostile('a crowd that proves nothing meets a limit, and is gone after it', async
   })
   await eventually('the rest too', () => crowd.every(({ isClosed }) => isClosed()))
   await stillGood(peer)
-  // A connection must free its slot however it ends, so the test makes more connections than there are slots.
+  // A connection must free its slot however it ends, so the test makes more connections than there
+  // are slots.
   for (let i = 0; i < 4; i++) {
     const cut = await rawSocket(peer)
     cut.socket.terminate()

@@ -1,5 +1,8 @@
 // long
-/** Tests the in-memory network, stepped manually: nothing moves by itself, links can be half-open, and runs are deterministic. */
+/**
+ * Tests the in-memory network, stepped manually: nothing moves by itself, links can be half-open,
+ * and runs are deterministic.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'

@@ -1,4 +1,7 @@
-/** A link that is slow is not dead: one large frame may take longer than the time after which a silent link is cut. */
+/**
+ * A link that is slow is not dead: one large frame may take longer than the time after which a
+ * silent link is cut.
+ */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,8 @@
 // timeout: 90 s
-/** Peers that stop reading, freeze, or come back while their old process still hangs: queues stay bounded, and the live process wins. */
+/**
+ * Peers that stop reading, freeze, or come back while their old process still hangs: queues stay
+ * bounded, and the live process wins.
+ */
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -17,7 +17,8 @@ test('a process that stood still reads what came meanwhile before it judges its 
   for (let stall = 0; stall < 3; stall++) {
     let done = false
     for (const socket of b.sockets) {
-      // The node has just sent a ping and has no answer yet. Then the whole process stalls, and afterwards its timers run before its sockets.
+      // The node has just sent a ping and has no answer yet. Then the whole process stalls, and
+      // afterwards its timers run before its sockets.
       socket.once('data', () => {
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000)
         done = true

@@ -8,7 +8,10 @@ import { gather } from '../../../../objects/store.ts'
 
 const vectors = suite('published values of S3')
 
-/** These are the two examples of a chunked upload in Amazon's S3 API reference. The first signature is that of the head. */
+/**
+ * These are the two examples of a chunked upload in Amazon's S3 API reference. The first signature
+ * is that of the head.
+ */
 const PLAIN = [
   '4f232c4386841ef735655705268965c44a0e4690baa4adea153f7db9fa80a0a9',
   'ad80c730a21e5b8d04586a2213dd63b9a0e99e0e2307b0ade35a65485a288648',
@@ -72,7 +75,8 @@ vectors('signed chunks decode however they are cut, and any change is refused', 
 })
 
 vectors('each algorithm has its check value, also when its hasher is reused', async () => {
-  // The CRCs are from the CRC RevEng catalogue, and the others from their specifications. A value may be only the start of the digest.
+  // The CRCs are from the CRC RevEng catalogue, and the others from their specifications. A value
+  // may be only the start of the digest.
   const checks: Record<string, [string, string]> = {
     CRC32: ['123456789', 'cbf43926'],
     CRC32C: ['123456789', 'e3069283'],

@@ -1,5 +1,8 @@
 // long
-/** Malformed, oversized and excessive gRPC traffic gets a status, writes nothing, and leaves the node serving. */
+/**
+ * Malformed, oversized and excessive gRPC traffic gets a status, writes nothing, and leaves the
+ * node serving.
+ */
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import fc from 'fast-check'

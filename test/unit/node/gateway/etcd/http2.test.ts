@@ -1,4 +1,7 @@
-/** The node's own HTTP/2, judged by Node's client, by the examples of RFC 7541, and by frames that no client should send. */
+/**
+ * The node's own HTTP/2, judged by Node's client, by the examples of RFC 7541, and by frames that
+ * no client should send.
+ */
 import { once } from 'node:events'
 import { connect } from 'node:http2'
 import { createServer, type Socket } from 'node:net'

@@ -1,6 +1,9 @@
 // long
 // timeout: 300 s
-/** Answers that are made in slices and encoded while the client reads: their bytes, their limits, and the clients beside them. */
+/**
+ * Answers that are made in slices and encoded while the client reads: their bytes, their limits,
+ * and the clients beside them.
+ */
 import { once } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,8 @@
 // long
-/** Probes, deadlines and maintenance. The texts of healthy probes are compared with a real etcd in test/process/etcd/operators.test.ts. */
+/**
+ * Probes, deadlines and maintenance. The texts of healthy probes are compared with a real etcd in
+ * test/process/etcd/operators.test.ts.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'

@@ -1,4 +1,6 @@
-/** The checker remembers a connection's last headers, but each request is still judged by its own. */
+/**
+ * The checker remembers a connection's last headers, but each request is still judged by its own.
+ */
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,7 @@
-/** What the etcd front end adds to the store: streams of watches and renewals, locks, elections, and the JSON gateway. */
+/**
+ * What the etcd front end adds to the store: streams of watches and renewals, locks, elections, and
+ * the JSON gateway.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { errorBody } from '../../../../../protocol/protocol.ts'

@@ -1,4 +1,7 @@
-/** What a named user can do with its grants, how it authenticates, and what ends when it loses either. */
+/**
+ * What a named user can do with its grants, how it authenticates, and what ends when it loses
+ * either.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type NetworkUser, parseNetworkUser } from '../../../../../options/network-users.ts'

@@ -1,6 +1,6 @@
 /**
- * Tries every route, method and operation as a user who has no grant for the keys. Each table is compared with the product's own list, so a new
- * entry fails here until it has a row.
+ * Tries every route, method and operation as a user who has no grant for the keys. Each table is
+ * compared with the product's own list, so a new entry fails here until it has a row.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

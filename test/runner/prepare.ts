@@ -1,8 +1,10 @@
 /** Makes what several test files need, once and before any of them starts. */
-import { spawnSync } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { filesUnder, ROOT } from './options.ts'
+import { TYPESCRIPT } from './run-file.ts'
 
 const BUILT = join(ROOT, 'dist/node/cli.cjs')
 
@@ -39,6 +41,12 @@ export async function installPackage(scratch: string): Promise<string> {
 
 /** A test file cannot build a release itself, because its network has no route to the registry. */
 export async function buildReleases(): Promise<void> {
-  const { haveRelease, RELEASES } = await import('../support/release.ts')
-  for (const release of Object.keys(RELEASES)) haveRelease(release as keyof typeof RELEASES)
+  const { RELEASES } = await import('../support/release.ts')
+  const build = `import('./test/support/release.ts').then((one) => one.haveRelease(process.argv[1]))`
+  const args = ['--import', TYPESCRIPT, '--eval', build]
+  await Promise.all(
+    Object.keys(RELEASES).map((release) =>
+      promisify(execFile)(process.execPath, [...args, release], { cwd: ROOT }),
+    ),
+  )
 }

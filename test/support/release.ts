@@ -1,6 +1,6 @@
 /**
  * The real releases: each is its commit, built with its own lock file and its own build script. The
- * result is kept among the caches of this checkout, so only the first test pays for it.
+ * result is kept among the caches of this checkout, so only the first run pays for it.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
@@ -54,7 +54,7 @@ export function haveRelease(release: Release): boolean {
     for (const name of ['package.json', 'dist', 'node_modules']) {
       cpSync(join(work, name), join(staged, name), { recursive: true, verbatimSymlinks: true })
     }
-    // Another test file may have been quicker.
+    // Another run may have been quicker.
     if (!existsSync(folder)) renameSync(staged, folder)
   } finally {
     for (const path of [work, staged]) rmSync(path, { recursive: true, force: true })

@@ -1,5 +1,4 @@
 // timeout: 180 s
-// long
 /**
  * The guards of the port hold on Bun and Deno too, each of which shares it with gRPC in its own
  * way.

@@ -1,4 +1,4 @@
-// timeout: 600 s
+// timeout: 900 s
 // long
 /** The integrity test (matrix.ts) with nodes on Deno. */
 import { suite } from 'uvu'

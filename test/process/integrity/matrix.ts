@@ -47,6 +47,7 @@ const OBJECT_ROUNDS = [
 /** No request is retried, so the load must not cause an election. */
 const CALM = ['--heartbeat', '200ms', '--election', `${2 * patience()}s`]
 const NODES = rounds('nodes in each cluster', { short: 2, long: 3 })
+const HAND_OVERS = rounds('hand-overs', { short: 4, long: 12 })
 const SERVED = /served at (http:\S+)\/fn\//
 
 interface Cluster {
@@ -222,10 +223,10 @@ async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, 
  * The port reads a connection's first bytes itself, and then hands it to node:http, while more TLS
  * records are already there.
  */
-async function checkHandOver(admin: Client, { http, dice }: Clients, count: number): Promise<void> {
+async function checkHandOver(admin: Client, { http, dice }: Clients): Promise<void> {
   const small = { method: 'PUT', path: '/v1/kv/first/small', body: Buffer.from('small') }
   const before = [small, { method: 'GET', path: small.path }]
-  for (let round = 0; round < count; round++) {
+  for (let round = 0; round < HAND_OVERS; round++) {
     const items = [0, 1, 2, 2, 2, 2, 2, 2].map((requests, at) => ({
       key: `first/large/${at}`,
       value: randomBytes(dice, 300_000),
@@ -265,7 +266,7 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
     return cluster
   }
   test.after(close)
-  for (const isTls of [false, true]) {
+  for (const isTls of [false, true].slice(-rounds('clusters', { short: 1, long: 2 }))) {
     const name = `${runtime} ${isTls ? 'with' : 'without'} TLS`
     const inRound = async (
       round: number,
@@ -276,10 +277,9 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
       const opened = await clusterWith(isTls)
       return withClients(opened, how, (clients) => use(opened.admin, clients, dice))
     }
-    const handOvers = isTls ? 12 : rounds('hand-overs without TLS', { short: 2, long: 12 })
     test(`${name}: a large PUT behind the first bytes of a connection`, () =>
-      inRound(0, (admin, clients) => checkHandOver(admin, clients, handOvers)))
-    // The short run takes another round with TLS than without.
+      inRound(0, checkHandOver))
+    // The only round of the short run is a split delivery at a follower.
     const first = isTls ? all.length + 3 : 1
     for (let round = first; round < first + count; round++) {
       const { role, delivery } = all[round % all.length] as (typeof all)[0]

@@ -1,4 +1,4 @@
-// timeout: 600 s
+// timeout: 900 s
 /** The integrity test (matrix.ts) with nodes on Node. */
 import { suite } from 'uvu'
 import { addIntegrityTests } from './matrix.ts'

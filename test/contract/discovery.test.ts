@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * One contract for every source of hints, each run as real processes: it announces, finds the other

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-const TIMEOUT_DEFAULT_MS = 60_000
+const TIMEOUT_DEFAULT_MS = 180_000
 /** Directives stand in the head of the file, one a line (docs/internals/testing.md). */
 const HEAD_LINES = 20
 

@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * Proves that the runner sees every way in which uvu, or a test file, can look as if it had passed.
  */
@@ -210,7 +209,7 @@ parts('the head of a file gives its time limit and whether it runs alone', () =>
     needsReleases: false,
     forgottenSuites: [],
   })
-  assert.is(parsePlan('const a = 1\n').timeoutMs, 60_000)
+  assert.is(parsePlan('const a = 1\n').timeoutMs, 180_000)
   assert.is(parsePlan(`${'\n'.repeat(30)}// alone\n`).alone, false)
 })
 

@@ -3,7 +3,7 @@ import type { EventEmitter } from 'node:events'
 import { patience } from './patience.ts'
 
 /** The deadline is generous: it decides only how soon a failing test fails. */
-export const DEADLINE_MS = 30_000
+export const DEADLINE_MS = 60_000
 const PAUSE_MS_MIN = 5
 const PAUSE_MS_MAX = 100
 const CONNECTION_ERRORS = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']

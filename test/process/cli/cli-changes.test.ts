@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 // packed
 /**

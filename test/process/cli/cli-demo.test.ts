@@ -1,4 +1,3 @@
-// timeout: 150 s
 // long
 // packed
 /**

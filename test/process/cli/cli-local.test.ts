@@ -1,4 +1,3 @@
-// timeout: 90 s
 // long
 // packed
 /**

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // packed
 /**
  * The first thing a newcomer runs, in a real terminal: it works, survives its leader, and leaves

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 // packed
 /** A founder waits for a partner that is lost: it names the partner, and can start over. */

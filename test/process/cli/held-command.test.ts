@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 /**
  * `raft-p2p lock` and `elect` with a command: all that it starts has ended before the release, and

@@ -1,5 +1,4 @@
 // long
-// timeout: 180 s
 /**
  * What another user of the machine can see or do while commands of a node run: the list of
  * processes, and folders for everybody.

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * A node that is told to end while it starts ends with exit code 0, and takes away its lock and its

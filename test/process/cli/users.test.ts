@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 // packed
 /** Named users on three real nodes, through the command line and through etcdctl. */

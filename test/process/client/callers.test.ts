@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 // packed
 /**
  * Programs on the node's own machine: those of its user need no token, those of others do, root

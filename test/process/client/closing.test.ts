@@ -1,4 +1,3 @@
-// timeout: 120 s
 /**
  * What `close()` does to locks, elections and `once`, at a real node. Every lease is so long that
  * only a release can free it.

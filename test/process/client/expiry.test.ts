@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * Keys that expire, in real time and beside the real 0.1.0: before an upgrade, after it, and across

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * Schedules and the cursors of watches with the built library and real nodes, also beside the

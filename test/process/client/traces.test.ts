@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** Two real nodes in this process, with the SDK of OpenTelemetry: their spans and their metrics. */
 import {

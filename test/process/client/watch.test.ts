@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** Watches of real clients while nodes are killed: each sees exactly the committed history. */
 import { suite } from 'uvu'

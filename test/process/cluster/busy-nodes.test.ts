@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * Nodes in programs that take 20 ms of each turn of their event loops, under a load of

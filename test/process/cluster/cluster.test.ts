@@ -1,4 +1,3 @@
-// timeout: 120 s
 // packed
 /**
  * Three `join demo` with nothing but a common data root are one cluster, and stay it through kill

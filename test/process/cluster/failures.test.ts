@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 // packed
 /** What goes wrong is said clearly, with the documented exit code, and nothing is lost by it. */
 import { execFileSync } from 'node:child_process'

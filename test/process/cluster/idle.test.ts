@@ -1,4 +1,3 @@
-// timeout: 90 s
 // long
 /** What a command loads, and which DHT a node of the tests uses. */
 import { execFileSync } from 'node:child_process'

@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 // packed
 /** Who has left its cluster starts blank in the same place, however it was asked to leave. */

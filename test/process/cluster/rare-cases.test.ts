@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 // packed
 /** Flags, events and endings of `join` that an ordinary cluster never shows, seen from outside. */

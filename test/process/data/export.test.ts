@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** `export` and `import` between two real clusters, and the progress bars. */
 import fs from 'node:fs'

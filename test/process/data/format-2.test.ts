@@ -1,4 +1,3 @@
-// timeout: 120 s
 /**
  * The data directory and the backup that 0.2.0 wrote (test/fixtures/v2) open whole. This needs no
  * git history.

@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 /**
  * Whoever comes back in another shape than it left is recognised, refused where it must be, and

@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 /**
  * A command that reports success has lost nothing: backups, full disks, pipes, sudo, nohup and

@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 /**
  * An operator brings data of the preview (test/fixtures/preview) to this version, with the commands

@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 /**
  * What clients make a node keep has a limit: a small heap lives through an attack, and so does the

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** The packages etcd3 of npm and Python, and Traefik, against three nodes. */
 import { spawnSync } from 'node:child_process'

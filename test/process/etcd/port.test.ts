@@ -1,4 +1,3 @@
-// timeout: 180 s
 /**
  * The guards of the port hold on Bun and Deno too, each of which shares it with gRPC in its own
  * way.

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * A node at `--max-clients`, filled by programs with the admin role: operators and new members

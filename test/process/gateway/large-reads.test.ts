@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * A client that may only read asks for far more than a node can hold, in one small frame, and takes

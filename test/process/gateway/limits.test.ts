@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 /**
  * Input past a limit, at a real node with a small heap: each is refused with its limit and as not

@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * A running node that gets no new descriptor from the system, for longer than any of its timers
  * rests.

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * Every operation of the OpenAPI document, called on real nodes: parameters, bodies, statuses and

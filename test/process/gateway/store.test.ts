@@ -1,4 +1,3 @@
-// timeout: 120 s
 /**
  * The store of a real node: each route does what the OpenAPI document says, and each multi-key
  * operation does the same through the library, its route and its command.

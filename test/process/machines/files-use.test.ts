@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 // packed
 /**

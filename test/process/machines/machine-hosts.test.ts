@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * Members that differ in runtime, NODE_ENV, time zone and locale make the same of each command of

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** A state machine of one's own on the command line: `join --machine`, `call` and `ask`. */
 import { readFileSync, writeFileSync } from 'node:fs'

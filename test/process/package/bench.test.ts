@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** The benchmark runs, and its figures are complete. How large they are is not asserted. */
 import { writeFileSync } from 'node:fs'

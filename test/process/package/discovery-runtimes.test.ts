@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * One DHT, three runtimes: a Node, a Bun and a Deno process find one another on loopback. Times are
  * printed only.

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** The programs in examples/ do what their first lines say, with a real node. */
 import { readdirSync } from 'node:fs'

@@ -1,4 +1,3 @@
-// timeout: 150 s
 // long
 /** One member each on Node, Bun and Deno: one cluster, and whichever leads can be killed. */
 import { suite } from 'uvu'

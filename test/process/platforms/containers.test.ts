@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * What the image and the Compose file need of a node, in namespaces and without an engine.

@@ -1,4 +1,3 @@
-// timeout: 180 s
 // long
 /**
  * Programs beside a node that cannot ask the kernel who calls, as on macOS: they find its token,

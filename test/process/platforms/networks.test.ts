@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /** Hosts that all have a bridge with one address, and a host whose wall clock is set back. */
 import { test } from 'uvu'

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * A stopped node whose lock refuses connections, as on macOS, keeps its directory: whichever

@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * The judge of histories on random ones: small ones against a search of all orders, larger ones
  * that are right by construction, and larger ones with one certain error. LINEAR_ROUNDS=20 runs

@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * Clusters with the default timeouts on home lines, in virtual time: 150 ms round trip, jitter, 1 %
  * loss and an uplink of 10 Mbit/s. `WIDE_AREA_SEEDS=100` runs more of them.

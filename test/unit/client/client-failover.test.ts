@@ -1,4 +1,3 @@
-// timeout: 90 s
 /**
  * The client library among faults: lost connections, elections, moving leaders, silent nodes,
  * forgotten sessions.

@@ -1,4 +1,3 @@
-// timeout: 90 s
 /** Clients that know the topic: the client protocol inside a node's link, without a token. */
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net'
 import fc from 'fast-check'

@@ -1,4 +1,3 @@
-// timeout: 120 s
 /**
  * Commands on a host without a node use discovery, which anybody who has seen the discovery key can
  * answer. Such an impostor must learn nothing useful: no token, and nothing to check guesses of the

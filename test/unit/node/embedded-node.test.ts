@@ -1,4 +1,3 @@
-// timeout: 90 s
 /**
  * A node inside a program: its options are checked, it emits events, and nothing that goes wrong in
  * it ends the program.

@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /** A function writes no file, by any route to any built-in module, and keeps what needs none. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'

@@ -1,4 +1,3 @@
-// timeout: 180 s
 /**
  * What the host adds to workerd: the client in `env`, secrets, triggers, logs, and bindings between
  * functions. `HOST_RUNTIME=bun` changes the runtime.

@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * Every interleaving of messages, saves, losses and crashes for a few nodes, on the real rules; the
  * same with mutants, each of which must be found; and the reductions of the walk, against the walk

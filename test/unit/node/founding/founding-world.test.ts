@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * Seeded worlds of founding nodes: loss, delay, reordering, cuts, crashes around every save, late
  * and invited nodes. There must never be two clusters, and after the recovery phase every node must

@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /** Small random worlds in which the members change all the time, for the consensus core alone. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

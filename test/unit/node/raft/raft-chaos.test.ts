@@ -1,4 +1,3 @@
-// timeout: 120 s
 /** Small random worlds for the consensus core alone; the whole-node simulator is another matter. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

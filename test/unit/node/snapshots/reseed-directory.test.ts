@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * Interrupts `recover` at every step: it can be completed, the old data stays, and no start in

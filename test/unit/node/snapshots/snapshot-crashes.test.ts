@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * Tests snapshot files under fault injection: the process dies, or the disk fails, at every disk

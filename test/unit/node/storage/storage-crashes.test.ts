@@ -1,5 +1,4 @@
 // long
-// timeout: 120 s
 /**
  * The process dies at every disk operation of the log, with and without a power cut, and the next
  * process at every operation of its recovery. Every acknowledged batch must survive, and nothing

@@ -1,4 +1,3 @@
-// timeout: 120 s
 // long
 /**
  * One live process a data directory: twenty starters at once, dead holders, deep directories, and

@@ -1,5 +1,4 @@
 // long
-// timeout: 90 s
 /**
  * What a hostile or broken peer costs a node, over real sockets: it is cut off within a limit, and
  * good links are made as before.

@@ -1,4 +1,3 @@
-// timeout: 90 s
 /**
  * Peers that stop reading, freeze, or come back while their old process still hangs: queues stay
  * bounded, and the live process wins.

@@ -42,11 +42,12 @@ export async function installPackage(scratch: string): Promise<string> {
 /** A test file cannot build a release itself, because its network has no route to the registry. */
 export async function buildReleases(): Promise<void> {
   const { RELEASES } = await import('../support/release.ts')
-  const build = `import('./test/support/release.ts').then((one) => one.haveRelease(process.argv[1]))`
-  const args = ['--import', TYPESCRIPT, '--eval', build]
+  const build = 'import(process.argv[1]).then((module) => module.haveRelease(process.argv[2]))'
+  const module = new URL('../support/release.ts', import.meta.url).href
+  const args = ['--import', TYPESCRIPT, '--eval', build, module]
   await Promise.all(
     Object.keys(RELEASES).map((release) =>
-      promisify(execFile)(process.execPath, [...args, release], { cwd: ROOT }),
+      promisify(execFile)(process.execPath, [...args, release]),
     ),
   )
 }

@@ -46,7 +46,10 @@ async function start(count = 1, options: NodeOptions = {}) {
   await agreed(nodes)
   const node = nodes[0] as NodeProcess
   const url = await node.ready()
-  return { nodes, node, url, client: grpc(url) }
+  const client = grpc(url)
+  // A node closes a connection that makes no first call soon, and a fill can take longer.
+  await client.ask('Maintenance/Status')
+  return { nodes, node, url, client }
 }
 
 async function stop(): Promise<void> {

@@ -1,5 +1,6 @@
 // timeout: 400 s
 // long
+// alone
 /**
  * kube-apiserver with kubectl, against three nodes under TLS with a client certificate. Secrets go
  * through the server's watch cache. ConfigMaps do not, so that their pages and watches come from

@@ -26,6 +26,14 @@ export function survivalText({ unreadableChunks, fewestCopies }: ObjectsStatus):
   return `the data survives the loss of ${counted(fewestCopies - 1, 'member')}`
 }
 
+/** Returns the end of the headline if the files survive fewer failures than the writes, or ''. */
+export function filesCaveat(status: NodeStatus, failures: number): string {
+  const { chunks = 0, fewestCopies = 0 } = objectsOf(status) ?? {}
+  if (chunks === 0 || fewestCopies > failures) return ''
+  if (fewestCopies === 0) return ', but some files are unreadable'
+  return `, but files survive ${fewestCopies === 1 ? 'no failure' : `only ${fewestCopies - 1}`}`
+}
+
 export function counted(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString('en')} ${count === 1 ? one : many}`
 }

@@ -10,6 +10,7 @@ export interface Member {
   readonly memberId: number
   /** Whether it is this node, or has a link to it. */
   readonly isReachable: boolean
+  readonly isVoter?: boolean
 }
 
 export interface ClusterView {
@@ -33,6 +34,8 @@ export interface ChunkDisk {
 }
 
 export interface HostSettings {
+  /** The feature level that the cluster uses. */
+  readonly featureLevel: number
   /** After this time out of reach, a member's copies are made again elsewhere. */
   readonly awayMs: number
   /** The limit on the data of all inline objects. */

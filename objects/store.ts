@@ -17,6 +17,7 @@ import { allowsChange, covers, touches } from './catalog/grants.ts'
 import { type ListRequest, listObjects, type Page } from './catalog/listing.ts'
 import type { ObjectPath } from './catalog/objects.ts'
 import { fitsShare } from './catalog/objects.ts'
+import { isPublicListing, isPublicObject } from './catalog/public.ts'
 import {
   type Attributes,
   type BucketSettings,
@@ -108,10 +109,11 @@ export class ObjectStore {
     const visible = (await this.host.read((catalog) => catalog.buckets())).filter(({ name }) =>
       touches(read, name),
     )
-    // The counts would tell of objects outside a grant on a prefix.
-    return visible.map((one) =>
-      covers(read, one.name, '') ? one : { ...one, objects: null, bytes: null },
-    )
+    // The counts and prefixes would tell of objects outside a grant on a prefix.
+    return visible.map((one) => {
+      const { publicPrefixes: _, ...rest } = one
+      return covers(read, one.name, '') ? one : { ...rest, objects: null, bytes: null }
+    })
   }
 
   async createBucket(caller: Caller, bucket: string, settings: BucketSettings): Promise<void> {
@@ -133,7 +135,8 @@ export class ObjectStore {
   async list(caller: Caller, request: ListRequest): Promise<Page<ObjectSummary>> {
     const { bucket, prefix } = request
     const isAllowed = (catalog: Catalog): boolean =>
-      covers(caller.rights().read, bucket, prefix) || catalog.bucket(bucket)?.isListable === true
+      covers(caller.rights().read, bucket, prefix) ||
+      isPublicListing(catalog, { bucket, key: prefix })
     await this.host.catchUp()
     // A long page takes milliseconds to read, and as many to print. Each step gets its own
     // event-loop turn, so that heartbeats are not delayed.
@@ -149,13 +152,11 @@ export class ObjectStore {
 
   open(caller: Caller, { bucket, key }: ObjectPath): Promise<OpenObject> {
     const isAllowed = (catalog: Catalog): boolean =>
-      covers(caller.rights().read, bucket, key) ||
-      catalog.bucket(bucket)?.isPublic === true ||
-      catalog.object(bucket, key)?.attributes.isPublic === true
+      covers(caller.rights().read, bucket, key) || isPublicObject(catalog, { bucket, key })
     // As in S3, a caller that may list the bucket is told that a key is absent.
     const mayAsk = (catalog: Catalog): boolean =>
       isAllowed(catalog) ||
-      (catalog.bucket(bucket)?.isListable === true && catalog.summary(bucket, key) === null)
+      (isPublicListing(catalog, { bucket, key }) && catalog.summary(bucket, key) === null)
     return this.#readIf(bucket, mayAsk, (catalog) => {
       const object = found(catalog.object(bucket, key), 'NoSuchKey')
       const read = (range = { start: 0, end: object.size }): Bytes =>
@@ -184,9 +185,9 @@ export class ObjectStore {
       failureOf(request.condition, catalog.summary(request.bucket, request.key)),
     )
     requireDone(failure ?? 'done')
-    return this.transfers.write(bytes, async (blob) => {
+    return this.transfers.write(request, bytes, async (written) => {
       const content = contentOf()
-      await this.change(caller, { type: 'putBlob', ...request, content, blob })
+      await this.change(caller, { type: 'putBlob', ...request, content, ...written })
       return content
     })
   }

@@ -5,6 +5,10 @@ import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { ByteReader, ByteWriter, orNull } from './bytes.ts'
 
 export const OBJECTS_LEVEL = 3
+/** The bucket of an app, that is a stateful function, has a name with this prefix. */
+export const APP_BUCKET_PREFIX = 'fn-'
+/** The prefix of the R2 objects in an app's bucket. */
+export const R2_PREFIX = 'v1/services/r2/'
 /**
  * The operation code of a change of the object catalog. Only a node makes such operations, and it
  * refuses them from clients.
@@ -58,6 +62,8 @@ export interface BucketInfo {
   readonly createdMs: number
   /** Whether anybody may read its objects without credentials. */
   readonly isPublic: boolean
+  /** The prefixes under which anybody may read. It is absent if there are none. */
+  readonly publicPrefixes?: readonly string[]
   /** These two are null for a caller that may read only a part of the bucket. */
   readonly objects: number | null
   readonly bytes: number | null
@@ -93,6 +99,10 @@ export interface FileRequests {
   buckets: [object, readonly BucketInfo[]]
   createBucket: [{ readonly bucket: string; readonly isPublic: boolean }, null]
   setPublic: [{ readonly bucket: string; readonly isPublic: boolean }, null]
+  /**
+   * This is no field of `setPublic`, because 0.3.0 would ignore it and publish the whole bucket.
+   */
+  setPublicPrefix: [Path & { readonly isPublic: boolean }, null]
   deleteBucket: [{ readonly bucket: string }, null]
   /** `next` is the `after` of the next page. */
   list: [

@@ -1,8 +1,11 @@
 /** `bucket create`, `list`, `public`, `private` and `remove`. */
+
+import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { CommandError, type Run, report, switchFlag } from '../command.ts'
+import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
+import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
 import { alignedLines } from '../output/tables.ts'
-import { bucketOf } from './paths.ts'
+import { bucketOf, pathOf, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
 
 export const create: Run = async (invocation) => {
@@ -24,11 +27,15 @@ export const create: Run = async (invocation) => {
 export const list: Run = (invocation) =>
   withFiles(invocation, 'read', async (client) => {
     const buckets = await ask(client, 'buckets', {})
-    const rows = buckets.map(({ name, objects, bytes, isPublic, createdMs }) => [
+    const rows = buckets.map(({ name, objects, bytes, isPublic, publicPrefixes, createdMs }) => [
       name,
       `${objects ?? '-'}`,
       bytes === null ? '-' : sizeText(bytes),
-      isPublic ? 'public' : 'private',
+      isPublic
+        ? 'public'
+        : publicPrefixes
+          ? escapeControls(`public: ${publicPrefixes.join(' ')}`)
+          : 'private',
       timeText(createdMs),
     ])
     return report(
@@ -42,12 +49,26 @@ export const list: Run = (invocation) =>
 
 export function setPublic(isPublic: boolean): Run {
   return async (invocation) => {
-    const bucket = bucketOf(invocation.args[0])
-    await withFiles(invocation, 'write', (client) => ask(client, 'setPublic', { bucket, isPublic }))
-    return report(invocation, { bucket, isPublic }, [
+    const path = pathOf(invocation.args[0])
+    const { bucket, key: prefix } = path
+    if (prefix.endsWith('*'))
+      throw new UsageError(
+        `a prefix is taken literally, and must not end with a star: ${pathText(path)}`,
+      )
+    await withFiles(invocation, 'write', (client) =>
+      prefix === ''
+        ? ask(client, 'setPublic', { bucket, isPublic })
+        : ask(client, 'setPublicPrefix', { ...path, isPublic }),
+    )
+    const subject = prefix === '' ? `The bucket ${bucket}` : `The prefix ${pathText(path)}`
+    const isLimited = bucket.startsWith(APP_BUCKET_PREFIX) && !prefix.startsWith(R2_PREFIX)
+    return report(invocation, { bucket, ...(prefix && { prefix }), isPublic }, [
       isPublic
-        ? `The bucket ${bucket} is public: anybody who reaches an S3 port may read its objects.`
-        : `The bucket ${bucket} is private. An object that was stored with the ACL public-read stays public.`,
+        ? `${subject} is public: anybody who reaches an S3 port may read its objects.`
+        : `${subject} is private. An object that was stored with the ACL public-read stays public.`,
+      ...(isPublic && isLimited
+        ? [`In a function's bucket, that holds only for the R2 objects, under ${R2_PREFIX}`]
+        : []),
     ])
   }
 }

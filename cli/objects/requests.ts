@@ -14,6 +14,7 @@ export const ATTEMPTS_MAX = 3
 const CHANGES: readonly RequestType[] = [
   'createBucket',
   'setPublic',
+  'setPublicPrefix',
   'deleteBucket',
   'remove',
   'resumeCollection',

@@ -9,6 +9,7 @@ import { LIMITS, type NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { SessionWriter } from '../gateway/requests/session-writer.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
 import { peerIdOf } from '../raft/types.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { maxStateOf } from '../state/state-limits.ts'
@@ -62,6 +63,7 @@ export class NodeHost implements Host {
     const { runtime, options } = this.#parts
     const settings = runtime.settings ?? {}
     return {
+      featureLevel: featureLevelOf(runtime.replica?.committed ?? null),
       awayMs: Number(settings.replaceAfterMs ?? options.replaceAfterMs),
       shareBytes: Math.floor(maxStateOf(settings) / INLINE_SHARE),
       repairBytesPerSecond: options.repairBytesPerSecond,
@@ -159,13 +161,14 @@ export function clusterViewOf(
 ): ClusterView {
   const ownId = peerIdOf({ nodeKey: own.publicKey, storageId: own.storageId })
   const reachable = [ownId, ...links.map(({ hello }) => peerIdOf(hello))]
-  const members = runtime.replica?.committed?.configuration.members ?? []
+  const { members = [], voters } = runtime.replica?.committed?.configuration ?? {}
   return {
     self: members.find((one) => peerIdOf(one) === ownId)?.memberId ?? 0,
     isLeader: runtime.replica?.raft.role === 'leader',
     members: members.map((one) => ({
       memberId: one.memberId,
       isReachable: reachable.includes(peerIdOf(one)),
+      isVoter: voters?.includes(one.memberId) === true,
     })),
   }
 }

@@ -18,7 +18,7 @@ import { type Change, decodeChange, encodeOutcomes, type Outcome } from './chang
 import { allowsChange } from './grants.ts'
 import { listUploads } from './listing.ts'
 import { deleteObjects, putObject, tagObject } from './objects.ts'
-import { BUCKETS_MAX, KEYS, type StoreRecord } from './records.ts'
+import { BUCKETS_MAX, KEYS, RULES_MAX, type StoreRecord } from './records.ts'
 import { addTo, updateStore } from './rows.ts'
 import { changeUpload, removeUpload, writeUpload } from './uploads.ts'
 
@@ -56,6 +56,8 @@ function* run(
   switch (change.type) {
     case 'configureBucket':
       return configureBucket(catalog, change)
+    case 'setPublicPrefix':
+      return setPublicPrefix(catalog, change)
     case 'deleteBucket':
       return yield* deleteBucket(catalog, change.bucket)
     case 'putInline':
@@ -114,6 +116,16 @@ function configureBucket(
   catalog.table.set(KEYS.bucket(bucket), encodeMessage({ ...kept, ...settings }))
   addTo(catalog, KEYS.bucketChanges, 1)
   return 'done'
+}
+
+function setPublicPrefix(
+  catalog: Catalog,
+  { bucket, prefix, isPublic }: Change<'setPublicPrefix'>,
+): Outcome {
+  const before = catalog.bucket(bucket)?.publicPrefixes ?? []
+  const publicPrefixes = before.filter((one) => !one.startsWith(prefix))
+  if (isPublic && publicPrefixes.push(prefix) > RULES_MAX) return 'malformed'
+  return configureBucket(catalog, { type: 'configureBucket', bucket, settings: { publicPrefixes } })
 }
 
 /** As in S3, unfinished uploads end with their bucket. */

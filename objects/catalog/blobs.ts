@@ -16,7 +16,7 @@ import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage } from '../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'
-import type { Change, NewBlob, Outcome } from './changes.ts'
+import type { BlobFields, Change, Outcome } from './changes.ts'
 import { CHUNK_BYTES, type Chunk, chunkName, encodeChunk, KEYS } from './records.ts'
 import { addTo, updateStore } from './rows.ts'
 
@@ -41,7 +41,7 @@ export function abandonBlobs(catalog: Catalog, { blobs }: Change<'abandonBlobs'>
 /** Gives a pending blob its first reference. Any outcome but `done` changes nothing. */
 export function* commitBlob(
   catalog: Catalog,
-  { id, chunks }: NewBlob,
+  { blob: { id, chunks }, isOfApp = false }: BlobFields,
   size: number,
 ): Sliced<Outcome> {
   if (chunks.length !== Math.ceil(size / CHUNK_BYTES)) return 'malformed'
@@ -63,6 +63,7 @@ export function* commitBlob(
       crc,
       version: 0,
       holders,
+      isOfApp,
     })
     if (pace.isDue()) yield
   }

@@ -67,9 +67,16 @@ export class Catalog {
 
   buckets(): BucketInfo[] {
     return Array.from(this.table.scan(KEYS.bucket('')), ({ key, value }) => {
-      const { createdMs, isPublic = false } = headOf<Bucket>(value)
+      const { createdMs, isPublic = false, publicPrefixes = [] } = headOf<Bucket>(value)
       const { count, bytes } = this.counter(KEYS.usage(key.slice(1)))
-      return { name: key.slice(1), createdMs, isPublic, objects: count, bytes }
+      return {
+        name: key.slice(1),
+        createdMs,
+        isPublic,
+        ...(publicPrefixes.length > 0 && { publicPrefixes }),
+        objects: count,
+        bytes,
+      }
     })
   }
 

@@ -42,6 +42,9 @@ import {
 /** The most objects or blobs that one change names. */
 export const BATCH_MAX = 1000
 
+/** The feature level from which the catalog knows which chunks belong to apps. */
+export const APP_CHUNKS_LEVEL = 4
+
 const isU32 = integer(0, 0xffff_ffff)
 const isMembers = list(isU32, 1024)
 const isNewBlob = record({
@@ -60,6 +63,7 @@ const isSource = record({ ...PATH, version: [3, integer(0)] })
 export type Source = Checked<typeof isSource>
 const OBJECT = { ...PATH, content: [3, isContent], condition: [3, isCondition] } as const
 const PUT = { ...OBJECT, attributes: [3, isAttributes], source: [3, optional(isSource)] } as const
+const BLOB = { blob: [3, isNewBlob], isOfApp: [APP_CHUNKS_LEVEL, optional(flag)] } as const
 const isExtents = list(isExtent, PARTS_MAX)
 
 /** Each change, like each field, begins with its feature level (protocol/schema.ts). */
@@ -83,10 +87,15 @@ export const CHANGES = {
       remove: [4, optional(list(nameIn(BUCKET_SETTINGS), 64))],
     }),
   ],
+  /** Ends the public prefixes that begin with `prefix`, and then with `isPublic` adds that one. */
+  setPublicPrefix: [
+    4,
+    record({ bucket: [4, isBucketName], prefix: [4, isObjectKey], isPublic: [4, flag] }),
+  ],
   deleteBucket: [3, record({ bucket: [3, isBucketName] })],
   /** `shareBytes` is the limit on the data of all inline objects. */
   putInline: [3, record({ ...PUT, shareBytes: [3, integer(0)] })],
-  putBlob: [3, record({ ...PUT, blob: [3, isNewBlob] })],
+  putBlob: [3, record({ ...PUT, ...BLOB })],
   /**
    * Shares the blobs of the source. It repeats their extents, because the quota bounds growth by
    * the length of an operation.
@@ -117,7 +126,7 @@ export const CHANGES = {
       upload: [3, isId],
       number: [3, integer(1, PARTS_MAX)],
       content: [3, isContent],
-      blob: [3, isNewBlob],
+      ...BLOB,
     }),
   ],
   completeUpload: [3, record({ ...OBJECT, upload: [3, isId], extents: [3, isExtents] })],
@@ -142,6 +151,8 @@ export const CHANGES = {
 } as const
 const isType = nameIn(CHANGES)
 
+/** The fields with which a change commits a new blob. */
+export type BlobFields = Pick<Change<'putBlob'>, keyof typeof BLOB>
 export type ChangeType = keyof typeof CHANGES
 export const CHANGE_TYPES = Object.keys(CHANGES) as ChangeType[]
 export type Change<Type extends ChangeType = ChangeType> = {

@@ -39,7 +39,7 @@ export function* putObject(
       return 'share-full'
     }
   } else if (change.type === 'putBlob') {
-    const outcome = yield* commitBlob(catalog, change.blob, content.size)
+    const outcome = yield* commitBlob(catalog, change, content.size)
     if (outcome !== 'done') return outcome
     extents = [{ blob: change.blob.id, size: content.size }]
   } else {

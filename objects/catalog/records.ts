@@ -1,6 +1,6 @@
 /**
  * The records of the catalog, and their keys and encodings (docs/internals/objects.md). They are
- * stored data of feature level 3. Pure.
+ * stored data from feature level 3 on. Pure.
  *
  * A *blob* is the data of one PUT or one part. It has a random id, never changes, and is stored in
  * *chunks* of CHUNK_BYTES.
@@ -140,6 +140,8 @@ export const BUCKET_SETTINGS = {
   isPublic: [3, optional(flag)],
   /** Whether anybody may list the objects. */
   isListable: [3, optional(flag)],
+  /** Anybody may read the objects under these prefixes. */
+  publicPrefixes: [4, optional(list(isObjectKey, RULES_MAX))],
   tags: [3, optional(isPairs)],
   cors: [3, optional(list(isCorsRule, RULES_MAX))],
   /** The enabled rules, and the XML of all rules for clients that read them back. */
@@ -212,6 +214,8 @@ export interface Chunk {
   readonly version: number
   /** The members that have a synced copy, in ascending order. Some may have been removed since. */
   readonly holders: readonly number[]
+  /** Whether it holds the state of an app, which may need more copies (placement.ts). */
+  readonly isOfApp?: boolean
 }
 
 export function chunkName(blob: string, index: number): string {
@@ -226,9 +230,11 @@ export function blobOf(chunk: string): string {
   return chunk.slice(0, ID_DIGITS)
 }
 
-export function encodeChunk({ size, crc, version, holders }: Chunk): Uint8Array {
+/** From feature level 4, a single byte after the holders marks the chunk of an app. */
+export function encodeChunk({ size, crc, version, holders, isOfApp }: Chunk): Uint8Array {
   const writer = new ByteWriter().u32(size).u32(crc).u64(version)
   for (const holder of holders) writer.u32(holder)
+  if (isOfApp) writer.u8(1)
   return writer.finish()
 }
 
@@ -241,6 +247,6 @@ export function decodeChunk(name: string, value: Uint8Array): Chunk {
     version: reader.u64(),
     holders: [] as number[],
   }
-  while (reader.remaining > 0) chunk.holders.push(reader.u32())
-  return chunk
+  while (reader.remaining >= 4) chunk.holders.push(reader.u32())
+  return reader.remaining > 0 ? { ...chunk, isOfApp: true } : chunk
 }

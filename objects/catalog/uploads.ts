@@ -47,7 +47,7 @@ export function* changeUpload(
 
 function* putPart(catalog: Catalog, change: Change<'putPart'>, upload: Upload): Sliced<Outcome> {
   const { number, content, blob } = change
-  const outcome = yield* commitBlob(catalog, blob, content.size)
+  const outcome = yield* commitBlob(catalog, change, content.size)
   if (outcome !== 'done') return outcome
   const before = catalog.part(change.upload, number)
   if (before !== null) {

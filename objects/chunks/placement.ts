@@ -7,8 +7,36 @@ import type { Member } from '../host.ts'
 
 const COPIES = 3
 
-export function copiesWanted(members: readonly Member[]): number {
-  return Math.min(COPIES, members.length)
+/** With seven or more voters, the chunk of an app has more copies than others. */
+export function copiesWanted(members: readonly Member[], isOfApp = false): number {
+  return Math.max(Math.min(COPIES, members.length), isOfApp ? copiesLikeKeys(members) : 0)
+}
+
+/**
+ * Returns how many copies must be synced before an upload is acknowledged. The chunk of an app must
+ * survive as many failures as the keys, unless too few members have room for that.
+ *
+ *   voters        1  2  3  5  7
+ *   a file        1  2  2  2  2
+ *   an app        1  2  2  3  4
+ */
+export function copiesRequired(
+  members: readonly Member[],
+  { full }: StoreRecord,
+  isOfApp: boolean,
+): number {
+  const majority = Math.floor(copiesWanted(members) / 2) + 1
+  if (!isOfApp) return majority
+  const [safe, reachable] = [copiesLikeKeys(members), reachableIds(members)]
+  // Missing links do not lower the number, because the keys need as many members anyway.
+  const withRoom =
+    Math.max(safe, reachable.length) - reachable.filter((one) => full.includes(one)).length
+  return Math.max(majority, Math.min(safe, withRoom))
+}
+
+/** Returns one more than the number of voters that may fail. */
+function copiesLikeKeys(members: readonly Member[]): number {
+  return Math.ceil(members.filter(({ isVoter }) => isVoter).length / 2)
 }
 
 /**
@@ -26,7 +54,7 @@ export function ranked(chunk: string, members: readonly number[]): number[] {
  * than wanted copies.
  */
 export function targetsOf(
-  { name, holders }: Chunk,
+  { name, holders, isOfApp }: Chunk,
   members: readonly Member[],
   store: StoreRecord,
 ): number[] {
@@ -38,7 +66,8 @@ export function targetsOf(
         !store.leaving.includes(one) &&
         (holders.includes(one) || !store.full.includes(one)),
     )
-  return usable.length <= COPIES ? usable : ranked(name, usable).slice(0, COPIES)
+  const wanted = copiesWanted(members, isOfApp)
+  return usable.length <= wanted ? usable : ranked(name, usable).slice(0, wanted)
 }
 
 export function reachableIds(members: readonly Member[]): number[] {

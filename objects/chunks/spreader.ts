@@ -1,8 +1,8 @@
 /**
  * The quorum write of a new chunk.
  *
- * Guarantee: `spread` resolves only when a majority of the wanted copies (1 of 1, 2 of 2, 2 of 3)
- * is synced on distinct members. It rejects only when every member that was reachable at the start
+ * Guarantee: `spread` resolves only when the required copies (`copiesRequired`)
+ * are synced on distinct members. It rejects only when every member that was reachable at the start
  * has been tried, and no write is in flight. Repair makes the copies that are still missing.
  */
 import { invariant } from '../../base/pure/assert.ts'
@@ -12,13 +12,16 @@ import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
 import { isDiskFull } from './chunk-files.ts'
 import type { ChunkFile, Copies } from './copies.ts'
-import { copiesWanted, ranked, reachableIds } from './placement.ts'
+import { copiesRequired, copiesWanted, ranked, reachableIds } from './placement.ts'
 
 /**
  * A member with this many bytes of copies that no upload waits for gets only copies that a majority
  * needs. Repair makes the others later.
  */
 const LATE_BYTES_MAX = 16 * 1024 * 1024
+
+/** If all wanted copies are required, a further member is tried each time that this has passed. */
+const HEDGE_MS = 500
 
 export interface Spread {
   /** The members that have synced the chunk. The list grows until `settled` resolves. */
@@ -45,25 +48,25 @@ class QuorumWrite {
   readonly inflight = new Set<number>()
   readonly #untried: number[]
   readonly #failures: Error[] = []
-  readonly #wanted: number
-  readonly #majority: number
+  #wanted: number
+  readonly #required: number
   readonly #isLastResort: (member: number) => boolean
 
-  /** A member for which `isLastResort` holds gets a copy only if the majority needs it. */
+  /** A member for which `isLastResort` holds gets a copy only if that copy is required. */
   constructor(
     ranking: readonly number[],
-    wanted: number,
+    { wanted, required }: Readonly<Record<'wanted' | 'required', number>>,
     isLastResort: (member: number) => boolean,
   ) {
     this.#untried = ranking.toSorted((a, b) => Number(isLastResort(a)) - Number(isLastResort(b)))
     this.#wanted = wanted
-    this.#majority = Math.floor(wanted / 2) + 1
+    this.#required = required
     this.#isLastResort = isLastResort
   }
 
   /** The phases `durable` and `failed` are final. */
   get phase(): 'writing' | 'durable' | 'failed' {
-    if (this.holders.length >= this.#majority) return 'durable'
+    if (this.holders.length >= this.#required) return 'durable'
     return this.inflight.size + this.#untried.length > 0 ? 'writing' : 'failed'
   }
 
@@ -85,6 +88,17 @@ class QuorumWrite {
     return []
   }
 
+  /** Whether the write still waits, although another member could take a copy. */
+  get needsHedge(): boolean {
+    return this.phase === 'writing' && this.#untried.length > 0
+  }
+
+  /** Allows one more copy, and returns its member. Repair removes a surplus later. */
+  hedge(): number[] {
+    this.#wanted++
+    return this.#takeNext()
+  }
+
   error(): ObjectError {
     invariant(this.phase === 'failed', 'a chunk may be refused only after every member was tried')
     mark('spreader: a chunk gets no majority')
@@ -92,7 +106,7 @@ class QuorumWrite {
     const reason = (full ?? this.#failures[0])?.message ?? 'the other members are out of reach'
     return new ObjectError(
       full ? 'InsufficientStorage' : 'ServiceUnavailable',
-      `${this.#majority} copies are required, but ${this.holders.length} could be written: ${reason}`,
+      `${this.#required} copies are required, but ${this.holders.length} could be written: ${reason}`,
     )
   }
 
@@ -100,7 +114,7 @@ class QuorumWrite {
     const [member] = this.#untried
     if (member === undefined || this.phase === 'durable') return []
     const expected = this.holders.length + this.inflight.size
-    if (expected >= this.#majority && this.#isLastResort(member)) {
+    if (expected >= this.#required && this.#isLastResort(member)) {
       mark('spreader: a full, leaving or slow member is skipped')
       return []
     }
@@ -123,11 +137,13 @@ export class Spreader {
     this.#copies = copies
   }
 
-  spread(store: StoreRecord, file: ChunkFile, bytes: Uint8Array): Promise<Spread> {
+  spread(store: StoreRecord, file: ChunkFile, bytes: Uint8Array, isOfApp = false): Promise<Spread> {
     const { members } = this.#host.view()
+    const wanted = copiesWanted(members, isOfApp)
+    const required = copiesRequired(members, store, isOfApp)
     const write = new QuorumWrite(
       ranked(file.name, reachableIds(members)),
-      copiesWanted(members),
+      { wanted, required },
       (member) => this.#isLastResort(store, member),
     )
     return new Promise((resolve, reject) => {
@@ -141,12 +157,18 @@ export class Spreader {
         else if (write.phase === 'durable') {
           for (const late of write.inflight) this.#addLate(late, file.size)
           resolve({ holders: write.holders, settled })
-        }
+        } else if (write.phase === 'failed') reject(write.error())
         await Promise.all(next.map(writeTo))
       }
-      const settled: Promise<void> = Promise.all(write.start().map(writeTo)).then(() => {
-        if (write.phase !== 'durable') reject(write.error())
-      })
+      const hedge = async (): Promise<void> => {
+        while (write.needsHedge) {
+          await this.#host.sleep(HEDGE_MS)
+          for (const member of write.hedge()) void writeTo(member)
+        }
+      }
+      const settled: Promise<unknown> = Promise.all(write.start().map(writeTo))
+      if (write.phase === 'failed') reject(write.error())
+      else if (required === wanted) hedge().catch(reject)
     })
   }
 

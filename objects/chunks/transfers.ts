@@ -7,7 +7,8 @@ import { crc32 } from 'node:zlib'
 import { inChunks } from '../../base/in-chunks.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
-import type { NewBlob } from '../catalog/changes.ts'
+import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
+import { APP_CHUNKS_LEVEL, type BlobFields } from '../catalog/changes.ts'
 import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
 import { found, ObjectError, requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
@@ -50,8 +51,13 @@ export class Transfers {
    * Writes a new blob, which stays pending until `commit` has ended. This node must have applied
    * the creation of a bucket.
    */
-  async write<T>(source: Bytes, commit: (blob: NewBlob) => Promise<T>): Promise<T> {
+  async write<T>(
+    { bucket }: { readonly bucket: string },
+    source: Bytes,
+    commit: (written: BlobFields) => Promise<T>,
+  ): Promise<T> {
     const host = this.#host
+    const isOfApp = bucket.startsWith(APP_BUCKET_PREFIX)
     const id = host.randomId()
     invariant(!this.writing.has(id), 'two uploads must not write the same blob')
     this.writing.add(id)
@@ -71,7 +77,7 @@ export class Transfers {
           size: bytes.length,
           crc: crc32(bytes),
         }
-        return { crc: file.crc, ...(await this.#spreader.spread(store, file, bytes)) }
+        return { crc: file.crc, ...(await this.#spreader.spread(store, file, bytes, isOfApp)) }
       })
       for await (const chunk of written) chunks.push(chunk)
       await Promise.race([
@@ -82,7 +88,10 @@ export class Transfers {
         chunks.every(({ holders }) => holders.length > 0),
         'each chunk must have a holder before its blob is committed',
       )
-      return await commit({ id, chunks: chunks.map(({ crc, holders }) => ({ crc, holders })) })
+      return await commit({
+        blob: { id, chunks: chunks.map(({ crc, holders }) => ({ crc, holders })) },
+        ...(isOfApp && host.settings().featureLevel >= APP_CHUNKS_LEVEL && { isOfApp }),
+      })
     } finally {
       this.writing.delete(id)
     }

@@ -21,6 +21,7 @@ import { type Caller, propose } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 import { checkPage, copiesOf } from './copies-report.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
+import { publishBucket, publishPrefix } from './publishing.ts'
 
 type RequestType = keyof FileRequests
 type FileRequest = {
@@ -56,6 +57,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   buckets: [],
   createBucket: ['bucket', 'isPublic'],
   setPublic: ['bucket', 'isPublic'],
+  setPublicPrefix: ['bucket', 'key', 'isPublic'],
   deleteBucket: ['bucket'],
   list: ['bucket', 'prefix', 'delimiter', 'after'],
   remove: ['bucket', 'keys'],
@@ -142,11 +144,9 @@ export class FileSession {
       case 'createBucket':
         return store.createBucket(caller, request.bucket, { isPublic: request.isPublic })
       case 'setPublic':
-        return store.change(caller, {
-          type: 'configureBucket',
-          bucket: request.bucket,
-          settings: request.isPublic ? { isPublic: true } : { isPublic: false, isListable: false },
-        })
+        return publishBucket(store, caller, request)
+      case 'setPublicPrefix':
+        return publishPrefix(store, caller, request)
       case 'deleteBucket':
         return store.change(caller, { type: 'deleteBucket', bucket: request.bucket })
       case 'list': {

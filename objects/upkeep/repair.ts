@@ -180,7 +180,7 @@ export class Repair {
     invariant(!store.isHeld, 'no copy may be given up while collection is held')
     invariant(
       targets.filter((one) => one !== self && chunk.holders.includes(one)).length >=
-        copiesWanted(members),
+        copiesWanted(members, chunk.isOfApp),
       'a copy may be given up only if all wanted copies are listed on other members',
     )
     const verified = await Promise.all(targets.map((member) => this.#copies.verify(member, chunk)))
@@ -234,7 +234,12 @@ function isSurplus({
   self,
   members,
 }: Omit<Situation, 'chunk' | 'isLeader'> & { readonly chunk: Chunk }): boolean {
-  if (store.isHeld || targets.includes(self) || targets.length < copiesWanted(members)) return false
+  if (
+    store.isHeld ||
+    targets.includes(self) ||
+    targets.length < copiesWanted(members, chunk.isOfApp)
+  )
+    return false
   const reachable = reachableIds(members)
   return targets.every((one) => chunk.holders.includes(one) && reachable.includes(one))
 }

@@ -51,11 +51,15 @@ function BucketList({ store, status }: { store: Store; status: NodeStatus }) {
     const { head } = await askFiles(store.client, 'buckets', {}, { ...(signal && { signal }) })
     return head
   })
-  const rows = value?.map(({ name, objects, bytes, isPublic, createdMs }) => [
+  const rows = value?.map(({ name, objects, bytes, isPublic, publicPrefixes, createdMs }) => [
     <b key="name">{name}</b>,
     numberText(objects),
     bytes === null ? '–' : sizeText(bytes),
-    isPublic ? <span class="tag warn">public</span> : 'private',
+    isPublic || publicPrefixes ? (
+      <span class="tag warn">{isPublic ? 'public' : 'partly public'}</span>
+    ) : (
+      'private'
+    ),
     timeText(createdMs),
   ])
   return (

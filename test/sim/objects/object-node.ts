@@ -151,7 +151,10 @@ export class ObjectNode {
  */
 function runtimeIn(app: App, process: SimProcess): Runtime {
   const runtime = () => process.runtime as Runtime
-  const used: Pick<Runtime, 'settings' | 'request' | 'isReadable' | 'catalog'> = {
+  const used: Pick<Runtime, 'replica' | 'settings' | 'request' | 'isReadable' | 'catalog'> = {
+    get replica() {
+      return runtime().replica
+    },
     get settings() {
       return runtime().settings
     },

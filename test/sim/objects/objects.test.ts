@@ -22,6 +22,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 8, troubles: ['two removals during an upload'] },
   { seed: 10, troubles: ['flipped bits beside a stopped member'] },
   { seed: 10, troubles: ['partition', 'flipped bits', 'kill'] },
+  { seed: 1, troubles: ['uploads of an app', 'partition'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length
@@ -78,6 +79,7 @@ if (IS_WHOLE) {
         'a copy is damaged',
         'a member is removed',
         'a backup is restored',
+        'an app has written',
       ],
     ]
     assert.equal(

@@ -39,6 +39,8 @@ export class Oracle {
   isHeld = false
   #index = 0
   #fewestMembers = ALL
+  /** The fewest failures of voters that the keys would have survived; 0 once a disk was full. */
+  #fewestTolerated = ALL
   readonly #count: (what: string) => void
 
   constructor(count: (what: string) => void) {
@@ -75,6 +77,9 @@ export class Oracle {
     this.catalog = replica.keyHistory?.catalog ?? null
     this.members = replica.committed.configuration.members
     this.#fewestMembers = Math.min(this.#fewestMembers, this.members.length)
+    const { voters } = replica.committed.configuration
+    const tolerated = this.catalog?.store?.full.length ? 0 : (voters.length - 1) >> 1
+    this.#fewestTolerated = Math.min(this.#fewestTolerated, tolerated)
     for (const { name } of this.isHeld ? [] : before) {
       if (this.idOf(name) !== 0) continue
       this.#count('a member is removed')
@@ -117,6 +122,8 @@ export class Oracle {
         wrong('last-copy', `no member has a good copy of ${name}, whose holders are ${holders}`)
       if (version === 0 && holders.length < Math.min(2, this.#fewestMembers))
         wrong('majority', `${name} was committed with the holders ${holders}`)
+      if (version === 0 && chunk.isOfApp && holders.length <= this.#fewestTolerated)
+        wrong('majority', `${name} of an app was committed with the holders ${holders}`)
       for (const holder of this.holdersOf(chunk)) {
         const disk = this.disks.get(holder)
         if (!disk?.files.has(path) && !disk?.damaged.has(path))

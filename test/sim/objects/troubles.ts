@@ -128,6 +128,35 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
     await stopped
   },
 
+  /** An app writes while one member's disk is slow. The oracle counts the copies of its chunks. */
+  async 'uploads of an app'(site, victim) {
+    const { dice, count } = site.world
+    const slow = TROUBLES['slow disk']?.(site, victim)
+    const [bucket, digest] = ['fn-app', () => ({ size: 1, etag: 'app' })]
+    for (let at = 0; at < 12 && site.nodes.length > 0; at++) {
+      const node = dice.pick(site.nodes)
+      const object = { bucket, key: `${at % 8}`, condition: {}, attributes: { headers: [] } }
+      const publish = {
+        type: 'setPublicPrefix',
+        bucket,
+        prefix: `${at % 2}`,
+        isPublic: at < 8,
+      } as const
+      node.launch('upload of an app', async () => {
+        try {
+          if (at < 2) await node.store.createBucket(ROOT, bucket, {})
+          await node.store.put(ROOT, object, { size: null, bytes: [Uint8Array.of(at)], digest })
+          await node.store.change(ROOT, publish)
+          count('an app has written')
+        } catch (error) {
+          if (!(error instanceof ObjectError)) throw error
+        }
+      })
+      await pause(200)
+    }
+    await slow
+  },
+
   /**
    * New chunks have copies only on n1 and n2, because the other disks are full. Then n1 and n2 are
    * removed at once.
@@ -157,9 +186,11 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
       await node.store.change(ROOT, { type: 'putBlob', ...object, content, blob })
     }
     node.launch('slow upload', () =>
-      node.store.transfers.write([Uint8Array.of(1)], commit).catch((error) => {
-        if (!(error instanceof ObjectError)) throw error
-      }),
+      node.store.transfers
+        .write({ bucket: BUCKET }, [Uint8Array.of(1)], ({ blob }) => commit(blob))
+        .catch((error) => {
+          if (!(error instanceof ObjectError)) throw error
+        }),
     )
     await fill(servers.slice(2), 300)
     await pause(3000)

@@ -171,7 +171,7 @@ export class Workload {
     for (let left = dice.between(1, 6); left > 0; left--) {
       const [number, data] = [dice.between(1, 6), this.#drawChunk()]
       const content = { size: data.length, etag: 'part', modifiedMs: nowMs }
-      await store.transfers.write([data], async (blob) => {
+      await store.transfers.write(path, [data], async ({ blob }) => {
         // A busy node may take a while between the last chunk and the commit.
         await pause(dice.magnitude(1, 8000))
         await store.change(ROOT, { type: 'putPart', ...path, number, content, blob })

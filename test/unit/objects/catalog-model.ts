@@ -2,11 +2,12 @@
  * What each change of the catalog means, once more and as simply as possible. It has no counters
  * and no reference counts: it searches instead.
  */
-import type { Change, NewBlob, Outcome } from '../../../objects/catalog/changes.ts'
+import type { BlobFields, Change, Outcome } from '../../../objects/catalog/changes.ts'
 import type { Condition } from '../../../objects/catalog/conditions.ts'
 import type { ListRequest } from '../../../objects/catalog/listing.ts'
 import {
   type Attributes,
+  type BucketSettings,
   CHUNK_BYTES,
   type Chunk,
   type Content,
@@ -103,6 +104,12 @@ export class CatalogModel {
           ...change.settings,
         })
       }
+      case 'setPublicPrefix': {
+        const before: BucketSettings = this.buckets.get(change.bucket) ?? {}
+        const kept = (before.publicPrefixes ?? []).filter((one) => one.indexOf(change.prefix) !== 0)
+        const publicPrefixes = change.isPublic ? [...kept, change.prefix] : kept
+        return void this.buckets.set(change.bucket, { ...before, publicPrefixes })
+      }
       case 'deleteBucket':
         if (this.objects.some(({ bucket }) => bucket === change.bucket)) return 'BucketNotEmpty'
         this.buckets.delete(change.bucket)
@@ -176,7 +183,7 @@ export class CatalogModel {
     if (change.type === 'copy') return this.#store({ ...object, extents: change.extents })
     if (change.type === 'putBlob') {
       const extents = [{ blob: change.blob.id, size: content.size }]
-      return this.#commit(change.blob, content.size) ?? this.#store({ ...object, extents })
+      return this.#commit(change, content.size) ?? this.#store({ ...object, extents })
     }
     const growth = content.size - (before?.isInline ? before.size : 0)
     if (growth > 0 && this.inlineBytes + growth > change.shareBytes) return 'share-full'
@@ -191,7 +198,7 @@ export class CatalogModel {
     if (upload === undefined) return 'NoSuchUpload'
     if (change.type === 'putPart') {
       const { blob, content, number } = change
-      const refusal = this.#commit(blob, content.size)
+      const refusal = this.#commit(change, content.size)
       if (refusal !== undefined) return refusal
       upload.activeMs = Math.max(upload.activeMs, content.modifiedMs)
       return void upload.parts.set(number, { blob: blob.id, size: content.size })
@@ -217,12 +224,13 @@ export class CatalogModel {
     return undefined
   }
 
-  #commit({ id, chunks }: NewBlob, size: number): Outcome | undefined {
+  #commit({ blob: { id, chunks }, isOfApp }: BlobFields, size: number): Outcome | undefined {
     const stays = (member: number): boolean => !this.marks.leaving.has(member)
     if (!chunks.every(({ holders }) => holders.some(stays)) || !this.pending.delete(id))
       return 'outdated'
     const rows = chunks.map(({ crc, holders }, index) => ({
       ...{ name: chunkName(id, index), crc, version: 0, holders: ascending(holders) },
+      ...(isOfApp && { isOfApp }),
       size: index < chunks.length - 1 ? CHUNK_BYTES : size - index * CHUNK_BYTES,
     }))
     return void this.blobs.set(id, rows)

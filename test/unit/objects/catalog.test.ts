@@ -47,7 +47,7 @@ import { FakeHost } from './fake-host.ts'
 import { BUCKETS, drawChange, drawText } from './random-changes.ts'
 
 const SEEDS = Number(
-  process.env.CATALOG_SEEDS ?? rounds('seeds of the catalog model', { short: 3, long: 12 }),
+  process.env.CATALOG_SEEDS ?? rounds('seeds of the catalog model', { short: 5, long: 12 }),
 )
 const CHANGES = 600
 const COMPARE_EVERY = 20

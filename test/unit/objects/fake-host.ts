@@ -20,6 +20,7 @@ export class FakeHost implements Host {
   readonly accesses: { readonly atMs: number; readonly bytes: number }[] = []
   cluster: ClusterView = { self: 1, isLeader: true, members: [{ memberId: 1, isReachable: true }] }
   limits: HostSettings = {
+    featureLevel: FEATURE_LEVEL,
     awayMs: 600_000,
     shareBytes: 2 ** 20,
     repairBytesPerSecond: 2 ** 20,

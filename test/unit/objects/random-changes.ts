@@ -41,6 +41,7 @@ function drawSettings(dice: Dice): Required<BucketSettings> {
   return {
     isPublic: dice.below(2) === 0,
     isListable: dice.below(2) === 0,
+    publicPrefixes: [text],
     tags: [['tag', text]],
     cors: [{ origins: [text], methods: ['GET'], headers: [], exposed: [] }],
     lifecycle: { rules: [{ prefix: text, tags: [], days: 1 }], xml: text },
@@ -80,6 +81,7 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
       holders: [dice.pick(MEMBERS), dice.pick(MEMBERS), dice.magnitude(1, 9)],
     })),
   })
+  const ofApp = dice.pick([{}, {}, { isOfApp: true }])
   const upload = mostly(model.uploads, { ...fresh, id, attributes, parts: new Map(), activeMs: 0 })
   const inUpload = { bucket: upload.bucket, key: upload.key, upload: upload.id }
   const blobs = some([...model.pending, ...model.blobs.keys()])
@@ -97,13 +99,14 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
       settings: someSettings(),
       ...dice.pick([{}, { remove: Object.keys(someSettings()) as (keyof BucketSettings)[] }]),
     }),
+    setPublicPrefix: () => ({ bucket, prefix: drawText(dice, 1, 2), isPublic: dice.below(3) > 0 }),
     deleteBucket: () => ({ bucket: fresh.bucket }),
     putInline: () => ({
       ...put,
       content: contentOf(dice.pick([0, 5, 5, 900])),
       shareBytes: dice.pick([0, 1000, 5000]),
     }),
-    putBlob: () => ({ ...put, content: contentOf(size), blob: newBlob() }),
+    putBlob: () => ({ ...put, content: contentOf(size), blob: newBlob(), ...ofApp }),
     copy: () => {
       const chunked = model.objects.filter(({ isInline }) => !isInline)
       const from =
@@ -128,6 +131,7 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
       number: dice.pick([1, 2, 10, 10_000]),
       content: contentOf(size),
       blob: newBlob(),
+      ...ofApp,
     }),
     completeUpload: () => {
       const parts = some<{ blob: string; size: number }>([...upload.parts.values()])

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CHUNK_BYTES, chunkName, type StoreRecord } from '../../../objects/catalog/records.ts'
-import { ranked } from '../../../objects/chunks/placement.ts'
+import { copiesRequired, ranked, targetsOf } from '../../../objects/chunks/placement.ts'
 import { type Spread, Spreader } from '../../../objects/chunks/spreader.ts'
 import type { ObjectError } from '../../../objects/errors.ts'
 import { FakeHost } from './fake-host.ts'
@@ -35,11 +35,14 @@ class Attempt {
 }
 
 /** Returns a function that starts the write of a chunk, always on the same Spreader. */
-function cluster(size: number, down: number[] = []): (marks?: Partial<StoreRecord>) => Attempt {
-  const host = new FakeHost()
+function cluster(
+  size: number,
+  down: number[] = [],
+  host = new FakeHost(),
+): (marks?: Partial<StoreRecord>, isOfApp?: boolean) => Attempt {
   const members = RANKING.slice(0, size)
     .sort()
-    .map((memberId) => ({ memberId, isReachable: !down.includes(memberId) }))
+    .map((memberId) => ({ memberId, isVoter: true, isReachable: !down.includes(memberId) }))
   host.cluster = { self: n1, isLeader: false, members }
   const attempts = new Map<Uint8Array, Attempt>()
   const spreader = new Spreader(host, {
@@ -49,10 +52,10 @@ function cluster(size: number, down: number[] = []): (marks?: Partial<StoreRecor
         writes.set(member, (failure) => (failure ? reject(new Error(failure)) : resolve()))
       }),
   })
-  return (marks) => {
+  return (marks, isOfApp) => {
     const [attempt, bytes] = [new Attempt(), new Uint8Array(0)]
     attempts.set(bytes, attempt)
-    spreader.spread({ ...STORE, ...marks }, FILE, bytes).then(
+    spreader.spread({ ...STORE, ...marks }, FILE, bytes, isOfApp).then(
       async (spread) => {
         attempt.spread = spread
         await spread.settled
@@ -150,6 +153,40 @@ test('whichever members fail, a write succeeds exactly when enough others work',
       }
     }
   }
+})
+
+test("an app's chunk waits for three of five voters, and not for a silent one", async () => {
+  const host = new FakeHost()
+  const attempt = cluster(5, [], host)({}, true)
+  await attempt.end(n1)
+  await attempt.end(n2)
+  await host.run(600)
+  assert.equal([attempt.spread, attempt.writing], [null, [n3, n4]])
+  await attempt.end(n4)
+  assert.equal(attempt.spread?.holders, [n1, n2, n4])
+  await host.run(2000)
+  assert.equal(attempt.writing, [n3])
+})
+
+test('an app has one copy more than voters may fail, unless their disks are full', () => {
+  const copiesOf = (length: number, isOfApp: boolean, full: number[] = []) => {
+    const members = Array.from({ length }, (_, at) => ({
+      memberId: at + 1,
+      isVoter: true,
+      isReachable: true,
+    }))
+    const store = { ...STORE, full }
+    const targets = targetsOf({ ...FILE, version: 0, holders: [], isOfApp }, members, store)
+    return `${copiesRequired(members, store, isOfApp)} of ${targets.length}`
+  }
+  assert.equal(
+    [1, 3, 5, 7].map((size) => copiesOf(size, true)),
+    ['1 of 1', '2 of 3', '3 of 3', '4 of 4'],
+  )
+  assert.equal(
+    [copiesOf(7, false), copiesOf(5, true, [1, 2]), copiesOf(5, true, [1, 2, 3])],
+    ['2 of 3', '3 of 3', '2 of 2'],
+  )
 })
 
 test.run()

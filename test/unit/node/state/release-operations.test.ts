@@ -158,7 +158,7 @@ third(
         ])
           compare(variant, present.clone(), old.clone())
         if (decodeOutcomes(compare(operation, present, old)).includes('done')) seen.add(change.type)
-        model.apply(change, inline)
+        if (CHANGES[change.type][0] === 3) model.apply(change, inline)
         seen.add(CHANGE_OUTCOMES[compare(encodeUserChange(ofUser), present, old)[1] ?? -1])
       }
     }

@@ -1,0 +1,38 @@
+/** Decides what a caller without credentials may read. Pure. */
+import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
+import type { Catalog } from './catalog.ts'
+import type { ObjectPath } from './objects.ts'
+import { KEYS } from './records.ts'
+
+/** workerd keeps the records of its instances and its databases under these prefixes. */
+const WORKERD_PREFIXES = ['v1/nodes/', 'v1/do/']
+
+export function isPublicObject(catalog: Catalog, path: ObjectPath): boolean {
+  const isPublished =
+    publicPrefixOf(catalog, path) !== undefined ||
+    catalog.object(path.bucket, path.key)?.attributes.isPublic === true
+  return isPublished && !isAppInternal(catalog, path)
+}
+
+/** Whether anybody may list the keys that begin with the path's key. */
+export function isPublicListing(catalog: Catalog, path: ObjectPath): boolean {
+  return catalog.bucket(path.bucket)?.isListable === true && !isAppInternal(catalog, path)
+}
+
+/** Returns the widest public prefix that covers the key. That of a public bucket is ''. */
+export function publicPrefixOf(catalog: Catalog, { bucket, key }: ObjectPath): string | undefined {
+  const { isPublic, publicPrefixes } = catalog.bucket(bucket) ?? {}
+  return isPublic ? '' : publicPrefixes?.find((prefix) => key.startsWith(prefix))
+}
+
+/**
+ * In an app's bucket only R2 objects are ever public. The name does not identify such a bucket,
+ * because an ordinary one may be called `fn-docs` too.
+ */
+export function isAppInternal(catalog: Catalog, { bucket, key }: ObjectPath): boolean {
+  if (!bucket.startsWith(APP_BUCKET_PREFIX) || key.startsWith(R2_PREFIX)) return false
+  return WORKERD_PREFIXES.some((prefix) => {
+    const [first] = catalog.table.scan(KEYS.object(bucket, prefix))
+    return first !== undefined
+  })
+}

@@ -47,3 +47,26 @@ export function takeHead(stream: Readable, sizeBytes: number): Promise<Buffer> {
     stream.on('readable', take).once('close', () => reject(new Error('the stream has closed')))
   })
 }
+
+/**
+ * Takes the head of an HTTP message, in Latin-1 and with its empty line. `rest` holds the bytes
+ * that were read beyond it. Rejects if the stream ends first, or has sent more than `bytesMax`.
+ */
+export function takeHttpHead(
+  stream: Readable,
+  bytesMax: number,
+): Promise<{ readonly head: string; readonly rest: Buffer }> {
+  return new Promise((resolve, reject) => {
+    let bytes = Buffer.alloc(0)
+    const fail = (): void => reject(new Error('the stream has no complete HTTP head'))
+    const take = (piece: Buffer): void => {
+      bytes = Buffer.concat([bytes, piece])
+      const at = bytes.indexOf('\r\n\r\n')
+      if (at === -1 && bytes.length <= bytesMax) return
+      stream.off('data', take).pause()
+      if (at === -1) fail()
+      else resolve({ head: bytes.toString('latin1', 0, at + 4), rest: bytes.subarray(at + 4) })
+    }
+    stream.on('data', take).once('end', fail).once('close', fail)
+  })
+}

@@ -4,18 +4,21 @@
  */
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { type Duplex, PassThrough } from 'node:stream'
+import type { Duplex } from 'node:stream'
 import { PEER_HEADER, without } from '../caller.ts'
-import { HEAD_BYTES_MAX, refuseOn } from '../http-server.ts'
-import { type Gate, gated } from './gate.ts'
-import { ENDED, headersOf, passBack, refuseAfter } from './pass-back.ts'
+import { HEAD_BYTES_MAX } from '../http-server.ts'
+import type { Gate } from './gate.ts'
+import { headersOf, passBack, refuseAfter } from './pass-back.ts'
 import { PooledGets } from './pooled-gets.ts'
+import { passUpgrade } from './upgrade.ts'
 
 /**
  * The request headers that are not forwarded. `Expect` is among them because the host's server has
  * already answered it.
  */
 const NOT_IN_REQUEST = ['connection', 'keep-alive', 'expect', 'content-length', PEER_HEADER]
+/** An upgrade has no body, so the process must not wait for one. */
+const NOT_IN_UPGRADE = ['expect', 'content-length', 'transfer-encoding', PEER_HEADER]
 /**
  * The methods that need no `Content-Length: 0`. For all others Node would announce a chunked body.
  */
@@ -113,23 +116,11 @@ export class Forwarder {
   /** Tunnels a WebSocket upgrade to the process, which answers the handshake itself. */
   upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, done: () => void): void {
     const { target, added, dropped = [], gate } = this.#parts
-    const headers = without(incoming.rawHeaders, [PEER_HEADER, ...dropped])
+    const headers = without(incoming.rawHeaders, [...NOT_IN_UPGRADE, ...dropped])
     headers.push(...added(incoming))
     const hop = connect({ ...target, noDelay: true })
     hop.write(headOf(incoming, headers), 'latin1')
-    hop.write(head)
-    const answers = gate === undefined ? new PassThrough() : gated(gate)
-    socket.pipe(hop).pipe(answers, { end: false }).pipe(socket, { end: false })
-    answers
-      .on('error', () => socket.destroy())
-      .once('end', () => socket.end(() => socket.destroy()))
-    socket.once('close', () => hop.destroy())
-    hop.on('error', () => {})
-    hop.once('close', () => {
-      done()
-      if (hop.bytesRead > 0) answers.end()
-      else refuseOn(socket, 502, ENDED)
-    })
+    void passUpgrade(socket, head, hop.once('close', done), gate)
   }
 }
 

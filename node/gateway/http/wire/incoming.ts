@@ -7,11 +7,11 @@ import { type Refusal, refuse } from '../../requests/refusal.ts'
 import { splitAuthority } from './request-target.ts'
 
 /**
- * Only an upgrade to WebSocket is taken. A server may ignore other offers, such as the h2c that
- * Java's HttpClient sends with every request.
+ * Only the upgrade of a GET to WebSocket is taken. A server may ignore other offers, such as the
+ * h2c that Java's HttpClient sends with every request.
  */
-function wantsWebSocket({ headers }: IncomingMessage): boolean {
-  return /\bwebsocket\b/i.test(headers.upgrade ?? '')
+function wantsWebSocket({ method, headers }: IncomingMessage): boolean {
+  return method === 'GET' && /\bwebsocket\b/i.test(headers.upgrade ?? '')
 }
 
 /**

@@ -108,8 +108,9 @@ imports('every package that the product imports is a dependency', () => {
     ...declared.dependencies,
     ...declared.peerDependencies,
     esbuild,
-    // workerd itself supplies this module to functions/workerd/inside/.
+    // workerd itself supplies these modules to functions/workerd/inside/.
     'workerd-d1': true,
+    'workerd-workflows': true,
   }
   // The build puts it into the program of a function, and emits that folder in no other form.
   const isBundled = (path: string, target: string): boolean =>

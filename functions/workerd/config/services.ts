@@ -13,7 +13,9 @@ export const ON_DISK = { durableObjectStorage: { localDisk: 'do-storage' } }
 const CALLS_HANDLERS = { compatibilityFlags: ['service_binding_extra_handlers'] }
 
 /** Returns the code of a module in inside/, which scripts/bundle-function.ts has bundled. */
-export function insideCode(name: 'control' | 'd1' | 'extension' | 'extension-script'): string {
+export function insideCode(
+  name: 'control' | 'd1' | 'extension' | 'extension-script' | 'workflows',
+): string {
   return readFileSync(new URL(`../inside/${name}.mjs`, import.meta.url), 'utf8')
 }
 
@@ -70,6 +72,7 @@ function queues({ consumers }: WorkerdBindings): Struct {
 function workflows({ workflows }: WorkerdBindings): Struct {
   const settings = workflows.map(({ name, steps }) => [name, { steps }])
   return worker('workflows', {
+    modules: [{ name: 'main.js', esModule: insideCode('workflows') }, bundled('workflows')],
     ...ON_DISK,
     bindings: [
       { name: 'WORKFLOWS', json: JSON.stringify(Object.fromEntries(settings)) },

@@ -7,16 +7,27 @@ import { networkInterfaces } from 'node:os'
 import { rootCertificates } from 'node:tls'
 import type { Struct } from './capnp.ts'
 
-/** The link-local networks are listed because clouds serve a machine's credentials there. */
-const DENIED = ['local', '0.0.0.0/8', '169.254.0.0/16', 'fe80::/10']
+const LOCAL = ['local', '0.0.0.0/8']
+/** Clouds serve a machine's credentials at these addresses. Most use a link-local one. */
+const METADATA = {
+  'link-local IPv4': '169.254.0.0/16',
+  'link-local IPv6': 'fe80::/10',
+  AWS: 'fd00:ec2::/32',
+  Google: 'fd20:ce::254/128',
+  Azure: '168.63.129.16/32',
+  Oracle: 'fd00:c1::a9fe:a9fe/128',
+  'Oracle Classic': '192.0.0.192/32',
+  Alibaba: '100.100.100.200/32',
+  Akamai: 'fd00:a9fe:a9fe::1/128',
+  Scaleway: 'fd00:42::42/128',
+}
 
-export function outboundNetwork(): Struct {
-  const own = Object.values(networkInterfaces())
-    .flatMap((addresses) => addresses ?? [])
-    .map(({ address }) => `${address}/${address.includes(':') ? 128 : 32}`)
+/** `own` lists the addresses of this machine. */
+export function outboundNetwork(own = ownAddresses()): Struct {
+  const hosts = own.map((address) => `${address}/${address.includes(':') ? 128 : 32}`)
   return {
     allow: ['network'],
-    deny: [...DENIED, ...own],
+    deny: [...LOCAL, ...Object.values(METADATA), ...new Set(hosts)],
     // `trustBrowserCas` reads the system's store, which a slim container lacks.
     tlsOptions: {
       trustBrowserCas: true,
@@ -25,17 +36,35 @@ export function outboundNetwork(): Struct {
   }
 }
 
+/**
+ * `networkInterfaces` omits an interface that is down or has no carrier, such as an idle `docker0`.
+ * Linux answers on its addresses all the same, and lists them in /proc.
+ */
+export function ownAddresses(read = textOf): string[] {
+  const running = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? [])
+  const leaves = read('/proc/net/fib_trie').split('-- ')
+  const digits = read('/proc/net/if_inet6').match(/^[\da-f]{32}/gm) ?? []
+  return [
+    ...running.map(({ address }) => address),
+    ...leaves.flatMap((leaf) => (leaf.includes('/32 host LOCAL') ? leaf.split('\n', 1) : [])),
+    ...digits.map((address) => address.replace(/.{4}(?!$)/g, '$&:')),
+  ]
+}
+
 function extraAuthorities(): string[] {
-  return ['NODE_EXTRA_CA_CERTS', 'DENO_CERT'].flatMap((name) => {
-    try {
-      return (
-        readFileSync(process.env[name] ?? '', 'utf8').match(
-          /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g,
-        ) ?? []
-      )
-    } catch {
-      // The variable is not set, or the runtime has already warned about the file.
-      return []
-    }
-  })
+  return ['NODE_EXTRA_CA_CERTS', 'DENO_CERT'].flatMap(
+    (name) =>
+      textOf(process.env[name] ?? '').match(
+        /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g,
+      ) ?? [],
+  )
+}
+
+/** Returns '' for a file that cannot be read. */
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return ''
+  }
 }

@@ -25,7 +25,7 @@ const after =
 const USES: readonly Use[] = [
   {
     command: 'token',
-    flags: ['revoke', 'grace'],
+    flags: ['revoke', 'replace-keys', 'grace'],
     form: 'token rotate',
     isUsed: after('rotate'),
     matters: true,
@@ -60,7 +60,7 @@ const USES: readonly Use[] = [
   },
   {
     command: 'members',
-    flags: ['with', 'revoke', 'dry-run', 'if-config'],
+    flags: ['with', 'revoke', 'replace-keys', 'dry-run', 'if-config'],
     form: 'a change of members',
     isUsed: ([action = 'list']) => action !== 'list',
   },

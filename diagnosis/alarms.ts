@@ -108,6 +108,12 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
       ],
     }),
+    'function-down': () => ({
+      steps: [
+        step('Remove the cause. The function then starts again by itself'),
+        step('See the whole error', 'raft-p2p functions logs <name>'),
+      ],
+    }),
     'restored-copy': () => ({
       severity: 'critical',
       steps: [step('On that member, archive the data, and start the node as before', REJOIN)],

@@ -18,7 +18,7 @@ import {
 } from './finding.ts'
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
 import { linkFindings, missingLink } from './links.ts'
-import { objectFindings } from './objects.ts'
+import { filesCaveat, objectFindings } from './objects.ts'
 import { overdueOf, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
 
@@ -67,6 +67,10 @@ export function diagnose(status: NodeStatus): Diagnosis {
 export function awaitsAdmission({ clusterId, memberId, members, snapshot }: NodeStatus): boolean {
   const isLoading = snapshot?.state === 'loading'
   return clusterId !== null && memberId === null && members.length === 0 && !isLoading
+}
+
+export function needsInvitationText({ name }: NodeStatus): string {
+  return `${name} needs a valid invitation, because the cluster's secret was rotated.`
 }
 
 function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {
@@ -127,7 +131,8 @@ function nextFailure(status: NodeStatus): string {
   if (count < quorum.needed) return `${alive}, ${quorum.needed} needed: writes have stopped`
   if (leaderId === null) return `${alive}: writes wait for a leader`
   if (spare <= 0) return `${alive}: one more failure stops writes`
-  return `${alive}: writes go on if ${spare === 1 ? 'one fails' : `${spare} fail`}`
+  const failing = spare === 1 ? 'one fails' : `${spare} fail`
+  return `${alive}: writes go on if ${failing}${filesCaveat(status, spare)}`
 }
 
 /**
@@ -140,6 +145,17 @@ function startFindings(status: NodeStatus): Finding[] {
   if (awaitsAdmission(status)) {
     // The finding `no-quorum` already says why this node is not admitted.
     if (status.lostQuorum !== undefined) return []
+    if (hasAlarm(status, 'not-invited')) {
+      const problem = needsInvitationText(status)
+      const steps = [
+        step('On a member', 'raft-p2p invite'),
+        step(
+          `Stop ${name}, and start it with that in place of the topic`,
+          'raft-p2p join <invitation>',
+        ),
+      ]
+      return [finding('awaits-admission', { members: [name], problem, steps })]
+    }
     const text = 'The leader admits it by itself. With --admit approve, run on a member'
     const steps = [step(text, admitCommand(nodeId))]
     const problem = `${name} waits for admission.`

@@ -16,3 +16,5 @@ export const SNAPSHOT_FOLDER = 'snapshots'
  * program keeps in the data directory, whose names may not have one.
  */
 export const OBJECTS_FOLDER = 'objects.d'
+/** The folder of workerd's working files. It holds nothing that outlasts the node's process. */
+export const FUNCTIONS_FOLDER = 'functions.d'

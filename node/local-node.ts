@@ -33,7 +33,7 @@ import type { Log } from '../options/log.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
-import { LoopbackPorts } from './functions/loopback-ports.ts'
+import { NodeFunctions } from './functions/node-functions.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
@@ -149,7 +149,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #gateway: Gateway
   /** Null when the state machine is not the key-value store. */
   readonly #objects: NodeObjects | null
-  readonly #loopbackPorts: LoopbackPorts | null
+  readonly #functions: NodeFunctions | null
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
   readonly #guard = guardWith((error) => this.#halt(error))
@@ -234,7 +234,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
             log,
           })
         : null
-    this.#loopbackPorts = this.#objects && this.#makeLoopbackPorts(this.#objects)
+    this.#functions = this.#objects && this.#makeFunctions(this.#objects)
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
@@ -381,7 +381,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#gateway.drain()
     await this.beforeStop()
     const objects = this.#objects?.close()
-    this.#loopbackPorts?.close()
+    this.#functions?.ports.close()
     this.#streams.close()
     await handOver(this.#runtime)
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
@@ -459,14 +459,17 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  #makeLoopbackPorts(objects: NodeObjects): LoopbackPorts {
-    return new LoopbackPorts({
+  #makeFunctions(objects: NodeObjects): NodeFunctions {
+    return new NodeFunctions({
+      runtime: this.#runtime,
+      topic: this.#derived,
+      directory: this.directory,
+      openClient: () => this.client(),
+      log: this.#log,
       node: this,
-      service: this.#runtime,
-      topicKey: this.#derived.s3Key,
       electionMs: this.#options.electionMs,
       adminToken: () => this.#tokens().tokens.admin,
-      listenForS3: () => objects.listenOnLoopback(),
+      listenForS3: (secret) => objects.listenOnLoopback(secret),
       acceptUser: (socket, user) => this.#gateway.acceptTrusted(socket, user),
     })
   }
@@ -507,12 +510,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) =>
-        runNodeOperation(
-          { tokens: () => this.#tokens(), stop: () => this.stop(), ports: this.#loopbackPorts },
-          name,
-          args,
-        ),
+        this.#functions?.admin(name, args) ??
+        runNodeOperation({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
       objects: () => this.#objects,
+      functionsProblem: () => this.#functions?.problem ?? null,
+      rekey: async () => this.#functions?.rekeying.run(),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),
       surroundings: {
@@ -631,6 +633,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     let compared = false
     const pace = setInterval(() => {
       this.#objects?.tick()
+      this.#functions?.rekeying.tick()
       if (!compared) compared = this.#warnOfOverruled()
       const wanted = !this.#runtime.meshed
       if (wanted !== eager) this.#discovery?.eager(wanted)

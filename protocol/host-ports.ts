@@ -1,10 +1,19 @@
 /**
- * What a node and the function host beside it (`raft-p2p serve`) agree on, for functions that run
- * on workerd.
+ * What a node and the function host beside it (`raft-p2p serve`) agree on.
  */
+import { createHmac } from 'node:crypto'
 
 /** The admin operation that opens the ports, and answers with HostPorts. */
 export const HOST_PORTS_OPERATION = 'functions.ports'
+/** The admin operation that answers with EarlierTokens. */
+export const EARLIER_TOKENS_OPERATION = 'functions.earlier-tokens'
+/**
+ * The admin operation with which a host says why functions do not run, as `{ problem }`, which is a
+ * text or null. The host repeats it while the problem lasts.
+ */
+export const HOST_REPORT_OPERATION = 'functions.report'
+/** The name of a function's user is this prefix and the function's name. */
+export const FUNCTION_USER_PREFIX = 'fn_'
 /**
  * A connection to the tunnel port begins with `SECRET MEMBER HOST:PORT`, padded with spaces to this
  * size.
@@ -23,4 +32,27 @@ export interface HostPorts {
   /** A key that all members derive from the topic. */
   readonly sharedKey: string
   readonly electionMs: number
+  /** The secret for `loopbackKeysOf`. A node of 0.3.0 sends neither this nor the next field. */
+  readonly bucketSecret?: string
+  /** The folder in the node's data directory that is meant for working files. */
+  readonly folder?: string
+}
+
+/** The admin tokens with which the records of functions were signed before the present one. */
+export interface EarlierTokens {
+  /** Their signatures still count, because the nodes have not signed the records again yet. */
+  readonly trusted: readonly string[]
+  /** These open a record's secrets, but its code must not run. */
+  readonly retired: readonly string[]
+}
+
+export type BucketKeys = Readonly<Record<'accessKey' | 'secretKey', string>>
+
+/**
+ * Returns the keys of a function's user for the S3 port on loopback. They last as long as the
+ * node's process, and no disk reveals them. No other access key has an `@`.
+ */
+export function loopbackKeysOf(user: string, bucketSecret: string): BucketKeys {
+  const secretKey = createHmac('sha256', bucketSecret).update(user).digest('hex')
+  return { accessKey: `${user}@loopback`, secretKey }
 }

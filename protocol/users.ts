@@ -10,6 +10,8 @@ import { writeAscii } from './kv/items.ts'
 import { ALL_LEVELS, choice, fits, levelOf, list, optional, record } from './schema.ts'
 
 export const USERS_LEVEL = 3
+/** From this feature level, the nodes give functions and their users new keys after a rotation. */
+export const REKEYING_LEVEL = 4
 /**
  * The operation codes (first bytes) of a user change, whose body is ASCII JSON, and of an envelope.
  * The operation table must not use these codes.

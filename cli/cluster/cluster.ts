@@ -16,6 +16,7 @@ import {
 import { OPERATOR, timeoutOf, withClient } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
 import * as changes from './changes.ts'
+import { withRevocation } from './revocation.ts'
 import { showLeader, showMembers, showStatus } from './status.ts'
 
 /** Client options for asking the named node itself, without following the leader. */
@@ -55,11 +56,8 @@ export const members: Run = async (invocation) => {
   if (revoke && named.operation !== 'remove') throw new UsageError('--revoke is for members remove')
   const change = { ...named, standBy: named.standBy ?? standBy, revoke }
   const options = changeOptionsOf(invocation)
-  return withClient(
-    invocation,
-    'admin',
-    (client, view) => changes.changeMembers(client, { change, options }, view),
-    OPERATOR,
+  return withRevocation(invocation, (client, view) =>
+    changes.changeMembers(client, { change, options }, view),
   )
 }
 

@@ -6,6 +6,9 @@ const CHANGE: Flags = {
   'dry-run': 'print what would be done, and change nothing',
   'if-config N': 'change nothing unless the current configuration has the log index N',
 }
+const REPLACE_KEYS: Flags = {
+  'replace-keys': 'with --revoke: give each named user a new token and new S3 keys too',
+}
 const REPEATING: Flags = {
   'interval D': 'time between two screens (default: 1s)',
   'limit N': 'print N screens one below the other, and end (default: no end)',
@@ -50,6 +53,7 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
       'with ID': 'replace: the stand-by that votes instead',
       revoke:
         'remove: renew the secret of the cluster too, so that the removed machine cannot use it',
+      ...REPLACE_KEYS,
       'lose-data': 'remove, replace: go on even if the member has the last copy of an object',
       ...CHANGE,
       ...YES,
@@ -130,6 +134,7 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
       'role read|write|admin': 'what the token allows (default: write)',
       'grace D': 'rotate: the old tokens stay valid for this time (default: 10m, with --revoke 0)',
       revoke: 'rotate: shut out every client with an old token; no client is told the new secret',
+      ...REPLACE_KEYS,
       ...CLIENT,
     },
     load: async () => (await import('./secrets.ts')).token,

@@ -25,6 +25,7 @@ import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../../opti
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import {
   CommandError,
+  failureOf,
   type Invocation,
   type Run,
   report,
@@ -36,6 +37,7 @@ import {
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
 import { withHint } from './changes.ts'
+import { withRevocation } from './revocation.ts'
 
 /** Prints a new random topic, without storing it. */
 export const topic: Run = async (invocation) => {
@@ -57,6 +59,7 @@ export const invite: Run = async (invocation) => {
   const ask = (client: Client) => withHint(makeInvitation(client, options), 'members')
   const { clusterId, key } =
     (await askLocalNode(invocation, ask)) ??
+    (namesAddresses(invocation) ? await askRemote(invocation, ask) : null) ??
     (await stoppedClusterId(invocation)) ??
     (await withClient(invocation, 'admin', ask, OPERATOR))
   if (clusterId === null) {
@@ -101,7 +104,27 @@ async function stoppedClusterId(
     (await localNodes(invocation)).flatMap(({ path }) => identityOf(path)?.clusterId ?? []),
   )
   const [only] = known
-  return only !== undefined && known.size === 1 ? { clusterId: only, key: null } : null
+  if (only === undefined || known.size > 1) return null
+  warnUnconfirmed(invocation, 'invitation')
+  return { clusterId: only, key: null }
+}
+
+/** Asks the nodes of `--connect`. Returns null if they do not answer, or refuse the credentials. */
+function askRemote<T>(
+  invocation: Invocation,
+  ask: (client: Client) => Promise<T>,
+): Promise<T | null> {
+  return withClient(invocation, 'admin', ask, OPERATOR).catch((error) => {
+    warn(invocation.io, `the cluster was asked in vain: ${failureOf(error).message}`)
+    return null
+  })
+}
+
+function warnUnconfirmed({ io }: Invocation, what: string): void {
+  warn(
+    io,
+    `no node with a quorum has confirmed this ${what}. If the cluster's secret was rotated, it may be void: run this beside a running member`,
+  )
 }
 
 export const token: Run = async (invocation) => {
@@ -110,13 +133,19 @@ export const token: Run = async (invocation) => {
   if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
   const role = roleOf(invocation)
   const named = await topicOfCluster(invocation)
-  // Only a running node knows whether the secret was rotated. If none runs on this machine, the
-  // token is derived as if it never was.
-  const answer = await askLocalNode(invocation, (client) => client.admin('token', { role }))
-  const made =
-    answer === null
-      ? (await derive(named, invocation.io.env)).tokens(role, TOKEN_EPOCH_FIRST)
-      : (answer as { readonly token: string }).token
+  const ask = async (client: Client): Promise<string> => {
+    const answer = (await client.admin('token', { role })) as { readonly token: string }
+    const { leaderId, members } = await client.status()
+    if (leaderId === null && members.length > 1) warnUnconfirmed(invocation, 'token')
+    return answer.token
+  }
+  const current =
+    (await askLocalNode(invocation, ask)) ??
+    (namesAddresses(invocation) ? await askRemote(invocation, ask) : null)
+  // Only a running node knows whether the secret was rotated. Without one, the token is derived as
+  // if it never was.
+  if (current === null) warnUnconfirmed(invocation, 'token')
+  const made = current ?? (await derive(named, invocation.io.env)).tokens(role, TOKEN_EPOCH_FIRST)
   return report(invocation, { role, token: made }, [made])
 }
 
@@ -132,16 +161,13 @@ export function roleOf(invocation: Invocation): ClientRole {
 async function rotate(invocation: Invocation): Promise<number> {
   const revoke = switchFlag(invocation, 'revoke')
   const graceMs = durationOf(invocation, 'grace')
-  await withClient(
-    invocation,
-    'admin',
-    (client) => withHint(rotateTokens(client, { revoke, graceMs }), 'members'),
-    OPERATOR,
-  )
-  return report(invocation, { rotated: true, revoke }, [
-    'The secret of the cluster is renewed. `raft-p2p token` prints the new tokens,',
-    'and new machines need an invitation: raft-p2p invite',
-  ])
+  return withRevocation(invocation, async (client) => {
+    await withHint(rotateTokens(client, { revoke, graceMs }), 'members')
+    return report(invocation, { rotated: true, revoke }, [
+      'The secret of the cluster is renewed. `raft-p2p token` prints the new tokens,',
+      'and new machines need an invitation: raft-p2p invite',
+    ])
+  })
 }
 
 interface NodeKey {

@@ -3,7 +3,13 @@
 import { CommandError, EXIT } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
-import { admitCommand, awaitsAdmission, diagnose } from '../../diagnosis/diagnosis.ts'
+import {
+  admitCommand,
+  awaitsAdmission,
+  diagnose,
+  needsInvitationText,
+} from '../../diagnosis/diagnosis.ts'
+import { hasAlarm } from '../../diagnosis/hosts.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
 import { linkText } from '../../diagnosis/reach.ts'
 import { jsonLine } from '../keys/keys.ts'
@@ -69,7 +75,10 @@ function refuseOutsider(status: NodeStatus): void {
   throw new CommandError('not-founded', waitingText(status), hint)
 }
 
-function waitingText({ name, nodeId, lostQuorum }: NodeStatus): string {
+function waitingText(status: NodeStatus): string {
+  const { name, nodeId, lostQuorum } = status
+  if (hasAlarm(status, 'not-invited'))
+    return `${needsInvitationText(status)} On a member, run: raft-p2p invite`
   if (lostQuorum !== undefined) return `${name} waits for admission. ${lostQuorumText(lostQuorum)}`
   return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: ${admitCommand(nodeId)}`
 }

@@ -156,3 +156,7 @@ export async function topicOf(invocation: Invocation): Promise<string> {
         `Say which with --topic T or --data DIR:\n  ${pathsOf(all)}`,
       )
 }
+
+/** It follows the advice to join with the topic and a cluster id. */
+export const AFTER_ROTATION =
+  'If the secret was ever rotated, they need what `raft-p2p invite` prints here once this node runs.'

@@ -29,7 +29,7 @@ import {
 import { machineFor } from '../node/own-machine.ts'
 import { confirm } from '../output/confirm.ts'
 import { hasObjects, heldCollection } from './held-collection.ts'
-import { inStoppedNode, joinCommand } from './local-data.ts'
+import { AFTER_ROTATION, inStoppedNode, joinCommand } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 import { type Salvaged, salvage } from './salvage.ts'
 
@@ -175,6 +175,7 @@ function reportNew(
     // would be refused, and advised to discard this data.
     `If it was started with an invitation, that is <topic>.${clusterId} now.`,
     `On the other machines: raft-p2p rejoin, then raft-p2p join <topic>.${clusterId}`,
+    AFTER_ROTATION,
     ...held.lines,
   ])
 }

@@ -3,8 +3,15 @@
  * directory must be empty, and the file is verified before any of it is used. `-` is stdin.
  */
 import { randomBytes } from 'node:crypto'
-import { dataRoot, foreignNames, holdsNode, takeDirectory } from '../../directory/directory.ts'
+import {
+  dataRoot,
+  foreignNames,
+  holdsNode,
+  readTopic,
+  takeDirectory,
+} from '../../directory/directory.ts'
 import { OBJECTS_FOLDER, RESEEDING_FOLDER } from '../../directory/file-names.ts'
+import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { derive, topicHere } from '../../locate/find-cluster.ts'
@@ -19,6 +26,7 @@ import { newIdentity, readIdentity } from '../../node/storage/identity.ts'
 import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
 import { LIMITS } from '../../options/config.ts'
 import { newKeyPair } from '../../options/key-pair.ts'
+import { parseTopic } from '../../options/topic.ts'
 import { CommandError, dataFlag, type Invocation, type Run, report, textFlag } from '../command.ts'
 import { machineFor } from '../node/own-machine.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'
@@ -34,6 +42,7 @@ import {
 } from './backup-file.ts'
 import { hasObjects, heldCollection } from './held-collection.ts'
 import { type InputStream, inputStream } from './input-stream.ts'
+import { AFTER_ROTATION } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 
 /** The temporary folder that holds a copy of the backup during the restore. */
@@ -82,6 +91,7 @@ export const restore: Run = async (given) => {
       reason: `restored from cluster ${offer.clusterId} at index ${offer.index}`,
       floor: floor(),
     }
+    await keepTopics(invocation, path)
     const task = { label: 'writing the data directory', unit: 'bytes', total: null } as const
     const made = await withProgress(invocation, task, () => reseed(parts, old))
     warnOfClock(invocation, made)
@@ -91,6 +101,7 @@ export const restore: Run = async (given) => {
       `${path} now holds cluster ${clusterId}, restored from the backup.`,
       `Start it with: raft-p2p join <topic> ${dataFlag(path)}`,
       `On other machines: raft-p2p join <topic>.${clusterId}`,
+      AFTER_ROTATION,
       ...held.lines,
     ])
   } finally {
@@ -111,6 +122,17 @@ function refuseForeign(path: string): void {
     `${path} is not empty: there is ${name} in it`,
     'Name a directory with --data DIR that is empty or does not exist yet',
   )
+}
+
+/**
+ * The node may start under a new topic, and then needs the old one for the secrets of functions.
+ * That is the directory's, or the one that the command names.
+ */
+async function keepTopics(invocation: Invocation, path: string): Promise<void> {
+  const named = await topicHere(invocation)
+  const known = [readTopic(nodeDisk, path), named && parseTopic(named).text]
+  const topics = [...formerTopics(nodeDisk, path), ...known.filter((one) => one !== null)]
+  setFormerTopics(nodeDisk, path, topics)
 }
 
 async function wantedDirectory(

@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { accessOf } from '../../functions/host/access.ts'
-import { presentOf } from '../../functions/store/versions.ts'
+import { presentOf, unsignedWarning } from '../../functions/store/versions.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
-import { type Invocation, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
+import { type Invocation, type Run, switchFlag, textFlag, UsageError, warn } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
 import {
@@ -17,6 +17,7 @@ import {
 } from './engine.ts'
 import { NO_HOST } from './function-logs.ts'
 import { functions } from './functions.ts'
+import { keepClasses, keptClasses } from './kept-classes.ts'
 import { checkName } from './names.ts'
 import { checkCron } from './project/cron.ts'
 import { namesModule } from './project/entry.ts'
@@ -52,9 +53,15 @@ export const deploy: Run = async (invocation) => {
     const present = await presentOf(access, plan.name)
     const engine = chooseEngine(plan, flag, await destinationOf(access, present))
     const code = engine === early.engine ? early : await codeFor(plan, engine)
-    const project = projectOf(plan, code, present.bindings)
+    const isResumed = engine === 'workerd' && present.bindings.workerd === undefined
+    const kept = isResumed ? await keptClasses(client, plan.name) : null
+    const project = projectOf(plan, code, present.bindings, kept)
+    const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
+    if (unsigned !== null) warn(invocation.io, unsigned)
     printWarnings(invocation, project)
     const { record, notes } = await release(access, project, choices, present.bindings)
+    // A failure is harmless while the version is deployed, and `functions remove` writes them too.
+    await keepClasses(client, record).catch(() => {})
     const nodes = await rollout(access, record)
     const urls = new Set(nodes.flatMap((one) => one.urls))
     return reportVersion(invocation, record, nodes, [

@@ -120,7 +120,14 @@ async function startHost(
     if (!/^version \d+ is ready$|^the process ended: .*SIGINT$/.test(line))
       io.stdout.write(`${escapeControls(line, 'layout')}\n`)
   }
-  const host = new FunctionHost({ connect, urls: target.urls, tls: {}, log, ...settings })
+  const host = new FunctionHost({
+    connect,
+    spareFolder: node.directory,
+    urls: target.urls,
+    tls: {},
+    log,
+    ...settings,
+  })
   closers.push(() => host.close())
   await host.start({ host: LOOPBACK, port: 0 })
   return accessOf(client)

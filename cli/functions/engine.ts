@@ -34,7 +34,8 @@ export function localDestination(): Destination {
 export async function destinationOf(access: Access, present: FunctionRecord): Promise<Destination> {
   const [hosts, { featureLevel }] = await Promise.all([hostsOf(access), access.client.status()])
   return {
-    deployed: present.version === 0 ? null : engineOf(present),
+    deployed:
+      present.version === 0 && present.bindings.workerd === undefined ? null : engineOf(present),
     hasWorkerd:
       hosts.length === 0 ? localDestination().hasWorkerd : hosts.every((host) => host.hasWorkerd),
     // A node of 0.1.0 reports no level.

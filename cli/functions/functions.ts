@@ -17,13 +17,16 @@ import {
   earlierCode,
   exclusively,
   functionNames,
+  presentOf,
   recordAt,
+  unsignedWarning,
 } from '../../functions/store/versions.ts'
-import { CommandError, type Invocation, type Run, report, UsageError } from '../command.ts'
+import { CommandError, type Invocation, type Run, report, UsageError, warn } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { engineNote } from './engine.ts'
 import { logs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
+import { keepClasses } from './kept-classes.ts'
 import { checkName } from './names.ts'
 import { haveSameClasses } from './project/classes.ts'
 import { reportVersion, rollout, shown } from './rollout.ts'
@@ -66,6 +69,9 @@ export const functions: Run = async (invocation) => {
     if (isNeeded && !(await exists(access, name))) {
       throw new CommandError('not-found', `there is no function ${name}`)
     }
+    const unsigned =
+      name && ['rollback', 'set', 'secret'].includes(word) && (await unsignedWarning(access, name))
+    if (unsigned) warn(invocation.io, unsigned)
     return action(invocation, access, name ?? '')
   })
 }
@@ -176,10 +182,19 @@ function summaryOf(record: FunctionRecord | null): string {
 async function remove(invocation: Invocation, access: Access, name: string): Promise<number> {
   const { client } = access
   await exclusively(access, name, async () => {
+    const present = await presentOf(access, name)
+    await keepClasses(client, present).catch((error) => {
+      // A full cluster must let a function go.
+      if (error?.code !== 'quota') throw error
+      warn(invocation.io, `the list of the classes of ${name} could not be kept: ${error.message}`)
+    })
     await client.delete(keyOf(name))
     await client.deleteRange({ prefix: `${keyOf(name)}/` })
     for (const key of Object.values(keysOfSchedule(keyOf(name)))) await client.delete(key)
     await client.deleteRange({ prefix: keysOfSchedule(`${keyOf(name)}/`).newest })
+    const secrets = Object.keys(present.secrets).join(', ')
+    if (secrets !== '')
+      warn(invocation.io, `the secrets of ${name} are removed with it: ${secrets}`)
   })
   return report(invocation, { name }, [`removed ${name}`])
 }

@@ -1,7 +1,10 @@
 /** `raft-p2p serve`: runs the deployed functions beside a node. */
 
+import { join } from 'node:path'
 import { parseDurationMs } from '../../base/duration.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { APPLICATION_FOLDER, dataRoot } from '../../directory/directory.ts'
+import { FUNCTIONS_FOLDER } from '../../directory/file-names.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import { parseHostPort } from '../../options/addresses.ts'
 import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
@@ -30,7 +33,8 @@ export const serve: Run = async (invocation) => {
   }
   const how = { role: 'admin', timeoutMs: timeoutOf(invocation), followLeader: false } as const
   const connect = async () => openClient({ ...(await findCluster(invocation)), ...how })
-  const host = new FunctionHost({ connect, urls, tls, log, ...settings })
+  const spareFolder = join(dataRoot(io.env), APPLICATION_FOLDER, FUNCTIONS_FOLDER)
+  const host = new FunctionHost({ connect, spareFolder, urls, tls, log, ...settings })
   try {
     const url = await host.start({ host: listen.host, port: hasPort ? listen.port : null })
     io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)

@@ -180,7 +180,7 @@ export const rejoin: Run = (invocation) =>
       ...(clusterId === null
         ? []
         : [
-            'To enter another cluster, such as one that `recover` made, use what `raft-p2p invite` prints on its members.',
+            'If the secret was rotated, or to enter another cluster, such as one that `recover` made, use what `raft-p2p invite` prints on its members.',
           ]),
     ])
   })

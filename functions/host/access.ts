@@ -4,6 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
+import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/host-ports.ts'
 
 export interface Access {
   readonly client: Client
@@ -29,8 +30,16 @@ export async function accessOf(client: Client): Promise<Access> {
 export async function confirmAccess({ client, adminToken }: Access): Promise<void> {
   if ((await tokenOf(client, 'admin')) !== adminToken)
     throw new Error(
-      "the cluster's tokens were renewed; this node fetches the new ones by itself, so there is nothing to do",
+      "the cluster's tokens were renewed meanwhile: a node fetches the new ones by itself, and a command must be run again",
     )
+}
+
+/** A node before 0.4.0 knows none. */
+export async function earlierTokensOf({ client }: Access): Promise<EarlierTokens> {
+  return (await client.admin(EARLIER_TOKENS_OPERATION).catch((error) => {
+    if (error?.code !== 'bad-request') throw error
+    return { trusted: [], retired: [] }
+  })) as EarlierTokens
 }
 
 /** Grants a lease for keys that must not outlive this process. */

@@ -18,3 +18,13 @@ export function gated(gate: Gate): Transform {
   }
   return new Transform({ transform: (bytes, _, done) => pass(done, bytes), flush: pass })
 }
+
+/** Returns a gate that also closes, for good, when the signal aborts. */
+export function gateUntil(gate: Gate, signal: AbortSignal): Gate {
+  return {
+    get isOpen(): boolean {
+      return gate.isOpen && !signal.aborted
+    },
+    opened: () => gate.opened().then(() => signal.throwIfAborted()),
+  }
+}

@@ -7,15 +7,9 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
-import {
-  decodeRecordText,
-  FUNCTIONS_PREFIX,
-  keyOf,
-  nameIn,
-  openRecord,
-  sealRecord,
-} from '../store/record.ts'
-import { functionNames } from '../store/versions.ts'
+import { REKEYING_LEVEL } from '../../protocol/users.ts'
+import { decodeRecordText, FUNCTIONS_PREFIX, keyOf, nameIn, sealRecord } from '../store/record.ts'
+import { functionNames, storedAt } from '../store/versions.ts'
 import { findWorkerd } from '../workerd/binary.ts'
 import { answerRequest, REQUESTS_PREFIX } from '../workerd/database-requests.ts'
 import { WorkerdEngine } from '../workerd/engine.ts'
@@ -23,11 +17,14 @@ import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './a
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
 import { announce, type FunctionStatus, type Presence } from './presence.ts'
+import { problemOf, reportProblems } from './problems.ts'
 import { Router } from './router.ts'
 
 export interface HostParts extends FunctionSettings {
   /** Connects as an administrator. After `token rotate` only a new connection has that role. */
   readonly connect: () => Promise<Client>
+  /** Where working files go if this process may not write to its node's data directory. */
+  readonly spareFolder: string
 }
 
 /** The interval at which the host checks whether the tokens were rotated. */
@@ -44,7 +41,9 @@ export class FunctionHost {
   readonly #functions = new Map<string, DeployedFunction>()
   readonly #logs = new FunctionLogs()
   readonly #router: Router
-  readonly #engine = new WorkerdEngine(() => this.#client as Client, this.#functions)
+  readonly #engine: WorkerdEngine
+  /** The functions whose stored version has no valid signature. */
+  readonly #unsigned = new Set<string>()
   readonly #stop = new AbortController()
   #client: Client | null = null
   #lease: number | null = null
@@ -59,6 +58,11 @@ export class FunctionHost {
 
   constructor(parts: HostParts) {
     this.#parts = parts
+    this.#engine = new WorkerdEngine(
+      () => this.#client as Client,
+      this.#functions,
+      parts.spareFolder,
+    )
     this.#router = new Router({
       functions: this.#functions,
       loaded: async () => this.#isLoaded || this.#loaded.then(() => this.#isLoaded),
@@ -167,6 +171,7 @@ export class FunctionHost {
           this.#follow(access, presence, this.#lease, signal),
           keepLease(access.client, this.#lease, signal),
           confirmAlways(access, signal),
+          reportProblems(access, () => problemOf(this.#functions, this.#unsigned), signal),
         ])
       } catch (error) {
         if (!signal.aborted)
@@ -180,9 +185,10 @@ export class FunctionHost {
 
   /**
    * After a token rotation, signs the functions' stored records with the new admin token. It signs
-   * only those that this host accepted before.
+   * only those that this host accepted before. From feature level 4 the nodes do that.
    */
   async #signAnew({ client, adminToken }: Access): Promise<void> {
+    if ((await client.status()).featureLevel >= REKEYING_LEVEL) return
     for (const { deployment } of this.#functions.values()) {
       const { record, revision, access } = deployment
       if (access.adminToken === adminToken) continue
@@ -198,7 +204,11 @@ export class FunctionHost {
   ): Promise<void> {
     const { client } = access
     const revision = await announce(access, { ...presence, functions: this.#statuses }, lease)
-    for (const name of new Set([...this.#functions.keys(), ...(await functionNames(access))])) {
+    for (const name of new Set([
+      ...this.#functions.keys(),
+      ...this.#unsigned,
+      ...(await functionNames(access)),
+    ])) {
       await this.#load(name, access, signal)
     }
     this.#isLoaded = true
@@ -230,10 +240,12 @@ export class FunctionHost {
    * record is missing or not validly signed.
    */
   async #load(name: string, access: Access, signal: AbortSignal): Promise<void> {
-    const item = await access.client.getItem(keyOf(name))
+    const item = await storedAt(access, name)
     await confirmAccess(access)
     signal.throwIfAborted()
-    const record = item && openRecord(name, decodeRecordText(item.value), access.adminToken)
+    const record = item?.record ?? null
+    if (item !== null && record === null) this.#unsigned.add(name)
+    else this.#unsigned.delete(name)
     const present = this.#functions.get(name)
     if (item === null || record === null) {
       if (item !== null) this.#parts.log(name, 'not run: no administrator has signed this version')

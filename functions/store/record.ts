@@ -183,6 +183,18 @@ export function openRecord(
   return secrets === undefined ? null : recordFrom({ ...record, secrets } as unknown as Stored)
 }
 
+/** Like `openRecord`, with the first of these admin tokens that has signed the record. */
+export function openWithAny(
+  name: string,
+  sealed: string,
+  tokens: readonly string[],
+): FunctionRecord | null {
+  return tokens.reduce<FunctionRecord | null>(
+    (found, token) => found ?? openRecord(name, sealed, token),
+    null,
+  )
+}
+
 /**
  * Whether a host of 0.1.0 can run the version. Bindings need no check, because a version with
  * bindings always has a bundle.

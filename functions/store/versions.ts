@@ -5,8 +5,9 @@
  */
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
-import type { Access } from '../host/access.ts'
+import { type Access, confirmAccess, earlierTokensOf } from '../host/access.ts'
 import {
+  decodeRecordText,
   FUNCTIONS_PREFIX,
   type FunctionRecord,
   keyOf,
@@ -15,6 +16,7 @@ import {
   NO_BINDINGS,
   nameIn,
   openRecord,
+  openWithAny,
   sealRecord,
 } from './record.ts'
 import { deleteBlobsExcept, type Upload, upload } from './uploads.ts'
@@ -61,11 +63,28 @@ export function exclusively<T>(
   })
 }
 
-/** The present version; before the first deploy, version 0 with the settings and secrets so far. */
+/**
+ * Returns the present version. Before the first deploy that is version 0, with the settings and
+ * secrets so far. A record with a retired signature counts as version 0 too: it has all but its
+ * code.
+ */
 export async function presentOf(access: Access, name: string): Promise<FunctionRecord> {
-  const record =
-    (await recordAt(access, name)) ?? (await recordAt(access, name, keyOfPending(name)))
-  return record ?? { ...UNDEPLOYED, name }
+  for (const key of [keyOf(name), keyOfPending(name)]) {
+    const { record, retired } = (await storedAt(access, name, key)) ?? {}
+    if (record) return record
+    if (retired) return { ...retired, version: 0, codeOf: 0, code: '', bundle: null }
+  }
+  return { ...UNDEPLOYED, name }
+}
+
+/** Returns what the user must know if the next version replaces a record that is not signed. */
+export async function unsignedWarning(access: Access, name: string): Promise<string | null> {
+  const stored =
+    (await storedAt(access, name)) ?? (await storedAt(access, name, keyOfPending(name)))
+  if (stored?.record !== null) return null
+  return stored.retired === null
+    ? `no token of this cluster opens the stored version of ${name}, so a new version will lack its secrets, settings and port`
+    : `the stored version of ${name} was signed before a rotation. Its secrets, settings and port are kept: check them with raft-p2p functions`
 }
 
 /**
@@ -95,7 +114,7 @@ export function addVersion(
 }
 
 /**
- * Writes the record by compare-and-swap, and calls `change` again on a conflict: hosts, and 0.1.0's
+ * Writes the record by compare-and-swap, and calls `change` again on a conflict: nodes, and 0.1.0's
  * command line, write without the deploy lock.
  */
 async function writeVersion(
@@ -112,6 +131,7 @@ async function writeVersion(
     const version = Math.max(present.version, kept[0] ?? 0) + 1
     const deployedAt = new Date().toISOString()
     const record = { codeOf: version, ...(await change(present)), name, version, deployedAt }
+    await confirmAccess(access)
     if (record.codeOf === 0) {
       await client.put(keyOfPending(name), sealRecord({ ...record, version: 0 }, adminToken))
       return { ...record, version: 0 }
@@ -142,8 +162,8 @@ async function writeVersion(
 async function deleteUnused(access: Access, name: string, signal: AbortSignal): Promise<void> {
   try {
     const present = await recordAt(access, name)
-    // Delete nothing while the current record does not verify: after `token rotate` the hosts are
-    // about to sign it again.
+    // Delete nothing while the current record does not verify: after a restore under a new topic,
+    // a node may still sign it again.
     if (present === null && (await access.client.getItem(keyOf(name))) !== null) return
     const keys = (await keptVersions(access, name)).map((one) => keyOfVersion(name, one))
     const earlier = await Promise.all(keys.map((key) => recordAt(access, name, key)))
@@ -173,24 +193,57 @@ export async function earlierCode(
 
 /** Returns null when the key is missing, or no administrator has signed its record. */
 export async function recordAt(
-  { client, adminToken }: Access,
+  access: Access,
   name: string,
   key = keyOf(name),
 ): Promise<FunctionRecord | null> {
-  const sealed = await client.get(key)
-  return sealed === null ? null : openRecord(name, sealed, adminToken)
+  return (await storedAt(access, name, key))?.record ?? null
 }
 
-/**
- * Lists the names of all functions. It skips over the blob keys, of which a function may have many
- * thousands.
- */
+export interface StoredRecord {
+  readonly revision: number
+  /** It is null unless the signature counts. */
+  readonly record: FunctionRecord | null
+  /** The record, if a retired admin token has signed it. Its code must not run. */
+  readonly retired: FunctionRecord | null
+}
+
+/** Returns null when the key is missing. Rejects if `access` is too old to judge the record. */
+export async function storedAt(
+  access: Access,
+  name: string,
+  key = keyOf(name),
+): Promise<StoredRecord | null> {
+  const { client, adminToken } = access
+  const first = await client.getItem(key)
+  if (first === null) return null
+  const record = openRecord(name, decodeRecordText(first.value), adminToken)
+  if (record !== null) return { revision: first.revision, record, retired: null }
+  // A node may have signed the record again and retired its token, so it is read once more.
+  const { trusted, retired } = await earlierTokensOf(access)
+  const item = await client.getItem(key)
+  await confirmAccess(access)
+  if (item === null) return null
+  const sealed = decodeRecordText(item.value)
+  return {
+    revision: item.revision,
+    record: openWithAny(name, sealed, [adminToken, ...trusted]),
+    retired: openWithAny(name, sealed, retired),
+  }
+}
+
 export async function functionNames({ client }: Access): Promise<string[]> {
-  const names: string[] = []
+  const names: (string | null)[] = []
+  for await (const key of functionKeys(client)) names.push(nameIn(key))
+  return names.filter((name) => name !== null)
+}
+
+/** Yields the keys of all functions, but skips most blobs, of which there may be many thousands. */
+export async function* functionKeys(client: Access['client']): AsyncGenerator<string> {
   for (let after: string | undefined; ; ) {
     const { items, more } = await client.list(FUNCTIONS_PREFIX, { keysOnly: true, after })
-    names.push(...items.flatMap(({ key }) => nameIn(key) ?? []))
-    if (!more) return names
+    for (const { key } of items) yield key
+    if (!more) return
     after = items.at(-1)?.key.replace(/(?<=\/blobs\/)[0-9a-f]{64}.*/, 'g')
   }
 }

@@ -5,14 +5,23 @@
 import { hash } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { isBucketName } from '../../protocol/objects.ts'
-import type { UserInfo } from '../../protocol/users.ts'
+import { FUNCTION_USER_PREFIX } from '../../protocol/host-ports.ts'
+import { APP_BUCKET_PREFIX, isBucketName } from '../../protocol/objects.ts'
+import type { GrantedKeys, UserInfo } from '../../protocol/users.ts'
 import { prefixesOfNamespace } from '../bindings/kv-namespace.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 
 export function userOf(name: string): string {
-  return `fn_${name}`
+  return FUNCTION_USER_PREFIX + name
+}
+
+/** Whether `deploy` has made this user. An operator may have given another one such a name. */
+export function isFunctionUser({ name, grants }: UserInfo): boolean {
+  const bucket = bucketOf(name.slice(FUNCTION_USER_PREFIX.length))
+  const isOwn = (keys: GrantedKeys): boolean =>
+    typeof keys === 'object' && 'bucket' in keys && keys.bucket === bucket
+  return name.startsWith(FUNCTION_USER_PREFIX) && grants.some(({ keys }) => isOwn(keys))
 }
 
 /** The prefix of the keys and lock names that `env.kv` may use without a further grant. */
@@ -25,9 +34,9 @@ export function ownPrefixOf(name: string): string {
  * other functions' buckets.
  */
 export function bucketOf(name: string): string {
-  const bucket: string = `fn-${name}`
+  const bucket: string = APP_BUCKET_PREFIX + name
   if (isBucketName(bucket)) return bucket
-  return `fn-${name.slice(0, 40).replace(/-+$/, '')}.${hash('sha256', name).slice(0, 16)}`
+  return `${APP_BUCKET_PREFIX}${name.slice(0, 40).replace(/-+$/, '')}.${hash('sha256', name).slice(0, 16)}`
 }
 
 /**
@@ -39,8 +48,7 @@ export async function prepareAccount(
   { name, bindings }: Pick<FunctionRecord, 'name' | 'bindings'>,
 ): Promise<void> {
   const [user, bucket] = [userOf(name), bucketOf(name)]
-  const { users } = (await client.admin('users.list')) as { readonly users: readonly UserInfo[] }
-  const known = users.find((one) => one.name === user)
+  const known = (await usersOf(client)).find((one) => one.name === user)
   const granted = new Set(known?.grants.map(({ keys }) => JSON.stringify(keys)))
   const namespaces = Object.values(bindings.kv).flatMap(prefixesOfNamespace)
   const write = [ownPrefixOf(name), ...new Set(namespaces), { bucket }].filter(
@@ -52,4 +60,8 @@ export async function prepareAccount(
   const { head: buckets } = await askFiles(client, 'buckets', {})
   if (buckets.some((one) => one.name === bucket)) return
   await askFiles(client, 'createBucket', { bucket, isPublic: false })
+}
+
+export async function usersOf(client: Pick<Client, 'admin'>): Promise<readonly UserInfo[]> {
+  return ((await client.admin('users.list')) as { readonly users: readonly UserInfo[] }).users
 }

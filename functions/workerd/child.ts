@@ -1,19 +1,18 @@
-/**
- * One workerd process and its private folder, which holds its sockets and its working copies of
- * assets and objects.
- */
+/** One workerd process and its folder. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { readFile, rm } from 'node:fs/promises'
+import { mkdirSync, rmSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { request } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { promisify } from 'node:util'
+import { invariant } from '../../base/pure/assert.ts'
 import { childEnvironment } from '../child-command.ts'
 import { type Struct, writeConfig } from './config/capnp.ts'
-import { CONTROL_SOCKET, FOLDERS, type Plan } from './config/config.ts'
+import { CONTROL_SOCKET, type Plan } from './config/config.ts'
+import { FileGuard } from './folder/file-guard.ts'
+import { WorkFolder } from './folder/work-folder.ts'
 import type { Output } from './output.ts'
 
 export interface Launch {
@@ -33,35 +32,56 @@ const WITH_LIFELINE =
 const START_MS_MAX = 15_000
 
 export class WorkerdChild {
-  readonly folder = mkdtempSync(join(tmpdir(), 'raft-p2p-fn-'))
+  readonly files = new FileGuard((path) => this.fail(`its working file ${path} has vanished`))
   /**
    * Resolves with the reason why the process ended, which is empty if it was stopped as no longer
    * needed.
    */
   readonly ended: Promise<string>
   #end = (_reason: string): void => {}
+  #folder: WorkFolder | null = null
+  readonly #failure = new AbortController()
   #child: ChildProcess | null = null
   #sockets: Plan['sockets'] = new Map()
   #problem: string | null = null
 
   constructor() {
-    for (const name of [...Object.values(FOLDERS), 'config']) mkdirSync(join(this.folder, name))
     this.ended = new Promise<string>((resolve) => {
       this.#end = resolve
-    }).finally(() =>
-      rm(this.folder, { recursive: true, force: true, maxRetries: 3 }).catch(() => {}),
-    )
+    }).finally(() => {
+      this.files.close()
+      // A takeover does not wait for this, because thousands of files take seconds.
+      void this.#folder?.remove()
+    })
+  }
+
+  /** Creates the folder. Call it first. */
+  makeFolder(parent: string): void {
+    if (this.#problem !== null) throw new Error(this.#problem)
+    this.#folder = new WorkFolder(parent)
+  }
+
+  get folder(): WorkFolder {
+    invariant(this.#folder !== null, 'the folder must be made before it is used')
+    return this.#folder
+  }
+
+  /** It aborts when the working files have failed. Nothing that the process sent counts then. */
+  get failed(): AbortSignal {
+    return this.#failure.signal
   }
 
   /** Resolves when the process answers. Rejects with its errors. */
   async start({ binary, plan, cluster, output }: Launch): Promise<void> {
     if (this.#problem !== null) throw new Error(this.#problem)
-    const configs = join(this.folder, 'config')
+    const folder = this.folder.path
+    const configs = join(folder, 'config')
+    mkdirSync(configs)
     const path = writeConfig(configs, { ...plan.config, cluster })
     const command = [binary, 'serve', path, '--experimental', '--verbose', '--control-fd=4']
-    const child = spawn('/bin/sh', ['-c', WITH_LIFELINE, this.folder, ...command], {
-      cwd: this.folder,
-      env: { ...childEnvironment(), TZ: 'UTC' },
+    const child = spawn('/bin/sh', ['-c', WITH_LIFELINE, folder, ...command], {
+      cwd: folder,
+      env: { ...childEnvironment(), TZ: 'UTC', TMPDIR: folder },
       detached: true,
     })
     this.#child = child
@@ -96,14 +116,19 @@ export class WorkerdChild {
   /** Returns the path of an entry's socket, or null if the function has no such entry. */
   socketOf(entry: string): string | null {
     const name = this.#sockets.get(entry)
-    return name === undefined ? null : join(this.folder, name)
+    return name === undefined ? null : join(this.folder.shortPath, name)
   }
 
   /** Sends a request to inside/control.ts. Rejects with the text of its error. */
   ask(path: string, body: string | Uint8Array = ''): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       request(
-        { socketPath: join(this.folder, CONTROL_SOCKET), method: 'POST', path, agent: false },
+        {
+          socketPath: join(this.folder.shortPath, CONTROL_SOCKET),
+          method: 'POST',
+          path,
+          agent: false,
+        },
         (answer) => {
           buffer(answer).then(
             (bytes) => (answer.statusCode === 200 ? resolve(bytes) : reject(new Error(`${bytes}`))),
@@ -123,6 +148,11 @@ export class WorkerdChild {
         ? /VmRSS:\s*(\d+)/.exec(await readFile(`/proc/${pid}/status`, 'utf8'))?.[1]
         : (await promisify(execFile)('ps', ['-o', 'rss=', '-p', pid])).stdout
     return Number(kilobytes) / 1024
+  }
+
+  fail(problem: string): void {
+    this.#failure.abort(new Error('the working files of the function have failed on this node'))
+    this.kill(problem)
   }
 
   /** With SIGTERM the process first hands its objects over, and finishes its requests. */

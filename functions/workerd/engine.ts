@@ -2,31 +2,34 @@
 import { createHmac } from 'node:crypto'
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
 import { onAbort } from '../../client/signals.ts'
 import { loadBlob } from '../store/blobs.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import type { WorkerdSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
-import { bucketOf, userOf } from './account.ts'
+import { bucketOf } from './account.ts'
 import { findWorkerd } from './binary.ts'
 import { type Functions, serveBindings } from './bindings/server.ts'
 import type { WorkerdChild } from './child.ts'
+import { serveBucket } from './cluster/bucket-proxy.ts'
 import { Membership } from './cluster/membership.ts'
 import { Peers } from './cluster/peers.ts'
 import { writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
 import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
+import { Folders } from './folder/folders.ts'
 import { NodeLink } from './node-link.ts'
 import type { Output } from './output.ts'
 
 export class WorkerdEngine {
   readonly #link: NodeLink
   readonly #functions: Functions
+  readonly #folders: Folders
   #peers: Promise<Peers> | null = null
 
   /** `admin` returns the host's current connection. */
-  constructor(admin: () => Client, functions: Functions) {
+  constructor(admin: () => Client, functions: Functions, spareFolder: string) {
+    this.#folders = new Folders(spareFolder)
     this.#link = new NodeLink(admin)
     this.#functions = functions
   }
@@ -45,28 +48,28 @@ export class WorkerdEngine {
     if (binary instanceof Error) throw binary
     const { name, bindings } = record
     const link = this.#link
+    const ports = await link.ports()
+    child.makeFolder(await this.#folders.parentFor(record, ports.folder))
     const assetSettings =
       bindings.assets &&
-      (await writeAssets(join(child.folder, FOLDERS.assets), bindings.assets, (id) =>
+      (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, (id) =>
         loadBlob(link.admin(), name, id),
       ))
     const plan = planOf(record, source, assetSettings ?? '')
-    await link.ports()
     const membership = isStateful(bindings.workerd) ? await this.#membershipOf(record, child) : null
-    const close = await serveBindings(join(child.folder, HOST_SOCKET), {
+    const close = await serveBindings(join(child.folder.shortPath, HOST_SOCKET), {
       name,
       targets: plan.targets,
       functions: this.#functions,
-      gate: membership?.lease,
+      gate: membership?.gate,
       openClient: () => link.clientOf(name),
       log: output.printed,
     })
     void child.ended.then(close)
     const cluster =
-      membership === null
-        ? undefined
-        : await this.#clusterOf(name, await membership.join(output.peerPort))
+      membership === null ? undefined : await this.#clusterOf(name, child, membership, output)
     await child.start({ binary, plan, cluster, output })
+    this.#folders.tend(record, child, output)
     await membership?.ready()
     return membership
   }
@@ -87,7 +90,7 @@ export class WorkerdEngine {
       this.#peers = Peers.open(this.#link)
       this.#peers.then(({ lease }) => onAbort(lease.ended, forget), forget)
     }
-    const membership = new Membership(await this.#peers, record)
+    const membership = new Membership(await this.#peers, record, child.failed)
     const cancel = onAbort(membership.lease.ended, () =>
       child.kill("this node's lease has ended, so other nodes take its objects over"),
     )
@@ -95,20 +98,28 @@ export class WorkerdEngine {
     return membership
   }
 
-  async #clusterOf(name: string, advertise: string): Promise<Struct> {
+  async #clusterOf(
+    name: string,
+    child: WorkerdChild,
+    membership: Membership,
+    output: Output,
+  ): Promise<Struct> {
     const { s3, sharedKey } = await this.#link.ports()
-    const { head } = await askFiles(this.#link.admin(), 'credentials', { user: userOf(name) })
+    const key = createHmac('sha256', sharedKey).update(name).digest('hex')
+    const advertise = await membership.join(output.peerPort, key)
+    const { accessKey, secretKey } = await this.#link.bucketKeysOf(name)
+    const endpoint = await serveBucket({ port: s3, child, unlisted: () => membership.unlisted })
     return {
       bucket: `s3://${bucketOf(name)}`,
       bucketOptions: [
-        `aws_endpoint=http://127.0.0.1:${s3}`,
+        `aws_endpoint=${endpoint}`,
         'aws_region=auto',
-        `aws_access_key_id=${head.accessKey}`,
-        `aws_secret_access_key=${head.secretKey}`,
+        `aws_access_key_id=${accessKey}`,
+        `aws_secret_access_key=${secretKey}`,
       ],
       address: '127.0.0.1:0',
       advertise,
-      key: createHmac('sha256', sharedKey).update(name).digest('hex'),
+      key,
     }
   }
 }

@@ -22,6 +22,14 @@ export function getFile(client: Client, path: Path): Promise<Buffer> {
   })
 }
 
+/** Returns null if there is no such object or bucket. */
+export function findFile(client: Client, path: Path): Promise<Buffer | null> {
+  return getFile(client, path).catch((error) => {
+    if (error?.code !== 'not-found') throw error
+    return null
+  })
+}
+
 export function putFile(client: Client, path: Path, bytes: Uint8Array): Promise<void> {
   return inTurn(client, async () => {
     await askFiles(client, 'create', { ...path, size: bytes.length, mediaType: '' })

@@ -5,9 +5,12 @@
 import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
 import { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
 import {
+  type BucketKeys,
   HOST_PORTS_OPERATION,
   type HostPorts,
+  loopbackKeysOf,
   TUNNEL_HEAD_BYTES,
 } from '../../protocol/host-ports.ts'
 import { userOf } from './account.ts'
@@ -45,6 +48,13 @@ export class NodeLink {
     }
     const options = { WebSocket: AsUser, followLeader: false, caller: `function ${name}` }
     return new Client([`ws://${LOOPBACK}:${this.#ports?.clients}`], options)
+  }
+
+  /** Returns the function's keys for the S3 port on loopback. Call `ports` first. */
+  async bucketKeysOf(name: string): Promise<BucketKeys> {
+    const [user, secret] = [userOf(name), this.#ports?.bucketSecret]
+    if (secret !== undefined) return loopbackKeysOf(user, secret)
+    return (await askFiles(this.admin(), 'credentials', { user })).head
   }
 
   /** Connects to a loopback address of another member's machine. */

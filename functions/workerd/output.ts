@@ -11,7 +11,11 @@ import type { Source } from '../store/source.ts'
 import { CONTROL_SOCKET } from './config/config.ts'
 
 const START_ERROR_LINES_MAX = 20
-const LOCATION = /(?:file:\/\/\/bundle\/)?([^\s()]+):(\d+):(\d+)(?=\)?$)/
+/** workerd's own reports of a file that it cannot write, or that is gone. */
+const FILE_ERROR =
+  /No space left on device|Disk quota exceeded|Read-only file system|Input\/output error|No such file or directory/
+/** A match begins only at the start of a word. Otherwise a long word would take quadratic time. */
+const LOCATION = /(?<![^\s()])(?:file:\/\/\/bundle\/)?([^\s()]+):(\d+):(\d+)(?=\)?$)/
 
 export class Output {
   readonly redact: (text: string) => string
@@ -27,6 +31,11 @@ export class Output {
   /** Resolves when the process has loaded the code, and listens. */
   readonly listening = new Promise<void>((resolve) => {
     this.#listens = resolve
+  })
+  #failsOnFile = (_error: string): void => {}
+  /** Resolves with the system's error when the process cannot use one of its files. */
+  readonly fileError = new Promise<string>((resolve) => {
+    this.#failsOnFile = resolve
   })
   #startErrors: string[] | null = []
 
@@ -58,6 +67,9 @@ export class Output {
       message = raw,
     } = 'timestamp' in entry ? entry : ({} as typeof entry)
     const shown = source === undefined ? `${message}` : ownMessage(`${message}`, level)
+    const isOwn = source !== undefined && level !== 'info' && !`${message}`.includes('jsg.')
+    const [fileError] = (isOwn && FILE_ERROR.exec(`${message}`)) || []
+    if (fileError !== undefined) this.#failsOnFile(fileError)
     for (const text of shown === null ? [] : this.redact(shown).split('\n')) {
       const line = /^\s+at /.test(text) ? this.#mapped(text) : text
       if (level === 'error') this.#startErrors?.push(line)

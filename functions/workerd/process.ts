@@ -104,7 +104,7 @@ export class WorkerdProcess implements Running {
       const hop = connect(path).once('close', done)
       hop.write(`CONNECT ${RPC_HOST} HTTP/1.1\r\n\r\n`)
       hop.write(head)
-      splice(socket, hop, this.#membership ? gated(this.#membership.lease) : undefined)
+      splice(socket, hop, this.#membership ? gated(this.#membership.gate) : undefined)
     })
   }
 
@@ -129,7 +129,7 @@ export class WorkerdProcess implements Running {
     this.#membership
       .handOver(
         () => this.#open.requests === 0,
-        () => this.#child.kill('', 'SIGTERM'),
+        (signal) => this.#child.kill('', signal),
       )
       // If a stage cannot be announced, the other hosts continue after their time limit.
       .catch(() => {})
@@ -148,7 +148,7 @@ export class WorkerdProcess implements Running {
     return this.#child
       .ask(path, body)
       .finally(done)
-      .finally(() => this.#membership?.lease.opened())
+      .finally(() => this.#membership?.gate.opened())
   }
 
   #work(kind: 'requests' | 'sockets', begin: (done: () => void) => void): void {
@@ -177,7 +177,7 @@ export class WorkerdProcess implements Running {
     if (path === null) return null
     const forwarder = new Forwarder({
       target: { path },
-      gate: this.#membership?.lease,
+      gate: this.#membership?.gate,
       dropped: [SCHEME_HEADER, TARGET_HEADER],
       added: ({ headers, httpVersion }) => [
         ...[SCHEME_HEADER, `${headers[SCHEME_HEADER]}`],
@@ -190,7 +190,14 @@ export class WorkerdProcess implements Running {
 
   #check(): void {
     const ignore = (): void => {}
-    this.#child.ask('/ping').then(() => this.#watchdog.heard(), ignore)
+    this.#child.ask('/ping').then(
+      () => this.#watchdog.heard(),
+      ({ code }: NodeJS.ErrnoException) => {
+        // No file event tells of a folder above that was moved or unmounted.
+        if (code === 'ENOENT' && !this.#isRetired)
+          this.#child.fail('its working folder has vanished')
+      },
+    )
     this.#child.residentMb().then((sizeMb) => {
       if (sizeMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB of memory`)
     }, ignore)

@@ -2,6 +2,8 @@
  * Loads a version on this machine's workerd, without a cluster, so that `deploy` can refuse one
  * that cannot start.
  */
+
+import { tmpdir } from 'node:os'
 import type { Source, WorkerdModule, WorkerdSource } from '../store/source.ts'
 import { WorkerdChild } from './child.ts'
 import { planOf } from './config/config.ts'
@@ -28,6 +30,7 @@ export async function handlersOnWorkerd(
   const probed = main?.type === 'esModule' ? [probeOf(main), ...modules] : modules
   const child = new WorkerdChild()
   try {
+    child.makeFolder(tmpdir())
     await child.start({ binary, plan: planOf(version, { modules: probed, exports }, '{}'), output })
   } finally {
     child.kill()

@@ -5,10 +5,13 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import { createServer as createHttpServer, type IncomingMessage } from 'node:http'
 import { connect, createServer, type Server } from 'node:net'
+import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { listenOnLoopback, splice, takeHead } from '../../base/streams.ts'
+import { FUNCTIONS_FOLDER } from '../../directory/file-names.ts'
 import type { StreamingNode } from '../../objects/chunks/member-calls.ts'
+import type { DerivedTopic } from '../../options/topic.ts'
 import { type HostPorts, TUNNEL_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import { BY_NAME } from '../../protocol/users.ts'
 import { isSameText } from '../gateway/requests/users/secrets.ts'
@@ -19,11 +22,12 @@ import { TUNNEL_PROTOCOL } from '../transport/member-streams.ts'
 
 export interface LoopbackPortsParts {
   readonly node: StreamingNode
-  readonly service: Service
-  readonly topicKey: Uint8Array
+  readonly runtime: Service
+  readonly topic: DerivedTopic
   readonly electionMs: number
   readonly adminToken: () => string
-  readonly listenForS3: () => Promise<number>
+  readonly directory: string
+  readonly listenForS3: (bucketSecret: string) => Promise<number>
   readonly acceptUser: (socket: ClientSocket, user: User) => void
 }
 
@@ -34,6 +38,7 @@ const HEAD_MS_MAX = 10_000
 export class LoopbackPorts {
   readonly #parts: LoopbackPortsParts
   readonly #salt = randomBytes(32)
+  readonly #bucketSecret = randomBytes(32).toString('hex')
   readonly #servers: Server[] = []
   #numbers: Promise<Numbers> | null = null
 
@@ -42,13 +47,20 @@ export class LoopbackPorts {
   }
 
   async open(): Promise<HostPorts> {
-    const { topicKey, electionMs } = this.#parts
+    const { topic, electionMs, directory } = this.#parts
     this.#numbers ??= this.#listen().catch((error) => {
       this.close()
       throw error
     })
-    const sharedKey = createHmac('sha256', topicKey).update('raft-p2p workerd').digest('hex')
-    return { ...(await this.#numbers), secret: this.#secret, sharedKey, electionMs }
+    const sharedKey = createHmac('sha256', topic.s3Key).update('raft-p2p workerd').digest('hex')
+    return {
+      ...(await this.#numbers),
+      secret: this.#secret,
+      sharedKey,
+      electionMs,
+      bucketSecret: this.#bucketSecret,
+      folder: join(directory, FUNCTIONS_FOLDER),
+    }
   }
 
   /** Stops listening. Open connections end with the gateway and the links. */
@@ -79,17 +91,16 @@ export class LoopbackPorts {
     return {
       clients: await listenOnLoopback(clients),
       tunnels: await listenOnLoopback(tunnels),
-      s3: await listenForS3(),
+      s3: await listenForS3(this.#bucketSecret),
     }
   }
 
   #userOf({ url = '' }: IncomingMessage): User | null {
-    const { service } = this.#parts
     const [, secret = '', name = ''] = url.split('/')
     if (!isSameText(secret, this.#secret)) return null
     // Each request is checked against the user's grants, so an unknown or revoked user can do
     // nothing.
-    return new User(service, name, BY_NAME)
+    return new User(this.#parts.runtime, name, BY_NAME)
   }
 
   async #toMember([secret = '', member, address = '']: string[]): Promise<Duplex | null> {

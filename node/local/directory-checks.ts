@@ -3,20 +3,34 @@
  * started with another.
  */
 
-import { readTopic, writeTopic } from '../../directory/directory.ts'
+import { holdsNode, readTopic, writeTopic } from '../../directory/directory.ts'
+import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { parseTopic } from '../../options/topic.ts'
 import { StartError } from './start-error.ts'
 
+/**
+ * A directory may take another topic while it holds no node, as after `rejoin`. So may a restored
+ * one before its first start: `snapshot restore` lists its topic among the former ones.
+ */
 export function claimTopic(path: string, topic: string): void {
   const { text } = parseTopic(topic)
-  const known = readTopic(nodeDisk, path)
-  if (known === null) return writeTopic(nodeDisk, path, text)
-  if (known === text) return
-  throw new StartError(
-    'wrong-cluster',
+  const [known, former] = [readTopic(nodeDisk, path), formerTopics(nodeDisk, path)]
+  if (known !== null && known !== text && !former.includes(known)) {
+    if (holdsNode(nodeDisk, path)) throw new StartError('wrong-cluster', otherTopicText(path))
+    setFormerTopics(nodeDisk, path, [...former, known])
+  }
+  if (known !== text) writeTopic(nodeDisk, path, text)
+  if (!former.includes(text)) return
+  const others = formerTopics(nodeDisk, path).filter((one) => one !== text)
+  setFormerTopics(nodeDisk, path, others)
+}
+
+function otherTopicText(path: string): string {
+  return (
     `The data in ${path} belongs to another topic. Start it with that topic, or name another ` +
-      'directory with --data.',
+    'directory with --data. If its cluster was restored under this topic, keep this directory, ' +
+    'which has the data of files, and first run: raft-p2p rejoin'
   )
 }
 

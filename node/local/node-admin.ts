@@ -2,14 +2,11 @@
  * The admin operations that concern only this node. Those that change the cluster are in
  * runtime/member-admin.ts.
  */
-import { HOST_PORTS_OPERATION } from '../../protocol/host-ports.ts'
-import type { LoopbackPorts } from '../functions/loopback-ports.ts'
 import type { clientTokens, Tokens } from '../gateway/access/client-tokens.ts'
 
 interface AdminTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>
   readonly stop: () => Promise<void>
-  readonly ports: LoopbackPorts | null
 }
 
 export async function runNodeOperation(
@@ -22,7 +19,6 @@ export async function runNodeOperation(
     const { tokens, epoch } = node.tokens()
     return { role, epoch, token: tokens[role] }
   }
-  if (name === HOST_PORTS_OPERATION && node.ports !== null) return node.ports.open()
   if (name !== 'stop') {
     throw Object.assign(
       new Error(

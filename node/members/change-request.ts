@@ -67,7 +67,12 @@ const isInvitation = objectOf({
   validMs: period,
   once: flag,
 })
-export type AccessChange = Checked<typeof isRotation> | Checked<typeof isInvitation>
+/** The functions have got the keys of this epoch. */
+const isRekeyed = objectOf({ type: oneOf(['rekeyed']), epoch: integer(0) })
+export type AccessChange =
+  | Checked<typeof isRotation>
+  | Checked<typeof isInvitation>
+  | Checked<typeof isRekeyed>
 
 const isRequest = objectOf({
   verb: oneOf(CHANGE_OPERATIONS),
@@ -79,8 +84,10 @@ const isRequest = objectOf({
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
-  /** For `access`: a rotation of the cluster's secret, or an invitation. */
-  access: optional((value): value is AccessChange => isRotation(value) || isInvitation(value)),
+  /** For `access`: a rotation of the cluster's secret, its completion, or an invitation. */
+  access: optional(
+    (value): value is AccessChange => isRotation(value) || isInvitation(value) || isRekeyed(value),
+  ),
   /**
    * For `remove`: the entry that removes the member also revokes the cluster's secret. A leader of
    * feature level 1 would ignore this field.

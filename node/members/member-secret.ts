@@ -3,6 +3,7 @@
  * (docs/internals/access.md). Pure; the caller gives the randomness.
  */
 
+import { REKEYING_LEVEL } from '../../protocol/users.ts'
 import { EARLIER_SECRETS_MAX, INVITES_MAX } from '../raft/configuration.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { AccessRecord, ConfigurationRecord } from '../raft/types.ts'
@@ -50,15 +51,20 @@ export function makeFirstSecret(
   raft.changeConfiguration(NO_TICKET, [{ type: 'access', access }], { ifIndex: null, reason })
 }
 
+type Moment = Readonly<Record<'nowMs' | 'level', number>>
+
 /**
- * Returns the record after a rotation of the secret or a new invitation, or why the change is
- * refused. `nowMs` is log time.
+ * Returns the record after a change, or why the change is refused. `nowMs` is log time, and
+ * `level` the cluster's feature level.
  */
 export function changedAccess(
   access: AccessRecord,
   change: AccessChange,
-  nowMs: number,
+  { nowMs, level }: Moment,
 ): AccessRecord | string {
+  const { rekeying, ...rekeyed } = access
+  if (change.type === 'rekeyed')
+    return rekeying && change.epoch === access.epoch ? rekeyed : 'another change has come first'
   const invites = access.invites.filter(({ untilMs }) => untilMs > nowMs)
   if (change.type === 'invite') {
     if (invites.length >= INVITES_MAX)
@@ -77,19 +83,25 @@ export function changedAccess(
     revoked: revoke,
     // A revocation cancels all invitations, because an untrusted party may hold one.
     invites: revoke ? [] : invites,
+    ...(level >= REKEYING_LEVEL && {
+      rekeying: {
+        sinceEpoch: rekeying?.sinceEpoch ?? access.epoch,
+        isRevoked: revoke || rekeying?.isRevoked === true,
+      },
+    }),
   }
 }
 
 /**
  * Completes the revocation that a removal began (`access.revoking`): returns the record of the next
- * epoch, with `secret`. `nowMs` is log time.
+ * epoch, with `secret`.
  */
-export function revokedAccess(access: AccessRecord, secret: string, nowMs: number): AccessRecord {
+export function revokedAccess(access: AccessRecord, secret: string, at: Moment): AccessRecord {
   const graceMs = access.revoking?.graceMs ?? 0
   return changedAccess(
     access,
     { type: 'rotate', secret, graceMs, revoke: true },
-    nowMs,
+    at,
   ) as AccessRecord
 }
 
@@ -117,6 +129,14 @@ export function nextDueMs(
 export interface Epoch {
   readonly epoch: number
   readonly secret: string | null
+}
+
+/** Returns the epochs whose secrets are still known, oldest first. The last is the present one. */
+export function knownEpochs(access: AccessRecord | undefined): Epoch[] {
+  const secrets = access === undefined ? [] : [...access.earlier, access.secret]
+  const first = (access?.epoch ?? 0) + 1 - secrets.length
+  const later = secrets.map((secret, at) => ({ epoch: first + at, secret }))
+  return [{ epoch: 0, secret: null }, ...later.filter(({ epoch }) => epoch > 0)]
 }
 
 /** The secrets that clients may authenticate with. */

@@ -164,7 +164,10 @@ export class MemberChanges<Requester> {
     const record = raft.log.configuration?.record
     if (raft.role !== 'leader' || record?.access?.revoking === undefined) return
     if (this.#reachesRemoved(record)) return
-    const access = revokedAccess(record.access, newSecret(randomId), logTimeMs())
+    const access = revokedAccess(record.access, newSecret(randomId), {
+      nowMs: logTimeMs(),
+      level: featureLevelOf(record),
+    })
     this.decide([{ type: 'access', access }], RENEWED)
   }
 
@@ -236,9 +239,16 @@ export class MemberChanges<Requester> {
     if (before.access === undefined || before.access.revoking || this.#reachesRemoved(before)) {
       return this.#refuse(requester, 'overloaded', JUST_CHANGED)
     }
-    const access = changedAccess(before.access, change, logTimeMs())
+    const access = changedAccess(before.access, change, {
+      nowMs: logTimeMs(),
+      level: featureLevelOf(before),
+    })
     if (typeof access === 'string') return this.#refuse(requester, 'overloaded', access)
-    const reason = change.type === 'rotate' ? RENEWED : 'an invitation is made'
+    const reason = {
+      rotate: RENEWED,
+      invite: 'an invitation is made',
+      rekeyed: 'the rotation is complete',
+    }[change.type]
     const options = { ifIndex: null, reason }
     this.#change([{ type: 'access', access }], options, { requester, id: null, before })
   }

@@ -6,6 +6,8 @@
 import { createHmac } from 'node:crypto'
 import querystring from 'node:querystring'
 import { ANONYMOUS, type Caller } from '../../objects/host.ts'
+import { FUNCTION_USER_PREFIX, loopbackKeysOf } from '../../protocol/host-ports.ts'
+import { BY_NAME } from '../../protocol/users.ts'
 import { User } from '../gateway/requests/users/user-service.ts'
 import type { Account, Service } from '../service.ts'
 
@@ -50,5 +52,14 @@ export class AccessKeys {
     }
     this.#known.set(account, key)
     return key
+  }
+
+  /** Also accepts the keys that `loopbackKeysOf` derives from this secret for a function's user. */
+  findOnLoopback(accessKey: string, bucketSecret: string): AccessKey | null {
+    const [user = ''] = accessKey.split('@')
+    const keys = loopbackKeysOf(user, bucketSecret)
+    if (keys.accessKey !== accessKey || !user.startsWith(FUNCTION_USER_PREFIX))
+      return this.find(accessKey)
+    return { secret: keys.secretKey, caller: callerOf(new User(this.#service, user, BY_NAME)) }
   }
 }

@@ -68,7 +68,7 @@ export class NodeObjects {
   async listen(tls: PortTls | null): Promise<void> {
     const { s3, listen, advertise } = this.#parts.options
     if (!s3) return
-    this.#port = await this.#newPort(tls)
+    this.#port = await this.#newPort(tls, (accessKey) => this.#keys.find(accessKey))
     const { host } = s3 === true ? listen : s3
     const port = await this.#port.listen(
       host,
@@ -84,21 +84,16 @@ export class NodeObjects {
   }
 
   /** Opens a further port, without TLS, for the functions of this machine. */
-  async listenOnLoopback(): Promise<number> {
-    this.#loopbackPort = await this.#newPort(null)
+  async listenOnLoopback(bucketSecret: string): Promise<number> {
+    this.#loopbackPort = await this.#newPort(null, (accessKey) =>
+      this.#keys.findOnLoopback(accessKey, bucketSecret),
+    )
     return this.#loopbackPort.listen('127.0.0.1', [0])
   }
 
-  async #newPort(tls: PortTls | null): Promise<S3Port> {
+  async #newPort(tls: PortTls | null, findKey: AccessKeys['find']): Promise<S3Port> {
     const { S3Port } = await import('./s3-port.ts')
-    return new S3Port(
-      {
-        store: this.#store,
-        findKey: (accessKey) => this.#keys.find(accessKey),
-        failed: this.#failed,
-      },
-      tls,
-    )
+    return new S3Port({ store: this.#store, findKey, failed: this.#failed }, tls)
   }
 
   renewCertificate(tls: PortTls): void {

@@ -181,6 +181,12 @@ const isAccess = objectOf({
    * and the leader renews it once it sends that member no more entries.
    */
   revoking: optional(objectOf({ graceMs: integer(0) })),
+  /**
+   * From feature level 4. The functions still have the keys of `sinceEpoch` or a later epoch, until
+   * a node has replaced them (node/functions/rekeying.ts). `isRevoked` says whether one was
+   * revoked.
+   */
+  rekeying: optional(objectOf({ sinceEpoch: integer(0), isRevoked: flag })),
 })
 /**
  * The secret by which members recognise each other, and the invitations (docs/internals/access.md).

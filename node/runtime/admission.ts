@@ -16,6 +16,7 @@ import {
   clientAccess,
   makeFirstSecret,
   newSecret,
+  REVOKING_LEVEL,
   revokedAccess,
 } from '../members/member-secret.ts'
 import { RemovalClaims } from '../members/removal-claims.ts'
@@ -170,7 +171,8 @@ export class Admission {
   #accessAt(access: AccessRecord | undefined, logTimeMs: number): ClientAccess {
     if (access?.revoking === undefined) return clientAccess(access, logTimeMs)
     this.#interimSecret ??= newSecret(this.#parts.node.founding.randomId)
-    return clientAccess(revokedAccess(access, this.#interimSecret, logTimeMs), logTimeMs)
+    const at = { nowMs: logTimeMs, level: REVOKING_LEVEL }
+    return clientAccess(revokedAccess(access, this.#interimSecret, at), logTimeMs)
   }
 
   #noteAccess(): void {

@@ -72,6 +72,8 @@ export interface MemberAdminParts extends OwnRemovalParts {
   readonly noteLeaving: (leaving: boolean) => void
   /** Returns 32 random hex digits. */
   readonly randomId: () => string
+  /** Gives the functions their new keys, before a rotation is answered. It never rejects. */
+  readonly rekey?: (() => Promise<void>) | undefined
 }
 
 export class MemberAdmin {
@@ -90,7 +92,7 @@ export class MemberAdmin {
   run(name: string, args: unknown): Promise<unknown> | null {
     if (name === 'leave') return this.#leave()
     if (name === 'config.get') return this.#config()
-    if (name === 'token.rotate') return this.#rotate(args)
+    if (name === 'token.rotate') return this.#rotate(args).then(this.#afterRekeying)
     if (name === 'invite') return this.#invite(args)
     if (name === 'members.remove' && isRevoking(args)) return this.#removeAndRevoke(args)
     if (name === 'leader.transfer') {
@@ -132,10 +134,20 @@ export class MemberAdmin {
     }
     const report = (await this.#change('members.remove', request)) as ChangeResult
     const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
-    // The request succeeds even if this wait for the new secret times out, because the revocation
-    // is already committed.
-    if (stays && !report.dryRun) await this.#isRenewed(report.configIndex)
+    return stays && !report.dryRun ? this.#afterRekeying(report) : report
+  }
+
+  /**
+   * The request succeeds even if a wait here times out, because its change is already committed.
+   */
+  readonly #afterRekeying = async (report: unknown): Promise<unknown> => {
+    if (await this.#isRenewed((report as ChangeResult).configIndex)) await this.#parts.rekey?.()
     return report
+  }
+
+  /** Ends `access.rekeying`, unless the secret has been renewed since this epoch. */
+  async noteRekeyed(epoch: number): Promise<void> {
+    await this.#change('token.rotate', { verb: 'access', access: { type: 'rekeyed', epoch } })
   }
 
   /**

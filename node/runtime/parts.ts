@@ -67,6 +67,10 @@ export interface RuntimeParts {
   readonly wallClock: () => Date
   /** The alarm text about this node's certificate; null when it is valid. Absent without TLS. */
   readonly certificateProblem?: () => string | null
+  /** Returns why the host beside this node does not run some functions, or null. */
+  readonly functionsProblem?: () => string | null
+  /** Gives the functions their new keys after a rotation. It never rejects. */
+  readonly rekey?: () => Promise<void>
   /** How much of its limit of clients the node uses, from 0 to 1. */
   readonly clientsShare?: () => number
   readonly log: (level: 'debug' | 'info' | 'warn' | 'error', event: string, fields?: object) => void

@@ -194,6 +194,7 @@ export class Runtime implements Service, TransportEvents {
       sideFiles: this.sideFiles,
     })
     this.#memberAdmin = new MemberAdmin({
+      rekey: parts.rekey,
       request: (request, answer) => void this.request(request, answer),
       memberId: () => identity.record.memberId,
       noteLeaving: (leaving) => identity.update({ leaving }),
@@ -626,6 +627,10 @@ export class Runtime implements Service, TransportEvents {
       return this.#memberAdmin.untilRenewed().then(() => this.#parts.admin(name, args))
     const run = () => this.#memberAdmin.run(name, args) ?? this.#parts.admin(name, args)
     return this.#parts.objects?.()?.guard(name, args, run) ?? run()
+  }
+
+  noteRekeyed(epoch: number): Promise<void> {
+    return this.#memberAdmin.noteRekeyed(epoch)
   }
 
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {

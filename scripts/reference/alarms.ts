@@ -14,6 +14,7 @@ export const ALARMS: Readonly<Record<string, string>> = {
     'The number of voters is even, which tolerates no more failures than one voter fewer.',
   'expect-differs': 'Before the cluster forms: nodes were started with different `--expect`.',
   'founder-key': "This node has the key of one of the cluster's first members, but no data.",
+  'function-down': 'The host beside this node serves no version of some function.',
   'founders-differ': 'Before the cluster forms: nodes were started with different `--founders`.',
   'frame-too-large':
     'The node had to send more than a link carries, and stepped down if it led. This is a bug: report it.',

@@ -67,6 +67,13 @@ export class Operator {
     const newest = oracle.configurations.newest
     const processes = this.#world.processes()
     if (newest === null || processes.length === 0) return
+    // In production a node asks for this, once it has given the functions their new keys.
+    const { rekeying, epoch = 0 } = newest.record.access ?? {}
+    if (rekeying !== undefined && newest.index % 2 === 0)
+      return this.#send(dice.pick(processes), {
+        verb: 'access',
+        access: { type: 'rekeyed', epoch },
+      })
     const wish = this.#wish(newest.record.configuration)
     if (wish === null) return
     // Now and then it must be the configuration that the operator has seen.

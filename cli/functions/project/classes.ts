@@ -70,6 +70,31 @@ export function nextClasses(
 }
 
 /**
+ * Returns the classes of a first deploy, `fresh`, for a bucket that has the data of another
+ * project. A class finds the live data of its name, and never that of a deleted or another class.
+ */
+export function besideKept(fresh: Classes, kept: Classes, warnings: string[]): Classes {
+  const ledger = new Ledger(kept)
+  for (const one of fresh.classes) if (!ledger.live.has(one.className)) ledger.create(one, '')
+  const isUsed = (one: ObjectClass): boolean =>
+    fresh.classes.some(({ className }) => className === one.className)
+  for (const { className } of kept.classes.filter((one) => !isUsed(one))) {
+    warnings.push(`the removed function had the class ${className}, whose data stays in the bucket`)
+  }
+  const all = [...ledger.live.values()]
+  return { ...fresh, classes: all.filter(isUsed), retiredKeys: [...ledger.retired] }
+}
+
+/** Adds the classes that `besideKept` has left out, so that a later project finds their data. */
+export function withUnused(deployed: Classes, kept: Classes | null): Classes {
+  const { classes, retiredKeys = [] } = deployed
+  const isUnused = ({ className, storageKey }: ObjectClass): boolean =>
+    !retiredKeys.includes(storageKey) &&
+    !classes.some((one) => one.className === className || one.storageKey === storageKey)
+  return { ...deployed, classes: [...classes, ...(kept?.classes.filter(isUnused) ?? [])] }
+}
+
+/**
  * Applies the migrations after `deployedTag`. As in wrangler, that is all of them if the file no
  * longer has this tag.
  */

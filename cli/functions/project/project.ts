@@ -21,7 +21,7 @@ import {
 } from '../../../functions/store/workerd-bindings.ts'
 import { UsageError } from '../../command.ts'
 import { bundle } from './bundle.ts'
-import { type Classes, HOW_TO_END_A_CLASS, NO_CLASSES, nextClasses } from './classes.ts'
+import { besideKept, type Classes, HOW_TO_END_A_CLASS, NO_CLASSES, nextClasses } from './classes.ts'
 import { builtInWarnings, workerdCompatibility } from './compatibility.ts'
 import { needsTranspiling } from './compile.ts'
 import type { Config } from './config.ts'
@@ -92,8 +92,16 @@ async function builtInCode({ config, job }: Plan): Promise<Code> {
   return { engine, source, compatibility, warnings: all }
 }
 
-/** `deployed` holds the bindings of the version that this one replaces. Throws UsageError. */
-export function projectOf(plan: Plan, code: Code, deployed: Bindings = NO_BINDINGS): Project {
+/**
+ * `deployed` holds the bindings of the version that this one replaces. If that has no classes,
+ * `kept` may hold those of an earlier one. Throws UsageError.
+ */
+export function projectOf(
+  plan: Plan,
+  code: Code,
+  deployed: Bindings = NO_BINDINGS,
+  kept: Classes | null = null,
+): Project {
   const { name, path, config, configError } = plan
   const { source, compatibility } = code
   // A mistake in the wrangler file must not take the bindings from a function that has them.
@@ -109,15 +117,20 @@ export function projectOf(plan: Plan, code: Code, deployed: Bindings = NO_BINDIN
   const blobs = [...(plan.assetFiles?.blobs ?? [])]
   const kv = Object.entries(config?.kv ?? {}).map(([key, id]) => [key, id ?? `${name}-${key}`])
   const unavailable = config?.unavailable ?? []
+  const exports = source.workerd?.exports
+  const workerd =
+    exports &&
+    (kept === null
+      ? workerdBindingsOf(config, classes, exports, warnings)
+      : resumedBindingsOf(config, kept, exports, warnings))
   const bindings: Bindings = {
     vars: config?.vars ?? {},
     kv: Object.fromEntries(kv),
     assets: assetsOf(plan, blobs),
     ...(compatibility && { compatibility }),
     ...(unavailable.length > 0 && { unavailable: Object.fromEntries(unavailable) }),
-    ...(source.workerd && { workerd: workerdBindingsOf(config, classes, warnings) }),
+    ...(workerd && { workerd }),
   }
-  if (bindings.workerd) checkExports(bindings.workerd, source.workerd?.exports ?? [])
   const stored = fitsInRecord(code)
     ? { code: source.code, bundle: null, bindings }
     : { code: '', bundle: addBlob(blobs, packSource(source)), bindings }
@@ -152,13 +165,34 @@ function assetsOf({ config, assetFiles, job }: Plan, blobs: Upload[]): Assets | 
 function workerdBindingsOf(
   config: Config | null,
   deployed: Classes,
+  exports: readonly string[],
   warnings: string[],
 ): WorkerdBindings {
   const { env = [], consumers = [], workflows = [] } = config?.workerd ?? {}
   const lifecycle = config?.workerd ?? { migrations: [], classExports: [] }
   const bound = env.flatMap(([, one]) => (one.type === 'durable-object' ? one.className : []))
   const classes = nextClasses(deployed, lifecycle, bound, warnings)
-  return { env: Object.fromEntries(env), ...classes, consumers, workflows }
+  const bindings = { env: Object.fromEntries(env), ...classes, consumers, workflows }
+  checkExports(bindings, exports)
+  return bindings
+}
+
+/** Continues with the classes of a removed function. Another project may take its name, too. */
+function resumedBindingsOf(
+  config: Config | null,
+  kept: Classes,
+  exports: readonly string[],
+  warnings: string[],
+): WorkerdBindings {
+  const count = warnings.length
+  try {
+    return workerdBindingsOf(config, kept, exports, warnings)
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error
+    warnings.length = count
+    const fresh = workerdBindingsOf(config, NO_CLASSES, exports, warnings)
+    return { ...fresh, ...besideKept(fresh, kept, warnings) }
+  }
 }
 
 function checkExports(

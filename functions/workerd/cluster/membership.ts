@@ -8,9 +8,12 @@
  */
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import { takeHttpHead } from '../../../base/streams.ts'
+import { type Gate, gateUntil } from '../../host/gate.ts'
 import type { FunctionRecord } from '../../store/record.ts'
+import { withLocalTime } from './handshake.ts'
 import type { HostLease } from './lease.ts'
-import type { NodeRecords } from './node-records.ts'
+import type { NodeRecord, NodeRecords } from './node-records.ts'
 import type { Peers } from './peers.ts'
 import { type Instance, STAGES } from './registry.ts'
 import { openTunnel, randomAddress, type Tunnel } from './tunnel.ts'
@@ -18,18 +21,28 @@ import { openTunnel, randomAddress, type Tunnel } from './tunnel.ts'
 const ADDRESS_TRIES_MAX = 100
 const OTHERS_START_MS_MAX = 8000
 const DRAIN_MS_MAX = 2000
-const HOLD_MS_MAX = 8000
+/**
+ * A stopping instance releases its objects one by one, which for thousands takes too long. It is
+ * killed after this time, at which workerd also cancels their open calls.
+ */
+const RELEASE_MS_MAX = 4000
+const HOLD_MS_MAX = 15_000
+const HANDSHAKE_BYTES_MAX = 4096
 const RETRY_MS = 200
 
 export class Membership {
+  /** All that the process sends to callers and peers must pass it. */
+  readonly gate: Gate
   readonly #peers: Peers
   readonly #records: NodeRecords
   #instance: Instance
   #revision = 0
+  #predecessors: readonly NodeRecord[] = []
   #tunnel: Tunnel | null = null
 
   /** Each membership must `leave`, also if `join` fails. */
-  constructor(peers: Peers, { name, version }: FunctionRecord) {
+  constructor(peers: Peers, { name, version }: FunctionRecord, failed: AbortSignal) {
+    this.gate = gateUntil(peers.lease, failed)
     this.#peers = peers
     this.#records = peers.enter(name)
     this.#instance = {
@@ -54,24 +67,41 @@ export class Membership {
   }
 
   /**
-   * Registers the instance before its process starts, and returns the address that its peers dial.
-   * `peerPort` is where the process listens.
+   * The keys of the records of the instances that this one replaces, while they run. It must not
+   * list them: it would remember them as live for 3 s, and fail calls to the objects that they
+   * left.
    */
-  async join(peerPort: Promise<number>): Promise<string> {
+  get unlisted(): string[] {
+    return this.#predecessors
+      .filter(({ address }) => this.#older.some((one) => one.address === address))
+      .map(({ key }) => key)
+  }
+
+  /**
+   * Registers the instance before its process starts, and returns the address that its peers dial.
+   * `peerPort` is where the process listens, and `key` is that of its workerd cluster.
+   */
+  async join(peerPort: Promise<number>, key: string): Promise<string> {
     const peers = this.#peers
     const { name } = this.#instance
-    const dial = async (): Promise<Socket> =>
-      connect({ host: '127.0.0.1', port: await peerPort, noDelay: true })
-    await peers.expireDead(name)
+    const dial = async (near: Socket): Promise<Socket> => {
+      const { head, rest } = await takeHttpHead(near, HANDSHAKE_BYTES_MAX)
+      const far = connect({ host: '127.0.0.1', port: await peerPort, noDelay: true })
+      far.write(withLocalTime(head, key, this.#instance.address), 'latin1')
+      far.write(rest)
+      return far
+    }
     for (let tries = 0; tries < ADDRESS_TRIES_MAX; tries++) {
       this.lease.ended.throwIfAborted()
       const address = randomAddress()
-      this.#tunnel = await openTunnel(address, dial, this.lease)
+      this.#tunnel = await openTunnel(address, dial, this.gate)
       if (this.#tunnel === null) continue
       this.#instance = { ...this.#instance, address }
       if (await this.#announce(STAGES.starting)) {
         // Once this host sees its own key, it has tunnels to all earlier instances.
         await peers.until(() => this.#all.some((one) => one.address === address), HOLD_MS_MAX)
+        await peers.expireDead(name, address)
+        if (this.#isSuccessor) this.#predecessors = await this.#records.live()
         return address
       }
       this.#tunnel.close()
@@ -105,7 +135,10 @@ export class Membership {
    * Calls `stop` once no host has an open request to this version, and announces when the objects
    * are released.
    */
-  async handOver(isDrained: () => boolean, stop: () => void): Promise<void> {
+  async handOver(
+    isDrained: () => boolean,
+    stop: (signal: 'SIGTERM' | 'SIGKILL') => void,
+  ): Promise<void> {
     const peers = this.#peers
     const { version, address } = this.#instance
     try {
@@ -116,15 +149,15 @@ export class Membership {
         one.version > version || one.stage >= STAGES.drained
       await peers.until(() => this.#all.every(isQuiet), DRAIN_MS_MAX)
     } finally {
-      stop()
+      stop('SIGTERM')
     }
     const hasLeft = (): Promise<boolean> =>
       this.#records.live().then(
         (records) => records.every((one) => one.address !== address),
         () => false,
       )
-    await peers.until(hasLeft, HOLD_MS_MAX)
-    await this.#announce(STAGES.left)
+    if (await peers.until(hasLeft, RELEASE_MS_MAX)) await this.#announce(STAGES.left)
+    else stop('SIGKILL')
   }
 
   /**

@@ -1,12 +1,12 @@
 /**
- * The records in which workerd's instances renew their own leases of 20 s. Expiring a record lets
- * the others take its objects over at once.
+ * The records in which workerd's instances announce themselves. The others take an instance's
+ * objects over only when its record is marked as expired (bucket-proxy.ts).
  */
 import { decodeJsonObject } from '../../../base/json.ts'
 import type { Client } from '../../../client/client.ts'
-import { getFile, listFiles, putFile } from '../files.ts'
+import { findFile, listFiles, putFile } from '../files.ts'
 
-interface NodeRecord {
+export interface NodeRecord {
   readonly key: string
   readonly etag: string
   readonly text: string
@@ -14,7 +14,15 @@ interface NodeRecord {
   readonly isExpired: boolean
 }
 
-const PREFIX = 'v1/nodes/'
+export const RECORDS_PREFIX = 'v1/nodes/'
+
+/**
+ * Sets the expiry of a record, unless that is marked as expired. The text is edited, because the
+ * record has an integer that is too large for a JavaScript number.
+ */
+export function withExpiry(text: string, expiresMs: number): string {
+  return text.replace(/("expires_ms"\s*:\s*)[1-9]\d*/, (_, field) => `${field}${expiresMs}`)
+}
 
 export class NodeRecords {
   readonly #client: () => Client
@@ -31,10 +39,11 @@ export class NodeRecords {
     const records: NodeRecord[] = []
     for (const { key, etag } of await listFiles(this.#client(), {
       bucket: this.#bucket,
-      key: PREFIX,
+      key: RECORDS_PREFIX,
     })) {
       const known = this.#known.get(key)
-      records.push(known?.etag === etag ? known : await this.#load(key, etag))
+      const record = known?.etag === etag ? known : await this.#load(key, etag)
+      if (record !== null) records.push(record)
     }
     this.#known = new Map(records.map((record) => [record.key, record]))
     return records.filter(({ isExpired }) => !isExpired)
@@ -49,15 +58,14 @@ export class NodeRecords {
     const addresses = await registered()
     for (const { key, text, address } of records) {
       if (addresses.includes(address)) continue
-      // The text is edited, because the record has an integer that is too large for a JavaScript
-      // number.
-      const expired = text.replace(/("expires_ms"\s*:\s*)\d+/, (_, field) => `${field}0`)
-      await putFile(this.#client(), { bucket: this.#bucket, key }, Buffer.from(expired))
+      await putFile(this.#client(), { bucket: this.#bucket, key }, Buffer.from(withExpiry(text, 0)))
     }
   }
 
-  async #load(key: string, etag: string): Promise<NodeRecord> {
-    const bytes = await getFile(this.#client(), { bucket: this.#bucket, key })
+  /** Returns null if workerd has deleted the object since it was listed. */
+  async #load(key: string, etag: string): Promise<NodeRecord | null> {
+    const bytes = await findFile(this.#client(), { bucket: this.#bucket, key })
+    if (bytes === null) return null
     const { address, expires_ms: expiresMs } = decodeJsonObject(bytes) ?? {}
     return { key, etag, text: `${bytes}`, address: `${address}`, isExpired: !expiresMs }
   }

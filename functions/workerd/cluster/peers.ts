@@ -80,18 +80,25 @@ export class Peers {
     return this.#instances.filter((one) => one.name === name)
   }
 
-  /** Waits until the condition holds, for at most `limitMs`. */
-  async until(isMet: () => boolean | Promise<boolean>, limitMs: number): Promise<void> {
+  /** Waits until the condition holds, for at most `limitMs`. Returns whether it holds. */
+  async until(isMet: () => boolean | Promise<boolean>, limitMs: number): Promise<boolean> {
     const endMs = performance.now() + limitMs
-    while (!this.lease.ended.aborted && performance.now() < endMs && !(await isMet())) {
+    while (!this.lease.ended.aborted && performance.now() < endMs) {
+      if (await isMet()) return true
       await pause(POLL_MS)
     }
+    return false
   }
 
-  async expireDead(name: string): Promise<void> {
+  /**
+   * `unstarted` is the address of an instance without a process, so its record is an older one's.
+   */
+  async expireDead(name: string, unstarted?: string): Promise<void> {
     await this.#functions.get(name)?.records.expireAllBut(async () => {
       const { instances } = await this.registry.list()
-      return instances.filter((one) => one.name === name).map(({ address }) => address)
+      return instances
+        .filter((one) => one.name === name && one.address !== unstarted)
+        .map(({ address }) => address)
     })
   }
 

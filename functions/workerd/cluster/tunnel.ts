@@ -31,13 +31,13 @@ export interface Tunnel {
  */
 export async function openTunnel(
   address: string,
-  dial: () => Promise<Socket>,
+  dial: (near: Socket) => Promise<Socket>,
   gate?: Gate,
 ): Promise<Tunnel | null> {
   const sockets = new Set<Socket>()
   const server = createServer({ noDelay: true }, (near) => {
     sockets.add(near.on('error', () => {}).once('close', () => sockets.delete(near)))
-    dial().then(
+    dial(near).then(
       (far) => splice(near, far, gate && gated(gate)),
       () => near.destroy(),
     )

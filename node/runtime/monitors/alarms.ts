@@ -38,12 +38,18 @@ export class Alarms {
       readonly nowMs: () => number
       readonly identity?: Pick<Identity, 'isStartPending'>
       readonly certificateProblem?: () => string | null
+      readonly functionsProblem?: () => string | null
       readonly clientsShare?: () => number
     },
     replica: Replica | null,
   ): void {
     this.refusals.tick(parts.nowMs())
+    this.refusals.admitted(
+      (key) =>
+        replica?.committed?.configuration.members.some(({ nodeKey }) => nodeKey === key) === true,
+    )
     this.show('certificate', parts.certificateProblem?.() ?? null)
+    this.show('function-down', parts.functionsProblem?.() ?? null)
     this.show('start-pending', parts.identity?.isStartPending === true ? START_PENDING : null)
     this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)
     const stands = (kind: string) => this.#raised.has(kind)
@@ -184,10 +190,18 @@ export class RefusalAlarms {
 
   /**
    * Forgets the refusals of a peer that is now linked, except `clone`: a node and its copy share a
-   * key, and one of the two is always linked.
+   * key, and one of the two is always linked. A node without an invitation is linked for a moment
+   * at each attempt, so that refusal ends only with `admitted`.
    */
   linked(nodeKey: string): void {
-    this.#keep((one) => one.nodeKey !== nodeKey || one.kind === 'clone')
+    this.#keep(
+      ({ nodeKey: key, kind }) => key !== nodeKey || kind === 'clone' || kind === 'not-invited',
+    )
+  }
+
+  /** Forgets the missing invitation of each peer that is now a member together with this node. */
+  admitted(isMember: (nodeKey: string) => boolean): void {
+    this.#keep(({ nodeKey, kind }) => kind !== 'not-invited' || !isMember(nodeKey))
   }
 
   tick(nowMs: number): void {

@@ -215,6 +215,12 @@ diagnosis('says what the object data survives, and nothing about it without buck
   ])
   assert.equal(
     [ONE_SHORT, { fewestCopies: 1 }, ONE_LOST].map(
+      (given) => diagnose(statusOf(stores(given))).nextFailure.split('one fails')[1],
+    ),
+    ['', ', but files survive no failure', ', but some files are unreadable'],
+  )
+  assert.equal(
+    [ONE_SHORT, { fewestCopies: 1 }, ONE_LOST].map(
       (given) => rows(stores(given))?.[0].split(': ')[1],
     ),
     [

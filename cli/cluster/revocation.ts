@@ -1,0 +1,76 @@
+/**
+ * What follows `--revoke`. A member's disk reveals the S3 keys of all named users, and users
+ * outlast the cluster's secret. The nodes replace the keys of functions, and the operator decides
+ * on the rest.
+ */
+import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
+import { isFunctionUser, usersOf } from '../../functions/workerd/account.ts'
+import { REKEYING_LEVEL, USERS_LEVEL } from '../../protocol/users.ts'
+import {
+  CommandError,
+  failureOf,
+  type Invocation,
+  report,
+  switchFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
+import { OPERATOR, withClient } from '../connect/with-client.ts'
+import type { View } from '../output/types.ts'
+
+const REMEDY = 'Give each a new token, and with it new S3 keys: raft-p2p user token NAME'
+
+/**
+ * Makes a change. With `--revoke` it then lists the users, or with `--replace-keys` renews them.
+ */
+export async function withRevocation(
+  invocation: Invocation,
+  change: (client: Client, view: View) => Promise<number>,
+): Promise<number> {
+  const [revokes, replaces] = ['revoke', 'replace-keys'].map((flag) => switchFlag(invocation, flag))
+  if (replaces && !revokes) throw new UsageError('--replace-keys needs --revoke')
+  // The users are listed first, because the revocation ends this connection.
+  const both = async (client: Client, view: View) => ({
+    names: revokes ? await exposedUsers(client) : [],
+    code: await change(client, view),
+  })
+  const { names, code } = await withClient(invocation, 'admin', both, OPERATOR)
+  if (names.length === 0) return code
+  if (!replaces) warn(invocation.io, `${exposedText(names)}. ${REMEDY}`)
+  else if (!switchFlag(invocation, 'dry-run')) await replaceKeys(invocation, names)
+  return code
+}
+
+async function exposedUsers(client: Client): Promise<string[]> {
+  const { featureLevel = 1 } = await client.status()
+  return (featureLevel < USERS_LEVEL ? [] : await usersOf(client))
+    .filter((user) => user.hasToken || user.hasPassword)
+    .filter((user) => featureLevel < REKEYING_LEVEL || !isFunctionUser(user))
+    .map(({ name }) => name)
+}
+
+function exposedText(names: readonly string[]): string {
+  return `a member's disk reveals the S3 keys of these users, which stay valid: ${escapeControls(names.join(', '))}`
+}
+
+/** Each token is printed at once, because it is shown only once and the next request may fail. */
+async function replaceKeys(invocation: Invocation, names: readonly string[]): Promise<void> {
+  const left = [...names]
+  const replace = async (client: Client, view: View): Promise<void> => {
+    for (const name of names) {
+      const made = (await client.admin('users.token', { name })) as { readonly token: string }
+      report(invocation, made, [`The new token of ${escapeControls(name)}: ${made.token}`])
+      left.shift()
+    }
+    if (!view.json) view.remark('Print their new S3 keys with: raft-p2p bucket access')
+  }
+  await withClient(invocation, 'admin', replace, OPERATOR).catch((error) => {
+    const { code, message } = failureOf(error)
+    throw new CommandError(
+      code,
+      `the secret is revoked, but ${exposedText(left)} (${message})`,
+      `${REMEDY}, beside a running member`,
+    )
+  })
+}

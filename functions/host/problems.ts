@@ -1,0 +1,41 @@
+/** Tells the node beside a host which functions do not run there, for its alarm `function-down`. */
+import { setTimeout as pause } from 'node:timers/promises'
+import { HOST_REPORT_OPERATION } from '../../protocol/host-ports.ts'
+import type { Access } from './access.ts'
+import type { FunctionStatus } from './presence.ts'
+
+const REPORT_MS = 1000
+const UNSIGNED =
+  'no administrator has signed its stored version. Deploy it again, or after a restore under a new topic, let a machine join with its old data directory'
+
+/**
+ * A new version that fails while the old one answers is no problem. An error of the function's own
+ * code is not quoted, because a read token shows the status.
+ */
+export function problemOf(
+  functions: ReadonlyMap<string, Pick<FunctionStatus, 'version' | 'failed'>>,
+  unsigned: ReadonlySet<string>,
+): string | null {
+  const reasons = new Map([...unsigned].map((name) => [name, UNSIGNED]))
+  for (const [name, { version, failed }] of functions) {
+    if (version !== null || failed === null) continue
+    const [ofFiles] = /^(it.{0,20} working files .*|E[A-Z]+: [^,\n]*)/.exec(failed.reason) ?? []
+    reasons.set(name, ofFiles ?? `version ${failed.version} does not start`)
+  }
+  const sentences = [...reasons].map(([name, why]) => `The function ${name} does not run: ${why}.`)
+  return sentences.join(' ') || null
+}
+
+/** Rejects when the signal aborts. A report that fails is dropped: an older node refuses each. */
+export async function reportProblems(
+  { client }: Access,
+  find: () => string | null,
+  signal: AbortSignal,
+): Promise<never> {
+  for (let reported: string | null = null; ; await pause(REPORT_MS, null, { signal })) {
+    const problem = find()
+    if ((problem ?? reported) === null) continue
+    await client.admin(HOST_REPORT_OPERATION, { problem }).catch(() => {})
+    reported = problem
+  }
+}

@@ -1,0 +1,104 @@
+/** Gives each workerd process of a host its folder, and ends the process if that folder fails. */
+import { accessSync, constants, mkdirSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { inheritOwner } from '../../../base/files/owner.ts'
+import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
+import type { FunctionRecord } from '../../store/record.ts'
+import { isStateful } from '../../store/workerd-bindings.ts'
+import type { WorkerdChild } from '../child.ts'
+import { FOLDERS } from '../config/config.ts'
+import type { Output } from '../output.ts'
+import { sweepCache } from './cache-sweep.ts'
+import { removeLeftovers, roomBytesAt } from './work-folder.ts'
+
+/** A stateful instance is stopped with less room than the first, and starts with the second. */
+const ROOM_BYTES_MIN = 2 ** 20
+const START_BYTES_MIN = 4 * 2 ** 20
+/** Stopping an instance frees its files. It stays down for this long, so that others take over. */
+const STAY_DOWN_MS = 15_000
+const ROOM_CHECK_MS = 1000
+const SWEEP_MS = 10_000
+/** A check pauses at least this many times as long as it has run. */
+const PAUSE_FACTOR = 20
+
+export class Folders {
+  readonly #spare: string
+  #cleaned: Promise<void> | null = null
+  /** Why each function must stay down. */
+  readonly #problems = new Map<string, string>()
+
+  /** `spare` is used by a host that may not write to its node's data directory. */
+  constructor(spare: string) {
+    this.#spare = spare
+  }
+
+  /** Returns where the function's next folder goes. Rejects if its objects would find no room. */
+  async parentFor({ name, bindings }: FunctionRecord, offered?: string): Promise<string> {
+    const parent = offered !== undefined && isWritable(dirname(offered)) ? offered : this.#spare
+    if (mkdirSync(parent, { recursive: true, mode: 0o700 }) !== undefined) inheritOwner(parent)
+    this.#cleaned ??= removeLeftovers(parent)
+    await this.#cleaned
+    if (!isStateful(bindings.workerd)) return parent
+    const isFull = (await roomBytesAt(parent)) < START_BYTES_MIN
+    const problem = isFull ? fullText(parent) : this.#problems.get(name)
+    if (problem !== undefined) throw new Error(problem)
+    return parent
+  }
+
+  /** Looks after the folder of a process that has started, until the process ends. */
+  tend({ name, bindings }: FunctionRecord, child: WorkerdChild, output: Output): void {
+    const { path } = child.folder
+    const end = new AbortController()
+    void child.ended.then(() => end.abort())
+    void repeat(() => sweepCache(join(path, FOLDERS.cache)), SWEEP_MS, end.signal)
+    try {
+      child.files.watch(path)
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException
+      if (code === 'ENOENT') child.fail(`a working file has vanished: ${message}`)
+      else output.printed(`a deleted working file would go unnoticed: ${message}`)
+    }
+    if (!isStateful(bindings.workerd)) return
+    const stayDown = (problem: string): void => {
+      this.#problems.set(name, problem)
+      setTimeout(() => this.#problems.delete(name), STAY_DOWN_MS).unref()
+      child.fail(problem)
+    }
+    const checkRoom = async (): Promise<void> => {
+      if ((await roomBytesAt(path)) < ROOM_BYTES_MIN) stayDown(fullText(dirname(path)))
+    }
+    void repeat(checkRoom, ROOM_CHECK_MS, end.signal)
+    void output.fileError.then((error) => {
+      if (error.startsWith('No such file')) child.fail(`a working file in ${path} has vanished`)
+      else stayDown(`it cannot use its working files in ${dirname(path)}: ${error}`)
+    })
+  }
+}
+
+function fullText(parent: string): string {
+  return `its working files need room in ${parent}, but that disk is full`
+}
+
+function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** A check that fails is simply repeated. */
+async function repeat(
+  check: () => Promise<void>,
+  pauseMs: number,
+  end: AbortSignal,
+): Promise<void> {
+  for (let tookMs = 0; ; ) {
+    await SYSTEM_CLOCK.wait(Math.max(pauseMs, PAUSE_FACTOR * tookMs), end)
+    if (end.aborted) return
+    const startMs = performance.now()
+    await check().catch(() => {})
+    tookMs = performance.now() - startMs
+  }
+}

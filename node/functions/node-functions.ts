@@ -1,0 +1,41 @@
+/** What a node does for functions. The host beside it (`raft-p2p serve`) runs them. */
+import { isObject } from '../../base/pure/shapes.ts'
+import {
+  EARLIER_TOKENS_OPERATION,
+  HOST_PORTS_OPERATION,
+  HOST_REPORT_OPERATION,
+} from '../../protocol/host-ports.ts'
+import { LoopbackPorts, type LoopbackPortsParts } from './loopback-ports.ts'
+import { Rekeying, type RekeyingParts } from './rekeying.ts'
+
+/** A problem is forgotten if the host has not repeated it for this long. */
+const REPORT_MS_MAX = 10_000
+const PROBLEM_CHARS_MAX = 600
+
+export class NodeFunctions {
+  readonly ports: LoopbackPorts
+  readonly rekeying: Rekeying
+  #problem: string | null = null
+  #reportedMs = 0
+
+  constructor(parts: LoopbackPortsParts & RekeyingParts) {
+    this.ports = new LoopbackPorts(parts)
+    this.rekeying = new Rekeying(parts)
+  }
+
+  /** Why the host does not run some functions, or null. */
+  get problem(): string | null {
+    return performance.now() - this.#reportedMs < REPORT_MS_MAX ? this.#problem : null
+  }
+
+  /** Runs an admin operation. Returns null for one that is not about functions. */
+  admin(name: string, args: unknown): Promise<unknown> | null {
+    if (name === HOST_PORTS_OPERATION) return this.ports.open()
+    if (name === EARLIER_TOKENS_OPERATION) return this.rekeying.earlierTokens()
+    if (name !== HOST_REPORT_OPERATION) return null
+    const problem = isObject(args) && args.problem
+    this.#problem = typeof problem === 'string' ? problem.slice(0, PROBLEM_CHARS_MAX) : null
+    this.#reportedMs = performance.now()
+    return Promise.resolve({})
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * The guard of working files and the sweep of the cache, on files that the test writes as workerd
+ * does.
+ */
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { sweepCache } from '../../../../functions/workerd/folder/cache-sweep.ts'
+import { FileGuard } from '../../../../functions/workerd/folder/file-guard.ts'
+import { WorkFolder } from '../../../../functions/workerd/folder/work-folder.ts'
+
+const ID = 'a'.repeat(64)
+const parent = mkdtempSync(join(tmpdir(), 'rp2p-'))
+test.after(() => rmSync(parent, { recursive: true }))
+
+/** Returns whether a write is stopped after `act` has changed an open database. */
+async function isLostAfter(act: (database: string, guard: FileGuard) => unknown): Promise<boolean> {
+  const { path } = new WorkFolder(parent)
+  const database = join(path, 'objects/class-A', `${ID}.sqlite`)
+  mkdirSync(join(database, '..'))
+  for (const end of ['', '-wal']) writeFileSync(database + end, Buffer.alloc(4096))
+  const lost: string[] = []
+  const guard = new FileGuard((one) => lost.push(one))
+  guard.watch(path)
+  await act(database, guard)
+  await guard.confirm(ID)
+  guard.close()
+  return lost.includes(database)
+}
+
+function removeBoth(database: string): void {
+  for (const end of ['-wal', '']) rmSync(database + end)
+}
+
+test('a database that is deleted after its WAL is lost', async () => {
+  assert.ok(await isLostAfter(removeBoth))
+})
+
+test('a takeover and deleteAll() lose nothing', async () => {
+  const takeOver = (database: string, guard: FileGuard) => {
+    guard.claimed(ID)
+    removeBoth(database)
+  }
+  const reset = (database: string) => {
+    writeFileSync(`${database}.new`, '')
+    removeBoth(database)
+    renameSync(`${database}.new`, database)
+  }
+  assert.equal([await isLostAfter(takeOver), await isLostAfter(reset)], [false, false])
+})
+
+test('beyond its limit, the cache loses the entries that expire first', async () => {
+  const root = join(new WorkFolder(parent).path, 'cache')
+  mkdirSync(join(root, 'default'))
+  for (const [name, hours] of Object.entries({ a: 3, b: 1, c: -1, d: 2, '.draft': -1 })) {
+    writeFileSync(
+      join(root, 'default', name),
+      `${Date.now() + hours * 3_600_000}\r\n`.padEnd(100_000),
+    )
+  }
+  await sweepCache(root)
+  assert.equal(readdirSync(join(root, 'default')), ['.draft', 'a', 'b', 'd'])
+  await sweepCache(root, 250_000)
+  assert.equal(readdirSync(join(root, 'default')), ['.draft', 'a', 'd'])
+})
+
+test.run()

@@ -1,0 +1,62 @@
+/** The records of workerd's instances, and the handshake between them. */
+import { createHmac } from 'node:crypto'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Client } from '../../../../client/client.ts'
+import { withLocalTime } from '../../../../functions/workerd/cluster/handshake.ts'
+import { NodeRecords, withExpiry } from '../../../../functions/workerd/cluster/node-records.ts'
+import { decodeMessage, encodeMessage } from '../../../../protocol/objects.ts'
+
+const recordOf = (expiresMs: number) =>
+  `{"address":"a:1","expires_ms":${expiresMs},"instance":18446744073709551615}`
+
+/** Lists two records, and fails to open the first with this code. */
+function recordsWith(code: string): NodeRecords {
+  const pieces = [Buffer.from(recordOf(7))]
+  const admin = async (_: string, message: Uint8Array) => {
+    const { type, key } = decodeMessage(message).head as Record<string, string>
+    if (key === 'gone') throw Object.assign(new Error(code), { code })
+    const files = [
+      { key: 'gone', etag: '1' },
+      { key: 'kept', etag: '2' },
+    ]
+    return encodeMessage({ files, next: null }, type === 'read' ? pieces.pop() : undefined)
+  }
+  return new NodeRecords(() => ({ admin }) as unknown as Client, 'fn-a')
+}
+
+test('a record that vanishes after the listing is left out, and one that cannot be read is an error', async () => {
+  assert.equal(
+    (await recordsWith('not-found').live()).map(({ key }) => key),
+    ['kept'],
+  )
+  assert.is(
+    await recordsWith('timeout')
+      .live()
+      .catch(({ code }) => code),
+    'timeout',
+  )
+})
+
+test('an expired record stays expired', () => {
+  assert.equal(
+    [withExpiry(recordOf(10), 99), withExpiry(recordOf(0), 99)],
+    [recordOf(99), recordOf(0)],
+  )
+})
+
+test('only a handshake with a valid proof gets the local time', () => {
+  const headAt = (ms: number, key = 'key') => {
+    const mac = createHmac('sha256', key)
+      .update(`workerd cluster connect v2\nab\na:1\n${ms}\ncd`)
+      .digest('hex')
+    return `CONNECT cluster:1 HTTP/1.1\r\ncf-cluster-auth: ab.${ms}.cd.${mac}\r\n\r\n`
+  }
+  const beforeMs = Date.now()
+  const head = withLocalTime(headAt(5), 'key', 'a:1')
+  const ms = Number(/ab\.(\d+)/.exec(head)?.[1])
+  assert.ok(ms >= beforeMs && head === headAt(ms))
+  assert.is(withLocalTime(headAt(5, 'other'), 'key', 'a:1'), headAt(5, 'other'))
+})
+
+test.run()

@@ -2,7 +2,7 @@
  * Nodes that run functions on workerd, on this machine or in a lab, driven by the command line as a
  * user would.
  */
-import { readFileSync } from 'node:fs'
+import { readFileSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
@@ -58,6 +58,22 @@ export class AppNode {
     await this.raft('d1', 'migrate', STATEFUL_APP)
   }
 
+  async setSecret(key: string, value: string, name = 'stateful'): Promise<void> {
+    const { code, stderr } = await this.attempt(['functions', 'secret', name, key], value)
+    assert.is(code, 0, stderr)
+  }
+
+  /** Kills the node, its host and its instances, as a power cut does. */
+  async killAll(): Promise<void> {
+    signalAll(this.pids, 'SIGKILL')
+    await this.node.kill()
+  }
+
+  /** Starts the stopped node with these changes. */
+  with(changes: NodeOptions): AppNode {
+    return new AppNode(new NodeProcess({ ...this.node.options, ...changes }), this.url)
+  }
+
   send(path: string, name = 'stateful', init: RequestInit = {}): Promise<Answer> {
     return http(this.url, `/fn/${name}/${path}`, init)
   }
@@ -93,11 +109,16 @@ export class AppNode {
   }
 
   get instancePids(): number[] {
-    return childrenOf(this.hostPid)
+    return childrenOf(this.node.pid).flatMap(childrenOf)
+  }
+
+  /** The working folder of the newest instance. */
+  get folder(): string {
+    return readlinkSync(`/proc/${this.instancePids.at(-1)}/cwd`)
   }
 
   get pids(): number[] {
-    return [this.node.pid, this.hostPid, ...this.instancePids]
+    return [this.node.pid, ...childrenOf(this.node.pid), ...this.instancePids]
   }
 }
 
@@ -115,6 +136,7 @@ export async function startApps(
       machine?.start(options) ?? new NodeProcess({ ...options, env: { ...root, ...given.env } })
     apps.push(new AppNode(node, (await machine?.door(port)) ?? `http://127.0.0.1:${port}`))
   }
+  for (const { node } of apps) await node.running.waitForEvent('functions', undefined, 90_000)
   await asAdmin((apps[0] as AppNode).node, (admin) => {
     const count = () =>
       accessOf(admin)

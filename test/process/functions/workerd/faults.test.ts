@@ -5,11 +5,8 @@
  * The faults hit the home that runs the register's object, and then the one that runs the database.
  * `BALLAST_MB=100` makes the register's object and the database that large.
  */
-import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Operation } from '../../../sim/history.ts'
-import { checkLinearizable, explain } from '../../../sim/linear/linearizable.ts'
 import { cleanUp } from '../../../support/process/harness.ts'
 import {
   createNatLab,
@@ -20,56 +17,15 @@ import {
 import { story } from '../../../support/story.ts'
 import { useAllState } from './all-state.ts'
 import { type AppNode, ownerOf, signalAll, startApps } from './app-cluster.ts'
+import { checkWorkload, KINDS, startWorkload, stopWorkload } from './app-workload.ts'
 import { databaseOwnerOf } from './database-owner.ts'
 
 const BALLAST_MB = Number(process.env.BALLAST_MB ?? 3)
-const KINDS = ['object', 'd1']
 const inLab = natLabAllowed() ? test : test.skip
 const step = story(inLab)
-const nowUs = () => Math.round(performance.now() * 1000)
 
 let lab: NatLab
 let apps: AppNode[]
-const history: Operation[] = []
-/** Each count has the times of its call. A null count is an increment whose fate is unknown. */
-const counts: { kind: string; callUs: number; returnUs: number; count: number | null }[] = []
-const queued: string[] = []
-const loops: Promise<void>[] = []
-let serial = 0
-let isOver = false
-
-async function useRegister(app: AppNode, key: string, op: 'get' | 'put'): Promise<boolean> {
-  const [callUs, value] = [nowUs(), op === 'put' ? `v${serial++}` : null]
-  const { status, text } = await app.send(
-    op === 'put' ? `${key}-write/register?${value}` : `${key}-read/register`,
-  )
-  const call = { client: apps.indexOf(app), op, key, value, expected: null, callUs }
-  if (status !== 200) history.push({ ...call, returnUs: null, status: 'unknown', output: null })
-  else
-    history.push({
-      ...call,
-      returnUs: nowUs(),
-      status: 'ok',
-      output: op === 'get' ? JSON.parse(text) : null,
-    })
-  return status === 200
-}
-
-async function increment(app: AppNode, kind: string): Promise<boolean> {
-  const callUs = nowUs()
-  const { status, text } = await app.send(`${kind}-increment/counter`)
-  counts.push({ kind, callUs, returnUs: nowUs(), count: status === 200 ? Number(text) : null })
-  return status === 200
-}
-
-async function enqueue(app: AppNode): Promise<boolean> {
-  const name = `message-${serial++}`
-  return (await app.send(`send/${name}?1`)).status === 200 && queued.push(name) > 0
-}
-
-async function repeat(step: () => Promise<boolean>): Promise<void> {
-  while (!isOver) await sleep((await step()) ? 300 : 1000)
-}
 
 function freeze(pids: readonly number[]): () => void {
   signalAll(pids, 'SIGSTOP')
@@ -97,7 +53,7 @@ const FAULTS: Record<string, (app: AppNode) => () => unknown> = {
 }
 
 test.after(async () => {
-  isOver = true
+  stopWorkload()
   await lab?.close()
   await cleanUp()
 })
@@ -109,13 +65,7 @@ step('every binding works across the homes', async () => {
   await useAllState(apps)
   for (const kind of KINDS)
     await apps[0]?.until(`${kind}-grow/register`, (size) => size > BALLAST_MB * 1e6)
-  for (const app of apps) {
-    loops.push(repeat(() => enqueue(app)))
-    for (const kind of KINDS) {
-      loops.push(repeat(() => increment(app, kind)))
-      for (const op of ['get', 'put'] as const) loops.push(repeat(() => useRegister(app, kind, op)))
-    }
-  }
+  startWorkload(apps)
 })
 
 for (const [at, [name, begin]] of Object.entries(FAULTS).entries()) {
@@ -152,28 +102,7 @@ for (const name of ['a partition', 'a frozen instance', 'a killed machine']) {
 
 step(
   'the registers and counters are linearizable, and every queued message has arrived',
-  async () => {
-    isOver = true
-    await Promise.all(loops)
-    const verdict = checkLinearizable(history)
-    assert.is(verdict.ok, true, verdict.ok === false ? explain(verdict) : 'the search gave up')
-    for (const kind of KINDS) {
-      assert.ok(history.filter(({ key, output }) => key === kind && output !== null).length > 10)
-      const all = counts.filter((one) => one.kind === kind)
-      const known = all.flatMap((one) => (one.count === null ? [] : { ...one, count: one.count }))
-      assert.is(new Set(known.map(({ count }) => count)).size, known.length)
-      for (const one of known) {
-        assert.ok(known.every(({ returnUs, count }) => returnUs >= one.callUs || count < one.count))
-        assert.ok(one.count <= all.filter(({ callUs }) => callUs <= one.returnUs).length)
-      }
-      const total = await apps[0]?.until(`${kind}-read/counter`)
-      assert.ok(
-        known.length > 10 && known.every(({ count }) => count <= total) && total <= all.length,
-      )
-    }
-    assert.ok(queued.length > 10)
-    await apps[0]?.until('arrived', (names) => queued.every((name) => names.includes(name)))
-  },
+  checkWorkload,
 )
 
 test.run()

@@ -2,7 +2,7 @@
 // long
 /** One app with every kind of state, on a cluster of Node, Bun and Deno with TLS. */
 import { once } from 'node:events'
-import { existsSync, readlinkSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
@@ -119,7 +119,7 @@ if (process.platform === 'linux') {
     const owner = await ownerOf(apps, 'clock')
     await eventually('the old versions to end', () => owner.instancePids.length === 1)
     const [pid = 0] = owner.instancePids
-    const folder = readlinkSync(`/proc/${pid}/cwd`)
+    const folder = owner.folder
     await owner.ask('object-alarm/clock?1500')
     signalAll([owner.hostPid], 'SIGKILL')
     await eventually('the instance to end', () => !isRunning(pid) && !existsSync(folder))

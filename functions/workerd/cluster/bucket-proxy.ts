@@ -2,14 +2,10 @@
  * The S3 endpoint of one instance. It passes the signed requests to the node unchanged, and
  * corrects what workerd would wrongly trust (docs/internals/workerd.md).
  */
-import { once } from 'node:events'
-import { get, type IncomingMessage, type ServerResponse } from 'node:http'
-import { text } from 'node:stream/consumers'
+import { connect, createServer } from 'node:net'
 import { listenOnLoopback } from '../../../base/streams.ts'
-import { Forwarder } from '../../host/forward.ts'
-import { refuse } from '../../host/pass-back.ts'
-import { HttpServer } from '../../http-server.ts'
 import type { WorkerdChild } from '../child.ts'
+import { relayHttp, type Verdict } from './http-relay.ts'
 import { RECORDS_PREFIX, withExpiry } from './node-records.ts'
 
 export interface BucketProxyParts {
@@ -23,52 +19,32 @@ export interface BucketProxyParts {
 const LOOPBACK = '127.0.0.1'
 /** workerd would run the code under this prefix, which no administrator has signed. */
 const DEPLOYS_PREFIX = 'v1/deploy/'
-const NO_SUCH_KEY = '<Error><Code>NoSuchKey</Code></Error>'
+const NO_SUCH_KEY = { status: 404, text: '<Error><Code>NoSuchKey</Code></Error>' }
 const OBJECT_FILE = /^v1\/do\/[^/]+\/([^/]+)\/(leader\.json$)?/
 const RECORDS_LISTING = `prefix=${encodeURIComponent(RECORDS_PREFIX)}`
 
 /** Returns the endpoint's URL. It closes when the process ends. */
 export async function serveBucket({ port, child, unlisted }: BucketProxyParts): Promise<string> {
-  const forwarder = new Forwarder({ target: { host: LOOPBACK, port }, added: () => [] })
-  const request = async (incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> => {
-    const { method, url = '' } = incoming
+  const judge = async (method: string, url: string): Promise<Verdict> => {
     const key = url.slice(url.indexOf('/', 1) + 1)
-    if (key.startsWith(DEPLOYS_PREFIX)) return refuse(outgoing, 404, NO_SUCH_KEY)
+    if (key.startsWith(DEPLOYS_PREFIX)) return NO_SUCH_KEY
     // workerd compares a record's expiry with its own wall clock. Here a record lives until its
     // instance or a host marks it as expired, so only the host's lease decides on a takeover.
     if (method === 'GET' && key.startsWith(RECORDS_PREFIX))
-      return passEdited(port, incoming, outgoing, (record) =>
-        withExpiry(record, Number.MAX_SAFE_INTEGER),
-      )
+      return (record) => withExpiry(record, Number.MAX_SAFE_INTEGER)
     if (method === 'GET' && key.startsWith('?') && key.includes(RECORDS_LISTING))
-      return passEdited(port, incoming, outgoing, (listing) => without(listing, unlisted()))
+      return (listing) => without(listing, unlisted())
     const [, id, claim] = (method === 'PUT' && OBJECT_FILE.exec(key)) || []
     if (id !== undefined) await (claim ? child.files.claimed(id) : child.files.confirm(id))
     child.failed.throwIfAborted()
-    forwarder.request(incoming, outgoing, () => {})
+    return 'pass'
   }
-  const { server } = new HttpServer({
-    request: (incoming, outgoing) => request(incoming, outgoing).catch(() => outgoing.destroy()),
-    upgrade: (_, socket) => socket.destroy(),
-    handOverFor: () => null,
-    keepsCallers: true,
-  })
+  const server = createServer({ noDelay: true }, (near) =>
+    relayHttp(near, connect({ host: LOOPBACK, port, noDelay: true }), judge),
+  )
   const own = await listenOnLoopback(server)
   void child.ended.then(() => server.close())
   return `http://${LOOPBACK}:${own}`
-}
-
-async function passEdited(
-  port: number,
-  { url: path, headers }: IncomingMessage,
-  outgoing: ServerResponse,
-  edit: (body: string) => string,
-): Promise<void> {
-  const hop = get({ host: LOOPBACK, port, path, headers }).on('error', () => {})
-  const [answer] = (await once(hop, 'response')) as [IncomingMessage]
-  const body = Buffer.from(edit(await text(answer)))
-  outgoing.writeHead(answer.statusCode ?? 502, { ...answer.headers, 'content-length': body.length })
-  outgoing.end(body)
 }
 
 function without(listing: string, keys: readonly string[]): string {

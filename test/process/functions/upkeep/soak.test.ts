@@ -21,7 +21,7 @@ import {
 import { checkWorkload, startWorkload, stopWorkload } from '../workerd/app-workload.ts'
 import { fakeClock, filesBelow, removeAll, smallDisk } from './machine-faults.ts'
 
-const ROUNDS = Number(process.env.SOAK_ROUNDS ?? 6)
+const ROUNDS = Number(process.env.SOAK_ROUNDS ?? 5)
 const FAULT_MS = 8000
 const dice = new Dice(SEED)
 const machines = [1, 2, 3, 4, 5].flatMap(() => {

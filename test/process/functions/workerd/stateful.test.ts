@@ -53,6 +53,13 @@ test("an object's WebSockets reach each other across nodes", async () => {
   for (const socket of sockets) socket.terminate()
 })
 
+test("R2 objects of each size pass each runtime's bucket proxy whole", async () => {
+  for (const app of apps) {
+    for (const size of [0, 70_000, 9_500_000])
+      assert.is(await app.until(`r2-round-trip/a%20b?${size}`), true)
+  }
+})
+
 test('an R2 bucket is read and written over S3', async () => {
   const [Bucket, prefix] = ['fn-stateful', 'v1/services/r2/files/']
   const keys = JSON.parse(await first.raft('bucket', 'access', `${Bucket}/${prefix}`, '--json'))

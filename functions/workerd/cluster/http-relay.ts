@@ -1,0 +1,93 @@
+/**
+ * Relays HTTP/1.1 from workerd to its node, and lets a caller judge each request. It reads only the
+ * heads, because a proxy on `node:http` costs a durable write far more. That relies on this client:
+ * it gives each body a length, and sends no request before it has the last answer.
+ */
+import type { Socket } from 'node:net'
+import { Transform, Writable } from 'node:stream'
+import { without } from '../../caller.ts'
+import { AnswerParser } from '../../host/answer-parser.ts'
+import type { Head } from '../../host/pass-back.ts'
+import { HEAD_BYTES_MAX, refuseOn } from '../../http-server.ts'
+
+export type Edit = (body: string) => string
+/** An Edit passes a GET, and changes the body of its answer. */
+export type Verdict = 'pass' | Edit | { readonly status: number; readonly text: string }
+
+/** Both connections close if `judge` rejects. */
+export function relayHttp(
+  near: Socket,
+  far: Socket,
+  judge: (method: string, url: string) => Promise<Verdict>,
+): void {
+  let editor: ((bytes: Buffer) => Buffer | null) | null = null
+  let begun: Buffer | null = null
+  /** The bytes of the current request that have not been passed on. */
+  let leftBytes = 0
+  const pass = async (piece: Buffer): Promise<void> => {
+    const bytes = begun === null ? piece : Buffer.concat([begun, piece])
+    if (leftBytes === 0) {
+      const request = requestIn(bytes)
+      begun = request === null ? bytes : null
+      if (request === null) return
+      const verdict = await judge(request.method, request.url)
+      if (typeof verdict === 'object') return refuseOn(near.unpipe(), verdict.status, verdict.text)
+      editor = verdict === 'pass' ? null : editorOf(verdict)
+      leftBytes = request.sizeBytes
+    }
+    leftBytes -= bytes.length
+    if (leftBytes < 0) throw new Error('a request must wait for the answer to the one before')
+    if (!far.write(bytes)) await new Promise((resolve) => far.once('drain', resolve))
+  }
+  const requests = new Writable({
+    write: (piece, _, done) => void pass(piece).then(() => done(), done),
+  })
+  const answers = new Transform({
+    transform(bytes: Buffer, _, done): void {
+      try {
+        done(null, editor === null ? bytes : editor(bytes))
+      } catch (error) {
+        done(error as Error)
+      }
+    },
+  })
+  for (const stream of [near, far, requests, answers]) stream.on('error', () => near.destroy())
+  near.once('close', () => far.destroy()).pipe(requests)
+  far.pipe(answers).pipe(near)
+}
+
+/** Returns null while the head is incomplete. `sizeBytes` counts the head and the body. */
+function requestIn(bytes: Buffer): { method: string; url: string; sizeBytes: number } | null {
+  const end = bytes.indexOf('\r\n\r\n')
+  if (end === -1 && bytes.length <= HEAD_BYTES_MAX) return null
+  const head = bytes.toString('latin1', 0, end)
+  if (end === -1 || /\r\ntransfer-encoding:/i.test(head))
+    throw new Error('a request must have a head of limited size, and a length')
+  const [method = '', url = ''] = head.split(' ', 2)
+  const [, length = '0'] = /\r\ncontent-length: *(\d+)/i.exec(head) ?? []
+  return { method, url, sizeBytes: end + 4 + Number(length) }
+}
+
+/**
+ * Returns a function that takes the pieces of an answer, and with the last returns the edited one.
+ */
+function editorOf(edit: Edit): (bytes: Buffer) => Buffer | null {
+  const [heads, pieces]: [Head[], Buffer[]] = [[], []]
+  const parser = new AnswerParser({
+    head: (one) => heads.push(one),
+    piece: (one) => pieces.push(one),
+  })
+  return (bytes) => {
+    parser.push(bytes)
+    const head = parser.isComplete ? heads.pop() : undefined
+    if (head === undefined) return null
+    const body = edit(Buffer.concat(pieces).toString('latin1'))
+    const headers = without(head.rawHeaders, ['content-length', 'transfer-encoding'])
+    const lines = headers.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join('')
+    const status = `HTTP/1.1 ${head.statusCode} ${head.statusMessage}`
+    return Buffer.from(
+      `${status}\r\n${lines}content-length: ${body.length}\r\n\r\n${body}`,
+      'latin1',
+    )
+  }
+}

@@ -101,7 +101,7 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
       'members',
     )
   if (!isForGood || options.dryRun === true || view.confirm === null) {
-    return printChange(await make(options), view)
+    return printMemberChange(await make(options), change, view)
   }
   // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the
   // configuration has changed since.
@@ -115,7 +115,20 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
   ])
   if (!isAgreed)
     throw new CommandError('not-confirmed', 'the removal was not confirmed, so nothing was changed')
-  return printChange(await make({ ifConfig: planned.configIndex }), view)
+  return printMemberChange(await make({ ifConfig: planned.configIndex }), change, view)
+}
+
+async function printMemberChange(
+  result: ChangeResult,
+  { revoke }: MemberChange,
+  view: View,
+): Promise<number> {
+  const code = await printChange(result, view)
+  if (revoke && !result.dryRun && !view.json)
+    view.remark(
+      'The secret is revoked. `raft-p2p token` prints the new tokens, and new machines need: raft-p2p invite',
+    )
+  return code
 }
 
 type TransferArguments = { readonly to: string | null; readonly timeoutMs: number }

@@ -63,7 +63,10 @@ async function replaceKeys(invocation: Invocation, names: readonly string[]): Pr
       report(invocation, made, [`The new token of ${escapeControls(name)}: ${made.token}`])
       left.shift()
     }
-    if (!view.json) view.remark('Print their new S3 keys with: raft-p2p bucket access')
+    if (!view.json)
+      view.remark(
+        'For their new S3 keys, repeat each `raft-p2p bucket access` with the arguments that it had.',
+      )
   }
   await withClient(invocation, 'admin', replace, OPERATOR).catch((error) => {
     const { code, message } = failureOf(error)

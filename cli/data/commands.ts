@@ -59,6 +59,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
     help: 'make a data directory that begins a new cluster from a backup',
     notes: [
       'The file - is stdin: gunzip < backup.raft.gz | raft-p2p snapshot restore - --data DIR',
+      'To move to a new topic, name the old one here, which opens the secrets of functions, and give join the new one.',
     ],
     flags: {
       ...DATA,

@@ -102,6 +102,7 @@ export const restore: Run = async (given) => {
       `Start it with: raft-p2p join <topic> ${dataFlag(path)}`,
       `On other machines: raft-p2p join <topic>.${clusterId}`,
       AFTER_ROTATION,
+      'A machine with old data keeps its directory, and first runs: raft-p2p rejoin',
       ...held.lines,
     ])
   } finally {

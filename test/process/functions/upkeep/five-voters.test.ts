@@ -11,19 +11,21 @@ import { type AppNode, STATEFUL_APP, signalAll, startApps } from '../workerd/app
 
 test.after(cleanUp)
 
-test('rows that were acknowledged beside a silent member outlast two others', async () => {
+test('rows that were acknowledged beside two silent members outlast two others', async () => {
   const apps = await startApps([1, 2, 3, 4, 5].map((at) => ({ args: ['--name', `n${at}`] })))
-  const [n1, n2, n3, , n5] = apps as [AppNode, AppNode, AppNode, AppNode, AppNode]
+  const [n1, n2, n3, n4, n5] = apps as [AppNode, AppNode, AppNode, AppNode, AppNode]
   await n1.raft('deploy', STATEFUL_APP)
   await eventually(
     'n1 to lead',
     async () => (await n1.attempt(['leader', 'transfer', 'n1'])).code === 0,
   )
-  const names = Array.from({ length: 20 }, (_, at) => `object-row/${at}`)
-  const frozen = n5.pids
-  signalAll(frozen, 'SIGSTOP')
+  const names = Array.from({ length: 30 }, (_, at) => `object-row/${at}`)
+  for (const name of names) await n1.until(`${name}?0`)
+  signalAll([n4.node.pid, n5.node.pid], 'SIGSTOP')
   const counts = await Promise.all(names.map((name) => n1.until(`${name}?40000`)))
-  await Promise.all([n1.killAll(), n2.killAll()]).finally(() => signalAll(frozen, 'SIGCONT'))
+  // The silent members restart, or they would still read the chunks from their sockets.
+  await Promise.all([n1, n2, n4, n5].map((app) => app.killAll()))
+  for (const { node } of [n4, n5]) node.restart()
 
   await n3.until('object-write/other?1')
   await asAdmin(n3.node, async (admin) => {

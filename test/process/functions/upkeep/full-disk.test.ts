@@ -18,6 +18,7 @@ test.before(async () => {
   ;[n1, n2] = (await startApps([small, {}])) as [AppNode, AppNode]
   await n2.raft('deploy', STATEFUL_APP)
 })
+test.after.each(() => disk?.free())
 test.after(async () => {
   disk?.unmount()
   await cleanUp()

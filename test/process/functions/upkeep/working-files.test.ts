@@ -7,7 +7,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, temporaryDirectory } from '../../../support/process/harness.ts'
-import { type AppNode, projectOf, STATEFUL_APP, startApps } from '../workerd/app-cluster.ts'
+import {
+  type AppNode,
+  projectOf,
+  STATEFUL_APP,
+  signalAll,
+  startApps,
+} from '../workerd/app-cluster.ts'
 import { filesBelow, removeAll } from './machine-faults.ts'
 
 const TMPDIR = temporaryDirectory()
@@ -53,6 +59,8 @@ test('an emptied TMPDIR disturbs nothing', () =>
     await countToTen(app, 'tmp')
     const instance = await app.ask('instance')
     removeAll(filesBelow(TMPDIR))
+    // The host's idle connections to the instance end meanwhile.
+    await sleep(3000)
     assert.equal([await app.ask('object-increment/tmp'), await app.ask('instance')], [11, instance])
   }))
 
@@ -118,7 +126,7 @@ async function withProject(name: string, project: string, check: () => Promise<v
   await check().finally(async () => {
     const pid = first.instancePids.at(-1) as number
     await first.raft('functions', 'remove', name)
-    process.kill(pid, 'SIGKILL')
+    signalAll([pid], 'SIGKILL')
     await eventually('its end', () => first.instancePids.length === 1)
   })
 }

@@ -108,7 +108,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, the signal',
     check: 'holders',
-    seed: 9,
+    seed: 16,
   },
   {
     name: 'a holder does not notice that its machine slept',

@@ -255,7 +255,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (!this.#log.matches({ index: message.prevIndex, term: message.prevTerm })) {\n',
     replace: '    if (message.prevIndex > this.#log.lastIndex) {\n',
     breaks: 'paper 5.3',
-    seed: 76,
+    seed: 218,
   },
   {
     name: 'the leader does not back up to where the logs match',

@@ -19,6 +19,11 @@ import {
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 import type { View } from '../output/types.ts'
 
+/**
+ * A client that moves to the leader gives up on an answer after a second, and a rotation may take
+ * longer.
+ */
+const STAYING = { ...OPERATOR, followLeader: false }
 const REMEDY = 'Give each a new token, and with it new S3 keys: raft-p2p user token NAME'
 
 /**
@@ -35,7 +40,7 @@ export async function withRevocation(
     names: revokes ? await exposedUsers(client) : [],
     code: await change(client, view),
   })
-  const { names, code } = await withClient(invocation, 'admin', both, OPERATOR)
+  const { names, code } = await withClient(invocation, 'admin', both, STAYING)
   if (names.length === 0) return code
   if (!replaces) warn(invocation.io, `${exposedText(names)}. ${REMEDY}`)
   else if (!switchFlag(invocation, 'dry-run')) await replaceKeys(invocation, names)
@@ -68,7 +73,7 @@ async function replaceKeys(invocation: Invocation, names: readonly string[]): Pr
         'For their new S3 keys, repeat each `raft-p2p bucket access` with the arguments that it had.',
       )
   }
-  await withClient(invocation, 'admin', replace, OPERATOR).catch((error) => {
+  await withClient(invocation, 'admin', replace, STAYING).catch((error) => {
     const { code, message } = failureOf(error)
     throw new CommandError(
       code,

@@ -2,11 +2,9 @@
 import { existsSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
-import { accessOf } from '../../functions/host/access.ts'
 import { presentOf, unsignedWarning } from '../../functions/store/versions.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError, warn } from '../command.ts'
-import { withClient } from '../connect/with-client.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
 import {
   chooseEngine,
@@ -16,7 +14,7 @@ import {
   localDestination,
 } from './engine.ts'
 import { NO_HOST } from './function-logs.ts'
-import { functions } from './functions.ts'
+import { functions, withAccess } from './functions.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
 import { checkName } from './names.ts'
 import { checkCron } from './project/cron.ts'
@@ -48,8 +46,8 @@ export const deploy: Run = async (invocation) => {
   const flag = engineOfFlag(invocation)
   const plan = await planOf({ path, name, environment, mode: 'production', touch() {} })
   const early = await earlyCode(plan, flag)
-  return withClient(invocation, 'admin', async (client) => {
-    const access = await accessOf(client)
+  return withAccess(invocation, async (access) => {
+    const { client } = access
     const present = await presentOf(access, plan.name)
     const engine = chooseEngine(plan, flag, await destinationOf(access, present))
     const code = engine === early.engine ? early : await codeFor(plan, engine)
@@ -57,9 +55,9 @@ export const deploy: Run = async (invocation) => {
     const kept = isResumed ? await keptClasses(client, plan.name) : null
     const project = projectOf(plan, code, present.bindings, kept)
     const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
-    if (unsigned !== null) warn(invocation.io, unsigned)
     printWarnings(invocation, project)
     const { record, notes } = await release(access, project, choices, present.bindings)
+    if (unsigned !== null) warn(invocation.io, unsigned)
     // A failure is harmless while the version is deployed, and `functions remove` writes them too.
     await keepClasses(client, record).catch(() => {})
     const nodes = await rollout(access, record)

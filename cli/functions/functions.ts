@@ -61,8 +61,7 @@ export const functions: Run = async (invocation) => {
   }
   const [name] = args
   if (name !== undefined) checkName(name)
-  return withClient(invocation, 'admin', async (client) => {
-    const access = await accessOf(client)
+  return withAccess(invocation, async (access) => {
     // An action on a name requires that function to exist, except `rollback`, which can restore a
     // deleted one, and `set` and `secret`, which may precede the first deploy.
     const isNeeded = name !== undefined && !['rollback', 'set', 'secret'].includes(word)
@@ -71,8 +70,19 @@ export const functions: Run = async (invocation) => {
     }
     const unsigned =
       name && ['rollback', 'set', 'secret'].includes(word) && (await unsignedWarning(access, name))
+    const code = await action(invocation, access, name ?? '')
     if (unsigned) warn(invocation.io, unsigned)
-    return action(invocation, access, name ?? '')
+    return code
+  })
+}
+
+/** The client stays with its node, because a move would end the transfer of the kept classes. */
+export function withAccess<T>(
+  invocation: Invocation,
+  work: (access: Access) => Promise<T>,
+): Promise<T> {
+  return withClient(invocation, 'admin', (client) => accessOf(client).then(work), {
+    followLeader: false,
   })
 }
 

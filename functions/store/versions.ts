@@ -83,8 +83,8 @@ export async function unsignedWarning(access: Access, name: string): Promise<str
     (await storedAt(access, name)) ?? (await storedAt(access, name, keyOfPending(name)))
   if (stored?.record !== null) return null
   return stored.retired === null
-    ? `no token of this cluster opens the stored version of ${name}, so a new version will lack its secrets, settings and port`
-    : `the stored version of ${name} was signed before a rotation. Its secrets, settings and port are kept: check them with raft-p2p functions`
+    ? `no token of this cluster opened the last version of ${name}, so the new one lacks its secrets, settings and port: set them again`
+    : `the last version of ${name} was signed before a rotation. Its secrets, settings and port are kept: check them with raft-p2p functions`
 }
 
 /**

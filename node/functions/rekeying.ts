@@ -27,8 +27,11 @@ export interface RekeyingParts {
   readonly log: Log
 }
 
-/** The answer to a rotation waits at most this long. */
-const WAIT_MS_MAX = 3000
+/**
+ * The answer to a rotation waits only briefly, because a client that is moving to the leader gives
+ * up after a second. That to a revocation waits longer, so that the old keys have ended by then.
+ */
+const WAIT_MS_MAX = { rotation: 300, revocation: 3000 }
 const RETRY_MS_MAX = 30_000
 
 export class Rekeying {
@@ -69,7 +72,8 @@ export class Rekeying {
       .finally(() => {
         this.#running = null
       })
-    await Promise.race([this.#running, pause(WAIT_MS_MAX, null, { ref: false })])
+    const cause = this.#record?.access?.rekeying?.isRevoked ? 'revocation' : 'rotation'
+    await Promise.race([this.#running, pause(WAIT_MS_MAX[cause], null, { ref: false })])
   }
 
   async earlierTokens(): Promise<EarlierTokens> {

@@ -53,6 +53,9 @@ async function restartWithHost(): Promise<void> {
   await app.node.ready()
 }
 
+const changed = (words: RegExp) =>
+  app.node.running.waitForEvent('config.changed', ({ reason }) => words.test(`${reason}`))
+
 const answers = (text: string) =>
   eventually(
     () => `${text}\n${app.log}`,
@@ -89,8 +92,6 @@ test('a rotation that a crash interrupts loses nothing, and ends after the resta
       ),
     )
   })
-  const changed = (words: RegExp) =>
-    app.node.running.waitForEvent('config.changed', ({ reason }) => words.test(`${reason}`))
   const rotating = app.attempt(['token', 'rotate'])
   await changed(/renewed/)
   await restartWithHost()
@@ -105,6 +106,7 @@ test('a record from before a rotation does not run again, and a deploy keeps its
   const url = await app.node.url()
   const old = `${await get(url, 'functions/hello')}`
   await app.raft('token', 'rotate')
+  await changed(/rotation is complete/)
   await put(url, 'functions/hello', old)
   await app.raft('token', 'rotate')
   await restartWithHost()
@@ -116,7 +118,7 @@ test('a record from before a rotation does not run again, and a deploy keeps its
   await put(await app.node.url(), 'functions/hello', 'damaged')
   assert.match(
     (await app.attempt(['deploy', 'hello', moduleOf('last')])).stderr,
-    'will lack its secrets',
+    'lacks its secrets',
   )
 })
 

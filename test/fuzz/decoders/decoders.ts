@@ -45,6 +45,11 @@ export const DECODERS: readonly AnyRow[] = [
 /** Why an export with the name of a decoder, or a file that reads JSON or text, needs no row. */
 export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/store/workerd-bindings.ts#isStateful': 'looks at a signed record',
+  'functions/workerd/account.ts#isFunctionUser': 'looks at a user that a node has listed',
+  'functions/workerd/files.ts#findFile': 'returns the bytes of an object unread',
+  'objects/catalog/public.ts#isPublicObject': 'looks at the catalog',
+  'objects/catalog/public.ts#isPublicListing': 'looks at the catalog',
+  'objects/catalog/public.ts#isAppInternal': 'looks at the catalog',
   'functions/workerd/binary.ts#findWorkerd': 'looks for a package',
   'functions/workerd/bindings/call-messages.ts':
     'both ends are ours; unit/functions/workerd tests the round trip',

@@ -8,7 +8,7 @@
 import { fromHex, toHex } from '../../base/pure/hex.ts'
 import { type Checked, flag, hex, integer, type Shape, text } from '../../base/pure/shapes.ts'
 import { packUtf8 } from '../../base/pure/utf8.ts'
-import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { list, optional, record } from '../../protocol/schema.ts'
 
 export const CHUNK_BYTES = 2 * 1024 * 1024
@@ -247,6 +247,9 @@ export function decodeChunk(name: string, value: Uint8Array): Chunk {
     version: reader.u64(),
     holders: [] as number[],
   }
-  while (reader.remaining >= 4) chunk.holders.push(reader.u32())
-  return reader.remaining > 0 ? { ...chunk, isOfApp: true } : chunk
+  while (reader.remaining > 1) chunk.holders.push(reader.u32())
+  if (reader.remaining === 0) return chunk
+  const mark = reader.u8()
+  if (mark !== 1) throw new MalformedError(`the mark of a chunk must be 1, but is ${mark}`)
+  return { ...chunk, isOfApp: true }
 }

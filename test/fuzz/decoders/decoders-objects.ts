@@ -146,10 +146,14 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
     name: 'the row of a chunk',
     covers: ['objects/catalog/records.ts#decodeChunk'],
     kind: 'bytes',
-    values: fc.record({
-      ...{ name: fc.constant('c'), size: u32, crc: u32, version: u32 },
-      holders: fc.array(u32, { maxLength: 4 }),
-    }),
+    values: fc.record(
+      {
+        ...{ name: fc.constant('c'), size: u32, crc: u32, version: u32 },
+        holders: fc.array(u32, { maxLength: 4 }),
+        isOfApp: fc.constant(true),
+      },
+      { requiredKeys: ['name', 'size', 'crc', 'version', 'holders'] },
+    ),
     encode: encodeChunk,
     decode: throwing((bytes) => decodeChunk('c', bytes), MalformedError),
     again: 'bytes',

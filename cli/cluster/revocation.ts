@@ -49,7 +49,13 @@ export async function withRevocation(
 
 async function exposedUsers(client: Client): Promise<string[]> {
   const { featureLevel = 1 } = await client.status()
-  return (featureLevel < USERS_LEVEL ? [] : await usersOf(client))
+  if (featureLevel < USERS_LEVEL) return []
+  const users = await usersOf(client).catch((error) => {
+    // A custom state machine has no users.
+    if (failureOf(error).code === 'unsupported') return []
+    throw error
+  })
+  return users
     .filter((user) => user.hasToken || user.hasPassword)
     .filter((user) => featureLevel < REKEYING_LEVEL || !isFunctionUser(user))
     .map(({ name }) => name)

@@ -18,7 +18,7 @@ import {
 } from '../../support/process/harness.ts'
 
 const own = suite('a state machine on the command line')
-own.after(cleanUp)
+own.after.each(cleanUp)
 
 const VOTES = join(ROOT, 'examples/votes.js')
 
@@ -76,5 +76,24 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
     assert.is((await node.stop()).code, 0)
   })
 }
+
+own('its secret can be revoked, although it has no users', async () => {
+  const data = temporaryDirectory()
+  const args = ['--machine', VOTES, '--expect', '1', '--no-lan', ...QUICK_ELECTIONS]
+  const node = new NodeProcess({ data, args })
+  await node.ready()
+  const run = async (...words: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await raft([...words, '--data', data])
+    assert.is(code, 0, stderr)
+    return stdout
+  }
+  assert.is(await run('call', 'vote', 'tea'), '1\n')
+  for (const flags of [[], ['--replace-keys']]) {
+    const before = await run('token', '--role', 'write')
+    await run('token', 'rotate', '--revoke', ...flags)
+    assert.is.not(await run('token', '--role', 'write'), before)
+  }
+  assert.is(await run('ask', 'counts'), '{"tea":1}\n')
+})
 
 own.run()

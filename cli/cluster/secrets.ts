@@ -115,7 +115,7 @@ function askRemote<T>(
   ask: (client: Client) => Promise<T>,
 ): Promise<T | null> {
   return withClient(invocation, 'admin', ask, OPERATOR).catch((error) => {
-    warn(invocation.io, `the cluster was asked in vain: ${failureOf(error).message}`)
+    warn(invocation.io, `the request to the nodes of --connect failed: ${failureOf(error).message}`)
     return null
   })
 }

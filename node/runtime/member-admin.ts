@@ -72,7 +72,7 @@ export interface MemberAdminParts extends OwnRemovalParts {
   readonly noteLeaving: (leaving: boolean) => void
   /** Returns 32 random hex digits. */
   readonly randomId: () => string
-  /** Gives the functions their new keys, before a rotation is answered. It never rejects. */
+  /** Starts to give the functions their new keys, and waits briefly for it. It never rejects. */
   readonly rekey?: (() => Promise<void>) | undefined
 }
 

@@ -15,8 +15,8 @@ import type { ChunkFile, Copies } from './copies.ts'
 import { copiesRequired, copiesWanted, ranked, reachableIds } from './placement.ts'
 
 /**
- * A member with this many bytes of copies that no upload waits for gets only copies that a majority
- * needs. Repair makes the others later.
+ * A member with this many bytes of copies that no upload waits for gets only copies that an upload
+ * requires. Repair makes the others later.
  */
 const LATE_BYTES_MAX = 16 * 1024 * 1024
 

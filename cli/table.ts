@@ -10,7 +10,7 @@ import { HELP_COMMANDS } from './help/commands.ts'
 import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
-import { BUCKET_COMMANDS, FILE_COMMANDS } from './objects/commands.ts'
+import { BUCKET_COMMANDS, FILE_COMMANDS, LAYOUT } from './objects/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
 import { USER } from './users/commands.ts'
@@ -26,6 +26,7 @@ export const COMMANDS: readonly CommandSpec[] = [
   ...LOCK_COMMANDS,
   ...BUCKET_COMMANDS,
   ...FILE_COMMANDS,
+  LAYOUT,
   ...FUNCTION_COMMANDS,
   ...D1_COMMANDS,
   ...CLUSTER_COMMANDS,
@@ -47,7 +48,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
     ...['ttl', 'lease', 'export', 'import'],
   ],
   'Locks and elections:': ['lock', 'elect'],
-  'Files and S3:': ['bucket', 'files'],
+  'Files and S3:': ['bucket', 'files', 'layout'],
   'Functions and state machines:': ['deploy', 'dev', 'functions', 'd1', 'serve', 'call', 'ask'],
   'Members and access:': [
     'members',

@@ -21,6 +21,7 @@ import { linkFindings, missingLink } from './links.ts'
 import { filesCaveat, objectFindings } from './objects.ts'
 import { overdueOf, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
+import { zoneFindings } from './zones.ts'
 
 export type { Finding, Severity, Step } from './finding.ts'
 export { admitCommand, durationText, shellWord, sizeText, step } from './finding.ts'
@@ -49,6 +50,7 @@ const FINDERS = [
   linkFindings,
   hostFindings,
   objectFindings,
+  zoneFindings,
   timeoutFindings,
   startFindings,
 ]

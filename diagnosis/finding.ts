@@ -56,6 +56,10 @@ export function idOf({ members }: NodeStatus, { memberId, name }: MemberStatus):
   return isUnique && !/^[\da-f]+$/i.test(name) ? shellWord(name, `${memberId}`) : `${memberId}`
 }
 
+export function namesOf({ members }: NodeStatus, ids: readonly number[]): string[] {
+  return members.filter(({ memberId }) => ids.includes(memberId)).map(({ name }) => name)
+}
+
 /** Joins names as in "n1, n2 and n3". */
 export function listed(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`

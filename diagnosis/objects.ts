@@ -2,8 +2,20 @@
  * What the object data survives, and the findings about its copies. A copy counts only on a member
  * that the reporting node reaches.
  */
-import type { NodeStatus, ObjectsStatus } from '../protocol/status.ts'
-import { type Finding, finding, idOf, JOIN, listed, type Step, step } from './finding.ts'
+import type { BucketLimits } from '../protocol/objects.ts'
+import type { DiskStatus, MemberStatus, NodeStatus, ObjectsStatus } from '../protocol/status.ts'
+import {
+  type Finding,
+  finding,
+  idOf,
+  JOIN,
+  listed,
+  memberOf,
+  namesOf,
+  type Step,
+  sizeText,
+  step,
+} from './finding.ts'
 
 export const CHECK_FILES = 'raft-p2p files check'
 export const RESUME_COLLECTION = 'raft-p2p files resume-collection'
@@ -34,6 +46,44 @@ export function filesCaveat(status: NodeStatus, failures: number): string {
   return `, but files survive ${fewestCopies === 1 ? 'no failure' : `only ${fewestCopies - 1}`}`
 }
 
+/** Example: "1.2 TiB for files, limited by the disk of n3". Returns null while that is unknown. */
+export function roomText(status: NodeStatus): string | null {
+  const { room, disks = [] } = objectsOf(status) ?? {}
+  if (room?.bytes == null) return null
+  const metadata = `${sizeText(room.metadataBytes)} for metadata`
+  if (room.limit === 'max-state')
+    return `${metadata}, or about ${sizeText(room.bytes)} of such files, limited by max-state`
+  const names = disks
+    .filter(({ memberId }) => room.memberIds.includes(memberId))
+    .map(({ memberId, fault }) => {
+      const member = memberOf(status, memberId)
+      return `${member?.name}${member?.link === 'down' ? ' (down)' : fault ? ' (failed)' : ''}`
+    })
+  const limit =
+    names.length === 0
+      ? 'too few members that hold chunks'
+      : `${room.limit === 'log' ? "the log's reserve" : 'the space'} on ${listed(names)}`
+  return `${sizeText(room.bytes)} for files with all copies, limited by ${limit}; ${metadata}`
+}
+
+/** Example: "50 GiB, 1,000 objects, 2 zones". */
+export function limitsText({ quotaBytes, quotaObjects, zonesMin }: BucketLimits): string {
+  const texts = [
+    quotaBytes !== undefined && sizeText(quotaBytes),
+    quotaObjects !== undefined && counted(quotaObjects, 'object'),
+    zonesMin === 2 && '2 zones',
+  ]
+  return texts.filter(Boolean).join(', ') || 'none'
+}
+
+export function diskState({ link }: MemberStatus, disk: Partial<DiskStatus> = {}): string {
+  if (link === 'down') return 'out of reach'
+  if (disk.fault) return 'failed'
+  if (disk.isDraining) return disk.bytes ? 'draining' : 'drained'
+  if (disk.capacityBytes === 0) return disk.bytes ? 'draining' : 'no chunks'
+  return disk.isFull ? 'full' : 'has room'
+}
+
 export function counted(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString('en')} ${count === 1 ? one : many}`
 }
@@ -41,8 +91,8 @@ export function counted(count: number, one: string, many = `${one}s`): string {
 export function objectFindings(status: NodeStatus): Finding[] {
   const objects = objectsOf(status)
   if (objects === null) return []
-  return [unreadable, missingCopies, fullDisks, heldCollection].flatMap((find) =>
-    find(status, objects),
+  return [unreadable, failedDisks, missingCopies, fullDisks, fullState, heldCollection].flatMap(
+    (find) => find(status, objects),
   )
 }
 
@@ -54,10 +104,72 @@ function absentHolders({ members }: NodeStatus, { disks }: ObjectsStatus): NodeS
   )
 }
 
+function failedOf(status: NodeStatus, { disks }: ObjectsStatus): string[] {
+  return namesOf(
+    status,
+    disks.filter(({ fault }) => fault).map(({ memberId }) => memberId),
+  )
+}
+
+/** Counts the members that can take new copies, whether or not they are in reach. */
+function usableCount({ disks }: ObjectsStatus): number {
+  return disks.filter(
+    (one) => !one.isFull && !one.fault && !one.isDraining && one.capacityBytes !== 0,
+  ).length
+}
+
+function failedDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
+  const usable = usableCount(objects)
+  const isRefusing = usable <= objects.copiesWanted / 2
+  const effect = isRefusing
+    ? 'Too few disks are left, so uploads fail.'
+    : usable < objects.copiesWanted
+      ? 'No other member can take its copies.'
+      : 'Its copies are made on other members.'
+  return objects.disks.flatMap(({ memberId, fault }) => {
+    const member = memberOf(status, memberId)
+    if (fault === undefined || member === undefined) return []
+    return finding('objects-disk-failed', {
+      severity: isRefusing ? 'critical' : 'warning',
+      members: [member.name],
+      problem: `${member.name} cannot use its disk for chunks, ${fault}. Nothing is written there. ${effect}`,
+      steps: [
+        step(`On ${member.name}, mount or repair the disk. The node then uses it again by itself`),
+        step(
+          'If you have replaced the disk, and the new one is mounted',
+          `raft-p2p layout accept-disk ${idOf(status, member)}`,
+        ),
+      ],
+    })
+  })
+}
+
+function fullState(status: NodeStatus, { room }: ObjectsStatus): Finding[] {
+  const effect = 'Uploads fail, while keys, locks, apps and deletes work.'
+  if (room?.limit === 'log') {
+    const members = namesOf(status, room.memberIds)
+    const problem = `The rest of the data directory's disk on ${listed(members)} is reserved for the log. ${effect}`
+    return [
+      finding('objects-state-full', {
+        members,
+        problem,
+        steps: [step('Enlarge the disk, or delete objects')],
+      }),
+    ]
+  }
+  if (room?.metadataBytes !== 0) return []
+  const problem = `The metadata of files has filled its share of max-state. ${effect}`
+  const steps = [step('Delete objects, or raise the limit', 'raft-p2p config set max-state=SIZE')]
+  return [finding('objects-state-full', { problem, steps })]
+}
+
 function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const { unreadableChunks } = objects
   if (unreadableChunks === 0) return []
-  const absent = absentHolders(status, objects).map(({ name }) => name)
+  const absent = [
+    ...absentHolders(status, objects).map(({ name }) => name),
+    ...failedOf(status, objects).map((name) => `the disk of ${name}`),
+  ]
   const problem = `${status.name} reaches no copy of ${counted(unreadableChunks, 'chunk')}, so some objects cannot be read.`
   const steps = [
     absent.length > 0
@@ -84,18 +196,19 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     // An upload is acknowledged with two of three copies, so a healthy cluster often lacks a few
     // for a moment.
     const severity = fewestCopies < 2 ? 'warning' : 'notice'
-    const wait = objects.disks.some(({ isFull }) => isFull)
-      ? step('Repair makes them when enough members have room')
-      : step('Wait for repair. If it is too slow, restart the nodes with a higher --repair-rate')
+    const wait =
+      usableCount(objects) < copiesWanted
+        ? step('Repair makes them when enough members have room on a working disk')
+        : step('Wait for repair. If it is too slow, restart the nodes with a higher --repair-rate')
     return [finding('copies-missing', { severity, problem, steps: [wait] })]
   }
-  const canRepair = status.members.length - absent.length >= copiesWanted
+  const canRepair = usableCount(objects) - absent.length >= copiesWanted
   const steps: Step[] = [
     step(`Bring ${listed(absent.map(({ name }) => name))} back`),
     ...(canRepair ? [] : [step('Or give repair another machine', JOIN)]),
     ...absent.map((member) =>
       step(
-        `Repair replaces the copies of ${member.name} after replace-after, or as soon as it is removed`,
+        `Repair replaces the copies of ${member.name} after repair-after, or as soon as it is removed`,
         `raft-p2p members ${member.role === 'voter' ? 'replace' : 'remove'} ${idOf(status, member)}`,
       ),
     ),
@@ -103,22 +216,28 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   return [finding('copies-missing', { problem, steps })]
 }
 
-function fullDisks({ members }: NodeStatus, { disks, copiesWanted }: ObjectsStatus): Finding[] {
+function fullDisks({ members }: NodeStatus, objects: ObjectsStatus): Finding[] {
+  const { disks, copiesWanted } = objects
   const names = members
-    .filter(({ memberId }) => disks.some((disk) => disk.memberId === memberId && disk.isFull))
+    .filter(({ memberId }) =>
+      disks.some((disk) => disk.memberId === memberId && disk.isFull && !disk.fault),
+    )
     .map(({ name }) => name)
   if (names.length === 0) return []
-  const isRefusing = members.length - names.length <= copiesWanted / 2
+  const isRefusing = usableCount(objects) <= copiesWanted / 2
   const effect = isRefusing
     ? 'Too few members have room, so uploads fail.'
     : 'New chunks go to the other members.'
   return [
     finding('objects-disk-full', {
-      severity: isRefusing ? 'critical' : 'warning',
+      // A small disk in a zone of its own is meant to fill up before the others.
+      severity: isRefusing ? 'critical' : objects.room?.bytes ? 'notice' : 'warning',
       members: names,
       problem: `There is no room for more chunks on ${listed(names)}. ${effect}`,
       steps: [
-        step('Enlarge the disk, or delete objects. Never delete files in objects.d'),
+        step(
+          'Enlarge the disk or the capacity, or delete objects. Never delete files in objects.d',
+        ),
         step('Or add a machine, which takes over a share of the chunks', JOIN),
       ],
     }),

@@ -16,5 +16,7 @@ export const SNAPSHOT_FOLDER = 'snapshots'
  * program keeps in the data directory, whose names may not have one.
  */
 export const OBJECTS_FOLDER = 'objects.d'
+/** What the node knows of its disk for chunks. Like the chunks, it is never archived. */
+export const OBJECTS_NOTES_FILE = 'objects.json'
 /** The folder of workerd's working files. It holds nothing that outlasts the node's process. */
 export const FUNCTIONS_FOLDER = 'functions.d'

@@ -20,6 +20,11 @@ export interface Nat {
 
 export const UNKNOWN_NAT: Nat = { kind: 'unknown', address: null }
 
+/** Returns the public address that the machines behind one router share. */
+export function routerOf({ kind, address }: Nat): string | undefined {
+  return kind === 'open' ? undefined : (address ?? undefined)
+}
+
 /** A node of the topic with a record in the DHT, which may outlive it by 20 minutes. */
 export interface SeenNode {
   readonly nodeKey: string

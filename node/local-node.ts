@@ -24,7 +24,7 @@ import { StorageError } from '../directory/storage-error.ts'
 import { openStretchCache } from '../directory/topic-cache.ts'
 import { reachableHosts, reachableUrls } from '../discovery/addresses.ts'
 import { discover, type NetworkDiscovery } from '../discovery/all.ts'
-import { UNKNOWN_NAT } from '../discovery/nat.ts'
+import { routerOf, UNKNOWN_NAT } from '../discovery/nat.ts'
 import { discoveryOptions } from '../locate/discovery-options.ts'
 import { LIMITS, type NodeOptions, overruledFlags, UsageError } from '../options/config.ts'
 import { refuseGuessable } from '../options/guessable.ts'
@@ -98,8 +98,18 @@ export async function startNode(
     readonly folders?: readonly string[]
   },
 ): Promise<LocalNode> {
-  if (options.s3 && machine !== null)
-    throw new UsageError('--s3 needs the key-value store, but this node runs another state machine')
+  const { s3, zone, capacity, objectsDir } = options
+  for (const [flag, value] of Object.entries({
+    s3: s3 || null,
+    zone,
+    capacity,
+    'objects-dir': objectsDir,
+  })) {
+    if (value !== null && machine !== null)
+      throw new UsageError(
+        `--${flag} needs the key-value store, but this node runs another state machine`,
+      )
+  }
   if (parseTopic(options.topic).isPhrase) refuseGuessable(options)
   const cache = openStretchCache(nodeDisk, dataRoot())
   const derived = await deriveTopic(options.topic, { cache })
@@ -541,6 +551,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         ...load.sample(performance.now()),
         directory: this.directory,
         freeBytes: this.#freeBytes(),
+        routerAddress: routerOf(this.#discovery?.view().nat ?? UNKNOWN_NAT),
+        chunkRoomBytes: this.#objects?.roomBytes,
         clients: this.#gateway.clientCount,
       }),
       dialFailure: (url, withinMs) => this.#transport.dialFailure(url, withinMs),

@@ -40,6 +40,7 @@ const STATUS_OF = {
   NoSuchUpload: 404,
   NotImplemented: 501,
   PreconditionFailed: 412,
+  QuotaExceeded: 403,
   RequestHeaderSectionTooLarge: 400,
   RequestTimeout: 400,
   RequestTimeTooSkewed: 403,
@@ -112,12 +113,31 @@ export function errorOfOutcome(outcome: Exclude<Outcome, 'done'>): ObjectError {
       'InvalidArgument',
       'a list or text in the request exceeds its limit; see docs/reference/s3.md',
     )
+  if (outcome === 'QuotaExceeded')
+    return overQuota(
+      outcome,
+      "the write must fit into the bucket's quota, but exceeds it; delete objects or unfinished uploads, or raise the quota with `raft-p2p bucket set`",
+    )
+  if (outcome === 'catalog-full')
+    return overQuota(
+      'InsufficientStorage',
+      'the metadata of files has filled its share of max-state; delete objects, or raise the limit with `raft-p2p config set max-state=SIZE`',
+    )
+  if (outcome === 'has-quota')
+    return new ObjectError(
+      'AccessDenied',
+      'deleting a bucket with a quota needs a grant on all buckets, but the caller has none; ask an administrator',
+    )
   if (outcome === 'outdated' || outcome === 'share-full' || outcome === 'last-copy')
     return new OutdatedError(
       'ServiceUnavailable',
-      'the source or the members changed during the request, and nothing was written; try again',
+      'the source, the bucket or the members changed during the request, and nothing was written; try again',
     )
   return new ObjectError(outcome, MESSAGES[outcome])
+}
+
+function overQuota(code: ObjectErrorCode, message: string): ObjectError {
+  return new ObjectError(code, message, errorBody('quota', message))
 }
 
 export function requireDone(outcome: Outcome): void {

@@ -1,45 +1,167 @@
 /**
- * Sums up the objects and their copies for `status`. It reads counters only, so its cost does not
+ * Sums up the objects, disks and zones for `status`. It reads counters only, so its cost does not
  * grow with the data.
  */
-import type { ObjectsStatus } from '../protocol/status.ts'
+import type {
+  DiskStatus,
+  NodeStatus,
+  ObjectsStatus,
+  RoomStatus,
+  ZoneStatus,
+} from '../protocol/status.ts'
+import { catalogBytesMax, crampedOf, isQuorumCramped } from './admission.ts'
 import type { Catalog, HolderSet } from './catalog/catalog.ts'
 import { KEYS } from './catalog/records.ts'
-import { copiesWanted, reachableIds } from './chunks/placement.ts'
-import type { Member } from './host.ts'
+import { type Layout, layoutOf, reachableIds } from './chunks/placement.ts'
+import { dataThatFits } from './chunks/ranking.ts'
+import type { Host } from './host.ts'
 
-/** Returns null before the first bucket. */
-export function healthOf(catalog: Catalog, members: readonly Member[]): ObjectsStatus | null {
-  const { store } = catalog
-  if (store === null) return null
-  const [sets, reachable, wanted] = [
-    catalog.holderSets(),
-    reachableIds(members),
-    copiesWanted(members),
-  ]
-  const copiesOf = ({ holders }: HolderSet): number =>
-    holders.filter((one) => reachable.includes(one)).length
-  const sum = (of: (set: HolderSet) => number): number =>
-    sets.reduce((total, set) => total + of(set), 0)
+/** What the node knows besides its catalog. */
+export type Sight = Pick<NodeStatus, 'members' | 'commitIndex' | 'reports'>
+
+/** From this share of its limit on, the catalog's rows are taken as typical of further files. */
+const TYPICAL_SHARE = 0.1
+
+export function healthOf(
+  host: Host,
+  catalog: Catalog,
+  sight: Sight,
+): Pick<NodeStatus, 'objects' | 'zones'> {
+  const layout = layoutOf(catalog, host)
+  const names = layout.zonesOf(layout.members.map(({ memberId }) => memberId))
+  const zones = [...names].sort().map((name) => zoneOf(name, layout, catalog, sight))
+  if (catalog.store === null) return zones.length > 0 ? { zones } : {}
+  const disks = disksOf(layout, catalog, sight)
+  const objects = {
+    ...copiesOf(layout, catalog),
+    disks,
+    room: roomOf(host, layout, catalog, disks),
+  }
+  return { objects, ...(zones.length > 0 && { zones }) }
+}
+
+function sumOf<T>(items: readonly T[], of: (item: T) => number): number {
+  return items.reduce((total, item) => total + of(item), 0)
+}
+
+function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'> {
+  const [sets, wanted] = [catalog.holderSets(), layout.copiesWanted()]
+  const countOf = ({ holders }: HolderSet): number =>
+    holders.filter((one) => layout.isSound(one)).length
   const usage = catalog.counter(KEYS.usage(''))
   return {
     buckets: catalog.counter(KEYS.buckets).count,
     objects: usage.count,
     bytes: usage.bytes,
     inlineBytes: catalog.counter(KEYS.inline).bytes,
-    chunks: sum(({ count }) => count),
+    chunks: sumOf(sets, ({ count }) => count),
     copiesWanted: wanted,
     fewestCopies: sets.reduce(
-      (fewest, set) => Math.min(fewest, copiesOf(set)),
-      Math.min(wanted, reachable.length),
+      (fewest, set) => Math.min(fewest, countOf(set)),
+      Math.min(wanted, reachableIds(layout.members).length),
     ),
-    missingCopies: sum((set) => set.count * Math.max(0, wanted - copiesOf(set))),
-    unreadableChunks: sum((set) => (copiesOf(set) === 0 ? set.count : 0)),
-    isCollectionHeld: store.isHeld,
-    disks: members.map(({ memberId }) => ({
+    missingCopies: sumOf(sets, (set) => set.count * Math.max(0, wanted - countOf(set))),
+    unreadableChunks: sumOf(sets, (set) => (countOf(set) === 0 ? set.count : 0)),
+    isCollectionHeld: layout.store.isHeld,
+    isWeighted: layout.store.isWeighted === true,
+  }
+}
+
+export function disksOf(
+  layout: Layout,
+  catalog: Catalog,
+  { reports }: Pick<Sight, 'reports'>,
+): DiskStatus[] {
+  const sets = catalog.holderSets()
+  return layout.members.map(({ memberId, capacity, isDraining, fault }) => {
+    const bytes = sumOf(sets, (set) => (set.holders.includes(memberId) ? set.bytes : 0))
+    const capacityBytes = layout.capacityOf(memberId)
+    const isFull = layout.store.full.includes(memberId)
+    const reported = reports?.find((one) => one.memberId === memberId)?.chunkRoomBytes
+    const allowed =
+      typeof capacity === 'number' ? Math.max(0, capacity - bytes) : Number.POSITIVE_INFINITY
+    const roomBytes = fault || isDraining || isFull ? 0 : reported && Math.min(reported, allowed)
+    return {
       memberId,
-      bytes: sum(({ holders, bytes }) => (holders.includes(memberId) ? bytes : 0)),
-      isFull: store.full.includes(memberId),
-    })),
+      bytes,
+      isFull,
+      ...(capacityBytes !== null && { capacityBytes }),
+      ...(roomBytes !== undefined && { roomBytes }),
+      ...(isDraining && { isDraining }),
+      ...(fault && { fault }),
+    }
+  })
+}
+
+function roomOf(
+  host: Host,
+  layout: Layout,
+  catalog: Catalog,
+  disks: readonly DiskStatus[],
+): RoomStatus {
+  const [usedBytes, bytesMax] = [catalog.table.bytes, catalogBytesMax(host, catalog)]
+  const metadataBytes = Math.max(0, bytesMax - usedBytes)
+  const cramped = crampedOf(host, layout)
+  if (isQuorumCramped(layout, cramped))
+    return { bytes: 0, limit: 'log', memberIds: cramped, metadataBytes }
+  const ofChunks = chunkRoomOf(layout, disks)
+  const bytes = Math.floor((metadataBytes * catalog.counter(KEYS.usage('')).bytes) / usedBytes)
+  return usedBytes >= TYPICAL_SHARE * bytesMax && bytes <= (ofChunks.bytes ?? 0)
+    ? { bytes, limit: 'max-state', memberIds: [], metadataBytes }
+    : { ...ofChunks, limit: 'chunks', metadataBytes }
+}
+
+/**
+ * The data must fit with all its copies on reachable members, and in two zones if there are two.
+ */
+function chunkRoomOf(
+  layout: Layout,
+  disks: readonly DiskStatus[],
+): Pick<RoomStatus, 'bytes' | 'memberIds'> {
+  const roomOn = (id: number): number | undefined =>
+    layout.isSound(id) ? disks.find(({ memberId }) => memberId === id)?.roomBytes : 0
+  const { keepers, zoneCount } = layout
+  if (keepers.some((one) => roomOn(one) === undefined)) return { bytes: null, memberIds: [] }
+  const left = (id: number): number => roomOn(id) ?? 0
+  const fitting = dataThatFits(keepers.map(left), layout.copiesWanted())
+  let least = {
+    bytes: Math.floor(fitting),
+    memberIds: keepers.filter((one) => left(one) <= fitting),
+  }
+  for (const zone of zoneCount < 2 ? [] : layout.zonesOf(keepers)) {
+    const memberIds = keepers.filter((one) => (layout.member(one).zone || zone) !== zone)
+    const bytes = sumOf(memberIds, left)
+    if (bytes < least.bytes) least = { bytes, memberIds }
+  }
+  return least
+}
+
+function zoneOf(name: string, layout: Layout, catalog: Catalog, sight: Sight): ZoneStatus {
+  const { members } = layout
+  const rest = members.filter(({ zone, isReachable }) => isReachable && zone && zone !== name)
+  const remains = (id: number): boolean => rest.some(({ memberId }) => memberId === id)
+  const stores = (id: number): boolean =>
+    !sight.reports?.some((one) => one.memberId === id && one.isLogFull)
+  const votes = rest.filter(({ isVoter, memberId }) => isVoter && stores(memberId)).length
+  const quorumSurvives = 2 * votes > members.filter(({ isVoter }) => isVoter).length
+  const waitingBytes = sumOf(catalog.holderSets(), ({ holders, bytes }) =>
+    holders.some((one) => remains(one) && layout.isSound(one)) ? 0 : bytes,
+  )
+  const matched = sight.members.flatMap(({ memberId, matchIndex }) =>
+    remains(memberId) ? (matchIndex ?? []) : [],
+  )
+  // A majority has each committed entry, and it overlaps the majority that remains.
+  const waitingEntries = quorumSurvives
+    ? 0
+    : matched.length === 0
+      ? null
+      : Math.max(0, sight.commitIndex - Math.max(...matched))
+  return {
+    name,
+    memberIds: members.filter(({ zone }) => zone === name).map(({ memberId }) => memberId),
+    quorumSurvives,
+    dataSurvives: waitingBytes === 0 && waitingEntries === 0,
+    waitingBytes,
+    waitingEntries,
   }
 }

@@ -2,7 +2,7 @@
  * All that the object store needs of its surroundings. A node supplies them
  * (node/objects/node-host.ts), and so does the simulator.
  */
-import type { ObjectRights } from '../protocol/objects.ts'
+import type { MemberSettings, ObjectRights } from '../protocol/objects.ts'
 import type { Catalog } from './catalog/catalog.ts'
 import { type Change, decodeOutcomes, encodeChange, type Outcome } from './catalog/changes.ts'
 
@@ -11,33 +11,80 @@ export interface Member {
   /** Whether it is this node, or has a link to it. */
   readonly isReachable: boolean
   readonly isVoter?: boolean
+  /** The round-trip time of the link to it. */
+  readonly rttMs?: number
 }
 
 export interface ClusterView {
   /** This node's member id, or 0 before it is a member. */
   readonly self: number
   readonly isLeader: boolean
+  /** The leader's member id, if this node knows one. */
+  readonly leader?: number | undefined
   /** The members, at least as recent as the catalog. */
   readonly members: readonly Member[]
 }
 
-/** The files of the chunks. Paths are relative to their folder. */
+export interface DiskSpace {
+  /** The size of the disk, or 0 if it is unknown. */
+  readonly sizeBytes: number
+  /** How much the chunks of files may still take. */
+  readonly roomBytes: number
+  /** Whether the folder has just been taken into use, as after it was deleted. */
+  readonly isNew?: boolean
+}
+
+/** The files of the chunks. Paths are relative to their folder. Any call may hang. */
 export interface ChunkDisk {
-  /** Resolves when the whole file would survive a power cut. */
-  write(path: string, bytes: Uint8Array): Promise<void>
+  /** The folder, as an operator knows it. */
+  readonly path: string
+  /**
+   * Resolves when the whole file would survive a power cut. The state of an app may use spare room
+   * beyond `roomBytes`.
+   */
+  write(path: string, bytes: Uint8Array, isAppState?: boolean): Promise<void>
   read(path: string): Promise<Uint8Array>
   remove(path: string): Promise<void>
   /** Returns the names in a folder, or none if it does not exist. */
   list(folder: string): Promise<string[]>
-  /** Returns how much chunks may still take. */
-  roomBytes(): Promise<number>
+  /**
+   * Rejects unless this is the node's own disk, mounted for writing. It does not wake a sleeping
+   * disk. At its first use, a disk must have the `expected` folder, if one is given.
+   */
+  check(expected: string | null): Promise<DiskSpace>
+  /** Makes the disk that is there now the node's own. */
+  accept(): Promise<void>
+}
+
+/** How far scrubbing has come. `after` is the last chunk that was read, or null between rounds. */
+export interface ScrubPosition {
+  readonly startedMs: number
+  readonly after: string | null
+}
+
+/** What a node remembers over a restart. It is not on the disk of the chunks. */
+export interface Notes {
+  scrubbed: ScrubPosition | undefined
+}
+
+export interface StateRoom {
+  /** What is left of `max-state`. */
+  readonly freeBytes: number
+  /** Whether the disk of this node's log has no room for a larger state. */
+  readonly isCramped: boolean
+  /** Whether this node's log has stopped on a full disk, so that its catalog falls behind. */
+  readonly isLogFull: boolean
 }
 
 export interface HostSettings {
   /** The feature level that the cluster uses. */
   readonly featureLevel: number
-  /** After this time out of reach, a member's copies are made again elsewhere. */
+  /** After this time out of reach, garbage collection no longer waits for a member. */
   readonly awayMs: number
+  /** After this time out of reach, all copies of a member are made again elsewhere. */
+  readonly goneMs: number
+  /** The values of this node's flags. They count until the member has values in the catalog. */
+  readonly initial: MemberSettings
   /** The limit on the data of all inline objects. */
   readonly shareBytes: number
   readonly repairBytesPerSecond: number
@@ -46,13 +93,17 @@ export interface HostSettings {
 
 export interface Host {
   readonly disk: ChunkDisk
+  readonly notes: Notes
   view(): ClusterView
+  stateRoom(): StateRoom
   settings(): HostSettings
   /**
    * Resolves when this node has applied every change that was acknowledged before the call. Rejects
    * with ObjectError.
    */
   catchUp(): Promise<void>
+  /** Like `catchUp`, but also waits until those changes are synced in this node's log. */
+  catchUpDurably(): Promise<void>
   /** Runs `look` on this node's catalog, between two changes. */
   read<T>(look: (catalog: Catalog) => T): Promise<T>
   /**

@@ -3,6 +3,7 @@
  * against the caller's grants. It knows no HTTP.
  */
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
+import { admitChange } from './admission.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
   type Change,
@@ -14,6 +15,7 @@ import {
 } from './catalog/changes.ts'
 import { type Condition, failureOf } from './catalog/conditions.ts'
 import { allowsChange, covers, touches } from './catalog/grants.ts'
+import { exceedsQuota } from './catalog/limits.ts'
 import { type ListRequest, listObjects, type Page } from './catalog/listing.ts'
 import type { ObjectPath } from './catalog/objects.ts'
 import { fitsShare } from './catalog/objects.ts'
@@ -32,6 +34,7 @@ import { Semaphore } from './chunks/semaphore.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
 import type { Caller, Host } from './host.ts'
+import { untilChunksSpread, untilLogSpread } from './second-zone.ts'
 
 const SHORT_PAGE_ENTRIES_MAX = 250
 
@@ -150,21 +153,27 @@ export class ObjectStore {
     })
   }
 
-  open(caller: Caller, { bucket, key }: ObjectPath): Promise<OpenObject> {
+  async open(caller: Caller, { bucket, key }: ObjectPath): Promise<OpenObject> {
     const isAllowed = (catalog: Catalog): boolean =>
       covers(caller.rights().read, bucket, key) || isPublicObject(catalog, { bucket, key })
     // As in S3, a caller that may list the bucket is told that a key is absent.
     const mayAsk = (catalog: Catalog): boolean =>
       isAllowed(catalog) ||
       (isPublicListing(catalog, { bucket, key }) && catalog.summary(bucket, key) === null)
-    return this.#readIf(bucket, mayAsk, (catalog) => {
+    const { pins } = this.copies
+    const pinned = (catalog: Catalog, isGarbage: (blob: string) => boolean): OpenObject | null => {
       const object = found(catalog.object(bucket, key), 'NoSuchKey')
       const read = (range = { start: 0, end: object.size }): Bytes =>
         object.isInline
           ? [object.inline.subarray(range.start, range.end)]
           : this.#readWhile(isAllowed, object, range)
-      return { object, read, close: this.copies.pin(object.extents.map(({ blob }) => blob)) }
-    })
+      const blobs = object.extents.map(({ blob }) => blob)
+      return blobs.some(isGarbage) ? null : { object, read, close: pins.pin(blobs) }
+    }
+    const open = await pins.during((isGarbage) =>
+      this.#readIf(bucket, mayAsk, (catalog) => pinned(catalog, isGarbage)),
+    )
+    return open ?? this.open(caller, { bucket, key })
   }
 
   /**
@@ -182,7 +191,9 @@ export class ObjectStore {
     }
     // This check only spares a hopeless upload. The state machine decides.
     const failure = await this.read(caller, 'write', request, (catalog) =>
-      failureOf(request.condition, catalog.summary(request.bucket, request.key)),
+      exceedsQuota(catalog, request, payload.size ?? 0)
+        ? 'QuotaExceeded'
+        : failureOf(request.condition, catalog.summary(request.bucket, request.key)),
     )
     requireDone(failure ?? 'done')
     return this.transfers.write(request, bytes, async (written) => {
@@ -225,11 +236,24 @@ export class ObjectStore {
     }
     if ('bucket' in change && !isBucketName(change.bucket)) throw errorOfOutcome('NoSuchBucket')
     if (!isChange(change)) throw errorOfOutcome('malformed')
-    const operation = encodeChange(change, inline)
-    return decodeOutcomes(await this.host.write(caller.enclose?.(operation) ?? operation))
+    const admitted = await this.#admit(change)
+    if (admitted === null) return ['share-full']
+    const needsZones = 'zones' in admitted
+    if (needsZones && 'extents' in admitted) await untilChunksSpread(this.host, admitted.extents)
+    const operation = encodeChange(admitted, inline)
+    const outcomes = decodeOutcomes(await this.host.write(caller.enclose?.(operation) ?? operation))
+    if (needsZones && outcomes[0] === 'done') await untilLogSpread(this.host, this.copies)
+    return outcomes
   }
 
-  /** Returns false if the share of inline objects is full. */
+  #admit(change: Change): Promise<Change | null> {
+    const admit = (): Promise<Change | null> =>
+      this.host.read((catalog) => admitChange(this.host, catalog, change))
+    // This node may not have applied the delete or the setting that makes room.
+    return admit().catch(() => this.host.catchUp().then(admit))
+  }
+
+  /** Returns false if the object must go into a chunk. */
   async #putInline(
     caller: Caller,
     request: PutRequest & { readonly content: Content },

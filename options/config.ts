@@ -9,6 +9,7 @@ import { UsageError } from '../base/command-error.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
 import { parseHostPort, parseNodeUrl } from './addresses.ts'
 import {
+  CAPACITY,
   choice,
   duration,
   type Kind,
@@ -18,6 +19,7 @@ import {
   size,
   text,
   wholeNumber,
+  ZONE,
 } from './kinds.ts'
 import { LIMITS } from './limits.ts'
 import { parseNetworkUser } from './network-users.ts'
@@ -337,6 +339,29 @@ const OPTIONS = {
     ...SERVICE_ADDRESS,
     help: `serve the S3 API here, or at the node's host and the first free port from ${S3_PORT}`,
   },
+  objectsDir: {
+    flag: 'objects-dir',
+    ...text('DIR'),
+    help: 'folder for the data of files; without it objects.d in the data directory',
+  },
+  zone: {
+    flag: 'zone',
+    ...ZONE,
+    help: 'the home or rack of this member; copies and votes are spread over zones',
+  },
+  capacity: {
+    flag: 'capacity',
+    ...CAPACITY,
+    help: "most data of files on this member, or 0 for none; without it the disk's size",
+  },
+  /** It is 0 if it is not given. */
+  repairAfterMs: {
+    flag: 'repair-after',
+    ...duration(1000, 365 * 24 * HOUR_MS),
+    absent: 0 as number,
+    help: 'the copies of a member that is out of reach for this long are made elsewhere',
+    default: '24h, or replace-after if that was changed',
+  },
   repairBytesPerSecond: {
     flag: 'repair-rate',
     ...size(64 * KIB, 16 * GIB),
@@ -346,8 +371,8 @@ const OPTIONS = {
   scrubIntervalMs: {
     flag: 'scrub-interval',
     ...duration(1000, 365 * 24 * HOUR_MS),
-    help: 'time in which this node checks all its copies of objects once',
-    default: '7d',
+    help: 'time between two checks of all copies of objects on this node',
+    default: '30d',
   },
   functions: {
     flag: 'functions',
@@ -680,6 +705,7 @@ export const REPLICATED_SETTINGS = [
   'electionMs',
   'maxStateBytes',
   'historyBytes',
+  'repairAfterMs',
 ] as const
 export type SettingName = (typeof REPLICATED_SETTINGS)[number]
 
@@ -692,7 +718,9 @@ export function flagOf(name: SettingName): string {
  * instead of its own flags.
  */
 export function seedSettings(options: NodeOptions): Pick<NodeOptions, SettingName> {
-  const settings = REPLICATED_SETTINGS.map((name) => [name, options[name]])
+  const settings = REPLICATED_SETTINGS.map((name) => [name, options[name]]).filter(
+    ([, value]) => value !== 0,
+  )
   return Object.fromEntries(settings) as Pick<NodeOptions, SettingName>
 }
 

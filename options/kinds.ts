@@ -4,6 +4,7 @@
 
 import { parseDurationMs } from '../base/duration.ts'
 import { parseBytes, parseWholeNumber } from '../base/text/numbers.ts'
+import { parseZone, ZONE_NAME_RULE } from '../protocol/objects.ts'
 
 /** How the text of an option is read. */
 export interface Kind<T> {
@@ -80,4 +81,23 @@ export const SWITCH_OFF: Kind<boolean> = {
     return isOff === null ? null : !isOff
   },
   absent: true,
+}
+
+export const ZONE: Kind<string | null> = {
+  takes: 'NAME',
+  wanted: ZONE_NAME_RULE,
+  read: parseZone,
+  absent: null,
+}
+
+/** A small bare number is refused, because `--capacity 500` was hardly meant as bytes. */
+export const CAPACITY: Kind<number | 'disk' | null> = {
+  takes: 'BYTES',
+  wanted: 'a size of at least 2MiB such as 500GB, or 0, or disk',
+  read(given) {
+    const bytes = parseBytes(given)
+    if (bytes === null) return given.trim().toLowerCase() === 'disk' ? 'disk' : null
+    return bytes === 0 || bytes >= 2 * 1024 * 1024 ? bytes : null
+  },
+  absent: null,
 }

@@ -3,8 +3,11 @@
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { ByteReader, ByteWriter, orNull } from './bytes.ts'
+import type { DiskStatus } from './status.ts'
 
 export const OBJECTS_LEVEL = 3
+/** The feature level of zones, capacities and the limits of buckets. */
+export const LAYOUT_LEVEL = 4
 /** The bucket of an app, that is a stateful function, has a name with this prefix. */
 export const APP_BUCKET_PREFIX = 'fn-'
 /** The prefix of the R2 objects in an app's bucket. */
@@ -54,10 +57,46 @@ export function isBucketName(name: unknown): name is string {
   )
 }
 
+export const ZONE_NAME_RULE = '1 to 32 letters, digits, dots, hyphens and underscores'
+
+/**
+ * Returns the stored form of a zone's name, or null. Names are case-insensitive, because `Home` and
+ * `home` must not count as two places. The name `none` is stored as '', which means no zone.
+ */
+export function parseZone(text: string): string | null {
+  const zone = text.trim().toLowerCase().normalize()
+  if (zone === 'none') return ''
+  return zone.length <= 32 && /^[\p{L}\p{N}][\p{L}\p{M}\p{N}._-]*$/u.test(zone) ? zone : null
+}
+
+/** What an operator sets for a member. */
+export interface MemberSettings {
+  /** The place that it shares with other members, or '' for none. */
+  readonly zone?: string
+  /** The most bytes of chunks that it holds. With `disk`, the size of its disk counts. */
+  readonly capacity?: number | 'disk'
+  /** Whether it hands its chunks to the other members. */
+  readonly isDraining?: boolean
+}
+
+/** A change of the layout. Each member is given by its number, its name or the start of its key. */
+export interface LayoutChange {
+  readonly members: readonly string[]
+  readonly settings: MemberSettings
+}
+
+/** What an administrator sets for a bucket. Each is absent unless it was set. */
+export interface BucketLimits {
+  readonly quotaBytes?: number | undefined
+  readonly quotaObjects?: number | undefined
+  /** With 2, an upload is acknowledged only when it is synced in two zones. */
+  readonly zonesMin?: number | undefined
+}
+
 /** The objects that a caller may read and write, as prefixes of `bucket/key` in packed UTF-8. */
 export type ObjectRights = Readonly<Record<'read' | 'write', readonly string[]>>
 
-export interface BucketInfo {
+export interface BucketInfo extends BucketLimits {
   readonly name: string
   readonly createdMs: number
   /** Whether anybody may read its objects without credentials. */
@@ -162,4 +201,28 @@ export interface FileRequests {
     },
   ]
   resumeCollection: [object, null]
+  /** Changes the given limits, of which null removes one, and returns all that are set. */
+  limitBucket: [
+    { readonly bucket: string } & { readonly [Name in keyof BucketLimits]?: number | null },
+    BucketLimits,
+  ]
+  /**
+   * Tells what a change would do, for one page of the chunks. `movingBytes` is the size of the
+   * copies to make. `copies` and `zones` are the numbers before and after the change.
+   */
+  planLayout: [
+    LayoutChange & { readonly after: string },
+    {
+      readonly memberIds: readonly number[]
+      readonly movingBytes: number
+      readonly copies: readonly [number, number]
+      readonly zones: readonly [number, number]
+      readonly next: string | null
+    },
+  ]
+  /** Unlike the status, this also answers before the first bucket. */
+  disks: [object, readonly DiskStatus[]]
+  setLayout: [LayoutChange, null]
+  /** Lets a member use the disk that is now at its folder of chunks. */
+  acceptDisk: [{ readonly member: string }, { readonly wasFailed: boolean }]
 }

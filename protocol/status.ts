@@ -111,6 +111,8 @@ export interface NodeStatus {
   readonly networkUsers?: readonly string[]
   /** The objects and their copies. Absent until the first bucket is created. */
   readonly objects?: ObjectsStatus
+  /** What the loss of each zone would mean. Absent unless a member has a zone. */
+  readonly zones?: readonly ZoneStatus[]
   /** The address of this node's S3 API. Absent without `--s3`. */
   readonly s3Url?: string
   /** The milliseconds since this node started. */
@@ -118,8 +120,8 @@ export interface NodeStatus {
 }
 
 /**
- * The object store as one node sees it. A copy counts only if it is on a member that this node
- * reaches.
+ * The object store as one node sees it. A copy counts only if it is on a working disk of a member
+ * that this node reaches.
  */
 export interface ObjectsStatus {
   /** The number of buckets. */
@@ -147,12 +149,67 @@ export interface ObjectsStatus {
   readonly unreadableChunks: number
   /** True from a restore or recovery until an operator lets garbage collection resume. */
   readonly isCollectionHeld: boolean
-  /** The size of each member's copies, and whether its disk has no room for more. */
-  readonly disks: readonly {
-    readonly memberId: number
-    readonly bytes: number
-    readonly isFull: boolean
-  }[]
+  /** Each member's disk for chunks. */
+  readonly disks: readonly DiskStatus[]
+  /**
+   * False in a store of 0.3.0 until a capacity is set: all members then get equal shares. Absent on
+   * older nodes.
+   */
+  readonly isWeighted?: boolean
+  /** The room for further files. Absent on older nodes. */
+  readonly room?: RoomStatus
+}
+
+/** One member's disk for chunks. The optional fields are absent on older nodes. */
+export interface DiskStatus {
+  /** The member. */
+  readonly memberId: number
+  /** The size of its copies. */
+  readonly bytes: number
+  /** Whether it has no room for more. */
+  readonly isFull: boolean
+  /** Its capacity, by default the size of the disk. Absent until that is known. */
+  readonly capacityBytes?: number
+  /** How much it can still take. Absent while it is out of reach. */
+  readonly roomBytes?: number
+  /** Whether it hands its chunks to the other members. */
+  readonly isDraining?: boolean
+  /** The folder and the cause, if the disk has failed. */
+  readonly fault?: string
+}
+
+/** The room for further files, with all their copies. */
+export interface RoomStatus {
+  /** About how much data still fits; null until the members have reported their disks. */
+  readonly bytes: number | null
+  /**
+   * What ends first. `chunks`: the disks or capacities of `memberIds`. `log`: the disks of their
+   * logs. `max-state`: its share for metadata, if further files are like the present ones.
+   */
+  readonly limit: 'chunks' | 'log' | 'max-state'
+  /** The members that set the limit. */
+  readonly memberIds: readonly number[]
+  /** What metadata and small objects may still take of `max-state`. */
+  readonly metadataBytes: number
+}
+
+/**
+ * What would remain if a zone were lost now. Only members that this node reaches remain, and none
+ * without a zone, because it may stand in the lost one.
+ */
+export interface ZoneStatus {
+  /** The name of the zone. */
+  readonly name: string
+  /** Its members. */
+  readonly memberIds: readonly number[]
+  /** Whether a majority of the voters remains. If not, the cluster needs `recover`. */
+  readonly quorumSurvives: boolean
+  /** Whether all keys and files remain. */
+  readonly dataSurvives: boolean
+  /** The size of the chunks that wait for a copy in another zone. */
+  readonly waitingBytes: number
+  /** The committed log entries that no other zone has confirmed; null if that is unknown. */
+  readonly waitingEntries: number | null
 }
 
 /** Why no majority of the voters is reachable. Nodes are given by their names. */
@@ -250,6 +307,10 @@ export interface MemberReport extends Load {
   readonly directory: string
   /** Free space in that directory; null when the system does not tell. */
   readonly freeBytes: number | null
+  /** What chunks may still take of their disk. Absent without buckets, and on older nodes. */
+  readonly chunkRoomBytes?: number | undefined
+  /** The public address of its router. Absent without NAT or a DHT, and on older nodes. */
+  readonly routerAddress?: string | undefined
   /** How many clients are connected to it. */
   readonly clients: number
 }

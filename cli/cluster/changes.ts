@@ -17,6 +17,7 @@ import {
 } from '../../client/admin.ts'
 import type { ChangeResult } from '../../client/client.ts'
 import { jsonLine } from '../keys/keys.ts'
+import { undrainedText } from '../objects/drain.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { printLeader } from './status.ts'
 
@@ -100,14 +101,29 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
       run(client, change, { signal: view.signal, ...(loseData && { loseData }), ...how }),
       'members',
     )
+  const before = isForGood ? await client.status({ signal: view.signal }) : null
+  const warningsOf = ({ voters, learners }: ChangeResult): string[] => {
+    const running =
+      before?.members.filter(({ link }) => link !== 'down').map(({ memberId }) => memberId) ?? []
+    const text =
+      before &&
+      undrainedText(
+        before,
+        running.filter((one) => ![...voters, ...learners].includes(one)),
+      )
+    return text ? [`${text} \`raft-p2p layout drain\` moves them before a removal.`] : []
+  }
   if (!isForGood || options.dryRun === true || view.confirm === null) {
-    return printMemberChange(await make(options), change, view)
+    const result = await make(options)
+    for (const warning of warningsOf(result)) view.remark(warning)
+    return printMemberChange(result, change, view)
   }
   // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the
   // configuration has changed since.
   const planned = await make({ ...options, dryRun: true })
   const isAgreed = await view.confirm([
     ...planned.changes,
+    ...warningsOf(planned),
     'A removed member stops for good and loses its vote. It can return only as a new member: raft-p2p rejoin',
     ...(loseData
       ? ['With --lose-data, objects whose last copy is on this member become unreadable.']

@@ -3,6 +3,7 @@ import type { NodeStatus } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/diagnosis.ts'
 import { linkText, natText } from '../../diagnosis/reach.ts'
 import { farthestVoter } from '../../diagnosis/timeouts.ts'
+import { zoneSuggestions } from '../../diagnosis/zones.ts'
 import { type Check, check } from './machine-checks.ts'
 
 export function networkChecks(status: NodeStatus): Check[] {
@@ -13,6 +14,7 @@ export function networkChecks(status: NodeStatus): Check[] {
   )
   const isLinked = links.length > 0 && members.every(({ link }) => link !== 'down')
   const far = farthestVoter(status)
+  const zones = zoneSuggestions(status)
   return [
     network === undefined
       ? check('nat', 'skipped', tooOld)
@@ -33,5 +35,15 @@ export function networkChecks(status: NodeStatus): Check[] {
           'ok',
           `the election timeout of ${electionMs} ms suits the longest round trip, ${durationText(far.rttMs)} to ${far.name}`,
         ),
+    ...(zones.length === 0
+      ? []
+      : [
+          check(
+            'zones',
+            'warning',
+            'the members seem to be in different networks and have no zones, so one place may hold all copies of a file',
+            ...zones,
+          ),
+        ]),
   ]
 }

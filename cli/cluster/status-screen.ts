@@ -13,8 +13,9 @@ import {
   type Step,
   sizeText,
 } from '../../diagnosis/diagnosis.ts'
-import { counted, objectsOf, survivalText } from '../../diagnosis/objects.ts'
+import { counted, objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
 import { linkText } from '../../diagnosis/reach.ts'
+import { zoneText } from '../../diagnosis/zones.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
 
@@ -112,6 +113,7 @@ function facts(status: NodeStatus, look: Look): string[] {
   const address = leaderUrl === null ? '' : ` at ${leaderUrl}`
   const hash = stateHash === null ? '' : `, state ${stateHash.hash} at ${stateHash.index}`
   const objects = objectsOf(status)
+  const room = roomText(status)
   const rows = {
     cluster: `${status.clusterId ?? 'not founded yet'}, topic ${status.topic}`,
     node: `${status.name} (${part}), ${status.runtime}, raft-p2p ${status.version}`,
@@ -123,10 +125,12 @@ function facts(status: NodeStatus, look: Look): string[] {
     ...(objects !== null && {
       objects: `${counted(objects.objects, 'object')} in ${counted(objects.buckets, 'bucket')}, ${sizeText(objects.bytes)}: ${survivalText(objects)}`,
       ...(status.s3Url !== undefined && { s3: status.s3Url }),
+      ...(room !== null && { room }),
     }),
   }
   const { dim } = paintOf(look)
-  return Object.entries(rows).map(
+  const zones = (status.zones ?? []).map((one) => ['zone', zoneText(status, one)] as const)
+  return [...Object.entries(rows), ...zones].map(
     ([label, text]) => `${dim(label.padEnd(8))} ${escapeControls(text)}`,
   )
 }

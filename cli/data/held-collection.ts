@@ -20,7 +20,7 @@ export function heldCollection(isHeld: boolean): {
 } {
   if (!isHeld) return { fields: {}, lines: [] }
   const lines = [
-    `The data of objects is in the folder ${OBJECTS_FOLDER} of each old data directory. Join with those directories, and the chunks are found again.`,
+    `The data of objects is in the folder ${OBJECTS_FOLDER} of each old data directory, or in its --objects-dir. Join with those directories, and the chunks are found again.`,
     'Garbage collection is held: no chunk is deleted until you agree.',
     `When all machines have joined, list the damaged objects with: ${CHECK_FILES}`,
     `Then let it go on with: ${RESUME_COLLECTION}`,

@@ -5,7 +5,12 @@
  * deleted.
  */
 import { randomBytes } from 'node:crypto'
-import { LOG_FOLDER, OBJECTS_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
+import {
+  LOG_FOLDER,
+  OBJECTS_FOLDER,
+  OBJECTS_NOTES_FILE,
+  SNAPSHOT_FOLDER,
+} from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
@@ -52,8 +57,10 @@ export const recover: Run = (invocation) =>
     if (isReseedOpen(nodeDisk, path)) {
       finishReseed(nodeDisk, path)
       const identity = readIdentity(nodeDisk, path)
-      // The state is not loaded here, so the folder of the chunks tells whether there are objects.
-      const isHeld = nodeDisk.stat(`${path}/${OBJECTS_FOLDER}`) !== null
+      // The state is not loaded here, so the traces of the chunks tell whether there are objects.
+      const isHeld = [OBJECTS_FOLDER, OBJECTS_NOTES_FILE].some(
+        (name) => nodeDisk.stat(`${path}/${name}`) !== null,
+      )
       return reportNew(invocation, path, {
         clusterId: identity?.clusterId ?? '',
         index: null,

@@ -30,7 +30,14 @@ export const ENDING_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'leave [name]',
     help: "this machine's node leaves its cluster for good and stops; its data is archived",
-    flags: { ...DATA, ...YES, ...TIMEOUT, ...TOPIC, ...COMMON },
+    flags: {
+      drain: "first move the node's chunks to the other members",
+      ...DATA,
+      ...YES,
+      ...TIMEOUT,
+      ...TOPIC,
+      ...COMMON,
+    },
     load: async () => (await import('./own-node.ts')).leave,
   },
   {

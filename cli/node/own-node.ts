@@ -14,6 +14,7 @@ import { withHint } from '../cluster/changes.ts'
 import { CommandError, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
+import { drainBeforeLeaving } from '../objects/drain.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'
 
 const ASK_MS_MAX = 3000
@@ -88,6 +89,8 @@ export const leave: Run = async (invocation) => {
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
     'To stop it and keep it a member: raft-p2p stop',
   ])
+  const client = await openNode(node, timeoutOf(invocation))
+  await drainBeforeLeaving(invocation, client).finally(() => client.close())
   await askToLeave(node, timeoutOf(invocation))
   const hint = 'It may have left. See whether it is a member with: raft-p2p members'
   await waitUntilStopped(node, LEAVE_MS_MAX, hint)

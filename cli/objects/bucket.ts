@@ -2,6 +2,7 @@
 
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
+import { limitsText } from '../../diagnosis/objects.ts'
 import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
 import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
 import { alignedLines } from '../output/tables.ts'
@@ -27,23 +28,30 @@ export const create: Run = async (invocation) => {
 export const list: Run = (invocation) =>
   withFiles(invocation, 'read', async (client) => {
     const buckets = await ask(client, 'buckets', {})
-    const rows = buckets.map(({ name, objects, bytes, isPublic, publicPrefixes, createdMs }) => [
-      name,
-      `${objects ?? '-'}`,
-      bytes === null ? '-' : sizeText(bytes),
-      isPublic
-        ? 'public'
-        : publicPrefixes
-          ? escapeControls(`public: ${publicPrefixes.join(' ')}`)
-          : 'private',
-      timeText(createdMs),
-    ])
+    const isLimited = buckets.some((one) => limitsText(one) !== 'none')
+    const rows = buckets.map(
+      ({ name, objects, bytes, isPublic, publicPrefixes, createdMs, ...limits }) => [
+        name,
+        `${objects ?? '-'}`,
+        bytes === null ? '-' : sizeText(bytes),
+        isPublic
+          ? 'public'
+          : publicPrefixes
+            ? escapeControls(`public: ${publicPrefixes.join(' ')}`)
+            : 'private',
+        timeText(createdMs),
+        ...(isLimited ? [limitsText(limits)] : []),
+      ],
+    )
     return report(
       invocation,
       { buckets },
       rows.length === 0
         ? ['There are no buckets that you may read. Create one with: raft-p2p bucket create NAME']
-        : alignedLines(['NAME', 'OBJECTS', 'SIZE', 'ACCESS', 'CREATED'], rows),
+        : alignedLines(
+            ['NAME', 'OBJECTS', 'SIZE', 'ACCESS', 'CREATED', ...(isLimited ? ['LIMITS'] : [])],
+            rows,
+          ),
     )
   })
 

@@ -50,6 +50,17 @@ export const BUCKET_COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./bucket.ts')).setPublic(false),
   },
   {
+    usage: 'bucket set <name>',
+    help: 'set the quotas of a bucket, or require a second zone for its uploads',
+    flags: {
+      'max-size BYTES': 'most data in the bucket, unfinished uploads included, or none',
+      'max-objects N': 'most objects in the bucket, or none',
+      'zones 1|2': 'acknowledge an upload only when it is synced in this many zones',
+      ...CLIENT,
+    },
+    load: async () => (await import('./bucket-limits.ts')).set,
+  },
+  {
     usage: 'bucket remove <name>',
     help: 'remove an empty bucket',
     flags: CLIENT,
@@ -112,3 +123,23 @@ export const FILE_COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./resume-collection.ts')).resumeCollection,
   },
 ]
+
+export const LAYOUT: CommandSpec = {
+  usage: 'layout [action] [ids...]',
+  help: "show or change the members' zones and capacities, or drain a member",
+  forms: {
+    layout: "show each member's zone, capacity and disk",
+    'layout set <id>...': 'change zone or capacity, after showing how much data that moves',
+    'layout drain <id>...': 'move all chunks to the other members, and wait for that',
+    'layout undrain <id>...': 'let a drained member hold chunks again',
+    'layout accept-disk <id>': 'use the disk that has replaced a failed one',
+  },
+  flags: {
+    'zone NAME': 'set: the home or rack of these members, or none',
+    'capacity BYTES': "set: most data of files on each; 0 for none, or disk for the disk's size",
+    'dry-run': 'print how much would move, and change nothing',
+    ...YES,
+    ...CLIENT,
+  },
+  load: async () => (await import('./layout.ts')).layout,
+}

@@ -18,6 +18,9 @@ const CHANGES: readonly RequestType[] = [
   'deleteBucket',
   'remove',
   'resumeCollection',
+  'limitBucket',
+  'setLayout',
+  'acceptDisk',
 ]
 
 /** A transfer is tied to its connection, so the client does not follow the leader. */

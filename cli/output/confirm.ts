@@ -46,23 +46,31 @@ export function isAsked(invocation: Invocation): boolean {
   return invocation.io.stdin.isTTY === true && !switchFlag(invocation, 'yes')
 }
 
-/**
- * Prints `what`, and throws unless the user then types `word`. Uses stderr when stdout is a file or
- * a pipe.
- */
+/** Asks a question to which Enter means yes. Ctrl-C and Ctrl-D throw `not-confirmed`. */
+export async function offer({ io }: Invocation, what: string, question: string): Promise<boolean> {
+  const typed = await prompt(io, [what], `${question} [Y/n] `)
+  if (typed !== null) return !/^no?$/i.test(typed)
+  throw new CommandError('not-confirmed', 'the question was not answered, so nothing was changed')
+}
+
+/** Prints `what`, and throws unless the user then types `word`. */
 async function ask(io: Io, word: string, what: readonly string[]): Promise<void> {
+  if ((await prompt(io, what, `Type ${word} to go on: `)) === word) return
+  throw new CommandError('not-confirmed', `"${word}" was not typed, so nothing was changed`)
+}
+
+/** Returns null after Ctrl-C or Ctrl-D. Uses stderr when stdout is a file or a pipe. */
+async function prompt(io: Io, what: readonly string[], question: string): Promise<string | null> {
   const output = io.stdout.isTTY === true ? io.stdout : io.stderr
   for (const line of what) output.write(`${line}\n`)
   // Loaded late: most commands never ask.
   const { createInterface } = await import('node:readline/promises')
   const terminal = createInterface({ input: io.stdin, output })
   try {
-    // Ctrl-C and Ctrl-D mean no.
-    const typed = await terminal.question(`Type ${word} to go on: `).catch(() => '\n')
-    if (typed === '\n') output.write('\n')
-    if (typed.trim() === word) return
+    const typed = await terminal.question(question).catch(() => null)
+    if (typed === null) output.write('\n')
+    return typed?.trim() ?? null
   } finally {
     terminal.close()
   }
-  throw new CommandError('not-confirmed', `"${word}" was not typed, so nothing was changed`)
 }

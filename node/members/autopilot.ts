@@ -65,6 +65,8 @@ export interface AutopilotInput {
   readonly sights: readonly MemberSight[]
   readonly applicants: readonly Applicant[]
   readonly settings: AutopilotSettings
+  /** Returns a member's zone, or '' if it has none. */
+  readonly zoneOf?: ((member: MemberId) => string) | undefined
 }
 
 export interface Decision {
@@ -268,6 +270,7 @@ const RULES: readonly Rule[] = [
   admit,
   growByTwo,
   removeLost,
+  spreadOverZones,
 ]
 
 /**
@@ -384,6 +387,28 @@ function removeLost(situation: Situation): Decision | null {
   return {
     changes: lost.map((memberId) => ({ type: 'remove', memberId })),
     reason: `lost their disks: ${named(lost)}`,
+  }
+}
+
+/**
+ * Moves one vote to a zone that has at least two fewer, so each move makes the zones more even. It
+ * waits while a voter is down, and never takes the leader's vote.
+ */
+function spreadOverZones(situation: Situation): Decision | null {
+  const { voters, input } = situation
+  const zoneOf = ({ memberId }: Member): string => input.zoneOf?.(memberId) ?? ''
+  const votesAt = (member: Member): number =>
+    voters.filter((one) => zoneOf(one) === zoneOf(member)).length
+  const byVotes = (members: readonly Member[]): Member[] =>
+    members.filter(zoneOf).sort((a, b) => votesAt(a) - votesAt(b))
+  const [heir] = byVotes(situation.standBys(null))
+  if (heir === undefined || !voters.every((one) => situation.isAlive(one))) return null
+  const voter = byVotes(voters.filter((one) => !situation.isSelf(one))).at(-1)
+  if (voter === undefined || votesAt(voter) - votesAt(heir) < 2) return null
+  const { memberId } = voter
+  return {
+    changes: [{ type: 'replace', memberId, with: heir.memberId, keep: true }],
+    reason: `the votes are spread over the zones: member ${heir.memberId} votes in place of member ${memberId}`,
   }
 }
 

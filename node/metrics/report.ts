@@ -117,6 +117,9 @@ function addObjects(out: Exposition, _: Meter, { status }: NodeReadings): void {
     ['objects_collection_held', '1 while garbage collection waits for the operator.', objects?.isCollectionHeld],
     ['objects_disk_used_bytes', "Size of this node's copies of chunks.", disk?.bytes],
     ['objects_disk_full', "1 if this node's disk has no room for chunks.", disk?.isFull],
+    ['objects_disk_failed', "1 if this node's disk for chunks has failed.", disk && disk.fault !== undefined],
+    ['objects_room_bytes', 'Room for further files, with all their copies.', objects?.room?.bytes ?? undefined],
+    ['objects_zone_waiting_bytes', 'The most data that the loss of one zone would take.', objects && Math.max(0, ...(status.zones ?? []).map((one) => one.waitingBytes))],
   ] as const
   for (const [name, help, value] of rows) out.gauge(name, help, value ?? null)
 }

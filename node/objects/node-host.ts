@@ -4,7 +4,14 @@ import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { ID_DIGITS } from '../../objects/catalog/records.ts'
 import type { MemberCalls } from '../../objects/chunks/member-calls.ts'
 import { clusterError } from '../../objects/errors.ts'
-import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../objects/host.ts'
+import type {
+  ChunkDisk,
+  ClusterView,
+  Host,
+  HostSettings,
+  Notes,
+  StateRoom,
+} from '../../objects/host.ts'
 import { LIMITS, type NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
 import { errorBody } from '../../protocol/protocol.ts'
@@ -19,6 +26,10 @@ import type { Link } from '../transport/transport.ts'
 export const CHUNKS_PROTOCOL = 'raft-p2p/chunks'
 /** Inline objects may take `max-state` divided by this. */
 const INLINE_SHARE = 4
+/** The default of `repair-after` outlasts a night or a power cut. */
+const GONE_MS = 24 * 3_600_000
+const DEFAULT_AWAY_MS = 600_000
+const SYNC_POLL_MS = 2
 const PENDING_WRITES_MAX = 4096
 const WARNING_REPEAT_MS = 60_000
 const CLOSING = errorBody('closing', 'the node is stopping; use another node')
@@ -34,6 +45,8 @@ export interface NodeHostParts {
   readonly runtime: Runtime
   readonly options: NodeOptions
   readonly disk: ChunkDisk
+  readonly notes: Notes
+  readonly isCramped: () => boolean
   readonly calls: MemberCalls
   readonly view: () => ClusterView
   readonly log: Log
@@ -41,6 +54,7 @@ export interface NodeHostParts {
 
 export class NodeHost implements Host {
   readonly disk: ChunkDisk
+  readonly notes: Notes
   readonly view: () => ClusterView
   readonly #parts: NodeHostParts
   readonly #writer: SessionWriter
@@ -52,6 +66,7 @@ export class NodeHost implements Host {
   constructor(parts: NodeHostParts) {
     this.#parts = parts
     this.disk = parts.disk
+    this.notes = parts.notes
     this.view = parts.view
     this.#writer = new SessionWriter(parts.runtime, {
       pendingMax: PENDING_WRITES_MAX,
@@ -62,12 +77,36 @@ export class NodeHost implements Host {
   settings(): HostSettings {
     const { runtime, options } = this.#parts
     const settings = runtime.settings ?? {}
+    const awayMs = Number(settings.replaceAfterMs ?? options.replaceAfterMs)
+    const { zone, capacity } = options
     return {
       featureLevel: featureLevelOf(runtime.replica?.committed ?? null),
-      awayMs: Number(settings.replaceAfterMs ?? options.replaceAfterMs),
+      awayMs,
+      // In 0.3.0 `replace-after` also timed repair, so a value that an operator chose still does.
+      goneMs:
+        Number(settings.repairAfterMs ?? options.repairAfterMs) ||
+        (awayMs === DEFAULT_AWAY_MS ? GONE_MS : awayMs),
+      initial: { ...(zone !== null && { zone }), ...(capacity !== null && { capacity }) },
       shareBytes: Math.floor(maxStateOf(settings) / INLINE_SHARE),
       repairBytesPerSecond: options.repairBytesPerSecond,
       scrubIntervalMs: options.scrubIntervalMs,
+    }
+  }
+
+  stateRoom(): StateRoom {
+    const { runtime, isCramped } = this.#parts
+    const { bytes = 0, bytesMax = 0 } = runtime.replica?.quota.size ?? {}
+    return { freeBytes: bytesMax - bytes, isCramped: isCramped(), isLogFull: runtime.isLogFull }
+  }
+
+  async catchUpDurably(): Promise<void> {
+    await this.catchUp()
+    const log = this.#parts.runtime.replica?.raft.log
+    const [index, endMs] = [log?.appliedIndex ?? 0, this.nowMs() + LIMITS.requestTimeoutMs]
+    while ((log?.stableIndex ?? -1) < index) {
+      if (this.nowMs() > endMs)
+        throw clusterError(errorBody('timeout', 'the log was not synced in time'))
+      await this.sleep(SYNC_POLL_MS)
     }
   }
 
@@ -160,15 +199,24 @@ export function clusterViewOf(
   links: readonly Link[],
 ): ClusterView {
   const ownId = peerIdOf({ nodeKey: own.publicKey, storageId: own.storageId })
-  const reachable = [ownId, ...links.map(({ hello }) => peerIdOf(hello))]
+  const roundTrips = new Map(links.map(({ hello, rttMs }) => [peerIdOf(hello), rttMs ?? 0])).set(
+    ownId,
+    0,
+  )
   const { members = [], voters } = runtime.replica?.committed?.configuration ?? {}
+  const peers = members.map(peerIdOf)
   return {
-    self: members.find((one) => peerIdOf(one) === ownId)?.memberId ?? 0,
+    self: members[peers.indexOf(ownId)]?.memberId ?? 0,
     isLeader: runtime.replica?.raft.role === 'leader',
-    members: members.map((one) => ({
-      memberId: one.memberId,
-      isReachable: reachable.includes(peerIdOf(one)),
-      isVoter: voters?.includes(one.memberId) === true,
-    })),
+    leader: members[peers.indexOf(runtime.replica?.raft.leader ?? '')]?.memberId,
+    members: members.map(({ memberId }, at) => {
+      const rttMs = roundTrips.get(peers[at] ?? '')
+      return {
+        memberId,
+        isReachable: rttMs !== undefined,
+        isVoter: voters?.includes(memberId) === true,
+        rttMs: rttMs ?? 0,
+      }
+    }),
   }
 }

@@ -1,35 +1,38 @@
 /**
  * The object store inside a node. Every member with the key-value store keeps chunks; `--s3` only
- * opens the port. It is idle until the first bucket.
+ * opens the port. It is idle until the first bucket, unless a flag describes its disk or zone.
  */
-import { join } from 'node:path'
 import { isObject } from '../../base/pure/shapes.ts'
-import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { reachableUrls } from '../../discovery/addresses.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
-import { ChunkFiles } from '../../objects/chunks/chunk-files.ts'
 import { MemberCalls, type StreamingNode } from '../../objects/chunks/member-calls.ts'
 import { reachableIds } from '../../objects/chunks/placement.ts'
 import { invalid, ObjectError } from '../../objects/errors.ts'
-import { healthOf } from '../../objects/health.ts'
+import { healthOf, type Sight } from '../../objects/health.ts'
 import { FileSession } from '../../objects/native/file-session.ts'
 import { ObjectStore } from '../../objects/store.ts'
 import { removeSafely } from '../../objects/upkeep/removal.ts'
 import { runUpkeep } from '../../objects/upkeep/upkeep.ts'
 import { S3_PORT } from '../../options/config.ts'
 import type { FileRequests } from '../../protocol/objects.ts'
+import { errorBody } from '../../protocol/protocol.ts'
 import type { PortTls } from '../gateway/port.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
 import { pick } from '../members/membership.ts'
 import type { NodeStatus } from '../service.ts'
 import { AccessKeys, callerOf } from './access-keys.ts'
+import { DiskNotes } from './disk-notes.ts'
+import { LogReserve } from './log-reserve.ts'
+import { MarkedDisk } from './marked-disk.ts'
 import { CHUNKS_PROTOCOL, NodeHost, type NodeHostParts } from './node-host.ts'
 import type { S3Port } from './s3-port.ts'
 
 const ENDPOINT_PROTOCOL = 'raft-p2p/s3-endpoint'
+/** The disk of the log is measured every few seconds, and every second while it is cramped. */
+const RESERVE_TICKS = 3
 const REMOVALS = ['leave', 'members.remove', 'members.replace']
 
-interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls'> {
+interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls' | 'notes' | 'isCramped'> {
   readonly node: StreamingNode
   readonly directory: string
   /** The key, derived from the topic, from which S3 secrets are derived. */
@@ -42,6 +45,9 @@ export class NodeObjects {
   readonly #host: NodeHost
   readonly #store: ObjectStore
   readonly #keys: AccessKeys
+  readonly #reserve: LogReserve
+  #hasComparedFlags = false
+  #ticks = 0
   #port: S3Port | null = null
   #loopbackPort: S3Port | null = null
   #url: string | undefined
@@ -50,10 +56,26 @@ export class NodeObjects {
   constructor(parts: NodeObjectsParts) {
     this.#parts = parts
     this.#calls = new MemberCalls(parts.node)
+    const {
+      directory,
+      runtime,
+      options: { objectsDir },
+    } = parts
+    const notes = new DiskNotes(directory)
+    this.#reserve = new LogReserve(directory, () => {
+      const { bytes = 0, bytesMax = 0 } = runtime.replica?.quota.size ?? {}
+      return {
+        bytes,
+        bytesMax,
+        historyBytes: Number(runtime.settings?.historyBytes ?? parts.options.historyBytes),
+      }
+    })
     this.#host = new NodeHost({
       ...parts,
       calls: this.#calls,
-      disk: new ChunkFiles(join(parts.directory, OBJECTS_FOLDER)),
+      notes,
+      disk: new MarkedDisk({ directory, objectsDir }, notes, this.#reserve),
+      isCramped: () => this.#reserve.isCramped,
     })
     this.#store = new ObjectStore(this.#host)
     this.#keys = new AccessKeys(parts.runtime, parts.topicKey)
@@ -100,15 +122,38 @@ export class NodeObjects {
     this.#port?.renewCertificate(tls)
   }
 
-  /** Call it about once a second. It starts the background work once there is a bucket. */
+  /** Call it about once a second. It starts the background work once there is some. */
   tick(): void {
-    if (this.#upkeep === null && this.#catalog?.store) this.#upkeep = runUpkeep(this.#store)
+    const { zone, capacity, objectsDir } = this.#parts.options
+    if (!this.#catalog?.store && (zone ?? capacity ?? objectsDir) === null) return
+    this.#upkeep ??= runUpkeep(this.#store)
+    if (this.#ticks++ % RESERVE_TICKS === 0 || this.#reserve.isCramped) void this.#reserve.refresh()
+    if (!this.#hasComparedFlags && this.#parts.runtime.readiness().ready) this.#warnOfOverruled()
   }
 
-  status(): Pick<NodeStatus, 'objects' | 's3Url'> {
+  #warnOfOverruled(): void {
+    this.#hasComparedFlags = true
+    const { self } = this.#host.view()
+    for (const flag of ['zone', 'capacity'] as const) {
+      const [given, known] = [this.#parts.options[flag], this.#catalog?.member(self)[flag]]
+      if (given === null || known === undefined || given === known) continue
+      const [mine, theirs] = [given, known].map((one) => (one === '' ? 'none' : one))
+      const text = `--${flag} ${mine} is ignored: the cluster has it at ${theirs}; change it with: raft-p2p layout set ${self} --${flag} ${mine}`
+      this.#parts.log('warn', 'config.overruled', { text })
+    }
+  }
+
+  /** What chunks may still take of their disk, once that is known. */
+  get roomBytes(): number | undefined {
+    return this.#store.copies.own.disk.space?.roomBytes
+  }
+
+  status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 's3Url'> {
     const catalog = this.#catalog
-    const objects = catalog?.store && healthOf(catalog, this.#host.view().members)
-    return { ...(objects && { objects }), ...(this.#url && { s3Url: this.#url }) }
+    return {
+      ...(catalog && healthOf(this.#host, catalog, sight)),
+      ...(this.#url && { s3Url: this.#url }),
+    }
   }
 
   readonly openFiles: OpenFiles = (role, user) => {
@@ -119,6 +164,7 @@ export class NodeObjects {
           ? { rights: () => ({ read: [''], write: role() === 'read' ? [] : [''] }) }
           : callerOf(user),
       isAdmin: () => (user === undefined ? role() === 'admin' : user.rank === 'root'),
+      memberIdOf: (text) => this.#memberIdOf(text),
       credentialsOf: (name) => this.#credentialsOf(name),
     })
     const refuse = (error: unknown): never => {
@@ -166,6 +212,12 @@ export class NodeObjects {
     this.#parts.log('error', 'request.failed', {
       error: (error as Error | undefined)?.stack ?? String(error),
     })
+
+  #memberIdOf(text: string): number {
+    const meant = pick(this.#parts.runtime.replica?.committed?.configuration.members ?? [], text)
+    if (typeof meant !== 'string') return meant.memberId
+    throw new ObjectError('InvalidArgument', meant, errorBody('not-found', meant))
+  }
 
   async #credentialsOf(user: string): Promise<FileRequests['credentials'][1]> {
     const accessKey = encodeURIComponent(user)

@@ -49,6 +49,7 @@ export interface AutopilotParts {
   readonly committed: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
   /** Receives the autopilot's decisions, and knows which nodes are linked. */
   readonly changes: Pick<MemberChanges<unknown>, 'applicants' | 'isLinked' | 'unfit' | 'decide'>
+  readonly zoneOf?: (member: MemberId) => string
   readonly decided: (reason: string) => void
 }
 
@@ -169,6 +170,7 @@ export class Autopilot {
       sights: others.map((member) => this.#sight(member, others, applicants, tick)),
       applicants,
       settings,
+      zoneOf: this.#parts.zoneOf,
     })
   }
 

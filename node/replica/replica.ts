@@ -183,6 +183,7 @@ export class Replica {
       options: { defaults: options.autopilot, tickMs: options.tickMs, electionTicks, everyTicks },
       committed: () => this.committedAt,
       changes: this.#memberChanges,
+      zoneOf: (member) => this.keyHistory?.catalog?.member(member).zone ?? '',
       decided: (reason) => this.#out.event('autopilot.decided', 'info', { reason }),
     })
     this.#views = new LeaderViews({

@@ -4,6 +4,7 @@
  */
 
 import type { LIMITS } from '../../options/config.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
 import type { Meter } from '../metrics/meter.ts'
 import type { Readings } from '../metrics/report.ts'
@@ -86,7 +87,7 @@ export interface RuntimeParts {
    * member.
    */
   readonly objects?: () => {
-    status(): object
+    status(rest: NodeStatus): object
     guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
   } | null
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>

@@ -562,14 +562,17 @@ export class Runtime implements Service, TransportEvents {
     this.#claimWaiters.wakeAll()
   }
 
+  /** Whether a save has failed on a full disk, and none has succeeded since. */
+  get isLogFull(): boolean {
+    return this.#isLogFull
+  }
+
   status(): NodeStatus {
-    const status = Object.assign(
-      buildStatus(this.#statusParts()),
-      this.#parts.objects?.()?.status(),
-    )
+    const status = buildStatus(this.#statusParts())
     const { networkUsers = [] } = this.#parts
     if (networkUsers.length > 0) Object.assign(status, { networkUsers })
-    return this.#reports === null ? status : Object.assign(status, { reports: this.#reports.list })
+    if (this.#reports !== null) Object.assign(status, { reports: this.#reports.list })
+    return Object.assign(status, this.#parts.objects?.()?.status(status))
   }
 
   metrics(): string {

@@ -351,7 +351,10 @@ export class SnapshotDriver {
     )
     const bytesMax = Math.max(limits.snapshotLogBytesMax, forLarge)
     if (logBytes >= bytesMax) return true
-    if (logBytes < limits.snapshotLogBytes) return false
+    // On a nearly full disk, the log must also have room to grow while the snapshot is written.
+    if (logBytes < limits.snapshotLogBytes / 2) return false
+    const isTight = (freeBytes() ?? Number.POSITIVE_INFINITY) < 3 * limits.snapshotLogBytes
+    if (logBytes < limits.snapshotLogBytes && !isTight) return false
     const { bytes } = quota.size
     // A long log must not use up the disk space for the snapshot that would shorten it.
     const hasRoom = (freeBytes() ?? Number.POSITIVE_INFINITY) > bytesMax + 2 * bytes

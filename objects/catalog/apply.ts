@@ -4,7 +4,12 @@
  */
 import { mark } from '../../base/pure/marks.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
-import { encodeMessage, type Message, type ObjectRights } from '../../protocol/objects.ts'
+import {
+  encodeMessage,
+  LAYOUT_LEVEL,
+  type Message,
+  type ObjectRights,
+} from '../../protocol/objects.ts'
 import {
   abandonBlobs,
   beginBlob,
@@ -16,6 +21,7 @@ import {
 import type { Catalog } from './catalog.ts'
 import { type Change, decodeChange, encodeOutcomes, type Outcome } from './changes.ts'
 import { allowsChange } from './grants.ts'
+import { limitRefusal } from './limits.ts'
 import { listUploads } from './listing.ts'
 import { deleteObjects, putObject, tagObject } from './objects.ts'
 import { BUCKETS_MAX, KEYS, RULES_MAX, type StoreRecord } from './records.ts'
@@ -33,7 +39,7 @@ export function* applyChange(
   rights?: ObjectRights,
 ): Sliced<Uint8Array> {
   const change = decodeChange(operation, level)
-  const outcome = change === null ? 'malformed' : yield* run(catalog, change, rights)
+  const outcome = change === null ? 'malformed' : yield* run(catalog, change, level, rights)
   return encodeOutcomes(typeof outcome === 'string' ? [outcome] : outcome)
 }
 
@@ -47,12 +53,16 @@ export function holdCollection(catalog: Catalog): void {
 function* run(
   catalog: Catalog,
   { head: change, body }: Message<Change>,
+  level: number,
   rights?: ObjectRights,
 ): Sliced<Outcome | Outcome[]> {
   if (rights !== undefined && !allowsChange(rights, change)) return 'AccessDenied'
-  if (change.type === 'createBucket') return createBucket(catalog, change)
+  if (change.type === 'createBucket') return createBucket(catalog, change, level)
+  if (change.type === 'describeMembers') return describeMembers(catalog, change)
   if (!catalog.has('bucket' in change ? KEYS.bucket(change.bucket) : KEYS.store))
     return 'NoSuchBucket'
+  const refusal = level < LAYOUT_LEVEL ? null : limitRefusal(catalog, change, rights)
+  if (refusal !== null) return refusal
   switch (change.type) {
     case 'configureBucket':
       return configureBucket(catalog, change)
@@ -97,13 +107,34 @@ function* run(
 function createBucket(
   catalog: Catalog,
   { bucket, store, createdMs, settings }: Change<'createBucket'>,
+  level: number,
 ): Outcome {
   if (catalog.has(KEYS.bucket(bucket))) return 'BucketAlreadyOwnedByYou'
   if (catalog.counter(KEYS.buckets).count >= BUCKETS_MAX) return 'TooManyBuckets'
-  const first: StoreRecord = { id: store, isHeld: false, away: [], full: [], leaving: [] }
+  const first: StoreRecord = {
+    id: store,
+    isHeld: false,
+    away: [],
+    full: [],
+    leaving: [],
+    ...(level >= LAYOUT_LEVEL && { isWeighted: true }),
+  }
   if (!catalog.has(KEYS.store)) catalog.table.set(KEYS.store, encodeMessage(first))
   catalog.table.set(KEYS.bucket(bucket), encodeMessage({ ...settings, createdMs }))
   addTo(catalog, KEYS.buckets, 1)
+  return 'done'
+}
+
+function describeMembers(
+  catalog: Catalog,
+  { members, fields, isInitial }: Change<'describeMembers'>,
+): Outcome {
+  for (const member of members) {
+    const before = catalog.member(member)
+    const after = isInitial ? { ...fields, ...before } : { ...before, ...fields }
+    catalog.table.set(KEYS.member(member), encodeMessage(after))
+  }
+  if (fields.capacity) updateStore(catalog, { isWeighted: true })
   return 'done'
 }
 

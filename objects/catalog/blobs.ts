@@ -141,13 +141,16 @@ function addChunk(catalog: Catalog, chunk: Chunk): void {
   const holders = [...new Set(chunk.holders)].sort((a, b) => a - b)
   catalog.table.set(KEYS.chunk(chunk.name), encodeChunk({ ...chunk, holders }))
   addTo(catalog, KEYS.holders(holders), 1, chunk.size)
+  catalog.observer?.(chunk, false)
 }
 
-function removeChunk(catalog: Catalog, { name, holders, size }: Chunk): void {
+function removeChunk(catalog: Catalog, chunk: Chunk): void {
+  const { name, holders, size } = chunk
   invariant(
     holders.every((one, at) => one > (holders[at - 1] ?? -1)),
     'the holders of a chunk are distinct and ascending',
   )
   catalog.table.delete(KEYS.chunk(name))
   addTo(catalog, KEYS.holders(holders), -1, -size)
+  catalog.observer?.(chunk, true)
 }

@@ -10,7 +10,9 @@ import {
   decodeCounter,
   decodeExtents,
   type Extent,
+  isBucketLimits,
   KEYS,
+  type MemberRecord,
   type ObjectSummary,
   type Part,
   type StoreRecord,
@@ -43,6 +45,11 @@ export function headOf<Head>(value: Uint8Array): Head {
 /** Results are copies, and stay valid when the catalog changes. */
 export class Catalog {
   readonly table: Table
+  /**
+   * It is told of each chunk row that is written or removed. It is no
+   * part of the state: a catalog that was loaded from a snapshot has none.
+   */
+  observer: ((chunk: Chunk, isRemoved: boolean) => void) | null = null
 
   constructor(table: Table) {
     this.table = table
@@ -65,15 +72,21 @@ export class Catalog {
     return this.#head(KEYS.bucket(name))
   }
 
+  member(id: number): MemberRecord {
+    return this.#head(KEYS.member(id)) ?? {}
+  }
+
   buckets(): BucketInfo[] {
     return Array.from(this.table.scan(KEYS.bucket('')), ({ key, value }) => {
-      const { createdMs, isPublic = false, publicPrefixes = [] } = headOf<Bucket>(value)
+      const bucket = headOf<Bucket>(value)
+      const { createdMs, isPublic = false, publicPrefixes = [] } = bucket
       const { count, bytes } = this.counter(KEYS.usage(key.slice(1)))
       return {
         name: key.slice(1),
         createdMs,
         isPublic,
         ...(publicPrefixes.length > 0 && { publicPrefixes }),
+        ...isBucketLimits.pick(bucket),
         objects: count,
         bytes,
       }
@@ -149,6 +162,14 @@ export class Catalog {
       holders: key.match(/\d+/g)?.map(Number) ?? [],
       ...decodeCounter(value),
     }))
+  }
+
+  /** Returns the size of the copies that are listed for a member. */
+  bytesOn(member: number): number {
+    return this.holderSets().reduce(
+      (sum, { holders, bytes }) => sum + (holders.includes(member) ? bytes : 0),
+      0,
+    )
   }
 
   #head<Head>(key: string): Head | null {

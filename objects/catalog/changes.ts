@@ -32,6 +32,7 @@ import {
   isContent,
   isExtent,
   isId,
+  isMemberRecord,
   isObjectKey,
   isPairs,
   isUploadSummary,
@@ -61,7 +62,13 @@ const isSource = record({ ...PATH, version: [3, integer(0)] })
  * at one point in time.
  */
 export type Source = Checked<typeof isSource>
-const OBJECT = { ...PATH, content: [3, isContent], condition: [3, isCondition] } as const
+/** What the proposing node expects of the catalog when the change is applied (limits.ts). */
+const BOUNDS = {
+  catalogBytesMax: [4, optional(integer(0))],
+  /** The number of zones that the node waits for before it acknowledges the change. */
+  zones: [4, optional(integer(1))],
+} as const
+const OBJECT = { ...PATH, ...BOUNDS, content: [3, isContent], condition: [3, isCondition] } as const
 const PUT = { ...OBJECT, attributes: [3, isAttributes], source: [3, optional(isSource)] } as const
 const BLOB = { blob: [3, isNewBlob], isOfApp: [APP_CHUNKS_LEVEL, optional(flag)] } as const
 const isExtents = list(isExtent, PARTS_MAX)
@@ -101,7 +108,7 @@ export const CHANGES = {
    * the length of an operation.
    */
   copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents] })],
-  tag: [3, record({ ...PATH, tags: [3, isPairs] })],
+  tag: [3, record({ ...PATH, tags: [3, isPairs], ...BOUNDS })],
   /** It has one outcome for each object. */
   delete: [
     3,
@@ -117,6 +124,7 @@ export const CHANGES = {
       upload: [3, isId],
       summary: [3, isUploadSummary],
       attributes: [3, isAttributes],
+      ...BOUNDS,
     }),
   ],
   putPart: [
@@ -127,6 +135,7 @@ export const CHANGES = {
       number: [3, integer(1, PARTS_MAX)],
       content: [3, isContent],
       ...BLOB,
+      ...BOUNDS,
     }),
   ],
   completeUpload: [3, record({ ...OBJECT, upload: [3, isId], extents: [3, isExtents] })],
@@ -148,6 +157,15 @@ export const CHANGES = {
    */
   leave: [3, record({ member: [3, isU32], confirmed: [3, isMembers] })],
   resumeCollection: [3, record({})],
+  /** Replaces these fields of each member's record. With `isInitial`, it sets only absent ones. */
+  describeMembers: [
+    4,
+    record({
+      members: [4, isMembers],
+      fields: [4, isMemberRecord],
+      isInitial: [4, optional(flag)],
+    }),
+  ],
 } as const
 const isType = nameIn(CHANGES)
 
@@ -178,6 +196,9 @@ export const OUTCOMES = [
   'share-full',
   'outdated',
   'last-copy',
+  'QuotaExceeded',
+  'catalog-full',
+  'has-quota',
 ] as const
 export type Outcome = (typeof OUTCOMES)[number]
 
@@ -248,6 +269,7 @@ const ALWAYS_ADMITTED: readonly ChangeType[] = [
   'mark',
   'leave',
   'resumeCollection',
+  'describeMembers',
 ]
 /** The most bytes of rows that one byte of a change's JSON makes. */
 const GROWTH_PER_BYTE = 6

@@ -36,3 +36,9 @@ export function isAppInternal(catalog: Catalog, { bucket, key }: ObjectPath): bo
     return first !== undefined
   })
 }
+
+/** Like `isAppInternal`, but also true for the first object that workerd writes. */
+export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
+  if (!path.bucket.startsWith(APP_BUCKET_PREFIX)) return false
+  return WORKERD_PREFIXES.some((one) => path.key.startsWith(one)) || isAppInternal(catalog, path)
+}

@@ -47,6 +47,10 @@ export const KEYS = {
   holders: (members: readonly number[]) => `h${members}`,
   /** A Counter of a bucket's objects, or with '' of all objects. */
   usage: (bucket: string) => `n${bucket}`,
+  /** A Counter of the unfinished uploads' parts that count towards a bucket's quota. */
+  partUsage: (bucket: string) => `t${bucket}`,
+  /** A MemberRecord. It may exist before the first bucket. */
+  member: (id: number) => `m${id}`,
   /** The remaining rows are Counters too. The last three only rise. */
   buckets: 'k',
   inline: 'i',
@@ -112,6 +116,8 @@ export type UploadSummary = Checked<typeof isUploadSummary>
 export interface Part extends Content {
   readonly number: number
   readonly blob: string
+  /** Whether it is in `partUsage`, because its bucket had a quota when it was uploaded. */
+  readonly isCounted?: true
 }
 
 const isCorsRule = record({
@@ -135,6 +141,13 @@ const isLifecycleRule = record({
 })
 export type LifecycleRule = Checked<typeof isLifecycleRule>
 
+const BUCKET_LIMITS = {
+  quotaBytes: [4, optional(integer(0))],
+  quotaObjects: [4, optional(integer(0))],
+  zonesMin: [4, optional(integer(1, 2))],
+} as const
+export const isBucketLimits = record(BUCKET_LIMITS)
+
 export const BUCKET_SETTINGS = {
   /** Whether anybody may read all objects. */
   isPublic: [3, optional(flag)],
@@ -149,14 +162,15 @@ export const BUCKET_SETTINGS = {
     3,
     optional(record({ rules: [3, list(isLifecycleRule, RULES_MAX)], xml: [3, text(128 * 1024)] })),
   ],
+  ...BUCKET_LIMITS,
 } as const
 export const isBucketSettings = record(BUCKET_SETTINGS)
 export type BucketSettings = Checked<typeof isBucketSettings>
 export type Bucket = BucketSettings & { readonly createdMs: number }
 
 /**
- * `away`: long out of reach, so others take its copies. `full`: it has no room. `leaving`: it is
- * being removed, or was.
+ * `away`: out of reach for `replace-after`, so nobody waits for it. `full`: it has no room.
+ * `leaving`: it is being removed, or was.
  */
 export const MARK_LEVELS = { away: 3, full: 3, leaving: 3 }
 export type Mark = keyof typeof MARK_LEVELS
@@ -171,7 +185,36 @@ export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
   readonly id: string
   /** True from a restore until the operator agrees: no node deletes a chunk. */
   readonly isHeld: boolean
+  /**
+   * Whether capacities decide the members' shares. A store of 0.3.0 lacks it until an operator sets
+   * a capacity, so that an upgrade moves no data.
+   */
+  readonly isWeighted?: boolean
 }
+
+export const FAULT_CHARS_MAX = 600
+const isCapacity: Shape<number | 'disk'> = (value): value is number | 'disk' =>
+  value === 'disk' || integer(0)(value)
+const MEMBER_SETTINGS = {
+  zone: [4, optional(text(32))],
+  capacity: [4, optional(isCapacity)],
+  isDraining: [4, optional(flag)],
+} as const
+export const isMemberSettings = record(MEMBER_SETTINGS)
+
+/** An operator's settings for a member (MemberSettings), and what the nodes have observed of it. */
+export const isMemberRecord = record({
+  ...MEMBER_SETTINGS,
+  /** The size of its disk for chunks, to within a tenth. */
+  diskBytes: [4, optional(integer(0))],
+  /** Why it cannot use that disk, or '' if it can. */
+  fault: [4, optional(text(FAULT_CHARS_MAX))],
+  /** Whether the disk of its log has no room for a larger state. */
+  isCramped: [4, optional(flag)],
+  /** Whether it has been out of reach for `repair-after`, so that others take its copies. */
+  isGone: [4, optional(flag)],
+})
+export type MemberRecord = Checked<typeof isMemberRecord>
 
 export interface Counter {
   readonly count: number

@@ -18,6 +18,8 @@ export interface ScanStart {
 
 /** Keys are ordered by their UTF-8 bytes. Values and scans are valid only until the next change. */
 export interface Table {
+  /** What the rows count towards `max-state`. */
+  readonly bytes: number
   get(key: string): Uint8Array | null
   /** Yields the rows whose keys begin with `prefix`. */
   scan(prefix: string, start?: ScanStart): Iterable<Row>

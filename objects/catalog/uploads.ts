@@ -11,6 +11,7 @@ import type { Change, Outcome } from './changes.ts'
 import { failureOf } from './conditions.ts'
 import { type ObjectPath, replaceObject } from './objects.ts'
 import { KEYS, type Part } from './records.ts'
+import { addTo } from './rows.ts'
 
 export interface UploadPath extends ObjectPath {
   readonly upload: string
@@ -53,10 +54,18 @@ function* putPart(catalog: Catalog, change: Change<'putPart'>, upload: Upload): 
   if (before !== null) {
     mark('catalog: a part is replaced')
     releaseBlob(catalog, before.blob)
+    if (before.isCounted) addTo(catalog, KEYS.partUsage(change.bucket), -1, -before.size)
   }
+  const isCounted = catalog.bucket(change.bucket)?.quotaBytes !== undefined
+  if (isCounted) addTo(catalog, KEYS.partUsage(change.bucket), 1, content.size)
   catalog.table.set(
     KEYS.part(change.upload, number),
-    encodeMessage({ ...content, number, blob: blob.id } satisfies Part),
+    encodeMessage({
+      ...content,
+      number,
+      blob: blob.id,
+      ...(isCounted && { isCounted }),
+    } satisfies Part),
   )
   writeUpload(catalog, change, {
     ...upload,
@@ -97,8 +106,9 @@ export function* removeUpload(
   kept = new Set<string>(),
 ): Sliced {
   const pace = new Pace()
-  for (const { number, blob } of yield* partsOf(catalog, upload)) {
+  for (const { number, blob, size, isCounted } of yield* partsOf(catalog, upload)) {
     catalog.table.delete(KEYS.part(upload, number))
+    if (isCounted) addTo(catalog, KEYS.partUsage(bucket), -1, -size)
     if (!kept.has(blob)) releaseBlob(catalog, blob)
     if (pace.isDue()) yield
   }

@@ -59,8 +59,16 @@ export class ChunkFiles {
 
   /** Replaces the file, and resolves when it is synced. */
   write(path: string, bytes: Uint8Array): Promise<void> {
+    return this.writeWithin(path, bytes, () => this.roomBytes())
+  }
+
+  /**
+   * @internal Like `write`, for a caller with its own reserve. If `roomBytes` rejects, nothing is
+   * written.
+   */
+  writeWithin(path: string, bytes: Uint8Array, roomBytes: () => Promise<number>): Promise<void> {
     return this.#writes.run(async () => {
-      if (bytes.length > (await this.roomBytes()) - this.#writingBytes)
+      if (bytes.length > (await roomBytes()) - this.#writingBytes)
         throw new Error('ENOSPC: the disk has no room for chunks; free some space')
       const target = join(this.#root, path)
       const temporary = join(dirname(target), `${this.#ownTemporary}${this.#writeCount++}`)
@@ -77,7 +85,7 @@ export class ChunkFiles {
       } catch (error) {
         // The cause may be that a folder was deleted.
         this.#folders.clear()
-        await rm(temporary, { force: true })
+        await rm(temporary, { force: true }).catch(() => {})
         throw error
       } finally {
         this.#writingBytes -= bytes.length
@@ -125,7 +133,7 @@ export class ChunkFiles {
   }
 }
 
-async function syncFolder(path: string): Promise<void> {
+export async function syncFolder(path: string): Promise<void> {
   const folder = await open(path)
   await folder.sync().finally(() => folder.close())
 }

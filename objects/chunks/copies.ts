@@ -1,26 +1,25 @@
-/**
- * Reads and writes single copies of chunks, on this node or another, and answers the other members.
- * Every read is checked against the chunk's CRC.
- */
-
-import { crc32 } from 'node:zlib'
-import { invariant } from '../../base/pure/assert.ts'
+/** Asks any member, this node included, about its copies of chunks, and answers the others. */
 import { mark } from '../../base/pure/marks.ts'
-import { integer, listOf, objectOf, oneOf } from '../../base/pure/shapes.ts'
+import {
+  flag,
+  integer,
+  isObject,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+} from '../../base/pure/shapes.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
-import { ranked, reachableIds } from './placement.ts'
-
-/**
- * A chunk with the id of its store. A question carries all of it, because the asked member's
- * catalog may lag.
- */
-export interface ChunkFile extends Pick<Chunk, 'name' | 'size' | 'crc'> {
-  readonly store: string
-}
+import { type ChunkFile, checked, OwnCopies } from './own-copies.ts'
+import { Pins } from './pins.ts'
+import { type Layout, reachableIds } from './placement.ts'
+import { ranked } from './ranking.ts'
+import { Semaphore } from './semaphore.ts'
+import { SLOW_DISK } from './watched-disk.ts'
 
 /** The bytes from `start` up to, but without, `end`. */
 export interface ByteRange {
@@ -28,93 +27,88 @@ export interface ByteRange {
   readonly end: number
 }
 
-const isOffset = integer(0, CHUNK_BYTES)
-const isFile = objectOf({ store: isId, name: isChunkName, size: isOffset, crc: integer(0) })
-const isWrite = objectOf({ type: oneOf(['write']), file: isFile })
-const isRead = objectOf({ type: oneOf(['read']), file: isFile, start: isOffset, end: isOffset })
-const isConfirm = objectOf({ type: oneOf(['confirm']) })
-const isPinned = objectOf({ type: oneOf(['pinned']), blobs: listOf(isId, BATCH_MAX) })
+/** Writes leave some of the streams to a member free, so that reads do not wait behind them. */
+const WRITES_MAX = 12
+/** Round trips that differ by less than this count as equal, so that a LAN shares the reads. */
+const RTT_STEP_MS = 10
 
-/** The chunks are spread over 256 folders, the *shards*, by the first two digits of their names. */
-export function pathOf({ store, name }: Pick<ChunkFile, 'store' | 'name'>): string {
-  return `${store}/${name.slice(0, 2)}/${name}`
-}
+const isOffset = integer(0, CHUNK_BYTES)
+const isFile = objectOf({
+  store: isId,
+  name: isChunkName,
+  size: isOffset,
+  crc: integer(0),
+  isAppState: optional(flag),
+})
+const isWrite = objectOf({ type: oneOf(['write']), file: isFile })
+const isRead = objectOf({
+  type: oneOf(['read']),
+  file: isFile,
+  start: isOffset,
+  end: isOffset,
+  isImpatient: optional(flag),
+})
+const isPinned = objectOf({ type: oneOf(['pinned']), blobs: listOf(isId, BATCH_MAX) })
+const isUnknown = objectOf({ type: oneOf(['unknown']), names: listOf(isChunkName, BATCH_MAX) })
+const isSending = objectOf({ type: oneOf(['sending']), name: isChunkName })
 
 export class Copies {
-  /**
-   * The chunks of which this node should have a copy, but could not read one. Repair takes them
-   * from here.
-   */
-  readonly suspects = new Set<string>()
-  /** Counts the files that this node has written, so that repair knows when to look again. */
-  writeCount = 0
-  /**
-   * Repair sets this after its first pass. Until then the catalog may list copies that were lost
-   * while this node was down.
-   */
-  isCompared = false
+  readonly own: OwnCopies
+  readonly pins = new Pins()
+  /** When the leader last asked about garbage, which it frees right afterwards. */
+  collectedMs = 0
   readonly #host: Host
-  /** The number of this node's downloads that read each blob. Invariant: it is positive. */
-  readonly #pins = new Map<string, number>()
+  readonly #writes = new Map<number, Semaphore>()
+  readonly #sending = new Set<Pick<Chunk, 'name'>>()
 
   constructor(host: Host) {
     this.#host = host
+    this.own = new OwnCopies(host)
+  }
+
+  /** Returns those of the garbage blobs that the member reads, or may still begin to read. */
+  pinnedOn(member: number, blobs: readonly string[]): Promise<readonly string[]> {
+    return this.#query(member, { type: 'pinned', blobs })
   }
 
   /**
-   * Keeps the blobs from being freed until the returned function is called. Call it in the same
-   * `Host.read` that has found them.
+   * Returns those of the existing files that may be deleted, by the member's catalog. A blob is
+   * pending before its first file exists, so a current catalog knows every file that is in use.
    */
-  pin(blobs: readonly string[]): () => void {
-    const add = (step: number): void => {
-      for (const blob of blobs) {
-        const count = (this.#pins.get(blob) ?? 0) + step
-        invariant(count >= 0, 'a blob must be pinned before it is released')
-        if (count === 0) this.#pins.delete(blob)
-        else this.#pins.set(blob, count)
-      }
-    }
-    add(1)
-    let isHeld = true
-    return () => {
-      // A second release would take the pin of another download.
-      invariant(isHeld, 'a pin must be released only once')
-      isHeld = false
-      add(-1)
-    }
+  unknownTo(member: number, names: readonly string[]): Promise<readonly string[]> {
+    return this.#query(member, { type: 'unknown', names })
   }
 
-  /**
-   * Returns those of the garbage blobs that the member still reads. It catches up first, so it
-   * cannot begin to read the others later.
-   */
-  async pinnedOn(member: number, blobs: readonly string[]): Promise<readonly string[]> {
-    return decodeMessage(await this.#ask(member, { type: 'pinned', blobs })).head as string[]
-  }
-
-  /**
-   * Whether the member answers that, as far as it can tell, it has every copy that the catalog
-   * lists for it.
-   */
+  /** Whether the member answers that it has its copies (`OwnCopies.isConfirmed`). */
   isConfirmed(member: number): Promise<boolean> {
-    return this.#ask(member, { type: 'confirm' }).then(
-      (answer) => decodeMessage(answer).head === true,
-      () => false,
-    )
+    return this.#query<boolean>(member, { type: 'confirm' }).catch(() => false)
   }
 
-  async write(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
-    await this.#ask(member, { type: 'write', file: isFile.pick(file) }, bytes)
+  /** Whether the member is still sending a copy of a new chunk. */
+  isSending(member: number, name: string): Promise<boolean> {
+    return this.#query<boolean>(member, { type: 'sending', name }).catch(() => false)
   }
 
-  /**
-   * Like `write`, for bytes from which this node has just computed the CRC. It does not compute
-   * that again for its own copy.
-   */
-  writeNew(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
-    return member === this.#host.view().self
-      ? this.#writeOwn(file, () => bytes)
-      : this.write(member, file, bytes)
+  /** Resolves when the member's log has synced every change that was acknowledged before. */
+  syncLog(member: number): Promise<void> {
+    return this.#query(member, { type: 'sync' })
+  }
+
+  /** Runs `WatchedDisk.accept` on the member. */
+  acceptDisk(member: number): Promise<boolean> {
+    return this.#query(member, { type: 'accept' })
+  }
+
+  /** Writes bytes from which this node has just computed the CRC. */
+  async writeNew(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
+    if (member === this.#host.view().self) return this.own.write(file, bytes)
+    const queue = this.#writes.get(member) ?? new Semaphore(WRITES_MAX)
+    this.#writes.set(member, queue)
+    const sent = isFile.pick(file)
+    this.#sending.add(sent)
+    await queue
+      .run(() => this.#ask(member, { type: 'write', file: sent }, bytes))
+      .finally(() => this.#sending.delete(sent))
   }
 
   /** Whether the member can read a whole copy now. */
@@ -126,19 +120,24 @@ export class Copies {
   }
 
   /**
-   * Reads from this node if it is a holder, then from the other holders, then from any member: one
-   * may have a copy that is not listed yet.
+   * Reads the nearest copy. It waits for a slow disk only if no other member can serve the read.
    */
-  async fetch(file: ChunkFile & Pick<Chunk, 'holders'>, range: ByteRange): Promise<Uint8Array> {
-    const { self, members } = this.#host.view()
-    const cost = (member: number): number =>
-      (file.holders.includes(member) ? 0 : 2) + (member === self ? 0 : 1)
-    for (const member of ranked(file.name, reachableIds(members)).sort(
-      (a, b) => cost(a) - cost(b),
-    )) {
-      const bytes = await this.#read(member, file, range).catch(() => null)
-      if (bytes?.length === range.end - range.start) return bytes
-      mark('copies: a member cannot serve a read')
+  async fetch(
+    layout: Layout,
+    file: ChunkFile & Pick<Chunk, 'holders'>,
+    range: ByteRange,
+  ): Promise<Uint8Array> {
+    const tries = sourcesOf(layout, file).map((member) => ({ member, isImpatient: true }))
+    for (const { member, isImpatient } of tries) {
+      try {
+        const bytes = await this.#read(member, file, range, isImpatient)
+        if (bytes.length === range.end - range.start) return bytes
+      } catch (error) {
+        if (isImpatient && (error as Error).message.includes(SLOW_DISK)) {
+          mark('copies: a slow disk is passed over')
+          tries.push({ member, isImpatient: false })
+        } else mark('copies: a member cannot serve a read')
+      }
     }
     throw new ObjectError(
       'ServiceUnavailable',
@@ -152,8 +151,17 @@ export class Copies {
     return this.#serve(head, body)
   }
 
-  #read(member: number, file: ChunkFile, { start, end }: ByteRange): Promise<Uint8Array> {
-    return this.#ask(member, { type: 'read', file: isFile.pick(file), start, end })
+  #read(
+    member: number,
+    file: ChunkFile,
+    { start, end }: ByteRange,
+    isImpatient = false,
+  ): Promise<Uint8Array> {
+    return this.#ask(member, { type: 'read', file: isFile.pick(file), start, end, isImpatient })
+  }
+
+  async #query<Answer>(member: number, head: object): Promise<Answer> {
+    return decodeMessage(await this.#ask(member, head)).head as Answer
   }
 
   #ask(member: number, head: object, body: Uint8Array = new Uint8Array(0)): Promise<Uint8Array> {
@@ -163,50 +171,47 @@ export class Copies {
   }
 
   async #serve(head: unknown, body: Uint8Array): Promise<Uint8Array> {
-    if (isRead(head)) return (await this.#readOwn(head.file)).subarray(head.start, head.end)
-    if (isWrite(head)) {
-      await this.#writeOwn(head.file, () => checked(head.file, body))
-      return new Uint8Array(0)
-    }
-    if (isConfirm(head)) return encodeMessage(this.isCompared && this.suspects.size === 0)
-    if (!isPinned(head))
-      throw new Error('a request for chunks is malformed; run the same version on all members')
-    await this.#host.catchUp()
-    return encodeMessage(head.blobs.filter((blob) => this.#pins.has(blob)))
+    if (isRead(head))
+      return (await this.own.read(head.file, head.isImpatient)).subarray(head.start, head.end)
+    if (!isWrite(head)) return encodeMessage((await this.#reply(head)) ?? null)
+    await this.own.write(head.file, checked(head.file, body))
+    return new Uint8Array(0)
   }
 
-  async #writeOwn(file: ChunkFile, contentOf: () => Uint8Array): Promise<void> {
-    try {
-      await this.#host.disk.write(pathOf(file), contentOf())
-    } catch (error) {
-      this.#host.warn('a chunk cannot be written', (error as Error).message)
-      throw error
-    } finally {
-      this.writeCount++
-    }
-  }
-
-  async #readOwn(file: ChunkFile): Promise<Uint8Array> {
+  async #reply(head: unknown): Promise<unknown> {
     const host = this.#host
-    try {
-      return checked(file, await host.disk.read(pathOf(file)))
-    } catch (error) {
-      if (
-        await host.read((catalog) => catalog.chunk(file.name)?.holders.includes(host.view().self))
-      ) {
-        host.warn(
-          'a chunk cannot be read, and will be copied from another member',
-          (error as Error).message,
-        )
-        mark('copies: a listed copy is unreadable')
-        this.suspects.add(file.name)
-      }
-      throw error
+    if (isPinned(head)) {
+      this.collectedMs = host.nowMs()
+      return this.pins.among(head.blobs)
     }
+    if (isUnknown(head)) {
+      await host.catchUp()
+      return host.read((catalog) =>
+        catalog.store?.isHeld === false ? head.names.filter((one) => !catalog.knowsChunk(one)) : [],
+      )
+    }
+    if (isSending(head)) return [...this.#sending].some(({ name }) => name === head.name)
+    const type = isObject(head) && head.type
+    if (type === 'confirm') return this.own.disk.examineAnew().then(() => this.own.isConfirmed)
+    if (type === 'sync') return host.catchUpDurably()
+    if (type === 'accept') return this.own.disk.accept()
+    throw new Error('a request for chunks is malformed; run the same version on all members')
   }
 }
 
-function checked({ name, size, crc }: ChunkFile, bytes: Uint8Array): Uint8Array {
-  if (bytes.length === size && crc32(bytes) === crc) return bytes
-  throw new Error(`chunk ${name} does not match its checksum; check this machine's disk and memory`)
+/**
+ * Orders the reachable members for a read: working disks first, then this zone, then the holders,
+ * then the shortest round trip. Any member may have a copy that is not listed yet.
+ */
+function sourcesOf(layout: Layout, { name, holders }: Pick<Chunk, 'name' | 'holders'>): number[] {
+  const rank = (one: number): number =>
+    (layout.isSound(one) ? 0 : 8) +
+    (layout.isFar(one) ? 4 : 0) +
+    (holders.includes(one) ? 0 : 2) +
+    (one === layout.self ? 0 : 1)
+  const distance = (one: number): number =>
+    Math.floor((layout.member(one).rttMs ?? 0) / RTT_STEP_MS)
+  return ranked(name, reachableIds(layout.members)).sort(
+    (a, b) => rank(a) - rank(b) || distance(a) - distance(b),
+  )
 }

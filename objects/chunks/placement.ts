@@ -1,82 +1,196 @@
 /**
- * Decides which members should hold a chunk. All nodes agree, because they rank the same members by
- * rendezvous hashing.
+ * Decides which members should hold a chunk, its *targets*. All nodes agree, because that depends
+ * only on the replicated state. Pure.
  */
-import type { Chunk, StoreRecord } from '../catalog/records.ts'
-import type { Member } from '../host.ts'
+import { LAYOUT_LEVEL } from '../../protocol/objects.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import type { Chunk, MemberRecord, StoreRecord } from '../catalog/records.ts'
+import type { ClusterView, Host, Member } from '../host.ts'
+import { oddsOf, ranked } from './ranking.ts'
 
 const COPIES = 3
+const NO_STORE: StoreRecord = {
+  id: '',
+  isHeld: false,
+  away: [],
+  full: [],
+  leaving: [],
+  isWeighted: true,
+}
 
-/** With seven or more voters, the chunk of an app has more copies than others. */
-export function copiesWanted(members: readonly Member[], isOfApp = false): number {
-  return Math.max(Math.min(COPIES, members.length), isOfApp ? copiesLikeKeys(members) : 0)
+export type PlacedMember = Member & MemberRecord
+
+export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>): Layout {
+  const { self, members } = host.view()
+  const store = catalog.store ?? NO_STORE
+  // Members that run 0.3.0 replace copies as soon as their holder is away.
+  const isMixed = host.settings().featureLevel < LAYOUT_LEVEL
+  const recordOf = (id: number): MemberRecord =>
+    isMixed ? { isGone: store.away.includes(id) } : catalog.member(id)
+  return new Layout(
+    self,
+    members.map((one) => Object.assign(recordOf(one.memberId), one)),
+    store,
+  )
 }
 
 /**
- * Returns how many copies must be synced before an upload is acknowledged. The chunk of an app must
- * survive as many failures as the keys, unless too few members have room for that.
- *
- *   voters        1  2  3  5  7
- *   a file        1  2  2  2  2
- *   an app        1  2  2  3  4
+ * The members with their zones, capacities and conditions, at one moment. A member without a zone
+ * may stand beside any other, so it never counts as a further zone.
  */
-export function copiesRequired(
-  members: readonly Member[],
-  { full }: StoreRecord,
-  isOfApp: boolean,
-): number {
-  const majority = Math.floor(copiesWanted(members) / 2) + 1
-  if (!isOfApp) return majority
-  const [safe, reachable] = [copiesLikeKeys(members), reachableIds(members)]
-  // Missing links do not lower the number, because the keys need as many members anyway.
-  const withRoom =
-    Math.max(safe, reachable.length) - reachable.filter((one) => full.includes(one)).length
-  return Math.max(majority, Math.min(safe, withRoom))
-}
+export class Layout {
+  readonly self: ClusterView['self']
+  readonly members: readonly PlacedMember[]
+  readonly store: StoreRecord
+  /** The members that are meant to hold chunks, whether or not they can at the moment. */
+  readonly keepers: readonly number[]
+  /** The number of the keepers' zones. */
+  readonly zoneCount: number
+  readonly #byId: ReadonlyMap<number, PlacedMember>
+  #odds: ReadonlyMap<number, number> | undefined
 
-/** Returns one more than the number of voters that may fail. */
-function copiesLikeKeys(members: readonly Member[]): number {
-  return Math.ceil(members.filter(({ isVoter }) => isVoter).length / 2)
-}
+  constructor(self: number, members: readonly PlacedMember[], store: StoreRecord) {
+    this.self = self
+    this.members = members
+    this.store = store
+    this.#byId = new Map(members.map((one) => [one.memberId, one]))
+    this.keepers = members
+      .filter(({ capacity, isDraining }) => capacity !== 0 && !isDraining)
+      .map(({ memberId }) => memberId)
+    this.zoneCount = this.zonesOf(this.keepers).size
+  }
 
-/**
- * Orders members by their preference for a chunk. A new or removed member does not change the order
- * of the others.
- */
-export function ranked(chunk: string, members: readonly number[]): number[] {
-  const seed = mix(Number.parseInt(chunk.slice(0, 8), 16) + Number.parseInt(chunk.slice(-4), 16))
-  const score = (member: number): number => mix(seed ^ mix(member))
-  return members.toSorted((a, b) => score(a) - score(b))
-}
+  /** Two layouts with the same key give each chunk the same targets. */
+  get key(): string {
+    return JSON.stringify([
+      this.store,
+      this.copiesWanted(),
+      this.copiesWanted(true),
+      this.keepers,
+      this.members.map(({ memberId, zone, fault, isGone }) => [
+        memberId,
+        zone,
+        !fault,
+        !isGone,
+        this.capacityOf(memberId),
+      ]),
+    ])
+  }
 
-/**
- * A member with a full disk keeps its copies, and gets no new ones. So there may be fewer targets
- * than wanted copies.
- */
-export function targetsOf(
-  { name, holders, isOfApp }: Chunk,
-  members: readonly Member[],
-  store: StoreRecord,
-): number[] {
-  const usable = members
-    .map(({ memberId }) => memberId)
-    .filter(
+  /** Returns no fields for a former member. */
+  member(id: number): Partial<PlacedMember> {
+    return this.#byId.get(id) ?? {}
+  }
+
+  /** Returns null until the member has reported the size of its disk. */
+  capacityOf(id: number): number | null {
+    const { capacity, diskBytes } = this.member(id)
+    return typeof capacity === 'number' ? capacity : diskBytes || null
+  }
+
+  zonesOf(members: readonly number[]): Set<string> {
+    return new Set(members.flatMap((one) => this.member(one).zone || []))
+  }
+
+  /** Whether the member is known to be in another zone than this node. */
+  isFar(id: number): boolean {
+    return this.zonesOf([id, this.self]).size > 1
+  }
+
+  /** Whether the copies of the member count: this node reaches it, and its disk works. */
+  isSound(id: number): boolean {
+    const { isReachable = false, fault } = this.member(id)
+    return isReachable && !fault
+  }
+
+  /**
+   * With seven or more voters, the chunk of an app has more copies than others. A capacity of 0 can
+   * lower the number, but draining never does.
+   */
+  copiesWanted(isOfApp = false): number {
+    const possible = this.members.filter(({ capacity }) => capacity !== 0).length
+    return Math.min(Math.max(1, possible), Math.max(COPIES, isOfApp ? this.#copiesLikeKeys : 0))
+  }
+
+  /**
+   * Returns how many copies must be synced before an upload is acknowledged. The chunk of an app
+   * must survive as many failures as the keys, unless too few members can take a copy.
+   *
+   *   voters        1  2  3  5  7
+   *   a file        1  2  2  2  2
+   *   an app        1  2  2  3  4
+   */
+  copiesRequired(isOfApp: boolean): number {
+    const majority = Math.floor(this.copiesWanted() / 2) + 1
+    if (!isOfApp) return majority
+    const [safe, reachable] = [this.#copiesLikeKeys, reachableIds(this.members)]
+    const unable = reachable.filter(
       (one) =>
-        !store.away.includes(one) &&
-        !store.leaving.includes(one) &&
-        (holders.includes(one) || !store.full.includes(one)),
+        this.store.full.includes(one) || !this.isSound(one) || this.member(one).capacity === 0,
     )
-  const wanted = copiesWanted(members, isOfApp)
-  return usable.length <= wanted ? usable : ranked(name, usable).slice(0, wanted)
+    // Missing links do not lower the number, because the keys need as many members anyway.
+    const able = Math.max(safe, reachable.length) - unable.length
+    return Math.max(majority, Math.min(safe, able, this.copiesWanted(true)))
+  }
+
+  /** Orders members by their preference for a chunk. The best of each zone come first. */
+  ranked(chunk: string, members: readonly number[]): number[] {
+    if (this.store.isWeighted) this.#odds ??= this.#weigh()
+    const order = ranked(chunk, members, this.#odds)
+    if (this.zoneCount < 2) return order
+    const open = this.zonesOf(order)
+    const firsts = order.filter((one) => open.delete(this.member(one).zone ?? ''))
+    return [...new Set([...firsts, ...order])]
+  }
+
+  /**
+   * A member that is full or away keeps its copies, and gets no new ones. So there may be fewer
+   * targets than wanted copies. One that is away is replaced at once for a chunk with one copy
+   * left.
+   */
+  targetsOf({ name, holders, isOfApp }: Chunk): number[] {
+    const { away, full, leaving } = this.store
+    const isPresent = (one: number): boolean =>
+      this.#byId.has(one) && !away.includes(one) && !this.member(one).fault
+    const usable = this.keepers.filter((one) => {
+      const { fault, isGone } = this.member(one)
+      if (fault || isGone || leaving.includes(one)) return false
+      if (away.includes(one)) return holders.includes(one) && holders.filter(isPresent).length > 1
+      return holders.includes(one) || !full.includes(one)
+    })
+    const wanted = this.copiesWanted(isOfApp)
+    return usable.length <= wanted ? usable : this.ranked(name, usable).slice(0, wanted)
+  }
+
+  /** Whether the targets have all wanted copies and zones without this node. */
+  isSurplus({ holders, isOfApp }: Chunk, targets: readonly number[]): boolean {
+    const { self, store } = this
+    if (store.isHeld || targets.includes(self) || targets.length < this.copiesWanted(isOfApp))
+      return false
+    // A member that has just come back is a target again as soon as its marks are cleared.
+    const { fault, isGone } = this.member(self)
+    if (fault || isGone || store.away.includes(self)) return false
+    const zones = Math.min(2, this.zoneCount, this.zonesOf([self, ...targets]).size)
+    if (zones === 2 && this.zonesOf(targets).size < 2) return false
+    return targets.every((one) => holders.includes(one))
+  }
+
+  /** One more than the number of voters that may fail. */
+  get #copiesLikeKeys(): number {
+    return Math.ceil(this.members.filter(({ isVoter }) => isVoter).length / 2)
+  }
+
+  /** A member of unknown size counts as the smallest of the others. */
+  #weigh(): Map<number, number> {
+    const known = this.keepers.flatMap((one) => this.capacityOf(one) ?? [])
+    const assumed = known.length === 0 ? 1 : Math.min(...known)
+    return oddsOf(
+      new Map(this.keepers.map((one) => [one, this.capacityOf(one) ?? assumed])),
+      COPIES,
+    )
+  }
 }
 
 export function reachableIds(members: readonly Member[]): number[] {
   return members.filter(({ isReachable }) => isReachable).map(({ memberId }) => memberId)
-}
-
-/** This is the finalizer of MurmurHash3. */
-function mix(value: number): number {
-  const once = Math.imul(value ^ (value >>> 16), 0x85eb_ca6b)
-  const twice = Math.imul(once ^ (once >>> 13), 0xc2b2_ae35)
-  return (twice ^ (twice >>> 16)) >>> 0
 }

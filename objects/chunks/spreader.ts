@@ -2,17 +2,18 @@
  * The quorum write of a new chunk.
  *
  * Guarantee: `spread` resolves only when the required copies (`copiesRequired`)
- * are synced on distinct members. It rejects only when every member that was reachable at the start
- * has been tried, and no write is in flight. Repair makes the copies that are still missing.
+ * are synced on distinct members, in the required number of zones. It rejects only when every
+ * member that could help has been tried, and no write is in flight. Repair makes the copies that
+ * are still missing.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
-import type { StoreRecord } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
 import { isDiskFull } from './chunk-files.ts'
-import type { ChunkFile, Copies } from './copies.ts'
-import { copiesRequired, copiesWanted, ranked, reachableIds } from './placement.ts'
+import type { Copies } from './copies.ts'
+import type { ChunkFile } from './own-copies.ts'
+import { type Layout, reachableIds } from './placement.ts'
 
 /**
  * A member with this many bytes of copies that no upload waits for gets only copies that an upload
@@ -22,6 +23,12 @@ const LATE_BYTES_MAX = 16 * 1024 * 1024
 
 /** If all wanted copies are required, a further member is tried each time that this has passed. */
 const HEDGE_MS = 500
+
+export interface Demands {
+  readonly isOfApp?: boolean
+  /** The number of zones that must have a copy. */
+  readonly zones?: number
+}
 
 export interface Spread {
   /** The members that have synced the chunk. The list grows until `settled` resolves. */
@@ -41,33 +48,46 @@ export interface Spread {
  *   n3 syncs   n5       -         n1 n4 n3  durable
  *
  * Had n3 failed in the last step, n5 would not have been tried.
+ *
+ * Another zone gets a second copy only if that is required. Repair makes it within that zone, so
+ * the chunk crosses the line once.
  */
 class QuorumWrite {
-  /** Invariant: the holders are distinct. With `inflight`, they are at most the wanted copies. */
+  /** Invariant: the holders are distinct. */
   readonly holders: number[] = []
   readonly inflight = new Set<number>()
   readonly #untried: number[]
   readonly #failures: Error[] = []
-  #wanted: number
+  readonly #layout: Layout
+  readonly #wanted: number
   readonly #required: number
-  readonly #isLastResort: (member: number) => boolean
+  readonly #zones: number
+  readonly #isSlow: (member: number) => boolean
 
-  /** A member for which `isLastResort` holds gets a copy only if that copy is required. */
   constructor(
-    ranking: readonly number[],
-    { wanted, required }: Readonly<Record<'wanted' | 'required', number>>,
-    isLastResort: (member: number) => boolean,
+    layout: Layout,
+    name: string,
+    { isOfApp = false, zones = 1 }: Demands,
+    isSlow: (member: number) => boolean,
   ) {
-    this.#untried = ranking.toSorted((a, b) => Number(isLastResort(a)) - Number(isLastResort(b)))
-    this.#wanted = wanted
-    this.#required = required
-    this.#isLastResort = isLastResort
+    this.#layout = layout
+    this.#wanted = layout.copiesWanted(isOfApp)
+    this.#required = layout.copiesRequired(isOfApp)
+    this.#zones = zones
+    this.#isSlow = isSlow
+    const able = reachableIds(layout.members).filter((one) => layout.member(one).capacity !== 0)
+    this.#untried = [true, false].flatMap((isFit) =>
+      layout.ranked(
+        name,
+        able.filter((one) => this.#isFit(one) === isFit),
+      ),
+    )
   }
 
   /** The phases `durable` and `failed` are final. */
   get phase(): 'writing' | 'durable' | 'failed' {
-    if (this.holders.length >= this.#required) return 'durable'
-    return this.inflight.size + this.#untried.length > 0 ? 'writing' : 'failed'
+    if (this.holders.length >= this.#required && !this.#lacksZone(this.holders)) return 'durable'
+    return this.inflight.size > 0 ? 'writing' : 'failed'
   }
 
   /** Returns the members to write to first. */
@@ -88,15 +108,15 @@ class QuorumWrite {
     return []
   }
 
-  /** Whether the write still waits, although another member could take a copy. */
+  /** Whether the write waits for all its wanted copies, although another member could take one. */
   get needsHedge(): boolean {
-    return this.phase === 'writing' && this.#untried.length > 0
+    const isShort = this.#required === this.#wanted && this.holders.length < this.#required
+    return isShort && this.phase === 'writing' && this.#untried.length > 0
   }
 
   /** Allows one more copy, and returns its member. Repair removes a surplus later. */
   hedge(): number[] {
-    this.#wanted++
-    return this.#takeNext()
+    return this.needsHedge ? this.#takeNext() : []
   }
 
   error(): ObjectError {
@@ -104,24 +124,55 @@ class QuorumWrite {
     mark('spreader: a chunk gets no majority')
     const full = this.#failures.find(isDiskFull)
     const reason = (full ?? this.#failures[0])?.message ?? 'the other members are out of reach'
+    const { members } = this.#layout
+    if (members.length > 0 && members.every(({ capacity }) => capacity === 0))
+      return new ObjectError(
+        'InsufficientStorage',
+        'a member must have a capacity above 0, but none has; see `raft-p2p layout`',
+      )
+    const lack = this.#lacksZone(this.holders)
+      ? 'the bucket requires a copy in a second zone, but none could be written'
+      : `${this.#required} copies are required, but ${this.holders.length} could be written`
     return new ObjectError(
       full ? 'InsufficientStorage' : 'ServiceUnavailable',
-      `${this.#required} copies are required, but ${this.holders.length} could be written: ${reason}`,
+      `${lack}: ${reason}`,
     )
   }
 
   #takeNext(): number[] {
-    const [member] = this.#untried
-    if (member === undefined || this.phase === 'durable') return []
-    const expected = this.holders.length + this.inflight.size
-    if (expected >= this.#required && this.#isLastResort(member)) {
-      mark('spreader: a full, leaving or slow member is skipped')
+    if (this.phase === 'durable') return []
+    const layout = this.#layout
+    const expected = [...this.holders, ...this.inflight]
+    const zones = layout.zonesOf(expected).size
+    const addsZone = (one: number): boolean => layout.zonesOf([...expected, one]).size > zones
+    const isCheap = (one: number): boolean =>
+      this.#isFit(one) && !this.#isSlow(one) && (!layout.isFar(one) || addsZone(one))
+    const lacksZone = this.#lacksZone(expected)
+    const candidates = lacksZone ? this.#untried.filter(addsZone) : this.#untried
+    const isRequired = lacksZone || expected.length < this.#required
+    const member = candidates.find(isCheap) ?? (isRequired ? candidates[0] : undefined)
+    if (member === undefined) {
+      if (candidates.length > 0) mark('spreader: a full, leaving or slow member is skipped')
       return []
     }
-    invariant(expected < this.#wanted, 'a new chunk must not get more than its wanted copies')
-    this.#untried.shift()
+    this.#untried.splice(this.#untried.indexOf(member), 1)
     this.inflight.add(member)
     return [member]
+  }
+
+  /** Any other member gets a copy only if that copy is required. */
+  #isFit(member: number): boolean {
+    const { keepers, store } = this.#layout
+    return (
+      keepers.includes(member) &&
+      this.#layout.isSound(member) &&
+      !store.full.includes(member) &&
+      !store.leaving.includes(member)
+    )
+  }
+
+  #lacksZone(members: readonly number[]): boolean {
+    return this.#zones > 1 && this.#layout.zonesOf(members).size < this.#zones
   }
 }
 
@@ -137,15 +188,14 @@ export class Spreader {
     this.#copies = copies
   }
 
-  spread(store: StoreRecord, file: ChunkFile, bytes: Uint8Array, isOfApp = false): Promise<Spread> {
-    const { members } = this.#host.view()
-    const wanted = copiesWanted(members, isOfApp)
-    const required = copiesRequired(members, store, isOfApp)
-    const write = new QuorumWrite(
-      ranked(file.name, reachableIds(members)),
-      { wanted, required },
-      (member) => this.#isLastResort(store, member),
-    )
+  spread(
+    layout: Layout,
+    file: ChunkFile,
+    bytes: Uint8Array,
+    demands: Demands = {},
+  ): Promise<Spread> {
+    const isSlow = (member: number): boolean => (this.#lateBytes.get(member) ?? 0) >= LATE_BYTES_MAX
+    const write = new QuorumWrite(layout, file.name, demands, isSlow)
     return new Promise((resolve, reject) => {
       const writeTo = async (member: number): Promise<void> => {
         const failure = await this.#copies
@@ -168,13 +218,8 @@ export class Spreader {
       }
       const settled: Promise<unknown> = Promise.all(write.start().map(writeTo))
       if (write.phase === 'failed') reject(write.error())
-      else if (required === wanted) hedge().catch(reject)
+      else hedge().catch(reject)
     })
-  }
-
-  #isLastResort({ full, leaving }: StoreRecord, member: number): boolean {
-    const isSlow = (this.#lateBytes.get(member) ?? 0) >= LATE_BYTES_MAX
-    return isSlow || full.includes(member) || leaving.includes(member)
   }
 
   #addLate(member: number, bytes: number): void {

@@ -8,11 +8,14 @@ import { inChunks } from '../../base/in-chunks.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
+import { admitData } from '../admission.ts'
 import { APP_CHUNKS_LEVEL, type BlobFields } from '../catalog/changes.ts'
+import type { Destination } from '../catalog/limits.ts'
 import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
-import { found, ObjectError, requireDone } from '../errors.ts'
+import { ObjectError, requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 import type { ByteRange, Copies } from './copies.ts'
+import { layoutOf } from './placement.ts'
 import { type Spread, Spreader } from './spreader.ts'
 
 export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
@@ -52,16 +55,17 @@ export class Transfers {
    * the creation of a bucket.
    */
   async write<T>(
-    { bucket }: { readonly bucket: string },
+    to: Destination,
     source: Bytes,
     commit: (written: BlobFields) => Promise<T>,
   ): Promise<T> {
     const host = this.#host
-    const isOfApp = bucket.startsWith(APP_BUCKET_PREFIX)
+    const isOfApp = to.bucket.startsWith(APP_BUCKET_PREFIX)
     const id = host.randomId()
     invariant(!this.writing.has(id), 'two uploads must not write the same blob')
     this.writing.add(id)
     try {
+      await host.read((catalog) => admitData(host, catalog, to, 0))
       requireDone(await propose(host, { type: 'beginBlob', blob: id, writer: host.view().self }))
       const chunks: (Spread & { readonly crc: number })[] = []
       const written = this.#pipelined(inChunks(source, CHUNK_BYTES), async (bytes, index) => {
@@ -70,14 +74,20 @@ export class Transfers {
             'EntityTooLarge',
             'one upload may have at most 128 GiB; use the multipart upload of an S3 client',
           )
-        const store = found(await host.read((catalog) => catalog.store), 'NoSuchBucket')
+        const { layout, zones, isAppState } = await host.read((catalog) =>
+          admitData(host, catalog, to, index * CHUNK_BYTES + bytes.length),
+        )
         const file = {
-          store: store.id,
+          store: layout.store.id,
+          ...(isAppState && { isAppState }),
           name: chunkName(id, index),
           size: bytes.length,
           crc: crc32(bytes),
         }
-        return { crc: file.crc, ...(await this.#spreader.spread(store, file, bytes, isOfApp)) }
+        return {
+          crc: file.crc,
+          ...(await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })),
+        }
       })
       for await (const chunk of written) chunks.push(chunk)
       await Promise.race([
@@ -101,17 +111,17 @@ export class Transfers {
   read(extents: readonly Extent[], range: ByteRange): AsyncGenerator<Uint8Array> {
     return this.#pipelined(chunkRanges(extents, range), async (wanted) => {
       for (let attempt = 0; ; attempt++) {
-        const { store, chunk } = await this.#host.read((catalog) => ({
-          store: catalog.store,
+        const { layout, chunk } = await this.#host.read((catalog) => ({
+          layout: layoutOf(catalog, this.#host),
           chunk: catalog.chunk(wanted.name),
         }))
-        if (store === null || chunk === null)
+        if (chunk === null)
           throw new ObjectError(
             'ServiceUnavailable',
             'the object was replaced or deleted while this node was cut off; read it again',
           )
         try {
-          return await this.#copies.fetch({ ...chunk, store: store.id }, wanted)
+          return await this.#copies.fetch(layout, { ...chunk, store: layout.store.id }, wanted)
         } catch (error) {
           const pauseMs = RETRY_MS[attempt]
           if (pauseMs === undefined) throw error

@@ -2,7 +2,7 @@
 import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
 import type { Extent } from '../catalog/records.ts'
-import { reachableIds } from '../chunks/placement.ts'
+import { layoutOf } from '../chunks/placement.ts'
 import type { Caller, Host } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 
@@ -44,8 +44,7 @@ export async function checkPage(
     delimiter: '',
     limit: PAGE_ENTRIES_MAX,
   })
-  const { members } = host.view()
-  const reachable = reachableIds(members)
+  const layout = await host.read((catalog) => layoutOf(catalog, host))
   const damaged: DamagedFile[] = []
   const endMs = host.nowMs() + PAGE_MS_MAX
   let pausedMs = host.nowMs()
@@ -55,8 +54,8 @@ export async function checkPage(
       host,
       await host.read((catalog) => catalog.object(bucket, key)?.extents ?? []),
     )
-    const missing = copies.filter(({ holders }) => !holders.some((one) => reachable.includes(one)))
-    const holders = members
+    const missing = copies.filter(({ holders }) => !holders.some((one) => layout.isSound(one)))
+    const holders = layout.members
       .map(({ memberId }) => memberId)
       .filter((one) => missing.some((set) => set.holders.includes(one)))
     if (missing.length > 0)

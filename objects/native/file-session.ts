@@ -2,7 +2,17 @@
  * Answers the requests that `raft-p2p files` and `raft-p2p bucket` send over one connection of the
  * native protocol.
  */
-import { flag, hex, integer, isObject, listOf, orNull, type Shape } from '../../base/pure/shapes.ts'
+import {
+  flag,
+  hex,
+  integer,
+  isObject,
+  listOf,
+  optional,
+  orNull,
+  type Shape,
+  text,
+} from '../../base/pure/shapes.ts'
 import {
   BUCKET_NAME_RULE,
   decodeMessage,
@@ -10,16 +20,26 @@ import {
   type FileInfo,
   type FileRequests,
   isBucketName,
+  parseZone,
 } from '../../protocol/objects.ts'
 import { isMediaType } from '../../protocol/protocol.ts'
+import { levelOf, NO_LEVEL } from '../../protocol/schema.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
-import { type Content, isObjectKey, OBJECT_KEY_BYTES_MAX } from '../catalog/records.ts'
+import {
+  type Content,
+  isMemberSettings,
+  isObjectKey,
+  OBJECT_KEY_BYTES_MAX,
+} from '../catalog/records.ts'
+import { layoutOf } from '../chunks/placement.ts'
 import { Semaphore } from '../chunks/semaphore.ts'
 import { found, invalid, ObjectError } from '../errors.ts'
+import { disksOf } from '../health.ts'
 import { type Caller, propose } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 import { checkPage, copiesOf } from './copies-report.ts'
+import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-requests.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
 import { publishBucket, publishPrefix } from './publishing.ts'
 
@@ -32,6 +52,11 @@ const QUEUED_MAX = 32
 
 const isKey: Shape<string> = (value): value is string => isObjectKey(value) && value !== ''
 const TEXT = [`text of at most ${OBJECT_KEY_BYTES_MAX} bytes`, isObjectKey] as const
+const QUOTA = ['a whole number, or null', optional(orNull(integer(0)))] as const
+const isSettings = (value: unknown): boolean =>
+  isMemberSettings(value) &&
+  levelOf(isMemberSettings, value) !== NO_LEVEL &&
+  (!value.zone || parseZone(value.zone) === value.zone)
 const FIELDS = {
   bucket: [BUCKET_NAME_RULE, isBucketName],
   key: [`text of 1 to ${OBJECT_KEY_BYTES_MAX} bytes`, isKey],
@@ -51,6 +76,12 @@ const FIELDS = {
   ],
   start: ['a number of bytes', (value: unknown) => value === undefined || integer(0)(value)],
   md5: ['an MD5 in hex', hex(32)],
+  quotaBytes: QUOTA,
+  quotaObjects: QUOTA,
+  zonesMin: ['1, 2 or null', optional(orNull(integer(1, 2)))],
+  member: ['the number, name or key of a member', text(128)],
+  members: ['a list of at most 64 numbers, names or keys of members', listOf(text(128), 64)],
+  settings: ['an object with a "zone" in lower case, a "capacity" or "isDraining"', isSettings],
 } as const
 
 export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof FIELDS)[]>> = {
@@ -70,6 +101,11 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   credentials: ['user'],
   check: ['bucket', 'after'],
   resumeCollection: [],
+  disks: [],
+  limitBucket: ['bucket', 'quotaBytes', 'quotaObjects', 'zonesMin'],
+  planLayout: ['members', 'settings', 'after'],
+  setLayout: ['members', 'settings'],
+  acceptDisk: ['member'],
 }
 
 export interface SessionParts {
@@ -77,6 +113,8 @@ export interface SessionParts {
   readonly caller: Caller
   /** Whether the client is an administrator in this node's applied state. */
   readonly isAdmin: () => boolean
+  /** Throws ObjectError unless the text names exactly one member. */
+  readonly memberIdOf: (text: string) => number
   readonly credentialsOf: (user: string) => Promise<FileRequests['credentials'][1]>
 }
 
@@ -208,19 +246,35 @@ export class FileSession {
     }
   }
 
-  async #runAsAdmin(
-    request: FileRequest & { readonly type: 'credentials' | 'check' | 'resumeCollection' },
-  ): Promise<unknown> {
-    const { store, caller, isAdmin, credentialsOf } = this.#parts
+  async #runAsAdmin(request: FileRequest): Promise<unknown> {
+    const { store, caller, isAdmin, credentialsOf, memberIdOf } = this.#parts
     await store.host.catchUp()
     if (!isAdmin())
       throw new ObjectError(
         'AccessDenied',
         'this needs the admin role; connect with the topic or the admin token',
       )
-    if (request.type === 'credentials') return credentialsOf(request.user)
-    if (request.type === 'check') return checkPage(store, caller, request)
-    return void (await propose(store.host, { type: 'resumeCollection' }))
+    const { host } = store
+    switch (request.type) {
+      case 'credentials':
+        return credentialsOf(request.user)
+      case 'check':
+        return checkPage(store, caller, request)
+      case 'resumeCollection':
+        return void (await propose(host, { type: 'resumeCollection' }))
+      case 'disks':
+        return host.read((catalog) => disksOf(layoutOf(catalog, host), catalog, {}))
+      case 'limitBucket':
+        return limitBucket(host, request)
+      case 'planLayout':
+        return planLayout(host, request.members.map(memberIdOf), request)
+      case 'setLayout':
+        return setLayout(host, request.members.map(memberIdOf), request.settings)
+      case 'acceptDisk':
+        return acceptDisk(store, memberIdOf(request.member))
+      default:
+        throw new Error(`bug: the request ${request.type} has no handler`)
+    }
   }
 }
 

@@ -1,5 +1,6 @@
 /**
- * Makes the catalog forget blobs that nothing can use any more. Repair then deletes their files.
+ * Makes the catalog forget blobs that nothing can use any more. The sweeper then deletes their
+ * files.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'

@@ -1,8 +1,11 @@
 /**
- * Keeps the members' marks in the catalog up to date. Each node reports its own full disk, and the
- * leader the rest.
+ * Keeps the members' marks and records in the catalog up to date. Each node reports its own flags
+ * and disks, and the leader the rest.
  */
-import { CHUNK_BYTES, type Mark, type StoreRecord } from '../catalog/records.ts'
+import { LAYOUT_LEVEL, type MemberSettings } from '../../protocol/objects.ts'
+import { CHUNK_BYTES, FAULT_CHARS_MAX, type Mark, type MemberRecord } from '../catalog/records.ts'
+import type { OwnCopies } from '../chunks/own-copies.ts'
+import { type Layout, layoutOf } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'
 
 /**
@@ -11,38 +14,102 @@ import { type Host, propose } from '../host.ts'
  */
 const LEAVING_MS_MAX = 60_000
 
+/** A smaller change of a disk's size is not reported, because pooled file systems vary in size. */
+const SIZE_TOLERANCE = 0.1
+/** The mark `full` ends only with this much room, because each change of it causes a review. */
+const REFILL = { share: 0.01, bytesMin: 4 * CHUNK_BYTES, bytesMax: 1024 ** 3 }
+
+interface News {
+  readonly initial: MemberSettings
+  readonly observed: MemberRecord
+  /** Whether some of it decides which chunks belong here. */
+  readonly isPlacing: boolean
+}
+
+/** Returns what this node knows of itself, and its record does not say yet. */
+export function ownNews(host: Host, { disk, comparedGeneration }: OwnCopies, layout: Layout): News {
+  const { featureLevel, initial: flags } = host.settings()
+  if (featureLevel < LAYOUT_LEVEL) return { initial: {}, observed: {}, isPlacing: false }
+  const known = layout.member(layout.self)
+  const initial = Object.fromEntries(Object.entries(flags).filter(([name]) => !(name in known)))
+  const { diskBytes: before = 0, fault: faultBefore = '' } = known
+  const diskBytes = disk.space?.sizeBytes || before
+  const isResized = Math.abs(diskBytes - before) > SIZE_TOLERANCE * before
+  // The listed copies count again only when repair has seen which of them are still there.
+  const isCompared = comparedGeneration === disk.generation || layout.store.id === ''
+  const fault = disk.fault?.slice(0, FAULT_CHARS_MAX) ?? (isCompared ? '' : faultBefore)
+  const { isCramped } = host.stateRoom()
+  const observed = {
+    ...(isResized && { diskBytes }),
+    ...(fault !== faultBefore && { fault }),
+    ...(isCramped !== (known.isCramped ?? false) && { isCramped }),
+  }
+  return { initial, observed, isPlacing: isResized || Object.keys(initial).length > 0 }
+}
+
 export class MemberMarks {
   readonly #host: Host
+  readonly #own: OwnCopies
   /**
    * Since when this node has seen each condition hold without a break. Followers keep track too, so
    * an election loses no time.
    */
   readonly #sinceMs = new Map<string, number>()
 
-  constructor(host: Host) {
+  constructor(host: Host, own: OwnCopies) {
     this.#host = host
+    this.#own = own
   }
 
-  async run(store: StoreRecord): Promise<void> {
+  /** It also runs before the first bucket, when there are no marks yet. */
+  async run(): Promise<void> {
     const host = this.#host
-    const { self, isLeader, members } = host.view()
+    const layout = await host.read((catalog) => layoutOf(catalog, host))
+    const { self, members, store } = layout
+    const { initial, observed } = ownNews(host, this.#own, layout)
+    await this.#describe(self, initial, true)
+    await this.#describe(self, observed)
+    if (store.id === '') return
     const set = async (member: number, mark: Mark, isSet: boolean): Promise<void> => {
       if (store[mark].includes(member) !== isSet)
         await propose(host, { type: 'mark', member, mark, isSet })
     }
-    for (const { memberId, isReachable } of members) {
-      const isAway = this.#lastedMs(`away ${memberId}`, !isReachable) >= host.settings().awayMs
-      const hasStayed =
-        this.#lastedMs(`leaving ${memberId}`, store.leaving.includes(memberId)) >= LEAVING_MS_MAX
-      if (isLeader && (isAway || isReachable)) await set(memberId, 'away', isAway)
-      if (isLeader && hasStayed) await set(memberId, 'leaving', false)
+    const { awayMs, goneMs, featureLevel } = host.settings()
+    for (const { memberId, isReachable, isGone = false } of members) {
+      const absentMs = this.#lastedMs(`away ${memberId}`, !isReachable)
+      const leavingMs = this.#lastedMs(`leaving ${memberId}`, store.leaving.includes(memberId))
+      if (!host.view().isLeader) continue
+      if (isReachable || absentMs >= awayMs) await set(memberId, 'away', !isReachable)
+      if (featureLevel >= LAYOUT_LEVEL && (isGone ? isReachable : absentMs >= goneMs))
+        await this.#describe(memberId, { isGone: !isGone })
+      if (leavingMs >= LEAVING_MS_MAX) await set(memberId, 'leaving', false)
     }
-    // The mark ends at a higher threshold than it begins, so that it does not flap.
-    await set(
-      self,
-      'full',
-      (await host.disk.roomBytes()) < (store.full.includes(self) ? 4 : 1) * CHUNK_BYTES,
+    await set(self, 'full', await this.#isFull(layout))
+  }
+
+  async #isFull(layout: Layout): Promise<boolean> {
+    const { self, store } = layout
+    const [{ capacity }, { space }] = [layout.member(self), this.#own.disk]
+    const wasFull = store.full.includes(self)
+    if (capacity === 0) return false
+    if (space === null) return wasFull
+    const leftBytes =
+      typeof capacity === 'number'
+        ? capacity - (await this.#host.read((catalog) => catalog.bytesOn(self)))
+        : space.roomBytes
+    const sizeBytes = layout.capacityOf(self) ?? Number.POSITIVE_INFINITY
+    const { share, bytesMin, bytesMax } = REFILL
+    const refillBytes = Math.min(
+      sizeBytes / 2,
+      bytesMax,
+      Math.max(bytesMin, share * Math.min(sizeBytes, space.sizeBytes)),
     )
+    return Math.min(space.roomBytes, leftBytes) < Math.max(CHUNK_BYTES, wasFull ? refillBytes : 0)
+  }
+
+  async #describe(member: number, fields: MemberRecord, isInitial = false): Promise<void> {
+    if (Object.keys(fields).length === 0) return
+    await propose(this.#host, { type: 'describeMembers', members: [member], fields, isInitial })
   }
 
   #lastedMs(condition: string, holds: boolean): number {

@@ -1,54 +1,43 @@
 /**
- * Reads each of this node's copies once in `--scrub-interval`, at an even pace. A copy that fails
- * becomes a suspect for repair.
+ * Reads all of this node's copies in one burst every `--scrub-interval`, so that the disk can sleep
+ * in between. A restart continues the burst. A copy that fails becomes a suspect for repair.
  */
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { Host } from '../host.ts'
 import type { Throttle } from './throttle.ts'
 
-export class Scrubber {
-  readonly #host: Host
-  readonly #copies: Copies
-  readonly #throttle: Throttle
-  /**
-   * The name of the last chunk. It begins at random, or a node that restarts often would never
-   * reach the last chunks.
-   */
-  #after: string
-  #dueChunks = 0
-  #ranMs: number
+const PAGE_CHUNKS = 100
+const NOTE_MS = 10_000
 
-  constructor(host: Host, copies: Copies, throttle: Throttle) {
-    this.#host = host
-    this.#copies = copies
-    this.#throttle = throttle
-    this.#after = host.randomId()
-    this.#ranMs = host.nowMs()
+export async function scrub(
+  host: Host,
+  copies: Copies,
+  throttle: Throttle,
+  { id }: StoreRecord,
+): Promise<void> {
+  const { notes } = host
+  const nowMs = host.wallClockMs()
+  notes.scrubbed ??= { startedMs: nowMs, after: null }
+  if (notes.scrubbed.after === null) {
+    // A start far in the future was noted by a wrong clock, and must not postpone scrubbing.
+    if (Math.abs(nowMs - notes.scrubbed.startedMs) < host.settings().scrubIntervalMs) return
+    notes.scrubbed = { startedMs: nowMs, after: '' }
   }
-
-  async run(store: StoreRecord): Promise<void> {
-    const host = this.#host
-    const { self } = host.view()
-    const total = await host.read((catalog) =>
-      catalog.holderSets().reduce((sum, { count }) => sum + count, 0),
-    )
-    const share = (host.nowMs() - this.#ranMs) / host.settings().scrubIntervalMs
-    this.#ranMs = host.nowMs()
-    for (
-      this.#dueChunks = Math.min(total, this.#dueChunks + share * total);
-      this.#dueChunks >= 1;
-      this.#dueChunks--
-    ) {
-      const chunk = await host.read(
-        (catalog) => catalog.chunks('', this.#after, 1)[0] ?? catalog.chunks('', '', 1)[0],
-      )
-      if (chunk === undefined) return
-      this.#after = chunk.name
-      if (chunk.holders.includes(self)) {
-        await this.#throttle.take(chunk.size)
-        await this.#copies.verify(self, { ...chunk, store: store.id })
-      } else await host.sleep(0)
+  const [{ startedMs }, { self }] = [notes.scrubbed, host.view()]
+  let notedMs = host.nowMs()
+  for (let { after } = notes.scrubbed; after !== null; await host.sleep(0)) {
+    const from = after
+    const page = await host.read((catalog) => catalog.chunks('', from, PAGE_CHUNKS))
+    for (const chunk of page.filter(({ holders }) => holders.includes(self))) {
+      if (copies.own.disk.fault !== null) return
+      await throttle.take(chunk.size)
+      await copies.verify(self, { ...chunk, store: id })
+      if (host.nowMs() < notedMs + NOTE_MS) continue
+      notes.scrubbed = { startedMs, after: chunk.name }
+      notedMs = host.nowMs()
     }
+    after = page.at(-1)?.name ?? null
   }
+  notes.scrubbed = { startedMs, after: null }
 }

@@ -3,13 +3,15 @@
  * other.
  */
 import { InvariantError } from '../../base/pure/assert.ts'
+import { OBJECTS_LEVEL } from '../../protocol/objects.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { ObjectStore } from '../store.ts'
 import { abandonLeftovers, freeGarbage } from './collector.ts'
 import { Expiry } from './expiry.ts'
 import { MemberMarks } from './member-marks.ts'
 import { Repair } from './repair.ts'
-import { Scrubber } from './scrubber.ts'
+import { scrub } from './scrubber.ts'
+import { Sweeper } from './sweeper.ts'
 import { Throttle } from './throttle.ts'
 
 const PAUSE_MS = 1000
@@ -24,26 +26,37 @@ interface Job {
  */
 export async function runUpkeep({ host, copies, transfers }: ObjectStore): Promise<void> {
   const throttle = new Throttle(host)
-  const jobs: Readonly<Record<string, Job>> = {
-    repair: new Repair(host, copies, throttle),
-    scrubbing: new Scrubber(host, copies, throttle),
-    'the check of the members': new MemberMarks(host),
-    expiry: new Expiry(host),
-    'the clean-up of failed uploads': { run: () => abandonLeftovers(host, transfers.writing) },
-    'garbage collection': { run: () => freeGarbage(host, copies) },
+  const { disk } = copies.own
+  const marks = new MemberMarks(host, copies.own)
+  const asMember =
+    (work: (store: StoreRecord | null) => Promise<void> | null) => async (): Promise<void> => {
+      if (host.view().self === 0 || host.settings().featureLevel < OBJECTS_LEVEL) return
+      await work(await host.read((catalog) => catalog.store))
+    }
+  const withBuckets = (job: Job): (() => Promise<void>) =>
+    asMember((store) => store && job.run(store))
+  const jobs: Readonly<Record<string, () => unknown>> = {
+    'the watch on the disk': () => disk.tick(),
+    'the check of the disk': asMember(() => disk.examineIfDue()),
+    'the check of the members': asMember(() => marks.run()),
+    repair: withBuckets(new Repair(host, copies, throttle)),
+    'the deletion of chunks': withBuckets(new Sweeper(host, copies)),
+    scrubbing: withBuckets({ run: (store) => scrub(host, copies, throttle, store) }),
+    expiry: withBuckets(new Expiry(host)),
+    'the clean-up of failed uploads': withBuckets({
+      run: () => abandonLeftovers(host, transfers.writing),
+    }),
+    'garbage collection': withBuckets({ run: () => freeGarbage(host, copies) }),
   }
   const isRunningAfterPause = (): Promise<boolean> =>
     host.sleep(PAUSE_MS).then(
       () => true,
       () => false,
     )
-  const loop = async ([name, job]: [string, Job]): Promise<void> => {
+  const loop = async ([name, job]: [string, () => unknown]): Promise<void> => {
     do {
       try {
-        const store = await host.read((catalog) => catalog.store)
-        const { self, members } = host.view()
-        if (store !== null && members.some(({ memberId }) => memberId === self))
-          await job.run(store)
+        await job()
       } catch (error) {
         if (error instanceof InvariantError) throw error
         host.warn(`${name} will try again`, (error as Error).message)

@@ -4,7 +4,7 @@
  */
 import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
-import { CHECK_FILES, objectsOf, survivalText } from '../../diagnosis/objects.ts'
+import { CHECK_FILES, diskState, objectsOf, survivalText } from '../../diagnosis/objects.ts'
 import type { NodeStatus, ObjectsStatus } from '../../protocol/status.ts'
 import { Card, Command, Figures, numberText, Problem, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
@@ -78,27 +78,36 @@ function BucketList({ store, status }: { store: Store; status: NodeStatus }) {
   )
 }
 
+const STATE_CLASSES: Readonly<Record<string, string>> = {
+  'out of reach': 'tag bad',
+  failed: 'tag bad',
+  full: 'tag warn',
+}
+
 function Disks({ status, objects }: { status: NodeStatus; objects: ObjectsStatus }) {
-  const rows = membersByName(status).map(({ memberId, name, link }) => {
+  const rows = membersByName(status).map((member) => {
+    const { memberId, name } = member
     const disk = objects.disks.find((one) => one.memberId === memberId)
-    const freeBytes = status.reports?.find((one) => one.memberId === memberId)?.freeBytes ?? null
+    const state = diskState(member, disk)
     return [
       <b key="name">{name}</b>,
-      sizeText(disk?.bytes ?? 0),
-      freeBytes === null ? '–' : sizeText(freeBytes),
-      link === 'down' ? (
-        <span class="tag bad">out of reach</span>
-      ) : disk?.isFull ? (
-        <span class="tag warn">full</span>
-      ) : (
-        'has room'
+      status.zones?.find((one) => one.memberIds.includes(memberId))?.name ?? '–',
+      ...[disk?.bytes, disk?.roomBytes].map((bytes) =>
+        bytes === undefined ? '–' : sizeText(bytes),
       ),
+      <span key="state" class={STATE_CLASSES[state]}>
+        {state}
+      </span>,
     ]
   })
   const aside = `each member also holds ${sizeText(objects.inlineBytes)} of small objects in its state`
   return (
     <Card title="Disks" aside={aside}>
-      <Table heads={['Member', 'Chunks', 'Free', 'State']} rows={rows} empty="No members." />
+      <Table
+        heads={['Member', 'Zone', 'Chunks', 'Room', 'State']}
+        rows={rows}
+        empty="No members."
+      />
     </Card>
   )
 }

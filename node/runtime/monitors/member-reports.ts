@@ -71,6 +71,8 @@ const isSentReport = objectOf({
   alarms: listOf(isAlarm, ALARMS_MAX),
   directory: text(TEXT_CHARS_MAX),
   freeBytes: orNull(amount),
+  chunkRoomBytes: optional(amount),
+  routerAddress: optional(text(64)),
   clients: integer(0),
   writesPerSecond: amount,
   readsPerSecond: amount,
@@ -100,7 +102,8 @@ export function decodeReport(body: Uint8Array): SentReport | null {
 /** The measurements that only a node on a real host can take. */
 export interface Gauges {
   /** Called once for each report. */
-  readonly sample: () => Load & Pick<SentReport, 'directory' | 'freeBytes' | 'clients'>
+  readonly sample: () => Load &
+    Pick<MemberReport, 'directory' | 'freeBytes' | 'routerAddress' | 'chunkRoomBytes' | 'clients'>
   readonly dialFailure: (url: string, withinMs: number) => DialFailure | null
 }
 
@@ -204,9 +207,11 @@ export class MemberReports {
   #ownReport(replica: Replica, others: readonly Member[], nowMs: number): SentReport {
     const { gauges, peers, alarms, wallClock } = this.#parts
     const { leader, log } = replica.raft
-    const sample = gauges.sample()
+    const { routerAddress, chunkRoomBytes, ...sample } = gauges.sample()
     return {
       ...sample,
+      ...(routerAddress !== undefined && { routerAddress }),
+      ...(chunkRoomBytes !== undefined && { chunkRoomBytes }),
       directory: sample.directory.slice(0, TEXT_CHARS_MAX),
       timeMs: wallClock().getTime(),
       leaderId: leader === null ? null : (replica.memberOf(leader)?.memberId ?? null),

@@ -74,7 +74,7 @@ export const uploadPart: Operation = async (call) => {
   const algorithm = (await findUpload(call)).checksum?.algorithm
   const isCopy = call.headers.has('x-amz-copy-source')
   const payload = isCopy ? await copiedRange(call, algorithm) : dataOf(call, algorithm)
-  return store.transfers.write(call, payload.bytes, async (written) => {
+  return store.transfers.write({ ...pathOf(call), number }, payload.bytes, async (written) => {
     const content = { ...payload.digest(), modifiedMs: store.timestamp() }
     await store.change(caller, { type: 'putPart', ...pathOf(call), number, content, ...written })
     return isCopy ? copiedAnswer('CopyPartResult', content) : storedAnswer(content)

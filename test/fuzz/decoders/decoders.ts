@@ -111,7 +111,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/s3/checksums.ts#parseAlgorithm': 'looks a name up',
   'objects/catalog/records.ts#decodeCounter': 'two numbers that the state machine has written',
   'objects/chunks/chunk-files.ts#isDiskFull': 'compares the message of an error with a pattern',
-  'objects/chunks/placement.ts': "reads the digits of a chunk's name, which was checked before",
+  'objects/chunks/ranking.ts': "reads the digits of a chunk's name, which was checked before",
   'node/objects/node-objects.ts': "reads the host out of this node's own address",
   'cli/objects/access.ts': 'takes addresses apart, after URL.canParse or from a node',
   'cli/objects/paths.ts#isFolder': 'looks at the last character of a key',

@@ -5,7 +5,7 @@
  * `npm run soak:objects` mixes such faults at random.
  */
 import { randomBytes } from 'node:crypto'
-import { appendFileSync, rmSync, statfsSync, statSync } from 'node:fs'
+import { appendFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
@@ -36,7 +36,7 @@ import {
 } from './s3-cluster.ts'
 
 const faults = suite('objects through faults')
-const DISK_BYTES = 400e6
+const DISK_BYTES = 600e6
 /** The nodes share this disk. */
 const place = temporaryDirectory()
 const unmount = mountDisk(place, DISK_BYTES)
@@ -105,11 +105,14 @@ faults.after(async () => {
 
 const onSmallDisk = unmount === null ? faults.skip : faults
 onSmallDisk('a full disk gets 507, and leaves the old object whole and no chunk over', async () => {
-  // Chunks leave 5% of a disk to the log. Beyond that, only the upload's first chunks fit.
-  const { bavail, bsize } = statfsSync(place)
+  // Only the upload's first chunks fit.
+  const roomBytes = await eventually(
+    'the room',
+    async () => (await nodes[0].status()).objects?.room?.bytes,
+  )
   const filler = join(place, 'filler')
   const zeros = Buffer.alloc(1e6)
-  const fillerBytes = bavail * bsize - 0.05 * DISK_BYTES - 4.5 * CHUNK_BYTES
+  const fillerBytes = roomBytes - 4.5 * CHUNK_BYTES
   const body = randomBytes(4 * CHUNK_BYTES)
   try {
     for (let bytes = 0; bytes < fillerBytes; bytes += zeros.length) appendFileSync(filler, zeros)
@@ -120,6 +123,7 @@ onSmallDisk('a full disk gets 507, and leaves the old object whole and no chunk 
   } finally {
     rmSync(filler, { force: true })
   }
+  await eventually('room again', async () => (await nodes[0].status()).objects?.room?.bytes)
   await put('later', body)
   await remove('later')
   await untilOnlyGoodCopies()

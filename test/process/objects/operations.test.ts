@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
-import { ranked } from '../../../objects/chunks/placement.ts'
+import { ranked } from '../../../objects/chunks/ranking.ts'
 import type { ObjectsStatus } from '../../../protocol/status.ts'
 import { patience } from '../../support/patience.ts'
 import {

@@ -25,12 +25,21 @@ export class Disk {
     this.#image = join(folder, 'image')
     mkdirSync(this.path)
     execFileSync('truncate', ['--size', `${bytes}`, this.#image])
-    execFileSync('mkfs.ext4', ['-q', '-m', '0', '-b', '4096', this.#image])
-    this.#mount()
+    execFileSync('mkfs.ext4', [
+      '-q',
+      '-m',
+      '0',
+      '-b',
+      '4096',
+      '-E',
+      'lazy_itable_init=0',
+      this.#image,
+    ])
+    this.mount()
   }
 
   /** With these options ext4 does not make up for a missing fsync by itself. */
-  #mount(): void {
+  mount(): void {
     execFileSync('mount', ['-o', 'loop,noauto_da_alloc,commit=600', this.#image, this.path])
   }
 
@@ -41,7 +50,7 @@ export class Disk {
 
   remount(): void {
     execFileSync('umount', [this.path])
-    this.#mount()
+    this.mount()
   }
 
   /** Leaves this many bytes free, and returns the function that frees the rest again. */

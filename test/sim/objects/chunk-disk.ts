@@ -4,7 +4,7 @@
  */
 
 import type { Dice } from '../../../node/testing/dice.ts'
-import type { ChunkDisk } from '../../../objects/host.ts'
+import type { ChunkDisk, DiskSpace } from '../../../objects/host.ts'
 import { pause } from '../apps/app-context.ts'
 
 export const FAST_MS = 3
@@ -19,6 +19,10 @@ export class SimChunkDisk implements ChunkDisk {
    */
   readonly damaged = new Set<string>()
   isFull = false
+  readonly path = '/chunks'
+  sizeBytes = 2 ** 40
+  /** A replaced disk is unmounted until it is accepted. */
+  fault: 'dead' | 'read-only' | 'unmounted' | 'replaced' | 'hung' | null = null
   /** The longest duration of an operation. */
   slowestMs = FAST_MS
   readonly #dice: Dice
@@ -36,23 +40,27 @@ export class SimChunkDisk implements ChunkDisk {
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
     await this.#work()
+    this.#requireWritable()
     if (this.isFull) throw new Error('ENOSPC: the simulated disk is full')
     this.#unsynced.set(path, this.hasGood(path) ? this.files.get(path) : undefined)
     this.files.set(path, bytes)
-    await this.#work()
+    await pause(this.#dice.magnitude(1, this.slowestMs))
     this.#unsynced.delete(path)
-    this.damaged.delete(path)
+    if (this.files.has(path)) this.damaged.delete(path)
   }
 
   async read(path: string): Promise<Uint8Array> {
     const bytes = this.files.get(path)
     await this.#work()
-    if (bytes === undefined) throw new Error(`ENOENT: ${path}`)
+    if (bytes === undefined || this.#isAbsent)
+      throw Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' })
     return bytes
   }
 
   async remove(path: string): Promise<void> {
     await this.#work()
+    this.#requireWritable()
+    if (path.endsWith('probe')) this.files.delete(path)
     if (!this.files.has(path)) return
     this.#removing(path)
     const before = this.hasGood(path) ? this.files.get(path) : undefined
@@ -64,12 +72,26 @@ export class SimChunkDisk implements ChunkDisk {
 
   async list(folder: string): Promise<string[]> {
     await this.#work()
+    if (this.#isAbsent) return []
     const inside = [...this.files.keys()].filter((path) => path.startsWith(`${folder}/`))
     return [...new Set(inside.map((path) => path.slice(folder.length + 1).split('/')[0] ?? ''))]
   }
 
-  async roomBytes(): Promise<number> {
-    return this.isFull ? 0 : Number.POSITIVE_INFINITY
+  async check(): Promise<DiskSpace> {
+    await this.#work()
+    this.#requireWritable()
+    return { sizeBytes: this.sizeBytes, roomBytes: this.isFull ? 0 : this.sizeBytes }
+  }
+
+  async accept(): Promise<void> {
+    if (this.fault === 'replaced') this.fault = null
+  }
+
+  replace(): void {
+    this.fault = 'replaced'
+    for (const path of this.files.keys()) this.damaged.add(path)
+    this.files.clear()
+    this.#unsynced.clear()
   }
 
   hasGood(path: string): boolean {
@@ -99,7 +121,18 @@ export class SimChunkDisk implements ChunkDisk {
     this.#unsynced.clear()
   }
 
-  #work(): Promise<void> {
-    return pause(this.#dice.magnitude(1, this.slowestMs))
+  get #isAbsent(): boolean {
+    return this.fault === 'unmounted' || this.fault === 'replaced'
+  }
+
+  #requireWritable(): void {
+    if (this.#isAbsent) throw new Error('its marker is missing')
+    if (this.fault === 'read-only') throw new Error('EROFS: read-only file system')
+  }
+
+  async #work(): Promise<void> {
+    await pause(this.#dice.magnitude(1, this.slowestMs))
+    while (this.fault === 'hung') await pause(500)
+    if (this.fault === 'dead') throw new Error('EIO: i/o error')
   }
 }

@@ -17,7 +17,7 @@ import type { Transport } from '../../../node/transport/transport.ts'
 import { ID_DIGITS } from '../../../objects/catalog/records.ts'
 import { MemberCalls } from '../../../objects/chunks/member-calls.ts'
 import { clusterError } from '../../../objects/errors.ts'
-import type { ChunkDisk } from '../../../objects/host.ts'
+import type { ChunkDisk, Notes } from '../../../objects/host.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
 import type { NodeOptions } from '../../../options/config.ts'
@@ -29,7 +29,12 @@ import type { BusyWorld } from '../busy-cluster.ts'
 
 export type ObjectOptions = Pick<
   NodeOptions,
-  'replaceAfterMs' | 'repairBytesPerSecond' | 'scrubIntervalMs'
+  | 'replaceAfterMs'
+  | 'repairBytesPerSecond'
+  | 'scrubIntervalMs'
+  | 'repairAfterMs'
+  | 'zone'
+  | 'capacity'
 >
 
 /** The longest time for which a fault holds a write back. */
@@ -85,9 +90,15 @@ export class ObjectNode {
 
   constructor(
     world: BusyWorld,
-    parts: { process: SimProcess; transport: Transport; disk: ChunkDisk; options: ObjectOptions },
+    parts: {
+      process: SimProcess
+      transport: Transport
+      disk: ChunkDisk
+      notes: Notes
+      options: ObjectOptions
+    },
   ) {
-    const { process, transport, disk, options } = parts
+    const { process, transport, disk, notes, options } = parts
     const { name, clockPpm } = process.machine.options
     const app = new App(name, { clockPpm, sleeps: false }, world)
     const members = () => process.runtime?.replica?.committed?.configuration.members ?? []
@@ -113,6 +124,8 @@ export class ObjectNode {
         ...{ disk, calls, runtime: runtimeIn(app, process), options: options as NodeOptions },
         view: () =>
           clusterViewOf(process.runtime as Runtime, process.identity.record, transport.links),
+        notes,
+        isCramped: () => false,
         log: warn as Log,
       },
       world,
@@ -151,7 +164,13 @@ export class ObjectNode {
  */
 function runtimeIn(app: App, process: SimProcess): Runtime {
   const runtime = () => process.runtime as Runtime
-  const used: Pick<Runtime, 'replica' | 'settings' | 'request' | 'isReadable' | 'catalog'> = {
+  const used: Pick<
+    Runtime,
+    'replica' | 'settings' | 'request' | 'isReadable' | 'catalog' | 'isLogFull'
+  > = {
+    get isLogFull() {
+      return runtime().isLogFull
+    },
     get replica() {
       return runtime().replica
     },

@@ -10,19 +10,24 @@ import { propose } from '../../../objects/host.ts'
 import { VirtualGlobals } from '../apps/virtual-globals.ts'
 import { SimFailure } from '../failure.ts'
 import { RollingHash } from '../rolling-hash.ts'
+import { unspread } from './claims.ts'
+import { DISK_TROUBLES } from './disk-troubles.ts'
 import { restoreOlderBackup } from './restore.ts'
 import { Site } from './site.ts'
-import { start, TROUBLES } from './troubles.ts'
+import { TROUBLES as CLUSTER_TROUBLES, start } from './troubles.ts'
 import { Workload } from './workload.ts'
 
 const RESTORE = 'restore'
-export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE]
+/** This is no fault: the members start with zones. */
+const ZONES = 'zones'
+const TROUBLES = { ...CLUSTER_TROUBLES, ...DISK_TROUBLES }
+export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE, ZONES]
 
 const FAULT_PHASE_MS = 30_000
 const HELD_MS = 8000
 /**
- * A member call gives up after 120 s, a failed removal keeps its mark for 60 s, and a quiet node
- * looks at its files once a minute.
+ * A member call gives up after 120 s, a failed removal keeps its mark for 60 s, and repair tries
+ * again after at most 30 s.
  */
 const HEAL_MS_MAX = 300_000
 
@@ -73,18 +78,23 @@ export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<Obj
   listenToMarks((name) => marks.set(name, (marks.get(name) ?? 0) + 1))
   globals.install()
   try {
+    const { troubles = drawTroubles(dice), faultPhaseMs = FAULT_PHASE_MS } = plan
     await live(
-      new Site({
-        timeline,
-        dice,
-        globals,
-        until,
-        failed,
-        count,
-        tell,
-        hasFailed: () => failure !== null,
-      }),
-      plan,
+      new Site(
+        {
+          timeline,
+          dice,
+          globals,
+          until,
+          failed,
+          count,
+          tell,
+          hasFailed: () => failure !== null,
+        },
+        troubles.includes(ZONES),
+      ),
+      troubles,
+      faultPhaseMs,
     )
   } catch (error) {
     failed(error)
@@ -95,10 +105,9 @@ export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<Obj
   return { failure, counts, marks, hash: hash.hex() }
 }
 
-async function live(site: Site, plan: Plan): Promise<void> {
-  const { oracle, world } = site
+async function live(site: Site, troubles: readonly string[], faultPhaseMs: number): Promise<void> {
+  const { oracle } = site
   const workload = new Workload(site)
-  const { troubles = drawTroubles(world.dice), faultPhaseMs = FAULT_PHASE_MS } = plan
   await site.expect('founding', 60_000, () => unready(site))
   workload.createBucket()
   await site.expect('requests', 10_000, () => site.unfinished)
@@ -119,6 +128,7 @@ async function live(site: Site, plan: Plan): Promise<void> {
 
 function drawTroubles(dice: Dice): string[] {
   const some = dice.shuffle(Object.keys(TROUBLES)).slice(0, dice.between(2, 7))
+  if (dice.below(2) === 0) some.push(ZONES)
   return dice.below(3) === 0 ? [...some, RESTORE] : some
 }
 
@@ -148,7 +158,9 @@ async function faultPhase(
     })
   }
   await serve(site, workload, 4000)
-  await site.expect('troubles', 60_000, () => (running === 0 ? null : 'a trouble does not end'))
+  await site.expect('troubles', HEAL_MS_MAX, () =>
+    running === 0 ? null : 'a trouble does not end',
+  )
   tell(() => 'RECOVERY')
   start(site, site.servers)
   await site.expect('requests', HEAL_MS_MAX, () => site.unfinished)
@@ -159,7 +171,7 @@ async function recoveryPhase(site: Site, workload: Workload): Promise<void> {
   await site.expect(
     'healing',
     HEAL_MS_MAX,
-    () => unready(site) ?? site.unfinished ?? site.oracle.unsettled,
+    () => unready(site) ?? site.unfinished ?? site.oracle.unsettled ?? unspread(site),
   )
   workload.readAll()
   await site.expect('requests', 30_000, () => site.unfinished)

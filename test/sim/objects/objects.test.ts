@@ -23,6 +23,9 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 10, troubles: ['flipped bits beside a stopped member'] },
   { seed: 10, troubles: ['partition', 'flipped bits', 'kill'] },
   { seed: 1, troubles: ['uploads of an app', 'partition'] },
+  { seed: 1, troubles: ['zones', 'dead disk', 'hung disk', 'uploads to two zones'] },
+  { seed: 2, troubles: ['zones', 'read-only disk', 'unmounted disk', 'change of layout'] },
+  { seed: 3, troubles: ['zones', 'new member', 'drain', 'replaced disk'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length
@@ -80,6 +83,12 @@ if (IS_WHOLE) {
         'a member is removed',
         'a backup is restored',
         'an app has written',
+        'a failed disk is reported',
+        'a replaced disk is accepted',
+        'a member is drained',
+        'an upload has reached two zones',
+        'the loss of a zone is called safe',
+        'the loss of a zone is called unsafe',
       ],
     ]
     assert.equal(

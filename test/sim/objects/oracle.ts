@@ -13,7 +13,7 @@ import {
   KEYS,
   type Part,
 } from '../../../objects/catalog/records.ts'
-import { pathOf } from '../../../objects/chunks/copies.ts'
+import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { wrong } from '../failure.ts'
 import type { SimChunkDisk } from './chunk-disk.ts'
 
@@ -39,7 +39,10 @@ export class Oracle {
   isHeld = false
   #index = 0
   #fewestMembers = ALL
-  /** The fewest failures of voters that the keys would have survived; 0 once a disk was full. */
+  /**
+   * The fewest failures of voters that the keys would have survived; 0 once a disk was full or
+   * failed.
+   */
   #fewestTolerated = ALL
   readonly #count: (what: string) => void
 
@@ -56,6 +59,11 @@ export class Oracle {
       .chunks('', '', ALL)
       .filter(({ name }) => !catalog.has(KEYS.garbage(blobOf(name))))
       .map((chunk) => ({ ...chunk, path: pathOf({ store, name: chunk.name }) }))
+  }
+
+  /** The index of that catalog. */
+  get index(): number {
+    return this.#index
   }
 
   /** Returns 0 for a machine that is no member. */
@@ -78,7 +86,11 @@ export class Oracle {
     this.members = replica.committed.configuration.members
     this.#fewestMembers = Math.min(this.#fewestMembers, this.members.length)
     const { voters } = replica.committed.configuration
-    const tolerated = this.catalog?.store?.full.length ? 0 : (voters.length - 1) >> 1
+    const tolerated =
+      this.catalog?.store?.full.length ||
+      this.members.some(({ memberId }) => this.catalog?.member(memberId).fault)
+        ? 0
+        : (voters.length - 1) >> 1
     this.#fewestTolerated = Math.min(this.#fewestTolerated, tolerated)
     for (const { name } of this.isHeld ? [] : before) {
       if (this.idOf(name) !== 0) continue
@@ -158,7 +170,7 @@ export class Oracle {
       wrong('last-copy', `an object uses ${name}, which is garbage or unknown`)
     for (const [name, { files }] of this.disks) {
       const own = chunks.filter((one) => this.holdersOf(one).includes(name)).map(({ path }) => path)
-      const left = [...files.keys()].find((path) => !own.includes(path))
+      const left = [...files.keys()].find((path) => !own.includes(path) && !path.endsWith('probe'))
       if (left !== undefined) return `${name} has the file ${left} left over`
     }
     return null

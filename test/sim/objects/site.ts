@@ -5,10 +5,12 @@
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { type MachineHooks, SimMachine } from '../../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../../node/testing/sim-network.ts'
+import type { Notes } from '../../../objects/host.ts'
 import { App } from '../apps/app.ts'
 import type { BusyWorld } from '../busy-cluster.ts'
 import { SimFailure } from '../failure.ts'
 import { SimChunkDisk } from './chunk-disk.ts'
+import { checkClaims } from './claims.ts'
 import { ObjectNode, type ObjectOptions } from './object-node.ts'
 import { Oracle } from './oracle.ts'
 
@@ -19,6 +21,9 @@ export interface Server {
   readonly name: string
   readonly machine: SimMachine
   readonly disk: SimChunkDisk
+  readonly notes: Notes
+  /** The value of its `--zone`. */
+  readonly zone: string | null
   /** The object store of its running process. */
   node: ObjectNode | null
   /** Whether its removal was ever asked for. Such a request may take effect at any later time. */
@@ -34,8 +39,10 @@ export class Site {
   readonly director: App
   readonly #all: Server[] = []
   readonly #founders: number
+  /** The letter at each machine's index is its zone. */
+  readonly #zones: string
 
-  constructor(world: BusyWorld) {
+  constructor(world: BusyWorld, hasZones: boolean) {
     const { timeline, dice, count } = world
     this.world = world
     this.director = new App('director', { clockPpm: 1_000_000, sleeps: false }, world)
@@ -45,9 +52,13 @@ export class Site {
     this.oracle = new Oracle(count)
     this.options = {
       replaceAfterMs: dice.pick([3000, 6000, 600_000]),
+      repairAfterMs: dice.pick([0, 9000, 600_000]),
+      zone: null,
+      capacity: null,
       repairBytesPerSecond: dice.pick([2, 32]) * MIB,
       scrubIntervalMs: dice.pick([20_000, 40_000]),
     }
+    this.#zones = hasZones ? dice.pick(['aabab', 'abbaa', 'aaabb', 'abcab', 'abaaa']) : ''
     this.#founders = dice.pick([3, 3, 4, 5])
     while (this.#all.length < this.#founders) this.add()
   }
@@ -98,7 +109,17 @@ export class Site {
       this.#judge(() => this.oracle.checkRemoval(name, path))
     })
     this.oracle.disks.set(name, disk)
-    this.#all.push({ name, machine, disk, node: null, isDoomed: false })
+    disk.sizeBytes = dice.pick([4, 4, 12]) * 2 ** 40
+    const zone = this.#zones[index % 5] ?? null
+    this.#all.push({
+      name,
+      machine,
+      disk,
+      zone,
+      notes: { scrubbed: undefined },
+      node: null,
+      isDoomed: false,
+    })
     machine.start()
   }
 
@@ -114,6 +135,7 @@ export class Site {
     for (let leftMs = ms; leftMs > 0 && !hasFailed(); leftMs -= LOOK_MS) {
       await until(timeline.nowUs + 1000 * Math.min(leftMs, LOOK_MS), () => false)
       this.oracle.checkCopies()
+      checkClaims(this)
     }
   }
 
@@ -140,8 +162,14 @@ export class Site {
     turned: (process) => this.oracle.observe(process),
     streams: (process, transport) => {
       const server = this.#all[process.index] as Server
-      const { disk } = server
-      server.node = new ObjectNode(this.world, { process, transport, disk, options: this.options })
+      const { disk, notes, zone } = server
+      server.node = new ObjectNode(this.world, {
+        process,
+        transport,
+        disk,
+        notes,
+        options: { ...this.options, zone },
+      })
       return server.node.streams
     },
     ended: ({ index }) => {

@@ -12,7 +12,7 @@ import type { ObjectNode } from './object-node.ts'
 import type { Server, Site } from './site.ts'
 import { BUCKET, ROOT } from './workload.ts'
 
-type Trouble = (site: Site, victim: Server) => Promise<void> | void
+export type Trouble = (site: Site, victim: Server) => Promise<void> | void
 
 /** A shorter cut would lose frames on a link that stays up, which no real link does. */
 const CUT_MS_MIN = 4000
@@ -187,7 +187,7 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
     }
     node.launch('slow upload', () =>
       node.store.transfers
-        .write({ bucket: BUCKET }, [Uint8Array.of(1)], ({ blob }) => commit(blob))
+        .write({ bucket: BUCKET, key: 'slow' }, [Uint8Array.of(1)], ({ blob }) => commit(blob))
         .catch((error) => {
           if (!(error instanceof ObjectError)) throw error
         }),
@@ -243,7 +243,10 @@ function join(site: Site): void {
   if (site.servers.length < SERVERS_MAX) site.add()
 }
 
-function holdersOf({ servers, oracle }: Site, chunk: Site['oracle']['chunks'][number]): Server[] {
+export function holdersOf(
+  { servers, oracle }: Site,
+  chunk: Site['oracle']['chunks'][number],
+): Server[] {
   return servers.filter(({ name }) => oracle.holdersOf(chunk).includes(name))
 }
 

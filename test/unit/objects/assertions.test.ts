@@ -3,7 +3,8 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { InvariantError } from '../../../base/pure/assert.ts'
 import { chunkName } from '../../../objects/catalog/records.ts'
-import { Copies, pathOf } from '../../../objects/chunks/copies.ts'
+import { Copies } from '../../../objects/chunks/copies.ts'
+import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
 import { FakeHost } from './fake-host.ts'
@@ -14,23 +15,23 @@ async function upkeepWith(error: Error): Promise<{ thrown: unknown; warnings: st
   const store = host.randomId()
   host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
   host.files.set(pathOf({ store, name: chunkName(host.randomId(), 0) }), new Uint8Array(1))
-  host.disk.remove = () => Promise.reject(error)
+  host.disk.remove = (path) => (path.endsWith('probe') ? Promise.resolve() : Promise.reject(error))
   const thrown = await Promise.race([
     runUpkeep(new ObjectStore(host)).catch((one) => one),
-    host.run(1500),
+    host.run(2500),
   ])
   return { thrown, warnings: host.warnings }
 }
 
-test('repair tries again after an I/O error', async () => {
-  const warning = 'repair will try again: EIO'
+test('the sweeper tries again after an I/O error', async () => {
+  const warning = 'the deletion of chunks will try again: EIO'
   assert.equal(await upkeepWith(new Error('EIO')), {
     thrown: undefined,
     warnings: [warning, warning],
   })
 })
 
-test('a failed assertion in repair rejects the upkeep', async () => {
+test('a failed assertion in the sweeper rejects the upkeep', async () => {
   const error = new InvariantError('a bug')
   const { thrown, warnings } = await upkeepWith(error)
   assert.is(thrown, error)
@@ -40,7 +41,7 @@ test('a failed assertion in repair rejects the upkeep', async () => {
 test('a download that is closed twice does not release the pin of another', async () => {
   const host = new FakeHost()
   const [copies, blobs] = [new Copies(host), [host.randomId()]]
-  const [first, second] = [copies.pin(blobs), copies.pin(blobs)]
+  const [first, second] = [copies.pins.pin(blobs), copies.pins.pin(blobs)]
   first()
   assert.throws(first, /released only once/)
   assert.equal(await copies.pinnedOn(1, blobs), blobs)

@@ -49,6 +49,7 @@ export class CatalogModel {
     full: new Set(),
     leaving: new Set(),
   }
+  readonly members = new Map<number, object>()
   #hasStore = false
   #versions = 0
 
@@ -81,6 +82,13 @@ export class CatalogModel {
       if (!exists)
         this.buckets.set(change.bucket, { ...change.settings, createdMs: change.createdMs })
       return [exists ? 'BucketAlreadyOwnedByYou' : 'done']
+    }
+    if (change.type === 'describeMembers') {
+      for (const id of change.members) {
+        const old = this.members.get(id)
+        this.members.set(id, { ...old, ...change.fields, ...(change.isInitial && old) })
+      }
+      return ['done']
     }
     if (!exists) return ['NoSuchBucket']
     if (change.type !== 'delete') return [this.#run(change, inline) ?? 'done']

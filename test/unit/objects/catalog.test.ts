@@ -103,6 +103,16 @@ function compareRows(catalog: Catalog, model: CatalogModel): void {
     catalog.pendingBlobs().map(({ blob }) => blob),
     [...model.pending].sort(),
   )
+  for (const [id, record] of model.members) assert.equal(catalog.member(id), record)
+  for (const name of BUCKETS) {
+    const parts = model.uploads.flatMap(({ bucket, id }) =>
+      bucket === name ? catalog.parts(id, 0, ALL) : [],
+    )
+    assert.is(
+      catalog.counter(KEYS.partUsage(name)).bytes,
+      bytesOf(parts.filter((one) => one.isCounted)),
+    )
+  }
   for (const mark of MARKS) assert.equal(new Set(catalog.store?.[mark]), model.marks[mark])
 }
 

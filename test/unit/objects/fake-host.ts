@@ -22,11 +22,15 @@ export class FakeHost implements Host {
   limits: HostSettings = {
     featureLevel: FEATURE_LEVEL,
     awayMs: 600_000,
+    goneMs: 86_400_000,
+    initial: {},
     shareBytes: 2 ** 20,
     repairBytesPerSecond: 2 ** 20,
     scrubIntervalMs: 2 ** 40,
   }
   wallMs = 0
+  notes: Host['notes'] = { scrubbed: undefined }
+  room = { freeBytes: 2 ** 30, isCramped: false, isLogFull: false }
   /** It runs once, between the next write's decision and its place in the log. */
   beforeWrite: (() => void) | null = null
   ask: Host['ask'] = () => Promise.reject(new Error('no other member answers'))
@@ -37,7 +41,7 @@ export class FakeHost implements Host {
     write: async (path, bytes) => void this.files.set(path, this.#accessed(bytes)),
     read: async (path) => {
       const bytes = this.files.get(path)
-      if (bytes === undefined) throw new Error(`ENOENT: ${path}`)
+      if (bytes === undefined) throw Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' })
       return this.#accessed(bytes)
     },
     remove: async (path) => void this.files.delete(path),
@@ -45,7 +49,9 @@ export class FakeHost implements Host {
       [...this.files.keys()]
         .filter((path) => path.startsWith(`${folder}/`))
         .map((path) => path.slice(folder.length + 1).split('/')[0] ?? ''),
-    roomBytes: async () => Number.POSITIVE_INFINITY,
+    path: '/chunks',
+    check: async () => ({ sizeBytes: 0, roomBytes: 2 ** 50 }),
+    accept: async () => {},
   }
 
   constructor() {
@@ -79,6 +85,12 @@ export class FakeHost implements Host {
   settings(): HostSettings {
     return this.limits
   }
+
+  stateRoom() {
+    return this.room
+  }
+
+  async catchUpDurably(): Promise<void> {}
 
   async catchUp(): Promise<void> {}
 

@@ -42,6 +42,8 @@ function drawSettings(dice: Dice): Required<BucketSettings> {
     isPublic: dice.below(2) === 0,
     isListable: dice.below(2) === 0,
     publicPrefixes: [text],
+    // limits.test.ts has the limits that bind. These make the parts count.
+    ...{ quotaBytes: 2 ** 50, quotaObjects: 2 ** 50, zonesMin: 1 },
     tags: [['tag', text]],
     cors: [{ origins: [text], methods: ['GET'], headers: [], exposed: [] }],
     lifecycle: { rules: [{ prefix: text, tags: [], days: 1 }], xml: text },
@@ -166,6 +168,11 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
     }),
     leave: () => ({ member: dice.pick(MEMBERS), confirmed: some(MEMBERS) }),
     resumeCollection: () => ({}),
+    describeMembers: () => ({
+      members: [dice.pick(MEMBERS)],
+      fields: dice.pick([{ zone: dice.hex(2) }, { capacity: dice.below(3), isDraining: true }]),
+      isInitial: dice.below(2) === 0,
+    }),
   }
   const type = dice.pick([...(Object.keys(makers) as ChangeType[]), ...OFTEN, ...OFTEN])
   return { type, ...makers[type]() } as Change

@@ -2,8 +2,8 @@
 import { crc32 } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chunkName } from '../../../objects/catalog/records.ts'
-import { pathOf } from '../../../objects/chunks/copies.ts'
+import { blobOf, chunkName } from '../../../objects/catalog/records.ts'
+import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
 import { FakeHost } from './fake-host.ts'
@@ -15,8 +15,17 @@ const RATE = 1024 * KIB
  * Starts the background work of n1, which holds `held` chunks of this size and lacks `missing`
  * ones. n2 has them all.
  */
-function start({ size = 256 * KIB, held = 0, missing = 0, scrubIntervalMs = 2 ** 40 }): FakeHost {
+function start({
+  size = 256 * KIB,
+  held = 0,
+  missing = 0,
+  scrubIntervalMs = 2 ** 40,
+  wallMs = 0,
+  notes = { scrubbed: undefined } as FakeHost['notes'],
+}): FakeHost {
   const host = new FakeHost()
+  host.notes = notes
+  host.wallClockMs = () => wallMs + host.nowMs()
   const [store, data] = [host.randomId(), new Uint8Array(size).fill(7)]
   host.cluster = {
     self: 1,
@@ -68,17 +77,63 @@ test('a tiny chunk counts as 64 KiB', async () => {
 })
 
 test('an idle time earns no burst', async () => {
-  const host = start({ held: 20 })
+  const host = start({ held: 20, scrubIntervalMs: 60_000 })
   await host.run(30_000)
   host.files.clear()
   await host.run(60_000)
   assert.equal([host.files.size, peakOf(host)], [20, RATE])
 })
 
-test('scrubbing reads each copy once in its interval, at an even pace', async () => {
+test('scrubbing reads each copy in one burst, and nothing between two bursts', async () => {
   const host = start({ held: 20, scrubIntervalMs: 40_000 })
-  await host.run(41_000)
-  assert.equal([host.accesses.length, peakOf(host)], [20, 256 * KIB])
+  const counts = []
+  for (const ms of [39_000, 7000, 33_000, 8000])
+    counts.push(await host.run(ms).then(() => host.accesses.length))
+  assert.equal([counts, peakOf(host)], [[0, 20, 20, 40], RATE])
+})
+
+test('a restart continues a burst of scrubbing, and does not postpone the next', async () => {
+  const first = start({ held: 100, scrubIntervalMs: 100_000 })
+  await first.run(121_000)
+  const again = { held: 100, scrubIntervalMs: 100_000, notes: { ...first.notes } }
+  const second = start({ ...again, wallMs: 121_000 })
+  await second.run(30_000)
+  assert.is(second.accesses.length, 19)
+  const third = start({ ...again, wallMs: 199_000 })
+  await third.run(30_000)
+  assert.is(third.accesses.length, 100)
+})
+
+test('a clock that was years ahead does not end scrubbing', async () => {
+  const host = start({
+    held: 4,
+    scrubIntervalMs: 100_000,
+    notes: { scrubbed: { startedMs: 1e11, after: null } },
+  })
+  await host.run(5000)
+  assert.is(host.accesses.length, 4)
+})
+
+test('an idle node lists no folder, and a new or deleted chunk costs only its own file', async () => {
+  const host = start({ held: 50 })
+  await host.run(3000)
+  host.disk.list = () => assert.unreachable('a folder is listed') as never
+  await host.run(600_000)
+  assert.is(host.accesses.length, 0)
+  const [lost, deleted] = host.catalog.chunks('', '', 2).map(({ name }) => name) as [string, string]
+  host.files.delete(pathOf({ store: `${host.catalog.store?.id}`, name: lost }))
+  host.change({ type: 'setHolders', chunk: lost, version: 0, holders: [2] })
+  host.change({
+    type: 'delete',
+    bucket: 'bucket',
+    objects: [{ key: blobOf(deleted), condition: {} }],
+  })
+  host.change({ type: 'freeBlobs', blobs: [blobOf(deleted)] })
+  await host.run(3000)
+  assert.equal(
+    [host.accesses.length, host.files.size, repaired(host), host.warnings],
+    [1, 49, 49, []],
+  )
 })
 
 test('scrubbing shares the rate with repair, and does not starve it', async () => {

@@ -3,7 +3,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CHUNK_BYTES, chunkName, type StoreRecord } from '../../../objects/catalog/records.ts'
-import { copiesRequired, ranked, targetsOf } from '../../../objects/chunks/placement.ts'
+import { Layout } from '../../../objects/chunks/placement.ts'
+import { ranked } from '../../../objects/chunks/ranking.ts'
 import { type Spread, Spreader } from '../../../objects/chunks/spreader.ts'
 import type { ObjectError } from '../../../objects/errors.ts'
 import { FakeHost } from './fake-host.ts'
@@ -39,10 +40,16 @@ function cluster(
   size: number,
   down: number[] = [],
   host = new FakeHost(),
-): (marks?: Partial<StoreRecord>, isOfApp?: boolean) => Attempt {
+  zones = '',
+): (marks?: Partial<StoreRecord>, isOfApp?: boolean, zonesMin?: number) => Attempt {
   const members = RANKING.slice(0, size)
     .sort()
-    .map((memberId) => ({ memberId, isVoter: true, isReachable: !down.includes(memberId) }))
+    .map((memberId) => ({
+      memberId,
+      zone: zones[RANKING.indexOf(memberId)] ?? '',
+      isVoter: true,
+      isReachable: !down.includes(memberId),
+    }))
   host.cluster = { self: n1, isLeader: false, members }
   const attempts = new Map<Uint8Array, Attempt>()
   const spreader = new Spreader(host, {
@@ -52,19 +59,24 @@ function cluster(
         writes.set(member, (failure) => (failure ? reject(new Error(failure)) : resolve()))
       }),
   })
-  return (marks, isOfApp) => {
+  return (marks, isOfApp = false, zonesMin = 1) => {
     const [attempt, bytes] = [new Attempt(), new Uint8Array(0)]
     attempts.set(bytes, attempt)
-    spreader.spread({ ...STORE, ...marks }, FILE, bytes, isOfApp).then(
-      async (spread) => {
-        attempt.spread = spread
-        await spread.settled
-        attempt.isSettled = true
-      },
-      (error) => {
-        attempt.error = error
-      },
-    )
+    spreader
+      .spread(new Layout(n1, members, { ...STORE, ...marks }), FILE, bytes, {
+        isOfApp,
+        zones: zonesMin,
+      })
+      .then(
+        async (spread) => {
+          attempt.spread = spread
+          await spread.settled
+          attempt.isSettled = true
+        },
+        (error) => {
+          attempt.error = error
+        },
+      )
     return attempt
   }
 }
@@ -175,9 +187,9 @@ test('an app has one copy more than voters may fail, unless their disks are full
       isVoter: true,
       isReachable: true,
     }))
-    const store = { ...STORE, full }
-    const targets = targetsOf({ ...FILE, version: 0, holders: [], isOfApp }, members, store)
-    return `${copiesRequired(members, store, isOfApp)} of ${targets.length}`
+    const layout = new Layout(1, members, { ...STORE, full })
+    const targets = layout.targetsOf({ ...FILE, version: 0, holders: [], isOfApp })
+    return `${layout.copiesRequired(isOfApp)} of ${targets.length}`
   }
   assert.equal(
     [1, 3, 5, 7].map((size) => copiesOf(size, true)),
@@ -188,5 +200,27 @@ test('an app has one copy more than voters may fail, unless their disks are full
     ['2 of 3', '3 of 3', '2 of 2'],
   )
 })
+
+test('another zone gets one copy of a new chunk, and the upload does not wait for it', async () => {
+  const attempt = cluster(5, [], new FakeHost(), 'abbaa')()
+  assert.equal(attempt.writing, [n1, n2, n4])
+  await attempt.end(n1)
+  await attempt.end(n4)
+  assert.equal(attempt.spread?.holders, [n1, n4])
+})
+
+for (const failure of [undefined, 'ENOSPC']) {
+  test(`a write that requires two zones ${failure ? 'fails without' : 'waits for'} the second`, async () => {
+    const attempt = cluster(5, [], new FakeHost(), 'aaabb')({}, false, 2)
+    await attempt.end(n1)
+    await attempt.end(n2)
+    await attempt.end(n4, 'EIO')
+    assert.equal([attempt.spread, attempt.writing], [null, [n5]])
+    await attempt.end(n5, failure)
+    if (failure)
+      assert.match(`${attempt.error?.status} ${attempt.error?.message}`, /507 .*second zone/)
+    else assert.equal(attempt.spread?.holders, [n1, n2, n5])
+  })
+}
 
 test.run()

@@ -129,10 +129,18 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       readsPerSecond: WHOLE,
       fsync: orNull(DURATIONS),
       commit: orNull(DURATIONS),
-    } satisfies Record<Exclude<keyof MemberReport, 'lastEntry' | 'isLogFull' | 'behind'>, Json>,
+    } satisfies Record<
+      Exclude<
+        keyof MemberReport,
+        'lastEntry' | 'isLogFull' | 'behind' | 'chunkRoomBytes' | 'routerAddress'
+      >,
+      Json
+    >,
     {
       lastEntry: object({ term: WHOLE, index: WHOLE }),
       isLogFull: FLAG,
+      routerAddress: TEXT,
+      chunkRoomBytes: WHOLE,
       behind: list(
         object({ memberId: COUNT, bytes: WHOLE, bytesPerSecond: WHOLE, isLineBusy: FLAG }),
       ),
@@ -196,6 +204,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'lostQuorum'
         | 'objects'
         | 's3Url'
+        | 'zones'
       >,
       Json
     >,
@@ -208,13 +217,35 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       lostQuorum: ref('LostQuorum'),
       objects: ref('Objects'),
       s3Url: TEXT,
+      zones: list(
+        object({
+          name: TEXT,
+          memberIds: list(COUNT),
+          quorumSurvives: FLAG,
+          dataSurvives: FLAG,
+          waitingBytes: WHOLE,
+          waitingEntries: orNull(WHOLE),
+        }),
+      ),
     },
   ),
   Objects: object({
     ...{ buckets: WHOLE, objects: WHOLE, bytes: WHOLE, inlineBytes: WHOLE, chunks: WHOLE },
     ...{ copiesWanted: WHOLE, fewestCopies: WHOLE, missingCopies: WHOLE, unreadableChunks: WHOLE },
     isCollectionHeld: FLAG,
-    disks: list(object({ memberId: COUNT, bytes: WHOLE, isFull: FLAG })),
+    disks: list(
+      object(
+        { memberId: COUNT, bytes: WHOLE, isFull: FLAG },
+        { capacityBytes: WHOLE, roomBytes: WHOLE, isDraining: FLAG, fault: TEXT },
+      ),
+    ),
+    isWeighted: FLAG,
+    room: object({
+      bytes: orNull(WHOLE),
+      limit: oneOfWords('chunks', 'log', 'max-state'),
+      memberIds: list(COUNT),
+      metadataBytes: WHOLE,
+    }),
   } satisfies Record<keyof NonNullable<NodeStatus['objects']>, Json>),
   Change: object({
     configIndex: WHOLE,

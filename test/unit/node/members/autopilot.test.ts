@@ -37,6 +37,21 @@ function check(rows: readonly Row[]): void {
   }
 }
 
+autopilot('a vote moves to a zone with at least two fewer', () => {
+  for (const [text, zones, changes] of [
+    ['1* 2 3 | 4', 'aaab', '4>3'],
+    ['1 2 3* | 4', 'aaab', '4>2'],
+    ['1* 2 3 | 4 5', 'aabbc', '5>2'],
+    ['1* 2 3 | 4', 'aabb', ''],
+    ['1* 2 3 | 4', 'aaa', ''],
+    ['1* 2- 3 | 4', 'aaab', ''],
+    ['1* 2 3 | 4<', 'aaab', ''],
+  ] as const) {
+    const zoneOf = (id: number) => zones[id - 1] ?? ''
+    assert.is(shown(decide({ ...situation(text, at(3)), zoneOf })), changes, `${text} ${zones}`)
+  }
+})
+
 autopilot('nothing is proposed where nothing is wrong', () => {
   check([
     ['1* 2 3', '', ''],

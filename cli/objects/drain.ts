@@ -1,0 +1,116 @@
+/** Plans a change of the layout, and follows a drain, for `layout` and `leave`. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Client, NodeStatus } from '../../client/client.ts'
+import { listed, sizeText } from '../../diagnosis/finding.ts'
+import { diskState } from '../../diagnosis/objects.ts'
+import type { FileRequests, LayoutChange } from '../../protocol/objects.ts'
+import { CommandError, failureOf, type Invocation, switchFlag, warn } from '../command.ts'
+import { isAsked, offer } from '../output/confirm.ts'
+import { withProgress } from '../output/progress.ts'
+import { ask } from './requests.ts'
+
+const POLL_MS = 500
+/** A drain that has moved nothing for this long is reported as stuck, if a member explains that. */
+const STUCK_MS = 30_000
+/** Without a terminal, the progress is printed this often. */
+const LINE_MS = 10_000
+
+export async function planOf(
+  client: Client,
+  change: LayoutChange,
+): Promise<Omit<FileRequests['planLayout'][1], 'next'>> {
+  for (let [after, movingBytes] = ['', 0]; ; ) {
+    const { next, ...page } = await ask(client, 'planLayout', { ...change, after })
+    movingBytes += page.movingBytes
+    if (next === null) return { ...page, movingBytes }
+    after = next
+  }
+}
+
+export async function untilDrained(
+  invocation: Invocation,
+  client: Client,
+  members: readonly number[],
+): Promise<void> {
+  const { io, json } = invocation
+  const total = bytesOn(await client.status(), members)
+  await withProgress(invocation, { label: 'draining', unit: 'bytes', total }, async (advance) => {
+    let [left, movedMs, lineMs] = [total, performance.now(), 0]
+    while (left > 0) {
+      if (!io.stderr.isTTY && !json && performance.now() >= lineMs) {
+        io.stderr.write(`draining: ${sizeText(left)} of ${sizeText(total)} left\n`)
+        lineMs = performance.now() + LINE_MS
+      }
+      await sleep(POLL_MS)
+      const status = await client.status()
+      // A node that has just restarted does not know the objects yet.
+      if (status.objects === undefined || status.leaderId === null) continue
+      const moved = left - bytesOn(status, members)
+      advance(moved)
+      left -= moved
+      if (moved !== 0) movedMs = performance.now()
+      else if (performance.now() > movedMs + STUCK_MS) requireWayOut(status, members, left)
+    }
+  })
+}
+
+function requireWayOut(
+  { members, objects }: NodeStatus,
+  drained: readonly number[],
+  left: number,
+): void {
+  const causes = members.flatMap((member) => {
+    const disk = objects?.disks.find(({ memberId }) => memberId === member.memberId)
+    const state = diskState(member, disk)
+    if (drained.includes(member.memberId) && !disk?.isDraining)
+      return `${member.name} is no longer being drained`
+    return ['out of reach', 'failed', 'full'].includes(state)
+      ? `the disk of ${member.name} is ${state}`
+      : []
+  })
+  if (causes.length === 0) return
+  throw new CommandError(
+    'unsafe',
+    `the drain is stuck with ${sizeText(left)} left: ${listed(causes)}`,
+    'It goes on in the background when it can. Follow it with: raft-p2p layout',
+  )
+}
+
+/** Drains the client's node if `--drain` or the user says so, and otherwise warns of its chunks. */
+export async function drainBeforeLeaving(invocation: Invocation, client: Client): Promise<void> {
+  const status = await client.status()
+  const members = [status.memberId ?? 0]
+  const warning = undrainedText(status, members)
+  if (warning === null) return
+  const change = { members: members.map(String), settings: { isDraining: true } }
+  if (!switchFlag(invocation, 'drain')) {
+    const refusal = await ask(client, 'planLayout', { ...change, after: '~' }).then(
+      () => null,
+      failureOf,
+    )
+    if (refusal !== null)
+      return warn(invocation.io, `${warning} It cannot be drained: ${refusal.message}`)
+    if (!isAsked(invocation))
+      return warn(invocation.io, `${warning} \`raft-p2p leave --drain\` moves them first.`)
+    if (!(await offer(invocation, warning, 'Move them to the other members first?'))) return
+  }
+  await ask(client, 'setLayout', change)
+  await untilDrained(invocation, client, members)
+}
+
+/**
+ * Says what the removal of these members does to their chunks, or returns null if they have none.
+ */
+export function undrainedText(status: NodeStatus, members: readonly number[]): string | null {
+  const bytes = bytesOn(status, members)
+  return bytes === 0
+    ? null
+    : `The member holds ${sizeText(bytes)} of chunks, which have one copy fewer until repair has replaced it.`
+}
+
+function bytesOn({ objects }: NodeStatus, members: readonly number[]): number {
+  return (objects?.disks ?? []).reduce(
+    (sum, { memberId, bytes }) => sum + (members.includes(memberId) ? bytes : 0),
+    0,
+  )
+}

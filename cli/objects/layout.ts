@@ -1,0 +1,135 @@
+/** `layout`: shows and changes the members' zones and capacities. */
+import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
+import { listed, namesOf, sizeText } from '../../diagnosis/finding.ts'
+import { counted, diskState, roomText } from '../../diagnosis/objects.ts'
+import { zoneText } from '../../diagnosis/zones.ts'
+import { CAPACITY, type Kind, ZONE } from '../../options/kinds.ts'
+import type { LayoutChange, MemberSettings } from '../../protocol/objects.ts'
+import { type Invocation, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
+import { confirmOnTerminal } from '../output/confirm.ts'
+import { alignedLines } from '../output/tables.ts'
+import { planOf, untilDrained } from './drain.ts'
+import { ask, withFiles } from './requests.ts'
+
+const ACTIONS = ['show', 'set', 'drain', 'undrain', 'accept-disk']
+
+export const layout: Run = async (invocation) => {
+  const [action = 'show', ...members] = invocation.args
+  if (!ACTIONS.includes(action))
+    throw new UsageError(`layout ${action} is unknown; use one of ${ACTIONS.join(', ')}`)
+  const given = {
+    ...settingOf(invocation, 'zone', ZONE),
+    ...settingOf(invocation, 'capacity', CAPACITY),
+  }
+  if ((action === 'set') !== Object.keys(given).length > 0)
+    throw new UsageError(
+      action === 'set'
+        ? 'layout set needs --zone or --capacity, but neither was given'
+        : `--zone and --capacity are for layout set, not for layout ${action}`,
+    )
+  if ((action === 'show') !== (members.length === 0))
+    throw new UsageError(
+      action === 'show'
+        ? 'layout show takes no arguments'
+        : `layout ${action} takes a member, but none was given`,
+    )
+  if (action === 'accept-disk' && (members.length > 1 || switchFlag(invocation, 'dry-run')))
+    throw new UsageError('layout accept-disk takes one member, and no --dry-run')
+  const settings = action === 'set' ? given : { isDraining: action === 'drain' }
+  return withFiles(invocation, 'admin', (client) => {
+    if (action === 'show') return show(invocation, client)
+    return action === 'accept-disk'
+      ? acceptDisk(invocation, client, members[0] as string)
+      : change(invocation, client, { members, settings })
+  })
+}
+
+function settingOf(invocation: Invocation, flag: string, kind: Kind<unknown>): MemberSettings {
+  const text = textFlag(invocation, flag)
+  if (text === null) return {}
+  const value = kind.read(text)
+  if (value === null)
+    throw new UsageError(`--${flag} takes ${kind.wanted}, not ${JSON.stringify(text)}`)
+  return { [flag]: value }
+}
+
+async function show(invocation: Invocation, client: Client): Promise<number> {
+  const status = await client.status()
+  const { objects, zones = [] } = status
+  const disks = objects?.disks ?? (await ask(client, 'disks', {}))
+  const members = status.members.map((member) => {
+    const { memberId, name } = member
+    const disk = disks.find((one) => one.memberId === memberId)
+    const zone = zones.find((one) => one.memberIds.includes(memberId))?.name ?? null
+    return { memberId, name, zone, state: diskState(member, disk), ...disk }
+  })
+  const rows = members.map(({ memberId, name, zone, capacityBytes, bytes, roomBytes, state }) => [
+    ...[`${memberId}`, name, zone ?? '-'],
+    ...[capacityBytes, bytes, roomBytes].map((one) => (one === undefined ? '-' : sizeText(one))),
+    state,
+  ])
+  const room = roomText(status)
+  const notes = [
+    ...members.flatMap(({ name, fault }) => (fault ? `Disk of ${name}: ${fault}` : [])),
+    ...(room === null ? [] : [`Room: ${room}`]),
+    ...zones.map((one) => `Zone ${zoneText(status, one)}`),
+    ...(objects?.isWeighted === false
+      ? [
+          `All members get equal shares, as before the upgrade. To go by their capacities: raft-p2p layout set ${status.memberId} --capacity disk`,
+        ]
+      : []),
+  ]
+  const table = alignedLines(['ID', 'NAME', 'ZONE', 'CAPACITY', 'USED', 'ROOM', 'STATE'], rows)
+  const lines = [...table, ...(notes.length > 0 ? ['', ...notes] : [])]
+  return report(
+    invocation,
+    { members, zones, room: objects?.room ?? null },
+    lines.map((line) => escapeControls(line)),
+  )
+}
+
+async function change(
+  invocation: Invocation,
+  client: Client,
+  wanted: LayoutChange,
+): Promise<number> {
+  const dryRun = switchFlag(invocation, 'dry-run')
+  const plan = await planOf(client, wanted)
+  const { memberIds, movingBytes, copies, zones } = plan
+  const names = escapeControls(listed(namesOf(await client.status(), memberIds)))
+  const effects = [
+    movingBytes === 0
+      ? 'This moves no data.'
+      : `This copies ${sizeText(movingBytes)} between the members.`,
+    ...(copies[1] < copies[0]
+      ? [`Each chunk then has ${counted(copies[1], 'copy', 'copies')} instead of ${copies[0]}.`]
+      : []),
+    ...(zones[1] < 2 && zones[0] >= 2
+      ? ['The files then no longer survive the loss of a zone.']
+      : []),
+  ]
+  if (dryRun) return report(invocation, { ...plan, dryRun }, [...effects, 'Nothing was changed.'])
+  if (!invocation.json) report(invocation, null, effects)
+  if (movingBytes > 0 || effects.length > 1)
+    await confirmOnTerminal(invocation, invocation.json ? effects : [])
+  await ask(client, 'setLayout', { ...wanted, members: memberIds.map(String) })
+  if (wanted.settings.isDraining) await untilDrained(invocation, client, memberIds)
+  return report(invocation, { ...plan, dryRun }, [
+    wanted.settings.isDraining
+      ? `No chunks are left on ${names}, and none go there until: raft-p2p layout undrain ${memberIds.join(' ')}`
+      : `The layout of ${names} is changed. See it with: raft-p2p layout`,
+  ])
+}
+
+async function acceptDisk(invocation: Invocation, client: Client, member: string): Promise<number> {
+  await confirmOnTerminal(invocation, [
+    'The member then writes its share of the chunks into its folder. If the new disk is not mounted there, they fill the disk below.',
+  ])
+  const { wasFailed } = await ask(client, 'acceptDisk', { member })
+  return report(invocation, { wasFailed }, [
+    wasFailed
+      ? 'The disk is accepted. Repair now makes the copies that it lacks.'
+      : 'The disk has not failed. Nothing was changed.',
+  ])
+}

@@ -1,0 +1,107 @@
+/** What the loss of a zone would mean, and which members seem to need a zone. */
+import type { MemberStatus, NodeStatus, ZoneStatus } from '../protocol/status.ts'
+import {
+  type Finding,
+  finding,
+  idOf,
+  listed,
+  namesOf,
+  type Step,
+  sizeText,
+  step,
+} from './finding.ts'
+import { counted, objectsOf } from './objects.ts'
+
+/** Example: "home (n1, n2): if it is lost, the data survives; the quorum does not". */
+export function zoneText(status: NodeStatus, zone: ZoneStatus): string {
+  const quorum = zone.quorumSurvives ? 'the quorum survives' : 'the quorum does not survive'
+  return `${zone.name} (${namesOf(status, zone.memberIds).join(', ')}): if it is lost, ${quorum}; ${dataText(zone)}`
+}
+
+function dataText({ waitingBytes, waitingEntries }: ZoneStatus): string {
+  if (waitingBytes > 0)
+    return `data is lost, as ${sizeText(waitingBytes)} wait for a copy in another zone`
+  if (waitingEntries === null) return 'no other zone is known to have the data'
+  if (waitingEntries === 0) return 'the data survives'
+  return `all but the last ${counted(waitingEntries, 'log entry', 'log entries')} is in another zone`
+}
+
+export function zoneFindings(status: NodeStatus): Finding[] {
+  const { zones = [], members } = status
+  if (zones.length === 0) return []
+  const unzoned = members.filter(
+    ({ memberId }) => !zones.some((one) => one.memberIds.includes(memberId)),
+  )
+  const names = unzoned.map(({ name }) => name)
+  const missing = finding('zone-missing', {
+    severity: 'notice',
+    members: names,
+    problem: `No zone is set for ${listed(names)}, so copies and votes there do not count as being in another zone.`,
+    steps: [step('Set the zone', setCommand(status, unzoned, '<zone>'))],
+  })
+  return [
+    ...(unzoned.length > 0 ? [missing] : []),
+    ...zones.flatMap((one) => (zones.length > 1 ? waiting(status, one) : [])),
+  ]
+}
+
+function waiting(status: NodeStatus, { name, waitingBytes }: ZoneStatus): Finding[] {
+  if (waitingBytes === 0) return []
+  const others = status.zones?.flatMap((one) => (one.name === name ? [] : one.memberIds)) ?? []
+  const keepers =
+    objectsOf(status)?.disks.filter(
+      (one) => others.includes(one.memberId) && one.capacityBytes !== 0,
+    ) ?? []
+  // The operator has chosen to keep all files in one zone.
+  if (keepers.length === 0) return []
+  const canRepair = keepers.some(({ roomBytes }) => roomBytes)
+  return [
+    finding('zone-copies-missing', {
+      severity: canRepair ? 'notice' : 'warning',
+      problem: `${sizeText(waitingBytes)} of files have no reachable copy outside the zone ${name}.`,
+      steps: [
+        canRepair
+          ? step('Wait for repair')
+          : step('Another zone needs a running member with room', 'raft-p2p layout'),
+      ],
+    }),
+  ]
+}
+
+/** Returns the commands that give each network a zone, or none if all members seem to share one. */
+export function zoneSuggestions(status: NodeStatus): Step[] {
+  if (status.zones !== undefined || status.machine !== null) return []
+  const linked = status.members.filter(({ link }) => link !== 'down')
+  const groups = new Map<string, MemberStatus[]>()
+  for (const member of linked) {
+    const network =
+      status.reports?.find((one) => one.memberId === member.memberId)?.routerAddress ??
+      guessedNetwork(member)
+    groups.set(network, [...(groups.get(network) ?? []), member])
+  }
+  if (groups.size < 2) return []
+  return [...groups.values()].map((group, at) =>
+    step(
+      `For the place of ${listed(group.map(({ name }) => name))}`,
+      setCommand(status, group, `site-${at + 1}`),
+    ),
+  )
+}
+
+/** A link within one network is direct, and has a shorter round trip than this. */
+const NEAR_MS_MAX = 15
+
+/** Two homes often use the same private addresses, so the kind of link counts too. */
+function guessedNetwork({ url, carrier, rttMs }: MemberStatus): string {
+  const isNear = (carrier ?? 'direct') === 'direct' && (rttMs ?? 0) < NEAR_MS_MAX
+  return `${isNear} ${networkOf(url ?? '')}`
+}
+
+/** Returns the /24 network of an IPv4 address in the text, or ''. */
+function networkOf(text: string): string {
+  return /\b\d{1,3}\.\d{1,3}\.\d{1,3}(?=\.\d)/.exec(text)?.[0] ?? ''
+}
+
+function setCommand(status: NodeStatus, members: readonly MemberStatus[], zone: string): string {
+  return `raft-p2p layout set ${members.map((one) => idOf(status, one)).join(' ')} --zone ${zone}`
+}

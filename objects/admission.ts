@@ -1,0 +1,103 @@
+/**
+ * Refuses the files for which there is no room in the replicated state, before they reach the log.
+ * So files never stop keys, locks or apps. Deletes and the state of apps are never refused.
+ */
+import { APP_BUCKET_PREFIX, LAYOUT_LEVEL } from '../protocol/objects.ts'
+import type { Catalog } from './catalog/catalog.ts'
+import type { Change } from './catalog/changes.ts'
+import { type Destination, exceedsQuota } from './catalog/limits.ts'
+import { isAppState } from './catalog/public.ts'
+import { type Layout, layoutOf } from './chunks/placement.ts'
+import { errorOfOutcome, found, ObjectError } from './errors.ts'
+import type { Host } from './host.ts'
+import { requireZones } from './second-zone.ts'
+
+/** The catalog may take this share of what the keys leave of `max-state`. */
+const CATALOG_SHARE = 3 / 4
+/** Settings of at most this length are always admitted, so that a bucket can be made private. */
+const SMALL_SETTINGS_CHARS = 200
+
+export function catalogBytesMax(host: Host, catalog: Catalog): number {
+  return Math.max(0, Math.floor(CATALOG_SHARE * (catalog.table.bytes + host.stateRoom().freeBytes)))
+}
+
+/** Returns the members whose log has no room for a larger state. */
+export function crampedOf(host: Host, { members, self }: Layout): number[] {
+  return members
+    .filter((one) => (one.memberId === self ? host.stateRoom().isCramped : one.isCramped))
+    .map(({ memberId }) => memberId)
+}
+
+/** Whether the voters that are not cramped are too few for a majority. */
+export function isQuorumCramped({ members }: Layout, cramped: readonly number[]): boolean {
+  const voters = members.filter(({ isVoter }) => isVoter)
+  return (
+    cramped.length > 0 &&
+    2 * voters.filter((one) => cramped.includes(one.memberId)).length >= voters.length
+  )
+}
+
+/** Throws unless an upload may go on after `size` bytes. Returns what its next chunk depends on. */
+export function admitData(
+  host: Host,
+  catalog: Catalog,
+  to: Destination,
+  size: number,
+): { readonly layout: Layout; readonly zones: number; readonly isAppState: boolean } {
+  const { zonesMin: zones = 1 } = found(catalog.bucket(to.bucket), 'NoSuchBucket')
+  const admitted = { layout: layoutOf(catalog, host), zones, isAppState: isAppState(catalog, to) }
+  if (!admitted.isAppState) requireRoom(host, catalog, admitted.layout)
+  if (exceedsQuota(catalog, to, size)) throw errorOfOutcome('QuotaExceeded')
+  if (zones > 1) requireZones(admitted.layout, to.bucket)
+  return admitted
+}
+
+/**
+ * Throws, or returns the change with the bounds that are checked again when it is applied. Returns
+ * null for a small object that must go into a chunk, because some member is cramped.
+ */
+export function admitChange(host: Host, catalog: Catalog, change: Change): Change | null {
+  const bounds: { catalogBytesMax?: number; zones?: number } = {}
+  if (growsCatalog(catalog, change)) {
+    const cramped = requireRoom(host, catalog, layoutOf(catalog, host))
+    if (cramped.length > 0 && change.type === 'putInline' && change.content.size > 0) return null
+    if ('key' in change) bounds.catalogBytesMax = catalogBytesMax(host, catalog)
+  }
+  if ('content' in change && catalog.bucket(change.bucket)?.zonesMin === 2) {
+    requireZones(layoutOf(catalog, host), change.bucket)
+    bounds.zones = 2
+  }
+  return host.settings().featureLevel < LAYOUT_LEVEL ? change : Object.assign(bounds, change)
+}
+
+function growsCatalog(catalog: Catalog, change: Change): boolean {
+  switch (change.type) {
+    case 'createBucket':
+      return !change.bucket.startsWith(APP_BUCKET_PREFIX)
+    case 'configureBucket':
+      return JSON.stringify(change.settings).length > SMALL_SETTINGS_CHARS
+    case 'setPublicPrefix':
+      return change.isPublic
+    case 'tag':
+      return change.tags.length > 0
+    case 'putInline':
+    case 'putBlob':
+    case 'copy':
+    case 'createUpload':
+    case 'putPart':
+      return !isAppState(catalog, change)
+    default:
+      return false
+  }
+}
+
+/** Returns the cramped members, unless they or `max-state` forbid a larger catalog. */
+function requireRoom(host: Host, catalog: Catalog, layout: Layout): number[] {
+  if (catalog.table.bytes >= catalogBytesMax(host, catalog)) throw errorOfOutcome('catalog-full')
+  const cramped = crampedOf(host, layout)
+  if (!isQuorumCramped(layout, cramped)) return cramped
+  throw new ObjectError(
+    'InsufficientStorage',
+    "the rest of the members' disks is reserved for the log; delete objects, or enlarge the disks that `raft-p2p status` names",
+  )
+}

@@ -1,0 +1,139 @@
+/**
+ * Reads and writes this node's copies, and notes what repair must look at. Every read is checked
+ * against the chunk's CRC.
+ */
+import { crc32 } from 'node:zlib'
+import { mark } from '../../base/pure/marks.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import { type Chunk, isChunkName } from '../catalog/records.ts'
+import type { Host } from '../host.ts'
+import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
+
+/**
+ * The state of apps may exceed a member's capacity by this share, so that files never stop an app.
+ */
+const APP_SHARE = 0.02
+const SHARDS = 256
+
+/**
+ * A chunk with the id of its store. A question carries all of it, because the asked member's
+ * catalog may lag.
+ */
+export interface ChunkFile extends Pick<Chunk, 'name' | 'size' | 'crc'> {
+  readonly store: string
+  readonly isAppState?: boolean
+}
+
+/** The chunks are spread over 256 folders, the *shards*, by the first two digits of their names. */
+export function pathOf({ store, name }: Pick<ChunkFile, 'store' | 'name'>): string {
+  return `${store}/${name.slice(0, 2)}/${name}`
+}
+
+export class OwnCopies {
+  readonly disk: WatchedDisk
+  /** The chunks of which this node should have a copy, but could not read one. */
+  readonly suspects = new Set<string>()
+  /**
+   * The files that may be here although the catalog does not list them. Those that this process has
+   * written have their size, and the others 0.
+   */
+  readonly unlisted = new Map<string, number>()
+  /** The chunks whose file or row has changed since repair last looked at them. */
+  readonly changed = new Set<string>()
+  /** The generation of the disk whose files repair has compared with the catalog. */
+  comparedGeneration = -1
+  readonly #host: Host
+  #writingBytes = 0
+
+  constructor(host: Host) {
+    this.#host = host
+    this.disk = new WatchedDisk(host)
+  }
+
+  /** Whether, as far as this node can tell, it has every copy that the catalog lists for it. */
+  get isConfirmed(): boolean {
+    return this.comparedGeneration === this.disk.generation && this.suspects.size === 0
+  }
+
+  /** The caller has checked the bytes. */
+  async write(file: ChunkFile, bytes: Uint8Array): Promise<void> {
+    const host = this.#host
+    await host.read((catalog) => {
+      if (!this.#fitsCapacity(catalog, file))
+        throw new Error('ENOSPC: the member has reached its capacity; see `raft-p2p layout`')
+      this.#writingBytes += file.size
+    })
+    try {
+      await this.disk.write(pathOf(file), bytes, file.isAppState)
+      this.unlisted.set(file.name, file.size)
+      this.changed.add(file.name)
+    } catch (error) {
+      host.warn('a chunk cannot be written', (error as Error).message)
+      throw error
+    } finally {
+      this.#writingBytes -= file.size
+    }
+  }
+
+  async read(file: ChunkFile, isImpatient = false): Promise<Uint8Array> {
+    const host = this.#host
+    try {
+      const bytes = checked(file, await this.disk.read(pathOf(file), isImpatient))
+      // A download has found a good copy that repair had found damaged.
+      if (isImpatient && this.unlisted.has(file.name)) this.changed.add(file.name)
+      return bytes
+    } catch (error) {
+      const { message } = error as Error
+      if (message === SLOW_DISK || EXHAUSTED.test(message) || this.disk.fault !== null) throw error
+      if (
+        await host.read((catalog) => catalog.chunk(file.name)?.holders.includes(host.view().self))
+      ) {
+        host.warn('a chunk cannot be read, and will be copied from another member', message)
+        mark('copies: a listed copy is unreadable')
+        if (!this.suspects.has(file.name)) this.changed.add(file.name)
+        this.suspects.add(file.name)
+      }
+      throw error
+    }
+  }
+
+  /** Deletes a file that is not listed. */
+  async remove(file: Pick<ChunkFile, 'store' | 'name'>): Promise<void> {
+    this.unlisted.delete(file.name)
+    await this.disk.remove(pathOf(file)).catch((error) => {
+      this.unlisted.set(file.name, 0)
+      throw error
+    })
+  }
+
+  /** Yields each shard with the names of its files. A folder that cannot be listed has none. */
+  async *shards(store: string): AsyncGenerator<[shard: string, files: string[]]> {
+    const folders = new Set(await this.disk.list(store))
+    for (let at = 0; at < SHARDS; at++) {
+      const shard = at.toString(16).padStart(2, '0')
+      const names = folders.has(shard)
+        ? await this.disk
+            .list(`${store}/${shard}`)
+            .catch(({ message }) => this.#host.warn('a folder of chunks cannot be listed', message))
+        : []
+      yield [shard, (names ?? []).filter(isChunkName)]
+      // Empty shards need no I/O, and would otherwise never yield to the event loop.
+      if (at % 16 === 15) await this.#host.sleep(0)
+    }
+  }
+
+  /** The chunks of uploads in progress count too. */
+  #fitsCapacity(catalog: Catalog, { size, isAppState }: ChunkFile): boolean {
+    const { self } = this.#host.view()
+    const { capacity = this.#host.settings().initial.capacity } = catalog.member(self)
+    if (typeof capacity !== 'number') return true
+    let bytes = catalog.bytesOn(self) + this.#writingBytes + size
+    for (const unlisted of this.unlisted.values()) bytes += unlisted
+    return bytes <= capacity * (isAppState ? 1 + APP_SHARE : 1)
+  }
+}
+
+export function checked({ name, size, crc }: ChunkFile, bytes: Uint8Array): Uint8Array {
+  if (bytes.length === size && crc32(bytes) === crc) return bytes
+  throw new Error(`chunk ${name} does not match its checksum; check this machine's disk and memory`)
+}

@@ -1,0 +1,218 @@
+/**
+ * This node's disk for chunks, which may fail or hang while the node lives. A disk has *failed*
+ * while a call hangs, or from a failed examination until one succeeds. A failed disk is only read.
+ *
+ * At most three calls run at a time, hanging ones included. That leaves the log one of Node's four
+ * I/O threads.
+ */
+import { mark } from '../../base/pure/marks.ts'
+import type { DiskSpace, Host } from '../host.ts'
+import { isDiskFull } from './chunk-files.ts'
+import { Semaphore } from './semaphore.ts'
+
+/**
+ * Time is counted in ticks of a second, so that a paused process does not blame its disk. A
+ * sleeping disk must have spun up before it counts as hung.
+ */
+const SLOW_TICKS = 2
+const HUNG_TICKS = 20
+const IDLE_CHECK_TICKS = 5
+const PROBE = new Uint8Array(1)
+/** The message with which an impatient read is refused. */
+export const SLOW_DISK = 'the disk is slow to answer'
+/** These errors are the process's, and say nothing about the disk or the file. */
+export const EXHAUSTED = /\b(EMFILE|ENFILE|ENOMEM|Too many open files)\b/
+
+interface Call {
+  readonly isImpatient: boolean
+  readonly reject: (error: Error) => void
+}
+
+export class WatchedDisk {
+  /** The result of the last examination that succeeded. */
+  space: DiskSpace | null = null
+  /**
+   * Counts the times that the disk has failed or was replaced. Its files are unknown afterwards.
+   */
+  generation = 0
+  readonly #host: Host
+  readonly #writes = new Semaphore(2)
+  readonly #reads = new Semaphore(1)
+  /** The calls whose callers still wait. */
+  readonly #waiting = new Set<Call>()
+  readonly #running = new Set<{ readonly lane: Semaphore; ticks: number }>()
+  #fault: string | null = null
+  /** The folder of the last failed call, in which the next examination tries a write. */
+  #doubted: string | null = null
+  #examining: Promise<void> | null = null
+  #ticksToCheck = 0
+
+  constructor(host: Host) {
+    this.#host = host
+  }
+
+  /** Why the disk has failed, or null. */
+  get fault(): string | null {
+    return this.#fault
+  }
+
+  async write(path: string, bytes: Uint8Array, isAppState = false): Promise<void> {
+    if (this.space === null) await this.examine()
+    return this.#change(path, () => this.#host.disk.write(path, bytes, isAppState))
+  }
+
+  remove(path: string): Promise<void> {
+    return this.#change(path, () => this.#host.disk.remove(path))
+  }
+
+  /** An impatient read fails with SLOW_DISK rather than wait for seconds. */
+  read(path: string, isImpatient = false): Promise<Uint8Array> {
+    return this.#doubting(
+      path,
+      this.#run(this.#reads, () => this.#host.disk.read(path), isImpatient),
+    )
+  }
+
+  list(folder: string): Promise<string[]> {
+    return this.#doubting(
+      `${folder}/`,
+      this.#run(this.#reads, () => this.#host.disk.list(folder)),
+    )
+  }
+
+  /** Uses the disk that is there now, if the former one has failed. Returns whether it had. */
+  async accept(): Promise<boolean> {
+    await this.examineAnew()
+    if (this.#fault === null) return false
+    await this.#run(this.#reads, () => this.#host.disk.accept())
+    await this.examineAnew()
+    if (this.#fault !== null) throw new Error(this.#fault)
+    return true
+  }
+
+  /** Ends the waits that have lasted too long. Call it once a second. */
+  tick(): void {
+    for (const call of this.#running) call.ticks++
+    if (this.#isHung) {
+      mark('disk: a call hangs')
+      this.#doubted ??= ''
+      this.#noteFault(`it has not answered for ${HUNG_TICKS} s`)
+    }
+    for (const call of this.#waiting) this.#endIfOverdue(call)
+  }
+
+  /** Examines the disk, but an idle one only now and then. Call it once a second. */
+  async examineIfDue(): Promise<void> {
+    if (--this.#ticksToCheck <= 0 || this.#fault !== null) await this.examine()
+  }
+
+  /** Brings `fault` and `space` up to date. Concurrent calls share one examination. */
+  examine(): Promise<void> {
+    this.#examining ??= this.#examine().finally(() => {
+      this.#examining = null
+    })
+    return this.#examining
+  }
+
+  /** Like `examine`, but does not rely on an examination that began before the call. */
+  async examineAnew(): Promise<void> {
+    await this.#examining
+    await this.examine()
+  }
+
+  async #examine(): Promise<void> {
+    const host = this.#host
+    const expected = this.space === null ? await this.#expectedFolder() : null
+    const doubted = this.#doubted
+    this.#doubted = null
+    this.#ticksToCheck = IDLE_CHECK_TICKS
+    try {
+      this.space = await this.#run(this.#reads, () => host.disk.check(expected))
+      if (this.space.isNew) this.generation++
+      if (doubted !== null) await this.#run(this.#writes, () => this.#probe(`${doubted}probe`))
+    } catch (error) {
+      const { message } = error as Error
+      if (isDiskFull(error as Error)) this.space ??= { sizeBytes: 0, roomBytes: 0 }
+      else {
+        this.#doubted ??= doubted
+        if (EXHAUSTED.test(message)) throw error
+        return this.#isHung ? undefined : this.#noteFault(message)
+      }
+    }
+    if (this.#fault === null || this.#isHung) return
+    mark('disk: a failed disk works again')
+    this.#fault = null
+  }
+
+  /** Returns the folder that must exist because this member has copies, or null. */
+  async #expectedFolder(): Promise<string | null> {
+    const host = this.#host
+    await host.catchUp()
+    return host.read(
+      (catalog) => (catalog.bytesOn(host.view().self) > 0 && catalog.store?.id) || null,
+    )
+  }
+
+  async #probe(path: string): Promise<void> {
+    const { disk } = this.#host
+    await disk.write(path, PROBE, true)
+    await disk.read(path).finally(() => disk.remove(path))
+  }
+
+  #noteFault(reason: string): void {
+    // An error of the system goes on with its call and a path, which differ from one try to the
+    // next.
+    const fault = `${this.#host.disk.path}: ${reason.replace(/^(E[A-Z]+: [^,]*|.*\(os error \d+\)).*/s, '$1')}`
+    if (this.#fault === null) this.generation++
+    if (this.#fault !== fault) this.#host.warn('the disk for chunks has failed', fault)
+    this.#fault = fault
+  }
+
+  #change(path: string, work: () => Promise<void>): Promise<void> {
+    if (this.#fault !== null) return Promise.reject(new Error(this.#fault))
+    return this.#doubting(path, this.#run(this.#writes, work)).finally(() => {
+      this.#ticksToCheck = 0
+    })
+  }
+
+  #doubting<T>(path: string, call: Promise<T>): Promise<T> {
+    return call.catch((error: NodeJS.ErrnoException) => {
+      const isExplained =
+        error.code === 'ENOENT' || error.message === SLOW_DISK || isDiskFull(error)
+      if (!isExplained) this.#doubted ??= path.slice(0, path.lastIndexOf('/') + 1)
+      this.#ticksToCheck = 0
+      throw error
+    })
+  }
+
+  #run<T>(lane: Semaphore, work: () => Promise<T>, isImpatient = false): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const call = { isImpatient, reject, lane, ticks: 0 }
+      if (this.#endIfOverdue(call)) return
+      this.#waiting.add(call)
+      void lane.run(async () => {
+        if (!this.#waiting.has(call)) return
+        this.#running.add(call)
+        await work()
+          .finally(() => this.#running.delete(call))
+          .then(resolve, reject)
+        this.#waiting.delete(call)
+      })
+    })
+  }
+
+  #endIfOverdue(call: Call): boolean {
+    if (!this.#isHung && !(call.isImpatient && this.#isSlow)) return false
+    this.#waiting.delete(call)
+    call.reject(new Error(this.#isHung ? `${this.#fault}` : SLOW_DISK))
+    return true
+  }
+
+  get #isHung(): boolean {
+    return [...this.#running].some(({ ticks }) => ticks >= HUNG_TICKS)
+  }
+
+  get #isSlow(): boolean {
+    return [...this.#running].some(({ lane, ticks }) => lane === this.#reads && ticks >= SLOW_TICKS)
+  }
+}

@@ -1,0 +1,143 @@
+/** An administrator's changes of the layout and of the limits of buckets. */
+import {
+  type BucketLimits,
+  type FileRequests,
+  LAYOUT_LEVEL,
+  type MemberSettings,
+} from '../../protocol/objects.ts'
+import { errorBody } from '../../protocol/protocol.ts'
+import { blobOf, isBucketLimits, KEYS } from '../catalog/records.ts'
+import { Layout, layoutOf } from '../chunks/placement.ts'
+import { found, ObjectError, requireDone } from '../errors.ts'
+import { type Host, propose } from '../host.ts'
+import type { ObjectStore } from '../store.ts'
+
+const PAGE_CHUNKS = 500
+/** A page of a plan ends after this time, well before the client's timeout. */
+const PAGE_MS_MAX = 1000
+const LIMIT_NAMES = ['quotaBytes', 'quotaObjects', 'zonesMin'] as const
+
+export async function planLayout(
+  host: Host,
+  memberIds: readonly number[],
+  { settings, after }: FileRequests['planLayout'][0],
+): Promise<FileRequests['planLayout'][1]> {
+  const [before, layout] = await layoutsOf(host, memberIds, settings)
+  let [movingBytes, next]: [number, string | null] = [0, after]
+  for (
+    const endMs = host.nowMs() + PAGE_MS_MAX;
+    next !== null && host.nowMs() < endMs;
+    await host.sleep(0)
+  ) {
+    const from: string = next
+    next = await host.read((catalog) => {
+      const page = catalog.chunks('', from, PAGE_CHUNKS)
+      for (const chunk of page) {
+        const { length } = layout.targetsOf(chunk).filter((one) => !chunk.holders.includes(one))
+        if (length > 0 && !catalog.has(KEYS.garbage(blobOf(chunk.name))))
+          movingBytes += length * chunk.size
+      }
+      return page[PAGE_CHUNKS - 1]?.name ?? null
+    })
+  }
+  return {
+    memberIds,
+    movingBytes,
+    next,
+    copies: [before.copiesWanted(), layout.copiesWanted()],
+    zones: [before.zoneCount, layout.zoneCount],
+  }
+}
+
+export async function setLayout(
+  host: Host,
+  members: readonly number[],
+  fields: MemberSettings,
+): Promise<void> {
+  await layoutsOf(host, members, fields)
+  requireDone(await propose(host, { type: 'describeMembers', members, fields }))
+  await host.catchUp()
+}
+
+/** Returns the layout before and after a change, or throws why the change is refused. */
+async function layoutsOf(
+  host: Host,
+  ids: readonly number[],
+  settings: MemberSettings,
+): Promise<[Layout, Layout]> {
+  requireLevel(host)
+  const before = await host.read((catalog) => layoutOf(catalog, host))
+  const { self, members, store } = before
+  const { capacity, isDraining } = settings
+  const grows = (id: number): boolean => {
+    const old = before.member(id).capacity
+    return (
+      ids.includes(id) && typeof old === 'number' && (capacity === 'disk' || Number(capacity) > old)
+    )
+  }
+  const after = new Layout(
+    self,
+    members.map((one) => (ids.includes(one.memberId) ? { ...one, ...settings } : one)),
+    capacity
+      ? { ...store, isWeighted: true, full: store.full.filter((one) => !grows(one)) }
+      : store,
+  )
+  const [left, wanted] = [after.keepers.length, after.copiesWanted()]
+  if (isDraining && left < wanted)
+    throw unsafe(
+      `a drain needs ${wanted} other members for the copies of each chunk, but would leave ${left}; let another machine join first`,
+    )
+  if (isDraining && store.isHeld)
+    throw unsafe(
+      'no copy is given up while garbage collection is held; run `raft-p2p files resume-collection` first',
+    )
+  if (capacity === 0 && left === 0)
+    throw unsafe('at least one member must hold chunks, but none would be left')
+  return [before, after]
+}
+
+export async function acceptDisk(
+  { host, copies }: ObjectStore,
+  member: number,
+): Promise<FileRequests['acceptDisk'][1]> {
+  if (!host.view().members.some((one) => one.memberId === member && one.isReachable))
+    throw new ObjectError(
+      'InvalidRequest',
+      `member ${member} must run to accept a disk, but is out of reach`,
+    )
+  const wasFailed = await copies.acceptDisk(member).catch(({ message }: Error) => {
+    throw new ObjectError('InvalidRequest', `member ${member} cannot use its disk: ${message}`)
+  })
+  return { wasFailed }
+}
+
+export async function limitBucket(
+  host: Host,
+  request: FileRequests['limitBucket'][0],
+): Promise<BucketLimits> {
+  requireLevel(host)
+  const { bucket } = request
+  const { zoneCount } = await host.read((catalog) => layoutOf(catalog, host))
+  if (request.zonesMin === 2 && zoneCount < 2)
+    throw new ObjectError(
+      'InvalidRequest',
+      `the members that hold chunks must be in two zones, but are in ${zoneCount}; set them with \`raft-p2p layout set\``,
+    )
+  const given = LIMIT_NAMES.filter((name) => typeof request[name] === 'number')
+  const settings = Object.fromEntries(given.map((name) => [name, request[name]]))
+  const remove = LIMIT_NAMES.filter((name) => request[name] === null)
+  requireDone(await propose(host, { type: 'configureBucket', bucket, settings, remove }))
+  await host.catchUp()
+  return host.read((catalog) => isBucketLimits.pick(found(catalog.bucket(bucket), 'NoSuchBucket')))
+}
+
+export function requireLevel(host: Host): void {
+  const { featureLevel } = host.settings()
+  if (featureLevel >= LAYOUT_LEVEL) return
+  const message = `this needs feature level ${LAYOUT_LEVEL}, but the cluster uses ${featureLevel}; upgrade all members first`
+  throw new ObjectError('InvalidRequest', message, errorBody('unsupported', message))
+}
+
+function unsafe(message: string): ObjectError {
+  return new ObjectError('InvalidRequest', message, errorBody('unsafe', message))
+}

@@ -11,16 +11,14 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { startS3Cluster } from '../test/process/objects/s3-cluster.ts'
 import { cleanUp } from '../test/support/process/harness.ts'
-import { median } from './figures.ts'
 import { memoryMb, quiet } from './machine.ts'
 import { rateOf, roundTrip, type Send, type Target } from './objects/clients.ts'
 import { startGarage } from './objects/garage.ts'
+import { inTurns, QUIET_MS_MAX } from './objects/turns.ts'
 
 const READ_OBJECTS = 200
 /** Three nodes that share two cores need this long until V8 has compiled the path of a GET. */
 const WARM_UP_SECONDS = 10
-/** Each turn waits this long at most for the background work of the turn before. */
-const QUIET_MS_MAX = 5000
 
 process.env.RAFT_P2P_DHT = 'private'
 const { values, positionals } = parseArgs({
@@ -32,42 +30,12 @@ const { values, positionals } = parseArgs({
     objects: { type: 'string', default: '1000000' },
   },
 })
-const seconds = Number(values.seconds)
+const [seconds, rounds] = [Number(values.seconds), Number(values.rounds)]
 
 async function withBucket<T extends Target>(starting: Promise<T>): Promise<T> {
   const target = await starting
   await rateOf(target, { callers: 1, count: 1 }, (send) => send('PUT', '/bench'))
   return target
-}
-
-/**
- * Prints each side's median, and the median and range of the rounds' ratios. The first round only
- * warms up.
- */
-async function inTurns<T>(
-  sides: readonly [T, T],
-  measure: (side: T) => Promise<Record<string, number>>,
-): Promise<void> {
-  const results: [Record<string, number>[], Record<string, number>[]] = [[], []]
-  for (let round = 0; round <= Number(values.rounds); round++) {
-    for (const side of round % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
-      await quiet(QUIET_MS_MAX)
-      const figures = await measure(sides[side])
-      if (round > 0) results[side].push(figures)
-    }
-  }
-  for (const name of Object.keys(results[0][0] ?? {})) {
-    const [first = [], second = []] = results.map((rounds) =>
-      rounds.map((figures) => figures[name] as number),
-    )
-    const ratios = first.map((figure, at) => figure / (second[at] as number))
-    const [middle, low, high] = [median(ratios), Math.min(...ratios), Math.max(...ratios)].map(
-      (ratio) => ratio.toFixed(2),
-    )
-    console.log(
-      `${name}: ${median(first).toFixed(0)} against ${median(second).toFixed(0)}, ratio ${middle} (${low} to ${high})`,
-    )
-  }
 }
 
 const peaksOf = (nodes: readonly { pid: number }[]): string =>
@@ -79,7 +47,7 @@ async function besideGarage() {
 
 async function transfer(): Promise<void> {
   const sides = await besideGarage()
-  await inTurns<Target>(sides, async (side) => {
+  await inTurns<Target>(sides, rounds, async (side) => {
     const { up, down } = await roundTrip(side, '/bench/large', 256, () => quiet(QUIET_MS_MAX))
     return { 'upload, MB/s': up, 'download, MB/s': down }
   })
@@ -99,13 +67,13 @@ async function small(): Promise<void> {
       throw new Error(`object ${at} has other bytes than were written`)
   }
   for (const side of sides) await rateOf(side, { seconds: WARM_UP_SECONDS }, get)
-  await inTurns<Target>(sides, async (side) => ({
+  await inTurns<Target>(sides, rounds, async (side) => ({
     '4 KiB GET/s': await rateOf(side, { seconds }, get),
   }))
   // The larger size is above the limit of inline objects, and so shows what a small PUT costs once
   // their share is full.
   for (const kib of [4, 20]) {
-    await inTurns<Target>(sides, async (side) => ({
+    await inTurns<Target>(sides, rounds, async (side) => ({
       [`${kib} KiB PUT/s`]: await rateOf(side, { seconds }, (send) =>
         send('PUT', `/bench/${kib}-${randomInt(20_000)}`, randomBytes(kib * 1024)),
       ),
@@ -132,7 +100,7 @@ async function many(): Promise<void> {
     return { ...cluster, count }
   }
   const sides = [await filled(Number(values.objects)), await filled(1000)] as const
-  await inTurns(sides, async (side) => ({
+  await inTurns(sides, rounds, async (side) => ({
     'PUT/s': await rateOf(side, { seconds }, (send) =>
       send('PUT', `/bench/${keyOf(randomInt(side.count))}`, body),
     ),

@@ -114,6 +114,14 @@ groups:
           summary: 'Copies of objects have been missing for an hour.'
           description: '`raft-p2p status` says what repair waits for.'
 
+      - alert: RaftP2pObjectsDiskFailed
+        expr: raft_p2p_objects_disk_failed == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot use its disk for objects.'
+          description: '`raft-p2p status` names the folder and the cause.'
+
       - alert: RaftP2pObjectsDiskFull
         expr: raft_p2p_objects_disk_full == 1
         for: 5m

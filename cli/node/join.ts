@@ -173,7 +173,20 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const { code, reason } = await Promise.race([node.stopped, ending.ended])
   log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
   if (options.stayLeft) await idleIfLeft(node.directory, log)
+  await endIfDiskHangs(code)
   return code
+}
+
+/**
+ * Node waits for its I/O threads when it exits, so with a call that hangs only a signal ends the
+ * process. systemd takes SIGTERM for a clean end.
+ */
+async function endIfDiskHangs(code: number): Promise<void> {
+  const isBusy = (): boolean => process.getActiveResourcesInfo?.().includes('FSReqPromise')
+  for (const endMs = performance.now() + 3000; isBusy(); await sleep(20)) {
+    if (performance.now() > endMs)
+      process.removeAllListeners('SIGTERM').kill(process.pid, code === 0 ? 'SIGTERM' : 'SIGKILL')
+  }
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { lstat, mkdir, open, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { availableParallelism } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { ChunkFiles, syncFolder } from '../../objects/chunks/chunk-files.ts'
@@ -17,6 +18,8 @@ const FOREIGN = 'it has the marker of another node, or of a former data director
 
 export class MarkedDisk implements ChunkDisk {
   readonly path: string
+  /** Bun has one I/O thread for each core, and at least two. */
+  readonly isSerial = 'Bun' in globalThis && availableParallelism() < 4
   readonly #isDefault: boolean
   readonly #notes: DiskNotes
   readonly #reserve: LogReserve

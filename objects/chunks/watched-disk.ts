@@ -36,7 +36,7 @@ export class WatchedDisk {
    */
   generation = 0
   readonly #host: Host
-  readonly #writes = new Semaphore(2)
+  readonly #writes: Semaphore
   readonly #reads = new Semaphore(1)
   /** The calls whose callers still wait. */
   readonly #waiting = new Set<Call>()
@@ -49,6 +49,7 @@ export class WatchedDisk {
 
   constructor(host: Host) {
     this.#host = host
+    this.#writes = host.disk.isSerial ? this.#reads : new Semaphore(2)
   }
 
   /** Why the disk has failed, or null. */

@@ -1,4 +1,6 @@
 /** All commands of `raft-p2p`. Each is declared in the `commands.ts` of its subject. */
+
+import { BACKUP_COMMANDS } from './backup/commands.ts'
 import { BENCH, CLUSTER_COMMANDS } from './cluster/commands.ts'
 import { CONTEXT } from './connect/commands.ts'
 import { D1_COMMANDS } from './d1/commands.ts'
@@ -13,6 +15,7 @@ import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
 import { BUCKET_COMMANDS, FILE_COMMANDS, LAYOUT } from './objects/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
+import { UNDO_COMMANDS } from './undo/commands.ts'
 import { USER } from './users/commands.ts'
 
 export { type CommandSpec, GROUPS }
@@ -33,6 +36,8 @@ export const COMMANDS: readonly CommandSpec[] = [
   USER,
   WAL_DUMP,
   REJOIN,
+  ...UNDO_COMMANDS,
+  ...BACKUP_COMMANDS,
   ...RECOVERY_COMMANDS,
   ...ENDING_COMMANDS,
   BENCH,
@@ -62,7 +67,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Monitoring:': ['top', 'doctor', 'dashboard', 'ready', 'bench'],
   "This machine's node:": ['stop', 'leave', 'rejoin'],
-  'Backup and recovery:': ['snapshot', 'recover', 'founding', 'wal'],
+  'Backup and recovery:': ['points', 'undo', 'backup', 'snapshot', 'recover', 'founding', 'wal'],
   'More:': ['simulate', 'completion', 'help'],
 }
 

@@ -6,6 +6,7 @@
 
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './alarms.ts'
+import { backupFindings } from './backups.ts'
 import { backlogOf } from './catch-up.ts'
 import {
   admitCommand,
@@ -51,6 +52,7 @@ const FINDERS = [
   hostFindings,
   objectFindings,
   zoneFindings,
+  backupFindings,
   timeoutFindings,
   startFindings,
 ]

@@ -179,7 +179,14 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
           JOIN,
         ),
     step('List the damaged objects', CHECK_FILES),
+    step(
+      'If you have a backup, it may have the chunks',
+      'raft-p2p backup refill <target> --key-file <file>',
+    ),
     step('If their copies are gone for good, upload those objects again, or delete them'),
+    ...(status.points?.count
+      ? [step('Lost chunks that no object uses go with their restore points', 'raft-p2p points')]
+      : []),
   ]
   return [finding('objects-unreadable', { severity: 'critical', problem, steps })]
 }

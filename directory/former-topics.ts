@@ -6,6 +6,8 @@ import { decodeJson, encodeJson } from '../base/json.ts'
 import { listOf, text } from '../base/pure/shapes.ts'
 import type { HostDisk } from './disk.ts'
 
+/** An entry with this prefix is no topic, but an admin token from a backup. */
+export const FORMER_TOKEN = 'admin token '
 const FILE = 'former-topics.json'
 const isTopics = listOf(text(1024), Number.POSITIVE_INFINITY)
 

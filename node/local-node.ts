@@ -33,6 +33,8 @@ import type { Log } from '../options/log.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
+import { NodeBackups } from './backup/node-backups.ts'
+import { keysFingerprint } from './backup/user-keys.ts'
 import { NodeFunctions } from './functions/node-functions.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
@@ -160,10 +162,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   /** Null when the state machine is not the key-value store. */
   readonly #objects: NodeObjects | null
   readonly #functions: NodeFunctions | null
+  readonly #backups: NodeBackups
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
   readonly #guard = guardWith((error) => this.#halt(error))
   #discovery: NetworkDiscovery | null = null
+  readonly #clients = new Set<Client>()
   #swept = false
   #space: FreeSpace | null = null
   #clock: Clock | null = null
@@ -232,6 +236,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     }))
     this.#certificate = Certificate.of(options)
     const view = () => clusterViewOf(this.#runtime, record, this.#transport.links)
+    this.#backups = new NodeBackups({
+      runtime: this.#runtime,
+      memberId: () => view().self,
+      openClient: () => this.client(),
+      log,
+    })
     this.#objects =
       machine === null
         ? new NodeObjects({
@@ -241,6 +251,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
             directory: directory.path,
             topicKey: derived.s3Key,
             view,
+            keysFingerprint: () =>
+              this.client().then((client) => keysFingerprint(client).finally(() => client.close())),
             log,
           })
         : null
@@ -315,7 +327,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const { connectTo } = await import('../client/connect-to.ts')
     const WebSocket = this.#gateway.localWebSocket(user)
     const client = await connectTo(this.url, { ...options, followLeader: false, WebSocket })
-    void this.stopped.then(() => client.close())
+    this.#clients.add(client)
+    client.closed.addEventListener('abort', () => this.#clients.delete(client))
+    if (this.#stopping !== null) void this.stopped.then(() => client.close())
     return client
   }
 
@@ -389,6 +403,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
     const discovery = this.#discovery?.close(links)
     this.#gateway.drain()
+    this.#backups.close()
     await this.beforeStop()
     const objects = this.#objects?.close()
     this.#functions?.ports.close()
@@ -412,6 +427,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   #ended(): void {
+    for (const client of this.#clients) client.close()
     this.#resolveStopped(this.#failure ?? { code: 0 })
   }
 
@@ -521,7 +537,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) =>
         this.#functions?.admin(name, args) ??
+        this.#backups.admin(name, args) ??
         runNodeOperation({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
+      backupStatus: () => this.#backups.status(),
       objects: () => this.#objects,
       functionsProblem: () => this.#functions?.problem ?? null,
       rekey: async () => this.#functions?.rekeying.run(),
@@ -645,6 +663,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     let compared = false
     const pace = setInterval(() => {
       this.#objects?.tick()
+      if (this.#stopping === null) this.#backups.tick()
       this.#functions?.rekeying.tick()
       if (!compared) compared = this.#warnOfOverruled()
       const wanted = !this.#runtime.meshed

@@ -83,6 +83,7 @@ function growsCatalog(catalog: Catalog, change: Change): boolean {
     case 'putInline':
     case 'putBlob':
     case 'copy':
+    case 'revive':
     case 'createUpload':
     case 'putPart':
       return !isAppState(catalog, change)

@@ -91,6 +91,9 @@ export interface HostSettings {
   readonly shareBytes: number
   readonly repairBytesPerSecond: number
   readonly scrubIntervalMs: number
+  /** The setting `restore-points`, or null if the cluster has none. */
+  readonly restorePoints: string | null
+  readonly pointsPercent: number
 }
 
 export interface Host {
@@ -114,6 +117,10 @@ export interface Host {
   write(operation: Uint8Array): Promise<Uint8Array>
   /** Sends the concatenated pieces to `Copies.answer` of another member. */
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array>
+  /** Runs `use` on a snapshot of the state with all that was acknowledged before the call. */
+  withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T>
+  /** Returns a text that changes with the keys of users, or '' if there are none. */
+  keysFingerprint(): Promise<string>
   /** Returns ID_DIGITS random hex digits. */
   randomId(): string
   /** The monotonic clock. */

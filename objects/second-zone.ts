@@ -6,10 +6,10 @@
 import { errorBody } from '../protocol/protocol.ts'
 import type { Extent } from './catalog/records.ts'
 import type { Copies } from './chunks/copies.ts'
+import { copiesOf } from './chunks/holder-sets.ts'
 import { type Layout, layoutOf, reachableIds } from './chunks/placement.ts'
 import { clusterError, ObjectError } from './errors.ts'
 import type { Host } from './host.ts'
-import { copiesOf } from './native/copies-report.ts'
 
 const CHUNKS_WAIT_MS = 10_000
 const POLL_MS = 250

@@ -46,6 +46,8 @@ export interface Payload {
   readonly bytes: Bytes
   /** Describes the data once it is read. */
   digest(): Omit<Content, 'modifiedMs'>
+  /** The time of an object that is restored. Any other gets the present time. */
+  readonly modifiedMs?: number
 }
 
 export interface PutRequest extends ObjectPath {
@@ -181,7 +183,10 @@ export class ObjectStore {
    * the state.
    */
   async put(caller: Caller, request: PutRequest, payload: Payload): Promise<Content> {
-    const contentOf = (): Content => ({ ...payload.digest(), modifiedMs: this.timestamp() })
+    const contentOf = (): Content => ({
+      ...payload.digest(),
+      modifiedMs: payload.modifiedMs ?? this.timestamp(),
+    })
     let { bytes } = payload
     if (payload.size !== null && payload.size <= INLINE_BYTES_MAX) {
       const inline = await gather(bytes)

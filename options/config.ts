@@ -6,6 +6,7 @@
  */
 
 import { UsageError } from '../base/command-error.ts'
+import { parseRetention, RETENTION_RULE } from '../base/retention.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
 import { parseHostPort, parseNodeUrl } from './addresses.ts'
 import {
@@ -54,6 +55,7 @@ export const VALUE_BYTES_CEILING = 4 * KIB * KIB
 export const ETCD_VERSION = '3.5.24'
 /** The default port of `--s3`. */
 export const S3_PORT = 7780
+const RESTORE_POINTS = '1h:1d,1d:7d'
 const GIB = 1024 ** 3
 const HOUR_MS = 3_600_000
 
@@ -354,13 +356,12 @@ const OPTIONS = {
     ...CAPACITY,
     help: "most data of files on this member, or 0 for none; without it the disk's size",
   },
-  /** It is 0 if it is not given. */
+  /** If null, it is 24 hours, or `replaceAfterMs` if that was changed. */
   repairAfterMs: {
     flag: 'repair-after',
     ...duration(1000, 365 * 24 * HOUR_MS),
-    absent: 0 as number,
-    help: 'the copies of a member that is out of reach for this long are made elsewhere',
-    default: '24h, or replace-after if that was changed',
+    absent: null,
+    help: 'the copies of a member that is out of reach for this long are made elsewhere; without it 24h, or replace-after if that was changed',
   },
   repairBytesPerSecond: {
     flag: 'repair-rate',
@@ -373,6 +374,25 @@ const OPTIONS = {
     ...duration(1000, 365 * 24 * HOUR_MS),
     help: 'time between two checks of all copies of objects on this node',
     default: '30d',
+  },
+  restorePoints: {
+    flag: 'restore-points',
+    takes: 'EVERY:FOR,...',
+    wanted: `${RETENTION_RULE}, or on, or off`,
+    read: (given: string) => {
+      const isOn = SWITCH.read(given)
+      if (isOn !== null) return isOn ? RESTORE_POINTS : 'off'
+      return parseRetention(given) && given.replaceAll(' ', '')
+    },
+    absent: 'off' as string,
+    help: 'how often restore points are taken, and for how long they are kept; or off',
+    default: RESTORE_POINTS,
+  },
+  restorePointsShare: {
+    flag: 'restore-points-share',
+    ...wholeNumber(1, 100),
+    help: "percent of the members' capacity that restore points take at most",
+    default: '50',
   },
   functions: {
     flag: 'functions',
@@ -706,8 +726,11 @@ export const REPLICATED_SETTINGS = [
   'maxStateBytes',
   'historyBytes',
   'repairAfterMs',
+  'restorePoints',
+  'restorePointsShare',
 ] as const
 export type SettingName = (typeof REPLICATED_SETTINGS)[number]
+type SeedSettings = Pick<NodeOptions, Exclude<SettingName, 'repairAfterMs'>>
 
 export function flagOf(name: SettingName): string {
   return OPTIONS[name].flag
@@ -717,11 +740,11 @@ export function flagOf(name: SettingName): string {
  * The settings that a founder writes into the founding entry. From then on every leader uses them
  * instead of its own flags.
  */
-export function seedSettings(options: NodeOptions): Pick<NodeOptions, SettingName> {
+export function seedSettings(options: NodeOptions): SeedSettings {
   const settings = REPLICATED_SETTINGS.map((name) => [name, options[name]]).filter(
-    ([, value]) => value !== 0,
+    ([, value]) => value !== null,
   )
-  return Object.fromEntries(settings) as Pick<NodeOptions, SettingName>
+  return Object.fromEntries(settings)
 }
 
 /** One warning for each given flag that differs from the cluster's settings, which win. */

@@ -45,7 +45,9 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
     isPhrase: true,
     isTty: false,
   })
-  return Object.fromEntries([...wanted.keys()].map((name) => [name, options[name]]))
+  return Object.fromEntries(
+    [...wanted.keys()].map((name) => [name, options[name] as number | string]),
+  )
 }
 
 /**

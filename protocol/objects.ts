@@ -3,6 +3,7 @@
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { ByteReader, ByteWriter, orNull } from './bytes.ts'
+import type { PointRequests } from './points.ts'
 import type { DiskStatus } from './status.ts'
 
 export const OBJECTS_LEVEL = 3
@@ -134,7 +135,7 @@ export interface DamagedFile extends Path {
  * and `commit`, or `open` and `read`. The next transfer, or the end of the connection, ends the
  * last.
  */
-export interface FileRequests {
+export interface FileRequests extends PointRequests {
   buckets: [object, readonly BucketInfo[]]
   createBucket: [{ readonly bucket: string; readonly isPublic: boolean }, null]
   setPublic: [{ readonly bucket: string; readonly isPublic: boolean }, null]

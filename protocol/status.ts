@@ -109,10 +109,14 @@ export interface NodeStatus {
   readonly electionMs?: number | undefined
   /** The values of this node's `--network-user`. Absent if it has none. */
   readonly networkUsers?: readonly string[]
-  /** The objects and their copies. Absent until the first bucket is created. */
+  /** The objects and their copies. Absent until the first bucket or restore point. */
   readonly objects?: ObjectsStatus
   /** What the loss of each zone would mean. Absent unless a member has a zone. */
   readonly zones?: readonly ZoneStatus[]
+  /** The restore points. Absent with a custom state machine, and below feature level 4. */
+  readonly points?: PointsStatus
+  /** The backups. Absent until one is made or scheduled. */
+  readonly backup?: BackupStatus
   /** The address of this node's S3 API. Absent without `--s3`. */
   readonly s3Url?: string
   /** The milliseconds since this node started. */
@@ -158,6 +162,34 @@ export interface ObjectsStatus {
   readonly isWeighted?: boolean
   /** The room for further files. Absent on older nodes. */
   readonly room?: RoomStatus
+}
+
+/** The restore points that `undo` can go back to. */
+export interface PointsStatus {
+  /** The setting `restore-points`; null if it was never set, as in an upgraded cluster. */
+  readonly schedule: string | null
+  /** The number of points. */
+  readonly count: number
+  /** The size of their snapshots, and of the deleted files that they keep, in one copy. */
+  readonly bytes: number
+  /** The age of the newest; null without points. */
+  readonly newestAgeMs: number | null
+  /** How long ago a point was last removed early to make room, if that was within a day. */
+  readonly evictedMsAgo?: number
+}
+
+/** The last backup, and the schedule. */
+export interface BackupStatus {
+  /** The age of the data in the last whole backup; null before the first. */
+  readonly ageMs: number | null
+  /** The schedule's cron expression, in UTC. It and the following are absent without a schedule. */
+  readonly cron?: string
+  /** Where scheduled backups go. */
+  readonly target?: string
+  /** Whether a scheduled backup should have ended by now. */
+  readonly isLate?: boolean
+  /** Why the last scheduled backup failed, if it did. */
+  readonly failure?: string
 }
 
 /** One member's disk for chunks. The optional fields are absent on older nodes. */

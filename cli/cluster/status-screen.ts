@@ -5,6 +5,7 @@
 import colors from 'picocolors'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
+import { backupText, pointsText } from '../../diagnosis/backups.ts'
 import {
   awaitsAdmission,
   diagnose,
@@ -127,6 +128,8 @@ function facts(status: NodeStatus, look: Look): string[] {
       ...(status.s3Url !== undefined && { s3: status.s3Url }),
       ...(room !== null && { room }),
     }),
+    ...(status.points && { undo: pointsText(status.points) }),
+    ...(status.backup && { backup: backupText(status.backup) }),
   }
   const { dim } = paintOf(look)
   const zones = (status.zones ?? []).map((one) => ['zone', zoneText(status, one)] as const)

@@ -3,7 +3,10 @@ import type { CommandSpec } from '../declaration.ts'
 import { CLIENT } from '../flags.ts'
 
 const DATABASE = '<database> is the database_name or the binding of a deployed function.'
-const WAIT = { 'timeout D': 'give up if no node begins a request within this time (default: 10s)' }
+const WAIT = {
+  'timeout D': 'give up if no node begins a request within this time (default: 10s)',
+  remote: "as in wrangler; the database is always the cluster's",
+}
 const WHOSE = { 'function NAME': 'the function, if several have such a database' }
 
 export const D1_COMMANDS: readonly CommandSpec[] = [
@@ -11,7 +14,7 @@ export const D1_COMMANDS: readonly CommandSpec[] = [
     usage: 'd1 migrate [dir]',
     help: "apply a deployed project's new migrations, each exactly once",
     notes: [
-      'Each .sql file in migrations_dir is one transaction. They run in the order of their numbers.',
+      'Each .sql file in migrations_dir, or each file of migrations_pattern, is one transaction. They run in the order of their numbers.',
     ],
     flags: {
       'database NAME': 'only this database (default: all that have a folder of migrations)',
@@ -27,7 +30,13 @@ export const D1_COMMANDS: readonly CommandSpec[] = [
     usage: 'd1 execute <database> [sql]',
     help: 'run SQL in one transaction, and print the rows of its last statement',
     notes: [DATABASE],
-    flags: { 'file FILE': 'read the SQL from this file; - is stdin', ...WHOSE, ...CLIENT, ...WAIT },
+    flags: {
+      'command SQL': 'the SQL, as wrangler takes it',
+      'file FILE': 'read the SQL from this file; - is stdin',
+      ...WHOSE,
+      ...CLIENT,
+      ...WAIT,
+    },
     load: async () => (await import('./sql.ts')).execute,
   },
   {

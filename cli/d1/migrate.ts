@@ -2,7 +2,6 @@
  * `d1 migrate`. A migration and the row that records it are one transaction, so commands that race
  * or fail apply none twice.
  */
-import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeJson } from '../../base/json.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
@@ -11,6 +10,7 @@ import { type Config, configOf } from '../functions/project/config.ts'
 import { isFolder } from '../functions/project/entry.ts'
 import { wranglerFileIn } from '../functions/project/wrangler-file.ts'
 import { type Ask, withDatabase } from './database.ts'
+import { migrationNames } from './migration-files.ts'
 
 type Declared = Config['databases'][number]
 
@@ -23,8 +23,8 @@ export const migrate: Run = async (invocation) => {
   const migrations: { database: string; name: string }[] = []
   for (const declared of chosenIn(config, file, textFlag(invocation, 'database'))) {
     const { database } = declared
-    await withDatabase(invocation, database, owner, async (ask) => {
-      for await (const name of applyMigrations(declared, ask, isDryRun)) {
+    await withDatabase(invocation, 'migrate', database, owner, async (ask, secure) => {
+      for await (const name of applyMigrations(declared, ask, secure, isDryRun)) {
         migrations.push({ database, name })
         if (!invocation.json)
           report(invocation, null, [`${database}: ${isDryRun ? 'would apply' : 'applied'} ${name}`])
@@ -41,17 +41,17 @@ export const migrate: Run = async (invocation) => {
 /**
  * Yields the name of each migration that this call has applied, and stops at the first that fails.
  */
-export async function* applyMigrations(
+async function* applyMigrations(
   declared: Declared,
   ask: Ask,
-  isDryRun = false,
+  secure: (what: string) => Promise<void>,
+  isDryRun: boolean,
 ): AsyncGenerator<string> {
   const { migrationsDirectory: folder, migrationsTable: table } = declared
   const applied = decodeJson(await ask({ type: 'applied', table })) as string[]
-  const names = readdirSync(folder).filter((name) => /^[^.].*\.sql$/i.test(name))
-  if (names.length === 0) throw new UsageError(`${folder} must hold .sql files, but has none`)
-  for (const name of names.sort(new Intl.Collator('en', { numeric: true }).compare)) {
-    if (applied.includes(name)) continue
+  const names = migrationNames(declared).filter((name) => !applied.includes(name))
+  if (names.length > 0 && !isDryRun) await secure(`the migration ${names[0]}`)
+  for (const name of names) {
     const sql = readTextFile(join(folder, name), INPUT_BYTES_MAX.sql)
     try {
       if (isDryRun || decodeJson(await ask({ type: 'migrate', table, name, sql }))) yield name
@@ -75,7 +75,9 @@ function chosenIn({ databases }: Config, file: string, wanted: string | null): D
   const shared = chosen.find((one) =>
     chosen.some(
       (other) =>
-        other.database !== one.database && other.migrationsDirectory === one.migrationsDirectory,
+        other.database !== one.database &&
+        other.migrationsDirectory === one.migrationsDirectory &&
+        other.migrationsPattern === one.migrationsPattern,
     ),
   )
   if (shared === undefined) return chosen

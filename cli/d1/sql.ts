@@ -19,8 +19,12 @@ interface Result {
 export const execute: Run = async (invocation) => {
   const [database = ''] = invocation.args
   const sql = await sqlOf(invocation)
-  const answer = await withDatabase(invocation, database, textFlag(invocation, 'function'), (ask) =>
-    ask({ type: 'execute', sql }),
+  const answer = await withDatabase(
+    invocation,
+    'execute',
+    database,
+    textFlag(invocation, 'function'),
+    (ask) => ask({ type: 'execute', sql }),
   )
   const { columns, rows, meta } = decodeJson(answer) as Result
   const lines =
@@ -37,8 +41,12 @@ export const exportDatabase: Run = async (invocation) => {
   const [database = '', given = ''] = invocation.args
   const file = expandHome(given)
   const sizeBytes = await withOutput(invocation, file, async (write) => {
-    const sql = await withDatabase(invocation, database, textFlag(invocation, 'function'), (ask) =>
-      ask({ type: 'export' }),
+    const sql = await withDatabase(
+      invocation,
+      'export',
+      database,
+      textFlag(invocation, 'function'),
+      (ask) => ask({ type: 'export' }),
     )
     await write(sql)
     return sql.length
@@ -49,7 +57,10 @@ export const exportDatabase: Run = async (invocation) => {
 }
 
 async function sqlOf(invocation: Invocation): Promise<string> {
-  const [sql, file] = [invocation.args[1], textFlag(invocation, 'file')]
+  const command = textFlag(invocation, 'command') ?? undefined
+  if (command !== undefined && invocation.args[1] !== undefined)
+    throw new UsageError('the SQL is given twice: as an argument and by --command')
+  const [sql, file] = [command ?? invocation.args[1], textFlag(invocation, 'file')]
   if ((sql === undefined) === (file === null))
     throw new UsageError(
       `d1 execute takes SQL or --file, but got ${file === null ? 'neither' : 'both'}`,

@@ -11,6 +11,16 @@ const REVISIONS = {
   'revision-above N': 'new revisions are higher than N, even if the clock is wrong',
 }
 
+export const RESTORE_FLAGS = {
+  ...DATA,
+  'name NAME': 'name of the node; by default derived from the host name',
+  ...REVISIONS,
+  ...MACHINE,
+  ...YES,
+  ...TOPIC,
+  ...COMMON,
+}
+
 export const WAL_DUMP: CommandSpec = {
   usage: 'wal dump <dir>',
   help: 'print the log in a data directory, record by record',
@@ -49,7 +59,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
     help: 'back up the replicated state into a file, while writes go on',
     notes: [
       'The file - is stdout: raft-p2p snapshot save - | gzip > backup.raft.gz',
-      'A backup lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2.',
+      'A backup lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2. `raft-p2p backup` holds everything.',
     ],
     flags: CLIENT,
     load: async () => (await import('./snapshot-save.ts')).save,
@@ -61,15 +71,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
       'The file - is stdin: gunzip < backup.raft.gz | raft-p2p snapshot restore - --data DIR',
       'To move to a new topic, name the old one here, which opens the secrets of functions, and give join the new one.',
     ],
-    flags: {
-      ...DATA,
-      'name NAME': 'name of the node; by default derived from the host name',
-      ...REVISIONS,
-      ...MACHINE,
-      ...YES,
-      ...TOPIC,
-      ...COMMON,
-    },
+    flags: RESTORE_FLAGS,
     load: async () => (await import('./snapshot-restore.ts')).restore,
   },
   {
@@ -97,6 +99,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
 
 /** The help text of each command group, such as `snapshot` in `snapshot save`. */
 export const GROUPS: Readonly<Record<string, string>> = {
+  backup: 'back up everything to a folder or to S3, and restore it',
   bucket: 'create and list buckets, and give S3 clients access',
   d1: 'migrate, query and export the D1 databases of functions',
   files: 'put, get, list and remove the files in buckets, without an S3 client',

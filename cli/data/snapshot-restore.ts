@@ -48,12 +48,29 @@ import { floorOf, warnOfClock } from './new-revisions.ts'
 /** The temporary folder that holds a copy of the backup during the restore. */
 const COPY_FOLDER = 'restoring'
 
-export const restore: Run = async (given) => {
+/** Where the snapshot comes from, and what comes with it. */
+export interface RestoreSource {
+  readonly snapshot: InputStream | BackupFile
+  /**
+   * Adds to the state and to the directory before they become a node. Returns lines for the user.
+   */
+  readonly complete?: (old: OldState, path: string) => Promise<readonly string[]>
+}
+
+export const restore: Run = (given) =>
+  restoreFrom(given, async (invocation) => {
+    const [file = ''] = invocation.args
+    return { snapshot: inputStream(invocation.io, file) ?? (await readBackup(invocation, file)) }
+  })
+
+export async function restoreFrom(
+  given: Invocation,
+  open: (invocation: Invocation) => Promise<RestoreSource>,
+): Promise<number> {
   const invocation = withNodeSettings(given)
   const wanted = await wantedDirectory(invocation)
-  const [file = ''] = invocation.args
   const floor = floorOf(invocation)
-  const source = inputStream(invocation.io, file) ?? (await readBackup(invocation, file))
+  const { snapshot: source, complete } = await open(invocation)
   // Check before locking: taking the lock would leave a lock folder in a directory that may belong
   // to another program.
   if ('data' in wanted && !holdsNode(nodeDisk, wanted.data)) refuseForeign(wanted.data)
@@ -80,6 +97,7 @@ export const restore: Run = async (given) => {
       `${path} becomes the first node of a new cluster, with the data of cluster ${offer.clusterId} at index ${offer.index}.`,
       'What that cluster has written since is not in it, and the two never merge.',
     ])
+    const ownLines = await complete?.(old, path)
     const name = textFlag(invocation, 'name')
     const identity = newIdentity({ makeKeyPair: newKeyPair })
     const parts = {
@@ -103,7 +121,7 @@ export const restore: Run = async (given) => {
       `On other machines: raft-p2p join <topic>.${clusterId}`,
       AFTER_ROTATION,
       'A machine with old data keeps its directory, and first runs: raft-p2p rejoin',
-      ...held.lines,
+      ...(ownLines ?? held.lines),
     ])
   } finally {
     await lock.release()

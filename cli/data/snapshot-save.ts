@@ -14,7 +14,7 @@ import { needWholeOutput } from '../stdio.ts'
 
 const STATUS_MS_MAX = 1000
 const METADATA_ONLY =
-  'This backup holds only the metadata of objects. To back up their data, copy the buckets with an S3 client such as rclone.'
+  'This backup holds only the metadata of objects. `raft-p2p backup` also holds their data.'
 
 export const save: Run = async (invocation) => {
   const [file = ''] = invocation.args

@@ -49,6 +49,7 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
     forms: {
       functions: 'list the functions',
       'functions rollback <name>': 'deploy the previous version again',
+      'functions start <name>': 'let a copy that `undo` has made run',
       'functions remove <name>': 'remove a function with all its versions',
       'functions logs <name> [-f]': 'what it has printed, on all machines',
       'functions set <name> <KEY> <value>': 'give it a setting, as env.KEY',

@@ -10,6 +10,7 @@ import {
   isBinding,
   keyOf,
   keyOfPending,
+  stoppedText,
 } from '../../functions/store/record.ts'
 import { storedSecret } from '../../functions/store/secret-value.ts'
 import {
@@ -30,6 +31,7 @@ import { keepClasses } from './kept-classes.ts'
 import { checkName } from './names.ts'
 import { haveSameClasses } from './project/classes.ts'
 import { reportVersion, rollout, shown } from './rollout.ts'
+import { checkSharedData } from './shared-data.ts'
 
 const VARIABLE = /^(?!(kv|lock|once)$)[A-Za-z][A-Za-z0-9_]{0,63}$/
 const VARIABLES_BYTES_MAX = 32_000
@@ -41,6 +43,7 @@ const ACTIONS = new Map<string, readonly [Action, ...string[]]>([
   ['list', [list]],
   ['logs', [logs, '<name>']],
   ['rollback', [rollBack, '<name>']],
+  ['start', [start, '<name>']],
   ['remove', [remove, '<name>']],
   ['set', [setVariable, '<name>', '<KEY>', '<value>']],
   ['secret', [setVariable, '<name>', '<KEY>']],
@@ -104,7 +107,7 @@ async function exists({ client }: Access, name: string): Promise<boolean> {
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
   const record = await addVersion(access, name, async (present) => {
     const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
-    const { settings, secrets, port, hosts } = present
+    const { settings, secrets, port, hosts, stopped } = present
     if (earlier === null)
       throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
     if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
@@ -113,9 +116,23 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
         'Deploy the earlier code with the present migrations and classes',
       )
     }
-    return { ...earlier, settings, secrets, port, hosts }
+    return { ...earlier, settings, secrets, port, hosts, stopped }
   })
   return served(invocation, access, record, [`${name} is as it was, now version ${record.version}`])
+}
+
+/** Lets a copy that `undo` has made run. */
+async function start(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const record = await addVersion(access, name, async (present) => {
+    if (!present.stopped)
+      throw new CommandError(
+        'bad-request',
+        `only a stopped copy can be started, but ${name} is none`,
+      )
+    await checkSharedData(access, present)
+    return { ...present, stopped: undefined }
+  })
+  return served(invocation, access, record, [`${name} runs, as version ${record.version}`])
 }
 
 async function setVariable(invocation: Invocation, access: Access, name: string): Promise<number> {
@@ -185,6 +202,7 @@ function summaryOf(record: FunctionRecord | null): string {
     ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),
     ...engineNote(record),
+    record.stopped && stoppedText(record.name, record.stopped),
   ]
   return parts.filter(Boolean).join('  ')
 }
@@ -193,6 +211,11 @@ async function remove(invocation: Invocation, access: Access, name: string): Pro
   const { client } = access
   await exclusively(access, name, async () => {
     const present = await presentOf(access, name)
+    if (present.stopped?.is === 'restoring')
+      warn(
+        invocation.io,
+        `half of a restore stays in the bucket of ${name}: empty that before you deploy under this name`,
+      )
     await keepClasses(client, present).catch((error) => {
       // A full cluster must let a function go.
       if (error?.code !== 'quota') throw error

@@ -8,6 +8,7 @@ import { prepareAccount } from '../../functions/workerd/account.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { handlersOnWorkerd } from '../../functions/workerd/trial.ts'
 import { UsageError } from '../command.ts'
+import { pointBefore } from '../undo/safety-point.ts'
 import { checkAddressesAreFree } from './addresses.ts'
 import { haveSameClasses } from './project/classes.ts'
 import type { Project } from './project/project.ts'
@@ -43,6 +44,7 @@ export async function release(
     ...present,
     ...stored,
     ...choices,
+    stopped: undefined,
   })
   const draft = next(await presentOf(access, name))
   await checkAddressesAreFree(access, draft)
@@ -61,6 +63,9 @@ export async function release(
         'Deploy again, with the migrations of that deploy',
       )
     }
+    const remaining = stored.bindings.workerd?.classes.map(({ storageKey }) => storageKey) ?? []
+    if (present.bindings.workerd?.classes.some(({ storageKey }) => !remaining.includes(storageKey)))
+      notes.push(...(await pointBefore(access.client, `the deletion of a class of ${name}`, name)))
     if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
     return next(present)
   }

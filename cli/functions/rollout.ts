@@ -27,6 +27,7 @@ const DOWN_MS_MAX = 2000
 const POLL_MS = 50
 
 export async function rollout(access: Access, record: FunctionRecord): Promise<HostOutcome[]> {
+  if (record.stopped) return []
   const startMs = performance.now()
   for (;;) {
     const [hosts, { members }] = await Promise.all([hostsOf(access), access.client.status()])

@@ -16,7 +16,7 @@ export async function checkSharedData(
   const notes: string[] = []
   for (const otherName of isStateful(bindings.workerd) ? await functionNames(access) : []) {
     const other = otherName === name ? null : await recordAt(access, otherName)
-    if (other === null) continue
+    if (other === null || other.stopped?.is === 'copy') continue
     const inBoth = (namesOf: (one: Bindings) => string[]): string[] =>
       namesOf(bindings).filter((one) => namesOf(other.bindings).includes(one))
     const [queue] = inBoth(({ workerd }) => workerd?.consumers.map((one) => one.queue) ?? [])

@@ -118,13 +118,17 @@ raft-p2p elect example || echo "exit code $?"
 # => exit code 3`,
   },
   backup: {
-    help: 'save the replicated state, and begin a new cluster from it',
-    script: `# Save the state while writes go on. Copy buckets separately.
-raft-p2p snapshot save backup.raft
+    help: 'back up everything, and begin a new cluster from it',
+    script: `# Prepare a folder, and make a key. Keep a copy of the key elsewhere.
+raft-p2p backup init backups --key-file backup.key
+# => is ready
+
+# Back up while writes go on. To repeat it each night, use: backup schedule
+raft-p2p backup run backups --key-file backup.key
 # => OK
 
 # Make a data directory from it. The command prints how to start its node.
-raft-p2p snapshot restore backup.raft --data restored
+raft-p2p backup restore backups --key-file backup.key --data restored
 # => raft-p2p join`,
   },
 }

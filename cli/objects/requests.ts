@@ -21,6 +21,7 @@ const CHANGES: readonly RequestType[] = [
   'limitBucket',
   'setLayout',
   'acceptDisk',
+  'takePoint',
 ]
 
 /** A transfer is tied to its connection, so the client does not follow the leader. */

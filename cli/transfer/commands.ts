@@ -19,7 +19,12 @@ export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'import [file]',
     help: 'put the keys of a JSON Lines file or stdin; existing ones are overwritten',
-    flags: CLIENT,
+    flags: {
+      'namespace ID':
+        "the file is wrangler's KV bulk file: load it into the KV namespace of this id",
+      'binding NAME': 'the same for the namespace that deployed functions bind under this name',
+      ...CLIENT,
+    },
     notes: [
       'A line is {"key":"a","value":"1"}. Binary data goes into keyBase64 and valueBase64; mediaType and ttlMs are optional.',
       'A JSON array of such objects works too. Lines that begin with # or // are comments.',

@@ -3,7 +3,7 @@
  */
 import type { Client } from '../../client/client.ts'
 import { KEY_TTL_LEVEL } from '../../protocol/kv/expiry.ts'
-import { CommandError, failureOf, type Invocation, type Run, report } from '../command.ts'
+import { CommandError, failureOf, type Invocation, type Run, report, textFlag } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import { keysIn, type NumberedKey } from './key-file.ts'
@@ -14,6 +14,8 @@ import { openTwice, type TwiceRead } from './twice-read.ts'
 const BATCH = { keys: 1000, bytes: 4 * 1024 * 1024 }
 
 export const importKeys: Run = async (invocation) => {
+  if ((textFlag(invocation, 'namespace') ?? textFlag(invocation, 'binding')) !== null)
+    return (await import('./kv-bulk.ts')).importBulk(invocation)
   const [file = '-'] = invocation.args
   const input = openTwice(invocation.io, file)
   // Connects before reading the input, so that a wrong address or token does not waste a long
@@ -46,7 +48,13 @@ function check(invocation: Invocation, input: TwiceRead) {
       }
     } catch (error) {
       const { code, message, hint } = failureOf(error)
-      throw new CommandError(code, `${message}. Nothing was imported`, hint)
+      throw new CommandError(
+        code,
+        `${message}. Nothing was imported`,
+        /"(base64|expiration|expiration_ttl|metadata)"/.test(message)
+          ? "For wrangler's KV bulk file, add --namespace ID or --binding NAME"
+          : hint,
+      )
     }
     return { total, ttlLine }
   })

@@ -129,3 +129,11 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no room for more objects.'
           description: 'Enlarge its disk, delete objects, or add a machine.'
+
+      - alert: RaftP2pBackupFailing
+        expr: raft_p2p_backup_failing == 1 and raft_p2p_server_is_leader == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The scheduled backup is late or has failed.'
+          description: '`raft-p2p status` names the target and the cause.'

@@ -173,7 +173,10 @@ function infoIn(stored: Uint8Array | null | undefined): Info {
   return (stored && decodeJsonObject(stored)) ?? {}
 }
 
-function infoOf(options: PutOptions): { readonly info: string; readonly ttlMs: number | null } {
+export function infoOf(options: PutOptions): {
+  readonly info: string
+  readonly ttlMs: number | null
+} {
   const metadata = options.metadata ?? undefined
   const sizeBytes = Buffer.byteLength(JSON.stringify(metadata) ?? '')
   if (sizeBytes > METADATA_BYTES_MAX) {

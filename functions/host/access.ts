@@ -35,7 +35,7 @@ export async function confirmAccess({ client, adminToken }: Access): Promise<voi
 }
 
 /** A node before 0.4.0 knows none. */
-export async function earlierTokensOf({ client }: Access): Promise<EarlierTokens> {
+export async function earlierTokensOf({ client }: Pick<Access, 'client'>): Promise<EarlierTokens> {
   return (await client.admin(EARLIER_TOKENS_OPERATION).catch((error) => {
     if (error?.code !== 'bad-request') throw error
     return { trusted: [], retired: [] }

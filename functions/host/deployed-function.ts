@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsTrust } from '../../client/node.ts'
 import { inNetworks } from '../../discovery/addresses.ts'
 import type { FunctionEvent } from '../messages.ts'
-import { engineOf, type FunctionRecord } from '../store/record.ts'
+import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import type { WorkerdEngine } from '../workerd/engine.ts'
@@ -77,6 +77,9 @@ const RECOVERY_MS_MAX = 2000
 /** How long a replaced process may keep working. It equals the time limit of an event. */
 const REPLACED_MS_MAX = 15 * 60_000
 const REMOVED_MS_MAX = 30_000
+/** Requests wait this long for the end of a restore. */
+const RESTORE_WAIT_MS = 30_000
+const POLL_MS = 50
 const REASON_CHARS_MAX = 2000
 
 export class DeployedFunction {
@@ -114,7 +117,7 @@ export class DeployedFunction {
     this.deployment = deployment
     this.#parts = parts
     this.#newest = { record: deployment.record, revision: deployment.revision, packed: null }
-    if (isNew) void this.#tryUntilServed(this.#newest)
+    if (isNew || deployment.record.stopped) void this.#tryUntilServed(this.#newest)
     else this.#serve(this.#newest)
     void this.#keepRunning()
   }
@@ -133,6 +136,12 @@ export class DeployedFunction {
    * cannot retire first. Rejects if none starts.
    */
   async wake<T>(use: (process: Running) => T): Promise<Awaited<T>> {
+    for (let waitedMs = 0; this.#newest.record.stopped; waitedMs += POLL_MS) {
+      const { name, stopped } = this.#newest.record
+      if (stopped.is === 'copy' || waitedMs >= RESTORE_WAIT_MS)
+        throw new Error(`the function ${stoppedText(name, stopped)}`)
+      await pause(POLL_MS)
+    }
     // Try twice, because a new version may supersede the start that this call waits for.
     for (let starts = 0; this.running === null; starts++) {
       if (this.#served !== null && starts < 2) {
@@ -191,6 +200,12 @@ export class DeployedFunction {
   }
 
   async #tryUntilServed(version: Version): Promise<void> {
+    if (version.record.stopped) {
+      this.failed = null
+      this.#serve(null)
+      this.#replace(null, REMOVED_MS_MAX)
+      return queueMicrotask(this.#parts.changed)
+    }
     const isWanted = (): boolean => this.#newest === version && !this.#isOver
     for (let waitMs = RESTART_MS_MIN; isWanted(); waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
       const tried = this.#start(version).then((process) => {

@@ -27,8 +27,9 @@ export class Watchdog {
     void process.ended.then(() => clearInterval(timer))
   }
 
-  heard(): void {
-    this.#heardMs = this.nowMs
+  /** `graceMs` adds to the time until the next sign of life. */
+  heard(graceMs = 0): void {
+    this.#heardMs = this.nowMs + graceMs
   }
 
   /** Kills the process after `durationMs`. Returns a function that cancels the deadline. */

@@ -59,6 +59,25 @@ export interface Bindings {
   readonly workerd?: WorkerdBindings
 }
 
+/**
+ * A function that is `restoring` stays so until `command` has run to its end. `isWhole` says that
+ * none of its data has been changed yet.
+ */
+export type Stopped =
+  | { readonly is: 'copy' }
+  | {
+      readonly is: 'restoring'
+      readonly point: number
+      readonly command: string
+      readonly isWhole?: true
+    }
+
+export function stoppedText(name: string, stopped: Stopped): string {
+  return stopped.is === 'copy'
+    ? `${name} is a copy, which runs after: raft-p2p functions start ${name}`
+    : `${name} is being restored. If that was interrupted, finish it with: ${stopped.command}`
+}
+
 export interface FunctionRecord {
   readonly name: string
   readonly version: number
@@ -85,6 +104,8 @@ export interface FunctionRecord {
   /** Encrypted in the store. */
   readonly secrets: Variables
   readonly deployedAt: string
+  /** While it is set, no host runs the function. `undo` sets it. */
+  readonly stopped?: Stopped | undefined
 }
 
 /** The prefix of all keys that belong to functions. */
@@ -225,6 +246,13 @@ function storedForm(record: FunctionRecord): Stored {
 function recordFrom({ cron, later, ...rest }: Stored): FunctionRecord {
   const crons = cron === null ? [] : [{ text: cron, expression: cron }]
   return { bundle: null, bindings: NO_BINDINGS, crons, port: null, hosts: [], ...rest, ...later }
+}
+
+/** Whether a sealed record is that of a stopped function. It does not check the signature. */
+export function isStoppedIn(sealed: string): boolean {
+  return (
+    decodeJsonObject(Buffer.from(sealed.slice(sealed.indexOf('\n') + 1)))?.stopped !== undefined
+  )
 }
 
 export function decodeRecordText(bytes: Uint8Array): string {

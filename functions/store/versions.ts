@@ -3,6 +3,8 @@
  * version is a signed record, and its bundle and assets are blobs. The hosts (`raft-p2p serve`)
  * watch the current record and run it.
  */
+
+import { CommandError } from '../../base/command-error.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
 import { type Access, confirmAccess, earlierTokensOf } from '../host/access.ts'
@@ -18,6 +20,7 @@ import {
   openRecord,
   openWithAny,
   sealRecord,
+  stoppedText,
 } from './record.ts'
 import { deleteBlobsExcept, type Upload, upload } from './uploads.ts'
 
@@ -99,6 +102,8 @@ export function addVersion(
   blobs: readonly Upload[] = [],
 ): Promise<FunctionRecord> {
   return exclusively(access, name, async (signal) => {
+    const { stopped } = await presentOf(access, name)
+    if (stopped?.is === 'restoring') throw new CommandError('unsafe', stoppedText(name, stopped))
     try {
       await upload(access, name, blobs, signal)
       const record = await writeVersion(access, name, change, signal)
@@ -115,9 +120,9 @@ export function addVersion(
 
 /**
  * Writes the record by compare-and-swap, and calls `change` again on a conflict: nodes, and 0.1.0's
- * command line, write without the deploy lock.
+ * command line, write without the deploy lock. The caller must hold that.
  */
-async function writeVersion(
+export async function writeVersion(
   access: Access,
   name: string,
   change: (present: FunctionRecord) => Draft | Promise<Draft>,
@@ -138,7 +143,10 @@ async function writeVersion(
     }
     // The copy for rollbacks has no settings or secrets, so that a rollback cannot bring back a
     // secret that was replaced.
-    const bare = sealRecord({ ...record, settings: {}, secrets: {} }, adminToken)
+    const bare = sealRecord(
+      { ...record, settings: {}, secrets: {}, stopped: undefined },
+      adminToken,
+    )
     const keep: Step[] = [
       ['put', keyOfVersion(name, version), bare],
       ...kept.slice(VERSIONS_KEPT - 1).map((old): Step => ['delete', keyOfVersion(name, old)]),

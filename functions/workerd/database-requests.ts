@@ -52,18 +52,25 @@ export async function askDatabase(
   target: Database,
   request: DatabaseRequest,
   waitMs: number,
+  advance?: (chars: number) => void,
 ): Promise<Buffer> {
   const { client, adminToken } = access
   const key = REQUESTS_PREFIX + randomUUID()
   const path = pathOf(target, key)
-  const bytes = encodeJson(request)
   const lease = await grantLease(client)
+  const progress = { key: `${key}/progress`, lease }
+  const bytes = encodeJson({ ...request, progress })
   const end = new AbortController()
   keepLease(client, lease, end.signal).catch(() => end.abort())
   try {
     await putFile(client, path, bytes)
     const asked: Step = { type: 'asked', ...target, lease, digest: hash('sha256', bytes) }
     const { revision } = await client.put(key, encrypt(asked, key, adminToken), { lease })
+    if (advance)
+      follow(
+        client.watch({ key: progress.key }, { from: revision, signal: end.signal }),
+        advance,
+      ).catch(() => {})
     const withdraw = setTimeout(
       () => client.cas(key, { revision }, null).catch(() => end.abort()),
       waitMs,
@@ -77,6 +84,18 @@ export async function askDatabase(
   } finally {
     end.abort()
     await Promise.allSettled([client.revokeLease(lease), remove(client, path)])
+  }
+}
+
+async function follow(
+  events: AsyncIterable<WatchEvent>,
+  advance: (chars: number) => void,
+): Promise<void> {
+  let before = 0
+  for await (const { value } of events) {
+    const done = Number(decodeRecordText(value)) || before
+    advance(done - before)
+    before = done
   }
 }
 

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
 import { onAbort } from '../../client/signals.ts'
 import { loadBlob } from '../store/blobs.ts'
-import type { FunctionRecord } from '../store/record.ts'
+import { type FunctionRecord, isStoppedIn, keyOf } from '../store/record.ts'
 import type { WorkerdSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import { bucketOf } from './account.ts'
@@ -20,6 +20,7 @@ import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
 import { Folders } from './folder/folders.ts'
 import { NodeLink } from './node-link.ts'
 import type { Output } from './output.ts'
+import type { Progress } from './progress-line.ts'
 
 export class WorkerdEngine {
   readonly #link: NodeLink
@@ -74,6 +75,10 @@ export class WorkerdEngine {
     return membership
   }
 
+  async reportProgress({ key, lease, done }: Progress): Promise<void> {
+    await this.#link.admin().put(key, `${done}`, { lease })
+  }
+
   /** Lets the other hosts take over at once. */
   async close(): Promise<void> {
     await this.#peers?.then(
@@ -107,8 +112,16 @@ export class WorkerdEngine {
     const { s3, sharedKey } = await this.#link.ports()
     const key = createHmac('sha256', sharedKey).update(name).digest('hex')
     const advertise = await membership.join(output.peerPort, key)
+    // `undo` stops the function and then reads the registry, so one of the two sees the other.
+    if (isStoppedIn((await this.#link.admin().get(keyOf(name))) ?? ''))
+      throw new Error('it has been stopped')
     const { accessKey, secretKey } = await this.#link.bucketKeysOf(name)
-    const endpoint = await serveBucket({ port: s3, child, unlisted: () => membership.unlisted })
+    const endpoint = await serveBucket({
+      port: s3,
+      child,
+      gate: membership.gate,
+      unlisted: () => membership.unlisted,
+    })
     return {
       bucket: `s3://${bucketOf(name)}`,
       bucketOptions: [

@@ -9,6 +9,7 @@ import type { Variables } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
 
 import { CONTROL_SOCKET } from './config/config.ts'
+import { type Progress, progressIn } from './progress-line.ts'
 
 const START_ERROR_LINES_MAX = 20
 /** workerd's own reports of a file that it cannot write, or that is gone. */
@@ -20,6 +21,7 @@ const LOCATION = /(?<![^\s()])(?:file:\/\/\/bundle\/)?([^\s()]+):(\d+):(\d+)(?=\
 export class Output {
   readonly redact: (text: string) => string
   readonly printed: (line: string) => void
+  progressed = (_progress: Progress): void => {}
   readonly #main: string | undefined
   readonly #sourceMap: string | null
   #lookup: SourceLookup | undefined
@@ -66,6 +68,8 @@ export class Output {
       source,
       message = raw,
     } = 'timestamp' in entry ? entry : ({} as typeof entry)
+    const progress = progressIn(`${message}`)
+    if (progress !== null) return this.progressed(progress)
     const shown = source === undefined ? `${message}` : ownMessage(`${message}`, level)
     const isOwn = source !== undefined && level !== 'info' && !`${message}`.includes('jsg.')
     const [fileError] = (isOwn && FILE_ERROR.exec(`${message}`)) || []

@@ -42,6 +42,9 @@ const WAIT_UNTIL_MS = 30_000
  */
 const RPC_GRACE_MS = 1000
 
+/** One statement or the commit of `raft-p2p d1` may block the process for this much longer. */
+const STATEMENT_MS_MAX = 60_000
+
 export class WorkerdProcess implements Running {
   readonly ready: Promise<void>
   readonly ended: Promise<string>
@@ -61,10 +64,20 @@ export class WorkerdProcess implements Running {
    */
   readonly #open = { requests: 0, sockets: 0 }
   #usedMs: number | null = null
+  #reportedMs = -1
   #isRetired = false
 
   constructor({ engine, record, source, trust, printed, idle }: WorkerdProcessParts) {
     this.#output = new Output(source, record.secrets, printed)
+    this.#output.progressed = (progress) => {
+      if (this.#reportedMs === this.#watchdog.nowMs) return
+      this.#reportedMs = this.#watchdog.nowMs
+      // The report fails once the command has ended, and then the usual limit ends the work.
+      engine.reportProgress(progress).then(
+        () => this.#watchdog.heard(STATEMENT_MS_MAX),
+        () => {},
+      )
+    }
     this.#trust = trust
     this.#idle = idle
     this.ended = this.#child.ended

@@ -9,7 +9,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/client.ts'
-import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
+import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import type { Log } from '../../options/log.ts'
 import { type DerivedTopic, deriveTopic } from '../../options/topic.ts'
@@ -37,7 +37,7 @@ const RETRY_MS_MAX = 30_000
 export class Rekeying {
   readonly #parts: RekeyingParts
   /** It is null once the former topics have been used, or if there are none. */
-  #former: Promise<DerivedTopic[]> | null = null
+  #former: Promise<Pick<DerivedTopic, 'tokens'>[]> | null = null
   #running: Promise<void> | null = null
   #failures = 0
   #dueMs = 0
@@ -46,7 +46,11 @@ export class Rekeying {
     this.#parts = parts
     const topics = formerTopics(nodeDisk, parts.directory)
     if (topics.length === 0) return
-    const derived = topics.map((topic) => deriveTopic(topic).catch(() => []))
+    const derived = topics.map((topic) =>
+      topic.startsWith(FORMER_TOKEN)
+        ? { tokens: () => topic.slice(FORMER_TOKEN.length) }
+        : deriveTopic(topic).catch(() => []),
+    )
     this.#former = Promise.all(derived).then((all) => all.flat())
   }
 
@@ -134,6 +138,6 @@ export class Rekeying {
   }
 }
 
-function tokensOf(topic: DerivedTopic, epochs: readonly Epoch[]): string[] {
+function tokensOf(topic: Pick<DerivedTopic, 'tokens'>, epochs: readonly Epoch[]): string[] {
   return epochs.map(({ epoch, secret }) => topic.tokens('admin', epoch, secret))
 }

@@ -21,7 +21,7 @@ import {
 } from '../../base/pure/shapes.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
-import { settingsOf } from '../raft/configuration.ts'
+import { isBackupNotes, settingsOf } from '../raft/configuration.ts'
 
 /**
  * The admin operations. `transfer` changes no member: `id` names the next leader, which defaults to
@@ -69,7 +69,10 @@ const isInvitation = objectOf({
 })
 /** The functions have got the keys of this epoch. */
 const isRekeyed = objectOf({ type: oneOf(['rekeyed']), epoch: integer(0) })
+/** It replaces the given notes. */
+const isBackups = objectOf({ type: oneOf(['backups']), notes: isBackupNotes })
 export type AccessChange =
+  | Checked<typeof isBackups>
   | Checked<typeof isRotation>
   | Checked<typeof isInvitation>
   | Checked<typeof isRekeyed>
@@ -86,7 +89,8 @@ const isRequest = objectOf({
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
   /** For `access`: a rotation of the cluster's secret, its completion, or an invitation. */
   access: optional(
-    (value): value is AccessChange => isRotation(value) || isInvitation(value) || isRekeyed(value),
+    (value): value is AccessChange =>
+      isRotation(value) || isInvitation(value) || isRekeyed(value) || isBackups(value),
   ),
   /**
    * For `remove`: the entry that removes the member also revokes the cluster's secret. A leader of

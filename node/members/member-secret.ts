@@ -62,6 +62,8 @@ export function changedAccess(
   change: AccessChange,
   { nowMs, level }: Moment,
 ): AccessRecord | string {
+  if (change.type === 'backups')
+    return { ...access, backups: { ...access.backups, ...change.notes } }
   const { rekeying, ...rekeyed } = access
   if (change.type === 'rekeyed')
     return rekeying && change.epoch === access.epoch ? rekeyed : 'another change has come first'
@@ -83,6 +85,7 @@ export function changedAccess(
     revoked: revoke,
     // A revocation cancels all invitations, because an untrusted party may hold one.
     invites: revoke ? [] : invites,
+    ...(access.backups && { backups: access.backups }),
     ...(level >= REKEYING_LEVEL && {
       rekeying: {
         sinceEpoch: rekeying?.sinceEpoch ?? access.epoch,

@@ -247,6 +247,7 @@ export class MemberChanges<Requester> {
     const reason = {
       rotate: RENEWED,
       invite: 'an invitation is made',
+      backups: 'the notes on backups are changed',
       rekeyed: 'the rotation is complete',
     }[change.type]
     const options = { ifIndex: null, reason }

@@ -108,6 +108,10 @@ function addObjects(out: Exposition, _: Meter, { status }: NodeReadings): void {
   const disk = objects?.disks.find(({ memberId }) => memberId === status.memberId)
   // biome-ignore format: a table
   const rows = [
+    ['restore_points', 'Restore points.', status.points?.count],
+    ['restore_points_size_bytes', 'Size of the snapshots and deleted files that they keep.', status.points?.bytes],
+    ['backup_age_seconds', 'Age of the last whole backup.', status.backup?.ageMs == null ? undefined : status.backup.ageMs / 1000],
+    ['backup_failing', '1 if the scheduled backup is late or has failed.', status.backup?.cron === undefined ? undefined : Boolean(status.backup.isLate || status.backup.failure)],
     ['objects_buckets', 'Buckets.', objects?.buckets],
     ['objects_stored', 'Objects in all buckets.', objects?.objects],
     ['objects_size_bytes', 'Size of all objects.', objects?.bytes],

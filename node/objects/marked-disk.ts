@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { lstat, mkdir, open, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { nullIfAbsent } from '../../base/files/absent.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { ChunkFiles, syncFolder } from '../../objects/chunks/chunk-files.ts'
 import type { ChunkDisk, DiskSpace } from '../../objects/host.ts'
@@ -146,9 +147,4 @@ export class MarkedDisk implements ChunkDisk {
 
 function isMarker(name: string): boolean {
   return name.startsWith(MARKER)
-}
-
-function nullIfAbsent(error: NodeJS.ErrnoException): null {
-  if (error.code === 'ENOENT') return null
-  throw error
 }

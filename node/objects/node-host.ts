@@ -19,6 +19,7 @@ import { SessionWriter } from '../gateway/requests/session-writer.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import { peerIdOf } from '../raft/types.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import type { Backup } from '../service.ts'
 import { maxStateOf } from '../state/state-limits.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
 import type { Link } from '../transport/transport.ts'
@@ -29,6 +30,7 @@ const INLINE_SHARE = 4
 /** The default of `repair-after` outlasts a night or a power cut. */
 const GONE_MS = 24 * 3_600_000
 const DEFAULT_AWAY_MS = 600_000
+const SNAPSHOT_PIECE_BYTES = 1024 * 1024
 const SYNC_POLL_MS = 2
 const PENDING_WRITES_MAX = 4096
 const WARNING_REPEAT_MS = 60_000
@@ -47,6 +49,7 @@ export interface NodeHostParts {
   readonly disk: ChunkDisk
   readonly notes: Notes
   readonly isCramped: () => boolean
+  readonly keysFingerprint: Host['keysFingerprint']
   readonly calls: MemberCalls
   readonly view: () => ClusterView
   readonly log: Log
@@ -90,6 +93,8 @@ export class NodeHost implements Host {
       shareBytes: Math.floor(maxStateOf(settings) / INLINE_SHARE),
       repairBytesPerSecond: options.repairBytesPerSecond,
       scrubIntervalMs: options.scrubIntervalMs,
+      restorePoints: typeof settings.restorePoints === 'string' ? settings.restorePoints : null,
+      pointsPercent: Number(settings.restorePointsShare ?? options.restorePointsShare),
     }
   }
 
@@ -148,6 +153,32 @@ export class NodeHost implements Host {
 
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array> {
     return this.#parts.calls.ask(member, CHUNKS_PROTOCOL, question)
+  }
+
+  async withSnapshot<T>(
+    use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>,
+  ): Promise<T> {
+    const backup = await new Promise<Backup>((resolve, reject) => {
+      this.#parts.runtime.backup((answer) =>
+        'code' in answer ? reject(clusterError(answer)) : resolve(answer),
+      )
+    })
+    async function* pieces(): AsyncGenerator<Uint8Array> {
+      for (let at = 0; at < backup.info.sizeBytes; ) {
+        const piece = await new Promise<Uint8Array | null>((resolve) =>
+          backup.read(at, SNAPSHOT_PIECE_BYTES, resolve),
+        )
+        if (!piece?.length)
+          throw clusterError(errorBody('internal', "this node's snapshot cannot be read"))
+        at += piece.length
+        yield piece
+      }
+    }
+    return use(backup.info.sizeBytes, pieces()).finally(() => backup.close())
+  }
+
+  keysFingerprint(): Promise<string> {
+    return this.#parts.keysFingerprint()
   }
 
   randomId(): string {

@@ -5,11 +5,14 @@
 import { isObject } from '../../base/pure/shapes.ts'
 import { reachableUrls } from '../../discovery/addresses.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
+import { KEYS } from '../../objects/catalog/records.ts'
 import { MemberCalls, type StreamingNode } from '../../objects/chunks/member-calls.ts'
 import { reachableIds } from '../../objects/chunks/placement.ts'
 import { invalid, ObjectError } from '../../objects/errors.ts'
 import { healthOf, type Sight } from '../../objects/health.ts'
 import { FileSession } from '../../objects/native/file-session.ts'
+import { pointsStatusOf } from '../../objects/points/keeper.ts'
+import { PointSchedule } from '../../objects/points/taking.ts'
 import { ObjectStore } from '../../objects/store.ts'
 import { removeSafely } from '../../objects/upkeep/removal.ts'
 import { runUpkeep } from '../../objects/upkeep/upkeep.ts'
@@ -46,6 +49,7 @@ export class NodeObjects {
   readonly #store: ObjectStore
   readonly #keys: AccessKeys
   readonly #reserve: LogReserve
+  readonly #schedule: PointSchedule
   #hasComparedFlags = false
   #ticks = 0
   #port: S3Port | null = null
@@ -78,6 +82,7 @@ export class NodeObjects {
       isCramped: () => this.#reserve.isCramped,
     })
     this.#store = new ObjectStore(this.#host)
+    this.#schedule = new PointSchedule(this.#store)
     this.#keys = new AccessKeys(parts.runtime, parts.topicKey)
     this.#calls.handle(CHUNKS_PROTOCOL, (question) => this.#store.copies.answer(question))
     this.#calls.handle(ENDPOINT_PROTOCOL, () => this.#url ?? '')
@@ -125,7 +130,9 @@ export class NodeObjects {
   /** Call it about once a second. It starts the background work once there is some. */
   tick(): void {
     const { zone, capacity, objectsDir } = this.#parts.options
-    if (!this.#catalog?.store && (zone ?? capacity ?? objectsDir) === null) return
+    void this.#schedule.run()
+    const isUsed = this.#catalog?.has(KEYS.store) || this.#catalog?.has(KEYS.era)
+    if (!isUsed && (zone ?? capacity ?? objectsDir) === null) return
     this.#upkeep ??= runUpkeep(this.#store)
     if (this.#ticks++ % RESERVE_TICKS === 0 || this.#reserve.isCramped) void this.#reserve.refresh()
     if (!this.#hasComparedFlags && this.#parts.runtime.readiness().ready) this.#warnOfOverruled()
@@ -148,10 +155,11 @@ export class NodeObjects {
     return this.#store.copies.own.disk.space?.roomBytes
   }
 
-  status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 's3Url'> {
+  status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 'points' | 's3Url'> {
     const catalog = this.#catalog
     return {
       ...(catalog && healthOf(this.#host, catalog, sight)),
+      ...(catalog && pointsStatusOf(this.#host, catalog)),
       ...(this.#url && { s3Url: this.#url }),
     }
   }

@@ -154,7 +154,17 @@ const isInvite = objectOf({
   once: flag,
 })
 
+/** The texts are JSON of node/backup/node-backups.ts. The schedule holds keys. */
+export const isBackupNotes = objectOf({
+  schedule: optional(text(16_384)),
+  outcome: optional(text(4096)),
+  goodMs: optional(integer(0)),
+})
+export type BackupNotes = Checked<typeof isBackupNotes>
+
 const isAccess = objectOf({
+  /** It exists from feature level 4. */
+  backups: optional(isBackupNotes),
   /**
    * Counts the rotations of the secret, and only grows. In epoch 0 the topic alone grants access.
    */

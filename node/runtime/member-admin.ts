@@ -19,6 +19,7 @@ import {
 import { featureLevelOf } from '../members/feature-level.ts'
 import { newSecret, REVOKING_LEVEL } from '../members/member-secret.ts'
 import { pick } from '../members/membership.ts'
+import type { BackupNotes } from '../raft/configuration.ts'
 import type { ConfigurationRecord, Index } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
@@ -143,6 +144,10 @@ export class MemberAdmin {
   readonly #afterRekeying = async (report: unknown): Promise<unknown> => {
     if (await this.#isRenewed((report as ChangeResult).configIndex)) await this.#parts.rekey?.()
     return report
+  }
+
+  noteBackups(notes: BackupNotes): Promise<unknown> {
+    return this.#changeAccess('backup', { type: 'backups', notes })
   }
 
   /** Ends `access.rekeying`, unless the secret has been renewed since this epoch. */

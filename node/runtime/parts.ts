@@ -90,6 +90,7 @@ export interface RuntimeParts {
     status(rest: NodeStatus): object
     guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
   } | null
+  readonly backupStatus?: () => Pick<NodeStatus, 'backup'>
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
   /**
    * `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which

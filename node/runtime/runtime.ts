@@ -26,6 +26,7 @@ import {
   raiseFeatureLevel,
 } from '../members/feature-level.ts'
 import type { ClientAccess } from '../members/member-secret.ts'
+import type { BackupNotes } from '../raft/configuration.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { Save } from '../raft/ready.ts'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -572,7 +573,11 @@ export class Runtime implements Service, TransportEvents {
     const { networkUsers = [] } = this.#parts
     if (networkUsers.length > 0) Object.assign(status, { networkUsers })
     if (this.#reports !== null) Object.assign(status, { reports: this.#reports.list })
-    return Object.assign(status, this.#parts.objects?.()?.status(status))
+    return Object.assign(
+      status,
+      this.#parts.objects?.()?.status(status),
+      this.#parts.backupStatus?.(),
+    )
   }
 
   metrics(): string {
@@ -630,6 +635,10 @@ export class Runtime implements Service, TransportEvents {
       return this.#memberAdmin.untilRenewed().then(() => this.#parts.admin(name, args))
     const run = () => this.#memberAdmin.run(name, args) ?? this.#parts.admin(name, args)
     return this.#parts.objects?.()?.guard(name, args, run) ?? run()
+  }
+
+  noteBackups(notes: BackupNotes): Promise<unknown> {
+    return this.#memberAdmin.noteBackups(notes)
   }
 
   noteRekeyed(epoch: number): Promise<void> {

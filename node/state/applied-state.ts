@@ -97,7 +97,7 @@ const isMeta = objectOf({
 type Meta = Checked<typeof isMeta>
 
 const META = 0
-const MACHINE = 2
+export const MACHINE = 2
 
 const NOTHING = new Uint8Array(0)
 /**

@@ -23,9 +23,11 @@ import { type Change, decodeChange, encodeOutcomes, type Outcome } from './chang
 import { allowsChange } from './grants.ts'
 import { limitRefusal } from './limits.ts'
 import { listUploads } from './listing.ts'
-import { deleteObjects, putObject, tagObject } from './objects.ts'
-import { BUCKETS_MAX, KEYS, RULES_MAX, type StoreRecord } from './records.ts'
-import { addTo, updateStore } from './rows.ts'
+import { deleteObjects, putObject, reviveObject, tagObject } from './objects.ts'
+import { changePoint, releaseKept } from './points.ts'
+import { isInstanceRecord } from './public.ts'
+import { BUCKETS_MAX, KEYS, RULES_MAX } from './records.ts'
+import { addTo, createStore, updateStore } from './rows.ts'
 import { changeUpload, removeUpload, writeUpload } from './uploads.ts'
 
 /**
@@ -40,7 +42,23 @@ export function* applyChange(
 ): Sliced<Uint8Array> {
   const change = decodeChange(operation, level)
   const outcome = change === null ? 'malformed' : yield* run(catalog, change, level, rights)
-  return encodeOutcomes(typeof outcome === 'string' ? [outcome] : outcome)
+  const outcomes = typeof outcome === 'string' ? [outcome] : outcome
+  if (
+    change !== null &&
+    outcomes.includes('done') &&
+    catalog.has(KEYS.era) &&
+    changesFiles(change.head)
+  )
+    addTo(catalog, KEYS.fileChanges, 1)
+  return encodeOutcomes(outcomes)
+}
+
+/** The instances of an idle app keep rewriting their records, which are no data. */
+function changesFiles(change: Change): boolean {
+  if (!('bucket' in change)) return false
+  const paths =
+    change.type === 'delete' ? change.objects : [{ key: 'key' in change ? change.key : '' }]
+  return paths.some(({ key }) => !isInstanceRecord({ bucket: change.bucket, key }))
 }
 
 /**
@@ -59,6 +77,7 @@ function* run(
   if (rights !== undefined && !allowsChange(rights, change)) return 'AccessDenied'
   if (change.type === 'createBucket') return createBucket(catalog, change, level)
   if (change.type === 'describeMembers') return describeMembers(catalog, change)
+  if ('point' in change || change.type === 'storePoint') return yield* changePoint(catalog, change)
   if (!catalog.has('bucket' in change ? KEYS.bucket(change.bucket) : KEYS.store))
     return 'NoSuchBucket'
   const refusal = level < LAYOUT_LEVEL ? null : limitRefusal(catalog, change, rights)
@@ -74,6 +93,10 @@ function* run(
     case 'putBlob':
     case 'copy':
       return yield* putObject(catalog, change, body)
+    case 'revive':
+      return yield* reviveObject(catalog, change)
+    case 'releaseKept':
+      return yield* releaseKept(catalog, change.blobs)
     case 'tag':
       return tagObject(catalog, change)
     case 'delete':
@@ -111,15 +134,7 @@ function createBucket(
 ): Outcome {
   if (catalog.has(KEYS.bucket(bucket))) return 'BucketAlreadyOwnedByYou'
   if (catalog.counter(KEYS.buckets).count >= BUCKETS_MAX) return 'TooManyBuckets'
-  const first: StoreRecord = {
-    id: store,
-    isHeld: false,
-    away: [],
-    full: [],
-    leaving: [],
-    ...(level >= LAYOUT_LEVEL && { isWeighted: true }),
-  }
-  if (!catalog.has(KEYS.store)) catalog.table.set(KEYS.store, encodeMessage(first))
+  createStore(catalog, store, level >= LAYOUT_LEVEL)
   catalog.table.set(KEYS.bucket(bucket), encodeMessage({ ...settings, createdMs }))
   addTo(catalog, KEYS.buckets, 1)
   return 'done'

@@ -1,11 +1,12 @@
 /**
- * Applies the changes of blobs and their chunks. Pure. A blob passes through these states, and
- * never goes back:
+ * Applies the changes of blobs and their chunks. Pure. A blob passes through these states, and only
+ * a kept one goes back:
  *
  *   state        rows                     begins with
  *   pending      pending                  `beginBlob`, before any chunk is written
  *   referenced   chunks                   the PUT of an object or part
- *   garbage      chunks, garbage          the end of its last reference
+ *   kept         chunks, kept             the end of its last reference, if a point may name it
+ *   garbage      chunks, garbage          the end of its last reference or point
  *   unknown      none                     `freeBlobs`, or `abandonBlobs` for a pending blob
  *
  * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that
@@ -17,7 +18,15 @@ import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage } from '../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'
 import type { BlobFields, Change, Outcome } from './changes.ts'
-import { CHUNK_BYTES, type Chunk, chunkName, encodeChunk, KEYS } from './records.ts'
+import {
+  CHUNK_BYTES,
+  type Chunk,
+  chunkName,
+  type Extent,
+  encodeChunk,
+  KEYS,
+  type KeptBlob,
+} from './records.ts'
 import { addTo, updateStore } from './rows.ts'
 
 /**
@@ -56,6 +65,7 @@ export function* commitBlob(
   }
   catalog.table.delete(KEYS.pending(id))
   const pace = new Pace()
+  const born = catalog.counter(KEYS.era).count
   for (const [index, { crc, holders }] of chunks.entries()) {
     addChunk(catalog, {
       name: chunkName(id, index),
@@ -64,6 +74,7 @@ export function* commitBlob(
       version: 0,
       holders,
       isOfApp,
+      born: index === 0 ? born : 0,
     })
     if (pace.isDue()) yield
   }
@@ -72,9 +83,36 @@ export function* commitBlob(
 }
 
 /** Ends one reference to a blob. */
-export function releaseBlob(catalog: Catalog, blob: string): void {
-  if (catalog.has(KEYS.shared(blob))) addTo(catalog, KEYS.shared(blob), -1)
-  else catalog.table.set(KEYS.garbage(blob), new Uint8Array(0))
+export function releaseBlob(catalog: Catalog, { blob, size }: Extent): void {
+  if (catalog.has(KEYS.shared(blob))) return void addTo(catalog, KEYS.shared(blob), -1)
+  const horizon = catalog.counter(KEYS.horizon).count
+  const born = horizon === 0 ? 0 : (catalog.chunk(chunkName(blob, 0))?.born ?? 0)
+  if (horizon === 0 || born > horizon || size === 0) return discardBlob(catalog, blob)
+  const kept: KeptBlob = [born, catalog.counter(KEYS.era).count, size]
+  catalog.table.set(KEYS.kept(blob), encodeMessage(kept))
+  addTo(catalog, KEYS.keptUsage, 1, size)
+}
+
+export function discardBlob(catalog: Catalog, blob: string): void {
+  catalog.table.set(KEYS.garbage(blob), new Uint8Array(0))
+}
+
+/** Ends the state `kept`, and returns whether the blob was in it. */
+export function unkeep(catalog: Catalog, blob: string): boolean {
+  const [, , size] = catalog.kept(blob) ?? []
+  if (size === undefined) return false
+  catalog.table.delete(KEYS.kept(blob))
+  addTo(catalog, KEYS.keptUsage, -1, -size)
+  return true
+}
+
+/** Whether an object may refer to this whole blob. The snapshot of a point is no such blob. */
+export function isAvailable(catalog: Catalog, { blob, size }: Extent): boolean {
+  const count = Math.ceil(size / CHUNK_BYTES)
+  const isWhole =
+    catalog.chunk(chunkName(blob, count - 1))?.size === size - (count - 1) * CHUNK_BYTES &&
+    !catalog.has(KEYS.chunk(chunkName(blob, count)))
+  return isWhole && !catalog.has(KEYS.garbage(blob)) && !catalog.has(KEYS.point(blob))
 }
 
 export function* freeBlobs(catalog: Catalog, { blobs }: Change<'freeBlobs'>): Sliced<Outcome> {

@@ -12,9 +12,11 @@ import {
   type Extent,
   isBucketLimits,
   KEYS,
+  type KeptBlob,
   type MemberRecord,
   type ObjectSummary,
   type Part,
+  type Point,
   type StoreRecord,
   type UploadSummary,
 } from './records.ts'
@@ -40,6 +42,16 @@ const NOTHING = new Uint8Array(0)
 
 export function headOf<Head>(value: Uint8Array): Head {
   return decodeMessage(value).head as Head
+}
+
+export function decodeObject(row: Uint8Array): StoredObject {
+  const { head, body: rest } = decodeMessage(row) as Message<ObjectSummary>
+  const { head: attributes, body } = decodeMessage(rest) as Message<Attributes>
+  return Object.assign(head, {
+    attributes,
+    inline: head.isInline ? new Uint8Array(body) : NOTHING,
+    extents: head.isInline ? [] : decodeExtents(body),
+  })
 }
 
 /** Results are copies, and stay valid when the catalog changes. */
@@ -99,14 +111,7 @@ export class Catalog {
 
   object(bucket: string, key: string): StoredObject | null {
     const value = this.table.get(KEYS.object(bucket, key))
-    if (value === null) return null
-    const { head, body: rest } = decodeMessage(value) as Message<ObjectSummary>
-    const { head: attributes, body } = decodeMessage(rest) as Message<Attributes>
-    return Object.assign(head, {
-      attributes,
-      inline: head.isInline ? new Uint8Array(body) : NOTHING,
-      extents: head.isInline ? [] : decodeExtents(body),
-    })
+    return value && decodeObject(value)
   }
 
   upload(bucket: string, key: string, id: string): Upload | null {
@@ -155,6 +160,28 @@ export class Catalog {
 
   garbage(after: string, limit: number): string[] {
     return this.#page(KEYS.garbage(''), KEYS.garbage(after), limit).map(({ key }) => key.slice(1))
+  }
+
+  point(blob: string): Point | null {
+    return this.#head(KEYS.point(blob))
+  }
+
+  /** Returns all points, the oldest first. */
+  points(): Point[] {
+    return Array.from(this.table.scan(KEYS.point('')), ({ value }) => headOf<Point>(value)).sort(
+      (a, b) => a.from - b.from,
+    )
+  }
+
+  kept(blob: string): KeptBlob | null {
+    return this.#head(KEYS.kept(blob))
+  }
+
+  keptBlobs(after: string, limit: number): [blob: string, kept: KeptBlob][] {
+    return this.#page(KEYS.kept(''), KEYS.kept(after), limit).map(({ key, value }) => [
+      key.slice(1),
+      headOf(value),
+    ])
   }
 
   holderSets(): HolderSet[] {

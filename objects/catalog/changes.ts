@@ -35,6 +35,7 @@ import {
   isMemberRecord,
   isObjectKey,
   isPairs,
+  isPointSummary,
   isUploadSummary,
   MARK_LEVELS,
   PARTS_MAX,
@@ -166,6 +167,25 @@ export const CHANGES = {
       isInitial: [4, optional(flag)],
     }),
   ],
+  /**
+   * The steps of a restore point (points.ts). With `store`, it creates the StoreRecord if needed.
+   */
+  beginPoint: [4, record({ point: [4, isId], store: [4, optional(isId)] })],
+  renewPoint: [4, record({ point: [4, isId], isTaken: [4, flag] })],
+  storePoint: [4, record({ blob: [4, isNewBlob], summary: [4, isPointSummary] })],
+  /** With `renewals`, it is refused if the point has been renewed since. */
+  removePoint: [
+    4,
+    record({
+      point: [4, isId],
+      renewals: [4, optional(integer(0))],
+      evictedMs: [4, optional(integer(0))],
+    }),
+  ],
+  /** Makes garbage of those kept blobs that no point names any more. */
+  releaseKept: [4, record({ blobs: [4, list(isId, BATCH_MAX)] })],
+  /** Stores an object of a restore point again. Its blobs must be referenced or kept. */
+  revive: [4, record({ ...OBJECT, attributes: [4, isAttributes], extents: [4, isExtents] })],
 } as const
 const isType = nameIn(CHANGES)
 
@@ -270,6 +290,10 @@ const ALWAYS_ADMITTED: readonly ChangeType[] = [
   'leave',
   'resumeCollection',
   'describeMembers',
+  'beginPoint',
+  'renewPoint',
+  'removePoint',
+  'releaseKept',
 ]
 /** The most bytes of rows that one byte of a change's JSON makes. */
 const GROWTH_PER_BYTE = 6

@@ -3,7 +3,7 @@ import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { encodeMessage, type ObjectRights } from '../../protocol/objects.ts'
-import { commitBlob, releaseBlob } from './blobs.ts'
+import { commitBlob, isAvailable, releaseBlob, unkeep } from './blobs.ts'
 import type { Catalog, StoredObject } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
 import { failureOf } from './conditions.ts'
@@ -60,6 +60,30 @@ export function* putObject(
     attributes,
     isInline: change.type === 'putInline',
     inline,
+    extents,
+  })
+  return 'done'
+}
+
+export function* reviveObject(catalog: Catalog, change: Change<'revive'>): Sliced<Outcome> {
+  const { bucket, key, condition, content, attributes, extents } = change
+  const failure = failureOf(condition, catalog.summary(bucket, key))
+  if (failure !== null) return failure
+  if (extents.reduce((sum, { size }) => sum + size, 0) !== content.size) return 'malformed'
+  const pace = new Pace()
+  for (const extent of extents) {
+    if (!isAvailable(catalog, extent)) return 'outdated'
+    if (pace.isDue()) yield
+  }
+  for (const { blob } of extents) {
+    if (!unkeep(catalog, blob)) addTo(catalog, KEYS.shared(blob), 1)
+    if (pace.isDue()) yield
+  }
+  yield* replaceObject(catalog, change, {
+    ...content,
+    attributes,
+    isInline: false,
+    inline: new Uint8Array(0),
     extents,
   })
   return 'done'
@@ -123,8 +147,8 @@ export function* replaceObject(
   pace = new Pace(),
 ): Sliced {
   const before = catalog.object(path.bucket, path.key)
-  for (const { blob } of before?.extents ?? []) {
-    releaseBlob(catalog, blob)
+  for (const extent of before?.extents ?? []) {
+    releaseBlob(catalog, extent)
     if (pace.isDue()) yield
   }
   if (after === null) catalog.table.delete(KEYS.object(path.bucket, path.key))

@@ -5,7 +5,7 @@ import type { ObjectPath } from './objects.ts'
 import { KEYS } from './records.ts'
 
 /** workerd keeps the records of its instances and its databases under these prefixes. */
-const WORKERD_PREFIXES = ['v1/nodes/', 'v1/do/']
+const WORKERD_PREFIXES = ['v1/nodes/', 'v1/do/'] as const
 
 export function isPublicObject(catalog: Catalog, path: ObjectPath): boolean {
   const isPublished =
@@ -41,4 +41,8 @@ export function isAppInternal(catalog: Catalog, { bucket, key }: ObjectPath): bo
 export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
   if (!path.bucket.startsWith(APP_BUCKET_PREFIX)) return false
   return WORKERD_PREFIXES.some((one) => path.key.startsWith(one)) || isAppInternal(catalog, path)
+}
+
+export function isInstanceRecord({ bucket, key }: ObjectPath): boolean {
+  return bucket.startsWith(APP_BUCKET_PREFIX) && key.startsWith(WORKERD_PREFIXES[0])
 }

@@ -42,6 +42,10 @@ export const KEYS = {
   shared: (blob: string) => `r${blob}`,
   /** A blob without references, which a download may still be reading. */
   garbage: (blob: string) => `g${blob}`,
+  /** A KeptBlob: it has no references, but a restore point may name it. */
+  kept: (blob: string) => `j${blob}`,
+  /** A Point, by the id of the blob that holds its snapshot. */
+  point: (blob: string) => `y${blob}`,
   chunk: (name: string) => `c${name}`,
   /** A Counter of the chunks that exactly these members hold. */
   holders: (members: readonly number[]) => `h${members}`,
@@ -51,10 +55,17 @@ export const KEYS = {
   partUsage: (bucket: string) => `t${bucket}`,
   /** A MemberRecord. It may exist before the first bucket. */
   member: (id: number) => `m${id}`,
-  /** The remaining rows are Counters too. The last three only rise. */
+  /** The remaining rows are Counters too. Those from `versions` on only rise. */
   buckets: 'k',
   inline: 'i',
+  keptUsage: 'f',
+  /** The highest `to` of all points. */
+  horizon: 'z',
   versions: 'v',
+  era: 'e',
+  pointIds: 'a',
+  /** Counts the changes of files from the first point on. */
+  fileChanges: 'd',
   chunkChanges: 'w',
   bucketChanges: 'x',
 } as const
@@ -176,7 +187,10 @@ export const MARK_LEVELS = { away: 3, full: 3, leaving: 3 }
 export type Mark = keyof typeof MARK_LEVELS
 export const MARKS = Object.keys(MARK_LEVELS) as readonly Mark[]
 
-/** It exists from the first bucket on. For each mark it lists the members that have it. */
+/**
+ * It exists from the first bucket or restore point on. For each mark it lists the members that have
+ * it.
+ */
 export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
   /**
    * Names the folder of the chunks. A restored cluster keeps it, and any other cluster has another,
@@ -190,6 +204,8 @@ export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
    * a capacity, so that an upgrade moves no data.
    */
   readonly isWeighted?: boolean
+  /** When a restore point was last removed to make room, by the leader's wall clock. */
+  readonly evictedMs?: number
 }
 
 export const FAULT_CHARS_MAX = 600
@@ -259,6 +275,11 @@ export interface Chunk {
   readonly holders: readonly number[]
   /** Whether it holds the state of an app, which may need more copies (placement.ts). */
   readonly isOfApp?: boolean
+  /**
+   * The era in which its blob was committed (points.ts). Only the first chunk has it, and not in
+   * era 0.
+   */
+  readonly born?: number
 }
 
 export function chunkName(blob: string, index: number): string {
@@ -273,11 +294,15 @@ export function blobOf(chunk: string): string {
   return chunk.slice(0, ID_DIGITS)
 }
 
-/** From feature level 4, a single byte after the holders marks the chunk of an app. */
-export function encodeChunk({ size, crc, version, holders, isOfApp }: Chunk): Uint8Array {
+const OF_APP = 1
+const HAS_BORN = 2
+
+/** From feature level 4, the holders may be followed by `born`, and then by one byte of flags. */
+export function encodeChunk({ size, crc, version, holders, isOfApp, born }: Chunk): Uint8Array {
   const writer = new ByteWriter().u32(size).u32(crc).u64(version)
   for (const holder of holders) writer.u32(holder)
-  if (isOfApp) writer.u8(1)
+  if (born) writer.u32(born)
+  if (born || isOfApp) writer.u8((born ? HAS_BORN : 0) | (isOfApp ? OF_APP : 0))
   return writer.finish()
 }
 
@@ -292,7 +317,48 @@ export function decodeChunk(name: string, value: Uint8Array): Chunk {
   }
   while (reader.remaining > 1) chunk.holders.push(reader.u32())
   if (reader.remaining === 0) return chunk
-  const mark = reader.u8()
-  if (mark !== 1) throw new MalformedError(`the mark of a chunk must be 1, but is ${mark}`)
-  return { ...chunk, isOfApp: true }
+  const flags = reader.u8()
+  const born = flags & HAS_BORN ? (chunk.holders.pop() ?? 0) : null
+  if (flags < 1 || flags > 3 || born === 0)
+    throw new MalformedError(
+      `the flags of a chunk must be 1 to 3 and match its fields, but are ${flags}`,
+    )
+  return Object.assign(
+    chunk,
+    flags & OF_APP ? { isOfApp: true } : {},
+    born === null ? {} : { born },
+  )
 }
+
+/** Returns the chunks of a whole blob. */
+export function chunksOfExtent({ blob, size }: Extent): Pick<Chunk, 'name' | 'size'>[] {
+  return Array.from({ length: Math.ceil(size / CHUNK_BYTES) }, (_, index) => ({
+    name: chunkName(blob, index),
+    size: Math.min(CHUNK_BYTES, size - index * CHUNK_BYTES),
+  }))
+}
+
+export const isPointSummary = record({
+  atMs: [4, integer(0)],
+  /** Why it was taken, or '' if by the schedule. */
+  reason: [4, text(200)],
+  /** The size of its snapshot. */
+  size: [4, integer(1)],
+  objects: [4, integer(0)],
+  /** It is equal for two points only if no key or file has changed between them. */
+  fingerprint: [4, text(100)],
+})
+
+/** Without `stored` it only holds chunks: it is being written, or is that of a running backup. */
+export interface Point {
+  readonly blob: string
+  /** Its snapshot was taken in one of the eras `from` to `to`. */
+  readonly from: number
+  readonly to: number
+  /** Its users raise this number now and then, which keeps it from expiring. */
+  readonly renewals: number
+  readonly stored?: Checked<typeof isPointSummary> & { readonly id: number }
+}
+
+/** The eras in which the blob was committed and lost its last reference, and its size. */
+export type KeptBlob = readonly [born: number, died: number, size: number]

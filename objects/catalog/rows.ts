@@ -21,3 +21,16 @@ export function updateStore(catalog: Catalog, fields: Partial<StoreRecord>): voi
   const { store } = catalog
   if (store !== null) catalog.table.set(KEYS.store, encodeMessage({ ...store, ...fields }))
 }
+
+/** Does nothing if the store exists. */
+export function createStore(catalog: Catalog, id: string, isWeighted: boolean): void {
+  const first: StoreRecord = {
+    id,
+    isHeld: false,
+    away: [],
+    full: [],
+    leaving: [],
+    ...(isWeighted && { isWeighted }),
+  }
+  if (!catalog.has(KEYS.store)) catalog.table.set(KEYS.store, encodeMessage(first))
+}

@@ -53,7 +53,7 @@ function* putPart(catalog: Catalog, change: Change<'putPart'>, upload: Upload): 
   const before = catalog.part(change.upload, number)
   if (before !== null) {
     mark('catalog: a part is replaced')
-    releaseBlob(catalog, before.blob)
+    releaseBlob(catalog, before)
     if (before.isCounted) addTo(catalog, KEYS.partUsage(change.bucket), -1, -before.size)
   }
   const isCounted = catalog.bucket(change.bucket)?.quotaBytes !== undefined
@@ -109,7 +109,7 @@ export function* removeUpload(
   for (const { number, blob, size, isCounted } of yield* partsOf(catalog, upload)) {
     catalog.table.delete(KEYS.part(upload, number))
     if (isCounted) addTo(catalog, KEYS.partUsage(bucket), -1, -size)
-    if (!kept.has(blob)) releaseBlob(catalog, blob)
+    if (!kept.has(blob)) releaseBlob(catalog, { blob, size })
     if (pace.isDue()) yield
   }
   catalog.table.delete(KEYS.upload(bucket, key, upload))

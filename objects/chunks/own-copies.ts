@@ -7,6 +7,7 @@ import { mark } from '../../base/pure/marks.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { type Chunk, isChunkName } from '../catalog/records.ts'
 import type { Host } from '../host.ts'
+import { isDiskFull } from './chunk-files.ts'
 import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
 
 /**
@@ -42,6 +43,8 @@ export class OwnCopies {
   readonly changed = new Set<string>()
   /** The generation of the disk whose files repair has compared with the catalog. */
   comparedGeneration = -1
+  /** When a chunk last found no room. */
+  refusedMs = Number.NEGATIVE_INFINITY
   readonly #host: Host
   #writingBytes = 0
 
@@ -59,8 +62,10 @@ export class OwnCopies {
   async write(file: ChunkFile, bytes: Uint8Array): Promise<void> {
     const host = this.#host
     await host.read((catalog) => {
-      if (!this.#fitsCapacity(catalog, file))
+      if (!this.#fitsCapacity(catalog, file)) {
+        this.refusedMs = host.nowMs()
         throw new Error('ENOSPC: the member has reached its capacity; see `raft-p2p layout`')
+      }
       this.#writingBytes += file.size
     })
     try {
@@ -68,6 +73,7 @@ export class OwnCopies {
       this.unlisted.set(file.name, file.size)
       this.changed.add(file.name)
     } catch (error) {
+      if (isDiskFull(error as Error)) this.refusedMs = host.nowMs()
       host.warn('a chunk cannot be written', (error as Error).message)
       throw error
     } finally {

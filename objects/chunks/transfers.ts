@@ -52,20 +52,27 @@ export class Transfers {
 
   /**
    * Writes a new blob, which stays pending until `commit` has ended. This node must have applied
-   * the creation of a bucket.
+   * the creation of the store. `to` is the id of the blob for the snapshot of a restore point.
    */
   async write<T>(
-    to: Destination,
+    to: Destination | string,
     source: Bytes,
     commit: (written: BlobFields) => Promise<T>,
   ): Promise<T> {
     const host = this.#host
-    const isOfApp = to.bucket.startsWith(APP_BUCKET_PREFIX)
-    const id = host.randomId()
+    const isPoint = typeof to === 'string'
+    const admit = (size: number): Promise<ReturnType<typeof admitData>> =>
+      host.read((catalog) =>
+        isPoint
+          ? { layout: layoutOf(catalog, host), zones: 1, isAppState: false }
+          : admitData(host, catalog, to, size),
+      )
+    const isOfApp = !isPoint && to.bucket.startsWith(APP_BUCKET_PREFIX)
+    const id = isPoint ? to : host.randomId()
     invariant(!this.writing.has(id), 'two uploads must not write the same blob')
     this.writing.add(id)
     try {
-      await host.read((catalog) => admitData(host, catalog, to, 0))
+      await admit(0)
       requireDone(await propose(host, { type: 'beginBlob', blob: id, writer: host.view().self }))
       const chunks: (Spread & { readonly crc: number })[] = []
       const written = this.#pipelined(inChunks(source, CHUNK_BYTES), async (bytes, index) => {
@@ -74,9 +81,7 @@ export class Transfers {
             'EntityTooLarge',
             'one upload may have at most 128 GiB; use the multipart upload of an S3 client',
           )
-        const { layout, zones, isAppState } = await host.read((catalog) =>
-          admitData(host, catalog, to, index * CHUNK_BYTES + bytes.length),
-        )
+        const { layout, zones, isAppState } = await admit(index * CHUNK_BYTES + bytes.length)
         const file = {
           store: layout.store.id,
           ...(isAppState && { isAppState }),

@@ -1,35 +1,16 @@
-/** Tells which members hold the chunks of objects, by the catalog. It reads no disk. */
+/**
+ * Finds the objects with a chunk that no reachable member holds, by the catalog. It reads no disk.
+ */
 import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
-import type { Extent } from '../catalog/records.ts'
+import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
-import type { Caller, Host } from '../host.ts'
+import type { Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 
-const PAGE_CHUNKS = 1000
 const SLICE_MS = 5
 /** A page of a check ends after this time, well before the client's timeout. */
 const PAGE_MS_MAX = 1000
-
-export async function copiesOf(
-  host: Host,
-  extents: readonly Extent[],
-): Promise<FileRequests['where'][1]['copies']> {
-  const sets = new Map<string, { holders: readonly number[]; chunks: number }>()
-  let count = 0
-  for (const { blob } of extents) {
-    for (let after: string | undefined = ''; after !== undefined; ) {
-      const from: string = after
-      const page = await host.read((catalog) => catalog.chunks(blob, from, PAGE_CHUNKS))
-      for (const { holders } of page) {
-        sets.set(`${holders}`, { holders, chunks: 1 + (sets.get(`${holders}`)?.chunks ?? 0) })
-        if (++count % PAGE_CHUNKS === 0) await host.sleep(0)
-      }
-      after = page[PAGE_CHUNKS - 1]?.name
-    }
-  }
-  return [...sets.values()]
-}
 
 export async function checkPage(
   store: ObjectStore,

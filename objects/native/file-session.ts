@@ -8,6 +8,7 @@ import {
   integer,
   isObject,
   listOf,
+  oneOf,
   optional,
   orNull,
   type Shape,
@@ -28,17 +29,21 @@ import { BATCH_MAX } from '../catalog/changes.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
 import {
   type Content,
+  isChunkName,
+  isId,
   isMemberSettings,
   isObjectKey,
   OBJECT_KEY_BYTES_MAX,
 } from '../catalog/records.ts'
+import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import { Semaphore } from '../chunks/semaphore.ts'
 import { found, invalid, ObjectError } from '../errors.ts'
 import { disksOf } from '../health.ts'
 import { type Caller, propose } from '../host.ts'
+import { type PointRequest, PointSession } from '../points/requests.ts'
 import type { ObjectStore } from '../store.ts'
-import { checkPage, copiesOf } from './copies-report.ts'
+import { checkPage } from './copies-report.ts'
 import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-requests.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
 import { publishBucket, publishPrefix } from './publishing.ts'
@@ -76,6 +81,12 @@ const FIELDS = {
   ],
   start: ['a number of bytes', (value: unknown) => value === undefined || integer(0)(value)],
   md5: ['an MD5 in hex', hex(32)],
+  reason: ['text of 1 to 200 characters', (value: unknown) => text(200)(value) && value !== ''],
+  blob: ['24 hex digits', isId],
+  chunk: ['the name of a chunk', isChunkName],
+  step: ['begin, taken or renew', oneOf(['begin', 'taken', 'renew'])],
+  isDryRun: ['true or false', flag],
+  isMissingOnly: ['true or false', flag],
   quotaBytes: QUOTA,
   quotaObjects: QUOTA,
   zonesMin: ['1, 2 or null', optional(orNull(integer(1, 2)))],
@@ -106,6 +117,15 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   planLayout: ['members', 'settings', 'after'],
   setLayout: ['members', 'settings'],
   acceptDisk: ['member'],
+  points: [],
+  takePoint: ['reason'],
+  removePoint: ['blob'],
+  holdPoint: ['blob', 'step'],
+  readChunk: ['chunk'],
+  reviveBucket: ['bucket'],
+  reviveFiles: ['bucket', 'keys', 'isDryRun', 'isMissingOnly'],
+  lostChunks: ['after'],
+  refillChunk: ['chunk', 'start'],
 }
 
 export interface SessionParts {
@@ -121,11 +141,13 @@ export interface SessionParts {
 export class FileSession {
   readonly #parts: SessionParts
   readonly #order = new Semaphore(1)
+  readonly #points: PointSession
   #queued = 0
   #transfer: PiecewiseUpload | PiecewiseDownload | null = null
 
   constructor(parts: SessionParts) {
     this.#parts = parts
+    this.#points = new PointSession(parts.store, parts.caller)
   }
 
   /**
@@ -242,11 +264,11 @@ export class FileSession {
       case 'read':
         return this.#current(PiecewiseDownload).read()
       default:
-        return this.#runAsAdmin(request)
+        return this.#runAsAdmin(request, body)
     }
   }
 
-  async #runAsAdmin(request: FileRequest): Promise<unknown> {
+  async #runAsAdmin(request: FileRequest, body: Uint8Array): Promise<unknown> {
     const { store, caller, isAdmin, credentialsOf, memberIdOf } = this.#parts
     await store.host.catchUp()
     if (!isAdmin())
@@ -273,7 +295,7 @@ export class FileSession {
       case 'acceptDisk':
         return acceptDisk(store, memberIdOf(request.member))
       default:
-        throw new Error(`bug: the request ${request.type} has no handler`)
+        return this.#points.run(request as PointRequest, body)
     }
   }
 }

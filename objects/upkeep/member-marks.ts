@@ -3,7 +3,13 @@
  * and disks, and the leader the rest.
  */
 import { LAYOUT_LEVEL, type MemberSettings } from '../../protocol/objects.ts'
-import { CHUNK_BYTES, FAULT_CHARS_MAX, type Mark, type MemberRecord } from '../catalog/records.ts'
+import {
+  CHUNK_BYTES,
+  FAULT_CHARS_MAX,
+  KEYS,
+  type Mark,
+  type MemberRecord,
+} from '../catalog/records.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
 import { type Layout, layoutOf } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'
@@ -18,6 +24,8 @@ const LEAVING_MS_MAX = 60_000
 const SIZE_TOLERANCE = 0.1
 /** The mark `full` ends only with this much room, because each change of it causes a review. */
 const REFILL = { share: 0.01, bytesMin: 4 * CHUNK_BYTES, bytesMax: 1024 ** 3 }
+
+const REFUSING_MS = 10_000
 
 interface News {
   readonly initial: MemberSettings
@@ -93,6 +101,10 @@ export class MemberMarks {
     const wasFull = store.full.includes(self)
     if (capacity === 0) return false
     if (space === null) return wasFull
+    // A refused upload frees its chunks at once. The mark outlasts that, so that a point makes
+    // room.
+    const isRefusing = this.#host.nowMs() < this.#own.refusedMs + REFUSING_MS
+    if (isRefusing && (await this.#host.read((catalog) => catalog.has(KEYS.keptUsage)))) return true
     const leftBytes =
       typeof capacity === 'number'
         ? capacity - (await this.#host.read((catalog) => catalog.bytesOn(self)))

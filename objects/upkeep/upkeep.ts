@@ -5,6 +5,7 @@
 import { InvariantError } from '../../base/pure/assert.ts'
 import { OBJECTS_LEVEL } from '../../protocol/objects.ts'
 import type { StoreRecord } from '../catalog/records.ts'
+import { PointKeeper } from '../points/keeper.ts'
 import type { ObjectStore } from '../store.ts'
 import { abandonLeftovers, freeGarbage } from './collector.ts'
 import { Expiry } from './expiry.ts'
@@ -28,6 +29,7 @@ export async function runUpkeep({ host, copies, transfers }: ObjectStore): Promi
   const throttle = new Throttle(host)
   const { disk } = copies.own
   const marks = new MemberMarks(host, copies.own)
+  const points = new PointKeeper(host)
   const asMember =
     (work: (store: StoreRecord | null) => Promise<void> | null) => async (): Promise<void> => {
       if (host.view().self === 0 || host.settings().featureLevel < OBJECTS_LEVEL) return
@@ -39,6 +41,7 @@ export async function runUpkeep({ host, copies, transfers }: ObjectStore): Promi
     'the watch on the disk': () => disk.tick(),
     'the check of the disk': asMember(() => disk.examineIfDue()),
     'the check of the members': asMember(() => marks.run()),
+    'the expiry of restore points': asMember(() => points.run()),
     repair: withBuckets(new Repair(host, copies, throttle)),
     'the deletion of chunks': withBuckets(new Sweeper(host, copies)),
     scrubbing: withBuckets({ run: (store) => scrub(host, copies, throttle, store) }),

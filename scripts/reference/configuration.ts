@@ -23,6 +23,13 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_TOKEN: 'For commands and the client library: `--token`.',
   RAFT_P2P_TLS_CA: 'For commands and the client library: `--tls-ca`.',
   RAFT_P2P_CONTEXT: 'For commands and the client library: `--context`.',
+  AWS_ACCESS_KEY_ID: 'For `backup` to S3: the access key.',
+  AWS_SECRET_ACCESS_KEY: 'For `backup` to S3: the secret key.',
+  AWS_SESSION_TOKEN: 'For `backup` to S3: the token of temporary keys.',
+  AWS_REGION: 'For `backup` to S3: the region. Default: `$AWS_DEFAULT_REGION` or `us-east-1`.',
+  AWS_DEFAULT_REGION: null,
+  AWS_ENDPOINT_URL: 'For `backup` to `s3://BUCKET`: the endpoint. `AWS_ENDPOINT_URL_S3` overrides it.',
+  AWS_ENDPOINT_URL_S3: null,
   RAFT_P2P_DATA_ROOT:
     'The default data directories and the saved contexts are in the folder `raft-p2p` below it. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',
   XDG_DATA_HOME: 'See `RAFT_P2P_DATA_ROOT`. A relative path is ignored.',

@@ -34,6 +34,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'founding.waiting': 'This node waits for more nodes, or for a member of the cluster.',
   'founding.waiting-for-founder':
     'This node has pledged, and waits for the pledges of the named nodes.',
+  'backup.made': 'A scheduled backup is whole.',
+  'backup.failed': 'A scheduled backup has failed. It is tried again within 15 minutes.',
   's3.listening': 'The node serves the S3 API at `url`.',
   'objects.warning':
     'A chunk could not be read or written, or background work on objects has failed. Each `what` is logged at most once a minute.',

@@ -14,7 +14,7 @@ import type { Finished } from './run-file.ts'
  */
 export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(network namespaces|namespaces of process ids): not permitted here$/,
-  /^tmpfs mount: not permitted here$/,
+  /^(tmpfs mount|loop devices): not permitted here$/,
   /^nftables with NAT is not available here$/,
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,
@@ -25,7 +25,7 @@ export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(etcd|etcdctl|traefik|kube-apiserver|kubectl|patroni|initdb) is not installed here$/,
   /^(kubeadm|kube-controller-manager|kube-scheduler) is not installed here$/,
   /^(vault|grpcurl|promtool|python3-etcd3) is not installed here$/,
-  /^(aws|rclone|restic|litestream|tofu) is not installed here$/,
+  /^(aws|rclone|restic|litestream|tofu|minio|sqlite3) is not installed here$/,
   /^a C compiler for Linux is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,

@@ -15,6 +15,8 @@ const STAMP = /\bnew Date\(\)\.to\w*String\(/g
 /** By file: how many readings, and why the monotonic clock will not do. */
 const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/data/new-revisions.ts': [1, 'revisions after a restore must exceed those of a lost cluster'],
+  'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
+  'cli/undo/when.ts': [1, 'a duration before now is compared with the times of points'],
   'client/coordination/clock.ts': [3, 'cron ticks; a lease also runs out during a suspend'],
   'client/coordination/ticks.ts': [1, 'whether a cron expression ever matches'],
   'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],
@@ -22,6 +24,8 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/cluster/handshake.ts': [1, 'workerd compares it with its own wall clock'],
   'functions/workerd/folder/cache-sweep.ts': [1, 'a cache entry expires at a time since 1970'],
   'functions/workerd/inside/workflows.ts': [2, 'an alarm is a time since 1970'],
+  'node/backup/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],
+  'node/backup/run.ts': [1, 'the time of a backup'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],

@@ -2,7 +2,7 @@
  * The first view: the nodes drawn as a ring, the figures of the log, recent events, and the charts.
  */
 
-import { sizeText } from '../../diagnosis/diagnosis.ts'
+import { durationText, sizeText } from '../../diagnosis/diagnosis.ts'
 import { missingLink } from '../../diagnosis/links.ts'
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 import { Ring, type RingLink, type RingNode } from '../ring.tsx'
@@ -67,12 +67,15 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
 }
 
 function LogFigures({ status }: { status: NodeStatus }) {
-  const { state } = status
+  const { state, backup } = status
   const figures = {
     Leader: leaderName(status) ?? 'none',
     Term: numberText(status.term),
     Committed: numberText(status.commitIndex),
     State: state === null ? '–' : `${sizeText(state.bytes)} of ${sizeText(state.bytesMax)}`,
+    ...(backup && {
+      Backup: backup.ageMs === null ? 'none yet' : `${durationText(backup.ageMs)} old`,
+    }),
   }
   return <Figures figures={figures} />
 }

@@ -3,7 +3,7 @@
  * lifecycle of Durable Object classes.
  */
 import { existsSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { relative, resolve } from 'node:path'
 import { isFunctionName } from '../../../functions/store/record.ts'
 import type {
   QueueConsumer,
@@ -19,6 +19,8 @@ export interface Database {
   readonly database: string
   /** An absolute path, which may not exist. */
   readonly migrationsDirectory: string
+  /** A glob, relative to that folder. */
+  readonly migrationsPattern?: string
   readonly migrationsTable: string
 }
 
@@ -72,15 +74,19 @@ export function databasesOf(table: Table, root: string): Database[] {
   const original = table.get('userConfigPath', TEXT)
   return table.entries('d1_databases').map((entry) => {
     entry.ignore(['database_id', 'preview_database_id', 'database_internal_env', 'remote'])
-    entry.withoutEffect(['migrations_pattern', 'jurisdiction'])
+    entry.withoutEffect(['jurisdiction'])
     const binding = entry.required('binding', NAME)
     const folder = entry.get('migrations_dir', TEXT) ?? 'migrations'
+    const pattern = entry.get('migrations_pattern', TEXT)?.replaceAll('\\', '/')
     // In a generated file, the path may still be relative to the file from which it was generated.
     const isMoved = original !== undefined && !existsSync(resolve(root, folder))
     return {
       binding,
       database: entry.get('database_name', TEXT) || entry.get('database_id', TEXT) || binding,
       migrationsDirectory: isMoved ? resolve(root, original, '..', folder) : resolve(root, folder),
+      ...(pattern !== undefined && {
+        migrationsPattern: relative(resolve(root, folder), resolve(root, pattern)),
+      }),
       migrationsTable: entry.get('migrations_table', NAME) ?? 'd1_migrations',
     }
   })

@@ -102,9 +102,13 @@ async function reach(
 ): Promise<void> {
   if (target?.type === 'queue') {
     const { queue } = target
-    const consumer = [...functions.values()].find(({ record }) =>
+    const consumers = [...functions.values()].filter(({ record }) =>
       record.bindings.workerd?.consumers.some((one) => one.queue === queue),
     )
+    // A copy of a function names the same queues, and must not get their messages.
+    const consumer =
+      consumers.find(({ record }) => !record.stopped) ??
+      consumers.find(({ record }) => record.stopped?.is === 'restoring')
     if (consumer === undefined)
       throw new Error(
         `the queue ${queue} needs a consumer, but no deployed function has it in queues.consumers`,

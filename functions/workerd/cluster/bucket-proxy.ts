@@ -4,11 +4,13 @@
  */
 import { connect, createServer } from 'node:net'
 import { listenOnLoopback } from '../../../base/streams.ts'
+import type { Gate } from '../../host/gate.ts'
 import type { WorkerdChild } from '../child.ts'
 import { relayHttp, type Verdict } from './http-relay.ts'
 import { RECORDS_PREFIX, withExpiry } from './node-records.ts'
 
 export interface BucketProxyParts {
+  readonly gate: Gate
   /** The node's S3 port on loopback. */
   readonly port: number
   readonly child: Pick<WorkerdChild, 'files' | 'failed' | 'ended'>
@@ -24,7 +26,12 @@ const OBJECT_FILE = /^v1\/do\/[^/]+\/([^/]+)\/(leader\.json$)?/
 const RECORDS_LISTING = `prefix=${encodeURIComponent(RECORDS_PREFIX)}`
 
 /** Returns the endpoint's URL. It closes when the process ends. */
-export async function serveBucket({ port, child, unlisted }: BucketProxyParts): Promise<string> {
+export async function serveBucket({
+  port,
+  child,
+  gate,
+  unlisted,
+}: BucketProxyParts): Promise<string> {
   const judge = async (method: string, url: string): Promise<Verdict> => {
     const key = url.slice(url.indexOf('/', 1) + 1)
     if (key.startsWith(DEPLOYS_PREFIX)) return NO_SUCH_KEY
@@ -36,6 +43,8 @@ export async function serveBucket({ port, child, unlisted }: BucketProxyParts): 
       return (listing) => without(listing, unlisted())
     const [, id, claim] = (method === 'PUT' && OBJECT_FILE.exec(key)) || []
     if (id !== undefined) await (claim ? child.files.claimed(id) : child.files.confirm(id))
+    // A restore brings back the epoch of a former owner, whose late write would then count.
+    if (method !== 'GET' && !gate.isOpen && !key.startsWith(RECORDS_PREFIX)) await gate.opened()
     child.failed.throwIfAborted()
     return 'pass'
   }

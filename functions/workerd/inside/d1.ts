@@ -4,37 +4,68 @@
  */
 import { D1Database as Bundled } from 'workerd-d1'
 import type { DatabaseRequest } from '../database-requests.ts'
+import { type Progress, progressLine } from '../progress-line.ts'
 import { dump, quotedName } from './sql-dump.ts'
-import { statementsOf } from './sql-statements.ts'
+import { errorAt, stepsOf } from './sql-script.ts'
 
 export { default } from 'workerd-d1'
 
+/** The clock stands still during a request, so progress is reported by the amount of SQL. */
+const REPORT_CHARS = 100_000
+
 export class D1Database extends Bundled {
+  #progress: Omit<Progress, 'done'> | undefined
+  #done = 0
+
   /** An SQL error has the status 400, and changes nothing. */
   async fetch(request: Request): Promise<Response> {
-    const wanted: DatabaseRequest = await request.json()
+    const wanted: DatabaseRequest & { progress?: Progress } = await request.json()
+    this.#progress = wanted.progress
+    this.#done = 0
     const { storage } = this.ctx
     try {
-      if (wanted.type === 'export') return new Response(new Blob([...dump(storage.sql)]))
+      if (wanted.type === 'export')
+        return new Response(new Blob(Array.from(dump(storage.sql), (one) => this.#counted(one))))
       return Response.json(storage.transactionSync(() => this.#answer(wanted)))
     } catch (error) {
       return new Response((error as Error).message, { status: 400 })
     }
   }
 
-  #execute(text: string): unknown {
-    let [last, changes]: [object | undefined, number] = [undefined, 0]
-    for (const sql of statementsOf(text)) {
-      const [result] = this.run([{ sql }]).results
-      changes += result.meta.changes
-      last = result
+  /** A change of the schema may take long by itself, so each is reported. */
+  #counted(sql: string): string {
+    const before = Math.floor(this.#done / REPORT_CHARS)
+    this.#done += sql.length
+    const isDue =
+      Math.floor(this.#done / REPORT_CHARS) > before || /^(CREATE|DROP|ALTER)/i.test(sql)
+    if (isDue && this.#progress) console.log(progressLine({ ...this.#progress, done: this.#done }))
+    return sql
+  }
+
+  /** Returns the result of the last statement, or null if there is none. */
+  #execute(script: string): object | null {
+    const { sql } = this.ctx.storage
+    const changes = (): number => Number([...sql.exec('SELECT total_changes()').raw()][0])
+    const [steps, before] = [stepsOf(script), changes()]
+    let last: object | null = null
+    for (const step of steps) {
+      try {
+        // `run` also gathers statistics, which cost more than an INSERT.
+        if (step === steps.at(-1)) [last] = this.run([{ sql: this.#counted(step.sql) }]).results
+        else Array.from(sql.exec(this.#counted(step.sql)).raw())
+      } catch (error) {
+        throw errorAt(script, step, (error as Error).message)
+      }
     }
-    if (last === undefined) throw new Error('the SQL must have a statement, but has none')
-    return { ...last, meta: { changes } }
+    return last && { ...last, meta: { changes: changes() - before } }
   }
 
   #answer(wanted: Exclude<DatabaseRequest, { type: 'export' }>): unknown {
-    if (wanted.type === 'execute') return this.#execute(wanted.sql)
+    if (wanted.type === 'execute') {
+      const result = this.#execute(wanted.sql)
+      if (result === null) throw new Error('the SQL must have a statement, but has none')
+      return result
+    }
     const { sql } = this.ctx.storage
     const table = quotedName(wanted.table)
     const exists = [...sql.exec(`PRAGMA table_info(${table})`).raw()].length > 0
@@ -45,7 +76,8 @@ export class D1Database extends Bundled {
     // history.
     const columns =
       'id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE, applied_at TIMESTAMP DEFAULT CURRENT_TIMESTAMP NOT NULL'
-    this.#execute(`CREATE TABLE IF NOT EXISTS ${table} (${columns}); ${wanted.sql}`)
+    sql.exec(`CREATE TABLE IF NOT EXISTS ${table} (${columns})`)
+    this.#execute(wanted.sql)
     sql.exec(`INSERT INTO ${table} (name) VALUES (?)`, wanted.name)
     return true
   }

@@ -28,7 +28,7 @@ export function* dump(sql: Sql): Generator<string> {
   for (const [type, name, text] of own) {
     if (text.startsWith('CREATE VIRTUAL TABLE'))
       throw new Error(
-        `an export needs ordinary tables, but ${name} is a virtual table: back up the function's bucket instead`,
+        `an export needs ordinary tables, but ${name} is a virtual table: use raft-p2p backup instead`,
       )
     if (type !== 'trigger') yield ended(text)
   }

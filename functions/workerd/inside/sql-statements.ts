@@ -8,22 +8,30 @@ const TOKEN =
   /(--[^\r\n]*(?:\r\n?)?|\/\*[\s\S]*?(?:\*\/|$))|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$]+|\S/g
 const TRIGGER = /^(EXPLAIN )?CREATE (TEMP |TEMPORARY )?TRIGGER\b/i
 
+export interface Statement {
+  readonly sql: string
+  /** Its offset in the script. */
+  readonly start: number
+}
+
 /** As in `sqlite3_complete`, a trigger ends only with `; END ;`. */
-export function* statementsOf(script: string): Generator<string> {
+export function* statementsOf(script: string): Generator<Statement> {
   const text = withEndedComments(script)
+  const next = new RegExp(TOKEN)
   let tokens: string[] = []
   let [start, end] = [0, 0]
-  for (const { 0: token, 1: comment, index } of text.matchAll(TOKEN)) {
+  for (let match = next.exec(text); match !== null; match = next.exec(text)) {
+    const { 0: token, 1: comment, index } = match
     if (comment !== undefined) continue
     if (token === ';' && isComplete(tokens)) {
-      if (tokens.length > 0) yield text.slice(start, end)
+      if (tokens.length > 0) yield { sql: text.slice(start, end), start }
       tokens = []
       continue
     }
     if (tokens.push(token) === 1) start = index
     end = index + token.length
   }
-  if (tokens.length > 0) yield text.slice(start, end)
+  if (tokens.length > 0) yield { sql: text.slice(start, end), start }
 }
 
 /** SQLite ends a `--` comment only at LF, so a CR that ends one becomes LF. Other CRs stay. */

@@ -24,13 +24,13 @@ import { compareEncoded, keyOfEncoded } from './packed-item.ts'
 const RECORD_BYTES = 60 * 1024
 const LEASES = 0
 const HISTORY = 1
-const ITEMS = 2
+export const ITEMS = 2
 const END = 3
 const ETCD = 4
 const LEASE_ATTRIBUTES = 5
 const DELETIONS = 6
 const USERS = 7
-const OBJECTS = 8
+export const OBJECTS = 8
 
 const NOTHING = new Uint8Array(0)
 

@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check'
 import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
+import { parseRetention, type Tier } from '../../../base/retention.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import {
   type Change,
@@ -35,6 +36,7 @@ import {
 } from '../../../objects/s3/values.ts'
 import { Element, xmlDocument } from '../../../objects/s3/xml.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
+import { parseZone } from '../../../protocol/objects.ts'
 import { type AnyRow, always, guard, orNull, row, throwing } from './rows.ts'
 
 const [BLOB, UPLOAD] = ['a'.repeat(24), 'b'.repeat(24)]
@@ -50,6 +52,7 @@ const rules = [{ prefix: 'é', tags: [], days: 1 }]
 const SET_UP: readonly Change[] = [
   { type: 'createBucket', bucket: 'bucket', store: BLOB, createdMs: 0, settings: {} },
   { type: 'beginBlob', blob: BLOB, writer: 1 },
+  { type: 'beginPoint', point: BLOB },
   { type: 'createUpload', ...PATH, upload: UPLOAD, summary, attributes },
 ]
 const change = fc.constantFrom<Change>(
@@ -62,12 +65,23 @@ const change = fc.constantFrom<Change>(
   { type: 'delete', bucket: 'bucket', objects: [{ key: 'k', condition: { size: 3 } }] },
   { type: 'setHolders', chunk: chunkName(BLOB, 0), version: 0, holders: [3] },
   { type: 'leave', member: 1, confirmed: [2] },
+  { type: 'configureBucket', bucket: 'bucket', settings: { quotaBytes: 1, zonesMin: 2 } },
+  { type: 'describeMembers', members: [1], fields: { zone: 'a', capacity: 0 } },
+  { type: 'renewPoint', point: BLOB, isTaken: true },
+  {
+    type: 'storePoint',
+    blob,
+    summary: { atMs: 0, reason: '', objects: 0, size: 3, fingerprint: '' },
+  },
+  { type: 'removePoint', point: BLOB, renewals: 0, evictedMs: 1 },
+  { type: 'releaseKept', blobs: [BLOB] },
+  { type: 'revive', ...PATH, content, attributes, condition: {}, extents },
 )
 
 /** A change that made the state machine throw would stop every member. */
 function apply(operation: Uint8Array): void {
   const machine = new KvMachine()
-  machine.useLevel(3)
+  machine.useLevel(4)
   for (const one of SET_UP) machine.apply(encodeChange(one))
   machine.growth(operation)
   machine.apply(operation)
@@ -117,6 +131,7 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
       ...[
         ...['isId', 'isObjectKey', 'isPairs', 'isAttributes', 'isContent', 'isUploadSummary'],
         ...['isBucketSettings', 'isExtent', 'isChunkName'],
+        ...['isBucketLimits', 'isMemberSettings', 'isMemberRecord', 'isPointSummary'],
       ].map((name) => `objects/catalog/records.ts#${name}`),
     ],
     kind: 'json',
@@ -151,12 +166,36 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
         ...{ name: fc.constant('c'), size: u32, crc: u32, version: u32 },
         holders: fc.array(u32, { maxLength: 4 }),
         isOfApp: fc.constant(true),
+        born: fc.integer({ min: 1, max: 0xffff_ffff }),
       },
       { requiredKeys: ['name', 'size', 'crc', 'version', 'holders'] },
     ),
     encode: encodeChunk,
     decode: throwing((bytes) => decodeChunk('c', bytes), MalformedError),
     again: 'bytes',
+  }),
+  row<string, string>({
+    name: 'the name of a zone',
+    covers: ['protocol/objects.ts#parseZone'],
+    kind: 'text',
+    values: fc.constantFrom('', 'home', 'büro-2'),
+    encode: (zone) => zone || 'none',
+    decode: orNull(parseZone),
+  }),
+  row<string, Tier[]>({
+    name: 'a retention',
+    covers: ['base/retention.ts#parseRetention'],
+    kind: 'text',
+    values: fc.array(
+      fc.record({
+        everyMs: fc.constantFrom(1000, 3_600_000),
+        count: fc.integer({ min: 1, max: 99 }),
+      }),
+      { minLength: 1, maxLength: 3 },
+    ),
+    encode: (tiers) => `${tiers.map(({ everyMs, count }) => `${everyMs}ms:${everyMs * count}ms`)}`,
+    decode: orNull(parseRetention),
+    again: 'no',
   }),
   row<string, string>({
     name: 'packed UTF-8',

@@ -8,6 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
 import { connect } from '../../../client/node.ts'
+import { chunkName } from '../../../objects/catalog/records.ts'
 import { REQUEST_FIELDS } from '../../../objects/native/file-session.ts'
 import { ROUTES } from '../../../objects/s3/routes.ts'
 import { cleanUp, eventually, http, type NodeProcess } from '../../support/process/harness.ts'
@@ -120,6 +121,9 @@ access('every native request needs a grant or a role', async () => {
     mediaType: '',
     md5: hash('md5', ''),
     user: 'tester',
+    ...{ member: 'n1', members: [], settings: {}, reason: 'none', step: 'begin' as const },
+    ...{ blob: 'a'.repeat(24), chunk: chunkName('a'.repeat(24), 0) },
+    ...{ isDryRun: true, isMissingOnly: false, start: 0 },
   }
   const answered = async ({ token }: { token: string }) => {
     const client = await connect(await node.url(), { token })

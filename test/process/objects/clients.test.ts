@@ -6,45 +6,35 @@
  * them over. `.ci/s3-programs` installs them.
  */
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import type { S3 } from '@aws-sdk/client-s3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
+import { LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import {
   cleanUp,
-  DEADLINE_MS,
   eventually,
-  Running,
+  type Running,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { areInstalled, fileWith, leading } from '../etcd/programs.ts'
 import { type FailoverRelay, openFailoverRelay } from './failover-relay.ts'
 import { sdkClient, startS3Cluster } from './s3-cluster.ts'
+import {
+  ATTEMPTS,
+  outputOf,
+  PROGRAM_MS_MAX,
+  rcloneAt,
+  startProgram,
+  strayRequests,
+} from './s3-programs.ts'
 
 const clients = suite('S3 clients')
 const MIB = 1024 * 1024
-const PROGRAM_MS_MAX = 4 * DEADLINE_MS
-/** The programs' usual three attempts may all fall into the election on a slow machine. */
-const ATTEMPTS = 12
 
 let cluster: Awaited<ReturnType<typeof startS3Cluster>> | undefined
 let buckets = 0
-/**
- * The programs' proxy for every address but loopback. It passes nothing on, and a request to it
- * fails the test.
- */
-const outside = createServer((socket) => {
-  socket.on('error', () => {})
-  socket.once('data', (head) => {
-    strayRequests.push(`${head}`.split('\r\n', 1)[0] as string)
-    socket.destroy()
-  })
-})
-const strayRequests: string[] = []
 
 interface Trip {
   readonly relay: FailoverRelay
@@ -55,24 +45,6 @@ interface Trip {
   start(command: readonly string[]): Running
   /** Returns the program's output, and throws if it fails. */
   succeed(command: readonly string[]): Promise<string>
-}
-
-/**
- * Returns all that a program sees of the environment, so none of the machine's own keys, profiles
- * or endpoints.
- */
-function environmentOf(endpoint: string, folder: string): string[] {
-  const proxy = `http://127.0.0.1:${(outside.address() as AddressInfo).port}`
-  const isTls = endpoint.startsWith('https:')
-  return Object.entries({
-    ...{ PATH: process.env.PATH, HOME: folder, TMPDIR: folder, LANG: 'C.UTF-8' },
-    ...{ http_proxy: proxy, https_proxy: proxy, no_proxy: '127.0.0.1' },
-    ...{ AWS_EC2_METADATA_DISABLED: true, CHECKPOINT_DISABLE: 1 },
-    ...{ AWS_ENDPOINT_URL: endpoint, AWS_REGION: 'us-east-1', AWS_MAX_ATTEMPTS: ATTEMPTS },
-    AWS_ACCESS_KEY_ID: cluster?.credentials.accessKeyId,
-    AWS_SECRET_ACCESS_KEY: cluster?.credentials.secretAccessKey,
-    ...(isTls && { AWS_CA_BUNDLE: fileWith(AUTHORITY) }),
-  }).map(([name, value]) => `${name}=${value}`)
 }
 
 async function clusterFor(scheme: 'http' | 'https') {
@@ -96,9 +68,8 @@ function addTrip(
     await leading(nodes)
     const [relay, folder] = [await openFailoverRelay(nodes), temporaryDirectory()]
     const sdk = sdkClient(relay.endpoint, credentials, { maxAttempts: ATTEMPTS })
-    const environment = environmentOf(relay.endpoint, folder)
     const start = (command: readonly string[]) =>
-      new Running({ command: ['env', '-i', ...environment, ...command], cwd: folder })
+      startProgram(command, relay.endpoint, credentials, folder)
     const succeed = (command: readonly string[]) => outputOf(start(command))
     try {
       await travel({ relay, bucket: `trip-${++buckets}`, folder, sdk, start, succeed })
@@ -110,11 +81,6 @@ function addTrip(
       relay.close()
     }
   })
-}
-
-async function outputOf(running: Running): Promise<string> {
-  assert.is((await running.ended(PROGRAM_MS_MAX)).code, 0, running.tail())
-  return running.stdout
 }
 
 /**
@@ -137,11 +103,7 @@ function assertSameFiles(folder: string): void {
   }
 }
 
-clients.before(async () => void (await once(outside.listen(0, '127.0.0.1'), 'listening')))
-clients.after(async () => {
-  outside.close()
-  await cleanUp()
-})
+clients.after(cleanUp)
 
 addTrip('the AWS SDK uploads parts, and verifies their checksum', { needs: [] }, async (trip) => {
   const { sdk, relay } = trip
@@ -184,10 +146,7 @@ addTrip(
   { needs: ['rclone'] },
   async (trip) => {
     const { relay, bucket, folder, sdk, succeed } = trip
-    const remote = ['[store]', 'type = s3', 'provider = Other', 'env_auth = true']
-    const config = [...remote, `endpoint = ${relay.endpoint}`, 'upload_cutoff = 5Mi'].join('\n')
-    const rclone = (...words: string[]) =>
-      succeed(['rclone', '--config', fileWith(config), ...words])
+    const rclone = (...words: string[]) => succeed([...rcloneAt(relay.endpoint), ...words])
     writeFiles(folder)
     await rclone('mkdir', `store:${bucket}`)
     await relay.killLeaderAfter(9 * MIB)

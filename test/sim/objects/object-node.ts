@@ -34,6 +34,7 @@ export type ObjectOptions = Pick<
   | 'scrubIntervalMs'
   | 'repairAfterMs'
   | 'zone'
+  | 'restorePointsShare'
   | 'capacity'
 >
 
@@ -125,6 +126,7 @@ export class ObjectNode {
         view: () =>
           clusterViewOf(process.runtime as Runtime, process.identity.record, transport.links),
         notes,
+        keysFingerprint: async () => '',
         isCramped: () => false,
         log: warn as Log,
       },
@@ -166,7 +168,7 @@ function runtimeIn(app: App, process: SimProcess): Runtime {
   const runtime = () => process.runtime as Runtime
   const used: Pick<
     Runtime,
-    'replica' | 'settings' | 'request' | 'isReadable' | 'catalog' | 'isLogFull'
+    'replica' | 'settings' | 'request' | 'isReadable' | 'catalog' | 'isLogFull' | 'backup'
   > = {
     get isLogFull() {
       return runtime().isLogFull
@@ -181,6 +183,20 @@ function runtimeIn(app: App, process: SimProcess): Runtime {
       runtime().request(request, (given) => app.run(() => answer(given))),
     isReadable: (resume) => runtime().isReadable(() => app.run(resume)),
     catalog: () => runtime().catalog(),
+    backup: (answer) =>
+      runtime().backup((given) =>
+        app.run(() =>
+          answer(
+            'code' in given
+              ? given
+              : {
+                  ...given,
+                  read: (offset, length, done) =>
+                    given.read(offset, length, (bytes) => app.run(() => done(bytes))),
+                },
+          ),
+        ),
+      ),
   }
   return used as Runtime
 }

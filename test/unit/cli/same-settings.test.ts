@@ -5,6 +5,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { PassThrough, Readable } from 'node:stream'
+import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { failureOf, type Invocation, type Io } from '../../../cli/command.ts'
@@ -36,6 +37,9 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'bucket public': ['films'],
   'bucket private': ['films'],
   'bucket remove': ['films'],
+  'bucket set': ['films'],
+  undo: ['keys', 'k'],
+  'backup restore': [fileURLToPath(new URL('../../fixtures/backup-1/target', import.meta.url))],
   'files put': ['-', 'films/k'],
   'files get': ['films/k', `${FOLDER}/fetched`],
   'files rm': ['films/k'],
@@ -43,7 +47,11 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'snapshot restore': ['-'],
   'snapshot save': [`${FOLDER}/backup`],
 }
-const FLAGS: Readonly<Record<string, Invocation['flags']>> = { deploy: { rollback: true } }
+const FLAGS: Readonly<Record<string, Invocation['flags']>> = {
+  deploy: { rollback: true },
+  'backup restore': { 'key-file': fileWith('key', 'the key of the fixture') },
+  'bucket set': { 'max-objects': '1' },
+}
 /**
  * `context add` saves flags, and reads no variable. `join` prints what it has read:
  * cli/inputs.test.ts.

@@ -44,7 +44,7 @@ import { SESSION_KEY } from '../../support/session-key.ts'
 import { rounds } from '../../support/short-run.ts'
 import { bytesOf, byUtf8, CatalogModel, listingOf } from './catalog-model.ts'
 import { FakeHost } from './fake-host.ts'
-import { BUCKETS, drawChange, drawText } from './random-changes.ts'
+import { BUCKETS, drawChange, drawText, POINT_CHANGES } from './random-changes.ts'
 
 const SEEDS = Number(
   process.env.CATALOG_SEEDS ?? rounds('seeds of the catalog model', { short: 5, long: 12 }),
@@ -225,7 +225,9 @@ test('random changes have the outcomes, rows, counters and listings of the model
   const marks = marksInCode(fileURLToPath(new URL('../../../objects/catalog', import.meta.url)))
   const wanted = [
     ...marks.filter((name) => name !== GARBAGE_LEFT && name !== UPLOAD_ENDED),
-    ...CHANGE_TYPES.map((type) => `${type} done`),
+    ...CHANGE_TYPES.filter((type) => !POINT_CHANGES.some((one) => one === type)).map(
+      (type) => `${type} done`,
+    ),
     ...['putBlob', 'putPart', 'copy', 'setHolders', 'abortUpload'].map(
       (type) => `${type} outdated`,
     ),

@@ -3,6 +3,7 @@
  * when a test sets the wall clock.
  */
 
+import { Readable } from 'node:stream'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { Dice } from '../../../node/testing/dice.ts'
@@ -24,6 +25,8 @@ export class FakeHost implements Host {
     awayMs: 600_000,
     goneMs: 86_400_000,
     initial: {},
+    restorePoints: null,
+    pointsPercent: 50,
     shareBytes: 2 ** 20,
     repairBytesPerSecond: 2 ** 20,
     scrubIntervalMs: 2 ** 40,
@@ -85,6 +88,10 @@ export class FakeHost implements Host {
   settings(): HostSettings {
     return this.limits
   }
+
+  keysFingerprint = async () => ''
+
+  withSnapshot: Host['withSnapshot'] = (use) => use(1, Readable.from([Uint8Array.of(1)]))
 
   stateRoom() {
     return this.room

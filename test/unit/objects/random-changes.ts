@@ -21,7 +21,7 @@ export const BUCKETS = ['abc', 'abc-d']
 /** In UTF-16 the emoji sorts before U+FFFD, and in UTF-8 after it. */
 const LETTERS = ['a', 'a', 'b', '/', '/', '0', '\x01', 'é', '\ufffd', '😀']
 const MEMBERS = [1, 2, 3, 10]
-const OFTEN: readonly ChangeType[] = [
+const OFTEN: readonly Drawn[] = [
   'putInline',
   'putBlob',
   'copy',
@@ -29,6 +29,17 @@ const OFTEN: readonly ChangeType[] = [
   'beginBlob',
   'beginBlob',
 ]
+
+/** points.test.ts has the model of these. */
+export const POINT_CHANGES = [
+  'beginPoint',
+  'renewPoint',
+  'storePoint',
+  'removePoint',
+  'releaseKept',
+  'revive',
+] as const
+type Drawn = Exclude<ChangeType, (typeof POINT_CHANGES)[number]>
 
 export function drawText(dice: Dice, lettersMin: number, lettersMax: number): string {
   return Array.from({ length: dice.between(lettersMin, lettersMax) }, () =>
@@ -89,7 +100,7 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
   const blobs = some([...model.pending, ...model.blobs.keys()])
   const someSettings = (): BucketSettings =>
     Object.fromEntries(some(Object.entries(drawSettings(dice))))
-  const makers: { readonly [Type in ChangeType]: () => Omit<Change<Type>, 'type'> } = {
+  const makers: { readonly [Type in Drawn]: () => Omit<Change<Type>, 'type'> } = {
     createBucket: () => ({
       bucket: fresh.bucket,
       store: id,
@@ -174,6 +185,6 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
       isInitial: dice.below(2) === 0,
     }),
   }
-  const type = dice.pick([...(Object.keys(makers) as ChangeType[]), ...OFTEN, ...OFTEN])
+  const type = dice.pick([...(Object.keys(makers) as Drawn[]), ...OFTEN, ...OFTEN])
   return { type, ...makers[type]() } as Change
 }

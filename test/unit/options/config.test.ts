@@ -84,6 +84,10 @@ test('every flag is an environment variable and a key of the file', () => {
     'max-voters': '9',
     'replace-after': '1h',
     admit: 'approve',
+    capacity: '1GB',
+    'repair-after': '2h',
+    'restore-points': '1h:2d',
+    'restore-points-share': '10',
     listen: '127.0.0.1:0',
     advertise: 'wss://a.example/x',
     'tls-cert': 'c.pem',
@@ -141,6 +145,7 @@ test('every flag is an environment variable and a key of the file', () => {
 /** Where the option of a flag is called otherwise than the flag. */
 const OPTION_OF: Record<string, string> = {
   'repair-rate': 'repairBytesPerSecond',
+  'repair-after': 'repairAfterMs',
   'scrub-interval': 'scrubIntervalMs',
   'replace-after': 'replaceAfterMs',
   'no-lan': 'lan',

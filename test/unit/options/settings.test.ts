@@ -74,7 +74,10 @@ settings('each one has a flag', () => {
     'history-size',
     'max-state',
     'max-voters',
+    'repair-after',
     'replace-after',
+    'restore-points',
+    'restore-points-share',
   ])
 })
 

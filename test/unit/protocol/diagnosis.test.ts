@@ -72,8 +72,12 @@ const RUNS = { isRunning: true, isOverdue: true }
 const FOUNDING_ALONE = { ...UNFOUNDED, founding: { have: 1, need: 3, missing: [] } }
 
 /** Ten chunks on n1, n2 and n3. The members with the ids in `full` have no room. */
-function stores(given: Partial<ObjectsStatus> = {}, full: readonly number[] = []): Situation {
-  const disks = [1, 2, 3].map((memberId) => ({
+function stores(
+  given: Partial<ObjectsStatus> = {},
+  full: readonly number[] = [],
+  members = [1, 2, 3],
+): Situation {
+  const disks = members.map((memberId) => ({
     memberId,
     bytes: 2e7,
     isFull: full.includes(memberId),
@@ -234,7 +238,9 @@ diagnosis('says what the object data survives, and nothing about it without buck
 diagnosis('full disks are critical when a majority of the copies finds no room', () => {
   const severityOf = (situation: Situation) => diagnose(statusOf(situation)).findings[0]?.severity
   assert.equal(
-    [stores({}, [1]), stores({}, [1, 2]), { ...stores({}, [1, 2]), n4: {} }].map(severityOf),
+    [stores({}, [1]), stores({}, [1, 2]), { ...stores({}, [1, 2], [1, 2, 3, 4]), n4: {} }].map(
+      severityOf,
+    ),
     ['warning', 'critical', 'warning'],
   )
 })

@@ -205,6 +205,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'objects'
         | 's3Url'
         | 'zones'
+        | 'points'
+        | 'backup'
       >,
       Json
     >,
@@ -217,6 +219,14 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       lostQuorum: ref('LostQuorum'),
       objects: ref('Objects'),
       s3Url: TEXT,
+      points: object(
+        { schedule: orNull(TEXT), count: WHOLE, bytes: WHOLE, newestAgeMs: orNull(WHOLE) },
+        { evictedMsAgo: WHOLE },
+      ),
+      backup: object(
+        { ageMs: orNull(WHOLE) },
+        { cron: TEXT, target: TEXT, isLate: FLAG, failure: TEXT },
+      ),
       zones: list(
         object({
           name: TEXT,

@@ -3,31 +3,30 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { statementsOf } from '../../../../functions/workerd/inside/sql-statements.ts'
 
+const split = (text: string) => Array.from(statementsOf(text), ({ sql }) => sql)
+
 test('SQL is split at semicolons outside quotes, comments and triggers', () => {
   const statements = [
     `INSERT INTO "a;" ([b;], \`c;\`) /* ; */ VALUES ('it''s; -- here')`,
     'create temp trigger t after insert on a begin select case 1 when 1 then 2 end; select 3; end',
     'SELECT 1 -- ;\n- 2',
   ]
-  assert.equal([...statementsOf(`;-- it's\n${statements.join(';;\r\n')} /* open`)], statements)
+  assert.equal(split(`;-- it's\n${statements.join(';;\r\n')} /* open`), statements)
 })
 
 test('a CR ends a comment between statements', () => {
   const text = "-- it's first\rSELECT 1; -- second\rSELECT 2 -- last\r"
-  assert.equal([...statementsOf(text)], ['SELECT 1', 'SELECT 2'])
+  assert.equal(split(text), ['SELECT 1', 'SELECT 2'])
 })
 
 test('a comment inside a statement reaches SQLite with the LF that ends it', () => {
   const text = 'DELETE FROM t -- one row\rWHERE a = 1 -- only\r\nAND b = 2;\r'
-  assert.equal(
-    [...statementsOf(text)],
-    ['DELETE FROM t -- one row\nWHERE a = 1 -- only\r\nAND b = 2'],
-  )
+  assert.equal(split(text), ['DELETE FROM t -- one row\nWHERE a = 1 -- only\r\nAND b = 2'])
 })
 
 test('a CR in a quoted text or name keeps its bytes', () => {
   const statement = `SELECT 'a\rb''-- c\r;\r\n', "--\r", [--\r], \`--\r\``
-  assert.equal([...statementsOf(`-- it's\r${statement};\r`)], [statement])
+  assert.equal(split(`-- it's\r${statement};\r`), [statement])
 })
 
 test.run()

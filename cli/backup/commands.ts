@@ -1,0 +1,101 @@
+/** The commands for backups that hold everything. */
+import { RESTORE_FLAGS } from '../data/commands.ts'
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT, COMMON } from '../flags.ts'
+import { DEFAULTS } from './defaults.ts'
+
+const TARGET =
+  '<target> is a folder, or https://HOST/BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment.'
+const KEY = {
+  'key-file FILE': 'the file with the key of the backups',
+  'no-encryption': 'the backups are not encrypted',
+}
+const AT = {
+  'at WHEN': "a backup's number, a time, or a duration before now (default: the newest)",
+}
+const RATE = { 'rate BYTES': 'send at most this much a second' }
+const KEEP = { 'keep EVERY:FOR,...': `which backups stay (default: ${DEFAULTS.keep})` }
+
+const COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'backup init <target>',
+    help: "prepare a target for this cluster's backups, and make the key file if there is none",
+    flags: {
+      ...KEY,
+      'take-over': 'continue the backups of the cluster that this one replaces',
+      ...CLIENT,
+    },
+    load: async () => (await import('./writing.ts')).init,
+  },
+  {
+    usage: 'backup run <target>',
+    help: 'back up keys, users, settings, files and apps; only new files are sent',
+    flags: { ...KEY, ...RATE, ...CLIENT },
+    load: async () => (await import('./writing.ts')).run,
+  },
+  {
+    usage: 'backup schedule <target>',
+    help: 'let the cluster back up now and then regularly, or with the target `off` no longer',
+    flags: {
+      ...KEY,
+      'cron EXPR': `when, in UTC (default: ${DEFAULTS.cron})`,
+      ...KEEP,
+      ...RATE,
+      ...CLIENT,
+    },
+    load: async () => (await import('./writing.ts')).schedule,
+  },
+  {
+    usage: 'backup prune <target>',
+    help: 'remove old backups, and the data that only they need',
+    flags: { ...KEY, ...KEEP, ...CLIENT },
+    load: async () => (await import('./writing.ts')).prune,
+  },
+  {
+    usage: 'backup list <target>',
+    help: 'list the backups',
+    flags: { ...KEY, ...COMMON },
+    load: async () => (await import('./reading.ts')).list,
+  },
+  {
+    usage: 'backup verify <target>',
+    help: 'read all backups, and name what is damaged; exit code 1 if anything is',
+    flags: { ...KEY, ...COMMON },
+    load: async () => (await import('./verify.ts')).verify,
+  },
+  {
+    usage: 'backup ls <target> [path]',
+    help: "list a backup's files, or those at BUCKET or BUCKET/PREFIX, without a cluster",
+    flags: { ...KEY, ...AT, ...COMMON },
+    load: async () => (await import('./reading.ts')).ls,
+  },
+  {
+    usage: 'backup get <target> <path> <file>',
+    help: 'extract the object BUCKET/KEY without a cluster; the file - is stdout',
+    flags: { ...KEY, ...AT, ...COMMON },
+    load: async () => (await import('./reading.ts')).get,
+  },
+  {
+    usage: 'backup restore <target>',
+    help: 'make a data directory that begins a new cluster with all that a backup holds',
+    flags: {
+      ...KEY,
+      ...AT,
+      'objects-dir DIR': "write the data of files here, for join's --objects-dir",
+      'state-only': 'leave the data of files to `backup refill`, if it does not fit on one machine',
+      ...RESTORE_FLAGS,
+    },
+    load: async () => (await import('./restore.ts')).restore,
+  },
+  {
+    usage: 'backup refill <target>',
+    help: 'give a running cluster the chunks of files that it has lost, or has not got yet',
+    flags: { ...KEY, ...CLIENT },
+    load: async () => (await import('./restore.ts')).refill,
+  },
+]
+
+export const BACKUP_COMMANDS: readonly CommandSpec[] = COMMANDS.map((one) => ({
+  ...one,
+  notes: [TARGET],
+}))

@@ -1,0 +1,198 @@
+/** `backup restore` and `backup refill`. */
+
+import { join, resolve } from 'node:path'
+import { crc32 } from 'node:zlib'
+import { inheritOwner } from '../../base/files/owner.ts'
+import { runWhole } from '../../base/pure/slices.ts'
+import { expandHome } from '../../base/text/read.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { CHECK_FILES, counted, RESUME_COLLECTION } from '../../diagnosis/objects.ts'
+import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
+import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { inParallel, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
+import { PATHS, Repository, type StoredBackup } from '../../node/backup/repository.ts'
+import { PARALLEL_CHUNKS } from '../../node/backup/run.ts'
+import type { OldState } from '../../node/snapshots/reseed.ts'
+import { freeBlobs, setHolders } from '../../objects/catalog/blobs.ts'
+import type { Catalog } from '../../objects/catalog/catalog.ts'
+import { BATCH_MAX } from '../../objects/catalog/changes.ts'
+import { changePoint, releaseKept } from '../../objects/catalog/points.ts'
+import type { Chunk } from '../../objects/catalog/records.ts'
+import { ChunkFiles, isDiskFull } from '../../objects/chunks/chunk-files.ts'
+import { pathOf } from '../../objects/chunks/own-copies.ts'
+import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
+import {
+  CommandError,
+  EXIT,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  textFlag,
+  warn,
+} from '../command.ts'
+import { restoreFrom } from '../data/snapshot-restore.ts'
+import { ask, withFiles } from '../objects/requests.ts'
+import { withProgress } from '../output/progress.ts'
+import { accessOf, openBackup } from './given.ts'
+
+const ALL = Number.POSITIVE_INFINITY
+
+/** A damaged chunk does not keep the rest from being restored, but makes the exit code 1. */
+export const restore: Run = async (given) => {
+  let lostCount = 0
+  const code = await restoreFrom(given, async (invocation) => {
+    const [repository, backup] = await openBackup(invocation)
+    const complete = async (old: OldState, path: string): Promise<string[]> => {
+      const catalog = old.applied.changes?.catalog
+      const lines = [
+        'Backups of the new cluster need another target, or: raft-p2p backup init --take-over',
+      ]
+      if (!catalog) return lines
+      setFormerTopics(nodeDisk, path, [
+        ...formerTopics(nodeDisk, path),
+        ...backup.tokens.map((one) => FORMER_TOKEN + one),
+      ])
+      dropPoints(catalog)
+      if (catalog.store === null) return lines
+      const [isStateOnly, apart] = [
+        switchFlag(invocation, 'state-only'),
+        textFlag(invocation, 'objects-dir'),
+      ]
+      const folder = apart === null ? join(path, OBJECTS_FOLDER) : resolve(expandHome(apart))
+      if (!isStateOnly)
+        lostCount = await writeChunks(invocation, [repository, backup], catalog, {
+          folder,
+          member: old.record.configuration.nextMemberId,
+        })
+      return [
+        ...(apart === null ? [] : [`Give this node --objects-dir ${folder}`]),
+        `When all machines have joined, run: ${isStateOnly ? 'raft-p2p backup refill, then ' : ''}${CHECK_FILES}, then ${RESUME_COLLECTION}`,
+        ...lines,
+      ]
+    }
+    return {
+      snapshot: { name: `backup ${backup.id}`, chunks: repository.snapshotOf(backup) },
+      complete,
+    }
+  })
+  if (lostCount > 0)
+    warn(
+      given.io,
+      `the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`raft-p2p backup verify\` names the files`,
+    )
+  return lostCount > 0 ? EXIT.error : code
+}
+
+/** A backup has neither the restore points nor the deleted files that they keep. */
+function dropPoints(catalog: Catalog): void {
+  for (const { blob } of catalog.points())
+    runWhole(changePoint(catalog, { type: 'removePoint', point: blob }))
+  runWhole(
+    releaseKept(
+      catalog,
+      catalog.keptBlobs('', ALL).map(([blob]) => blob),
+    ),
+  )
+  while (catalog.garbage('', 1).length > 0)
+    runWhole(freeBlobs(catalog, { type: 'freeBlobs', blobs: catalog.garbage('', BATCH_MAX) }))
+}
+
+/**
+ * Writes the chunks that the folder lacks, and lists the member as their holder. Returns how many
+ * are lost.
+ */
+async function writeChunks(
+  invocation: Invocation,
+  [repository, backup]: [Repository, StoredBackup],
+  catalog: Catalog,
+  { folder, member }: { readonly folder: string; readonly member: number },
+): Promise<number> {
+  const [files, store] = [new ChunkFiles(folder), `${catalog.store?.id}`]
+  let lostCount = 0
+  const write = async ({ name, crc, version }: Chunk): Promise<void> => {
+    const path = pathOf({ store, name })
+    if (
+      (await files.read(path).then(
+        (bytes) => crc32(bytes),
+        () => null,
+      )) !== crc
+    ) {
+      const bytes = await chunkOrNull(repository, name)
+      if (bytes === null) return void lostCount++
+      await files.write(path, bytes).catch((error) => {
+        throw isDiskFull(error)
+          ? new CommandError(
+              'disk-full',
+              `${folder} has no room for the files`,
+              'Use --objects-dir for a larger disk, or --state-only to spread them over several machines',
+            )
+          : error
+      })
+      // Under sudo, the node's user must own what is made in its folder.
+      const made = path.split('/').map((_, at, names) => join(folder, ...names.slice(0, at + 1)))
+      for (const one of made) inheritOwner(one)
+    }
+    setHolders(catalog, { type: 'setHolders', chunk: name, version, holders: [member] })
+  }
+  nodeDisk.makeDirectory(folder)
+  await withProgress(
+    invocation,
+    { label: 'restoring files', unit: 'bytes', total: backup.chunkBytes },
+    (advance) =>
+      inParallel(catalog.chunks('', '', ALL), PARALLEL_CHUNKS, (chunk) =>
+        write(chunk).then(() => advance(chunk.size)),
+      ),
+  )
+  return lostCount
+}
+
+function chunkOrNull(repository: Repository, name: string): Promise<Buffer | null> {
+  return repository.read(PATHS.chunk(name)).catch((error: CommandError) => {
+    if (error.code === 'bad-file') return null
+    throw error
+  })
+}
+
+export const refill: Run = (invocation) =>
+  withFiles(invocation, 'admin', async (client) => {
+    const repository = await Repository.open(accessOf(invocation))
+    const counts = { refilled: 0, lost: 0 }
+    const send = async (chunk: string, bytes: Buffer): Promise<void> => {
+      for (let start = 0; start < bytes.length; start += FILE_PIECE_BYTES)
+        await askFiles(
+          client,
+          'refillChunk',
+          { chunk, start },
+          { ...SLOW, body: bytes.subarray(start, start + FILE_PIECE_BYTES) },
+        )
+    }
+    await withProgress(
+      invocation,
+      { label: 'refilling', unit: 'bytes', total: null },
+      async (advance) => {
+        for (let after: string | null = ''; after !== null; ) {
+          const page: { chunks: readonly string[]; next: string | null } = await ask(
+            client,
+            'lostChunks',
+            { after },
+          )
+          for (const chunk of page.chunks) {
+            const bytes = await chunkOrNull(repository, chunk)
+            if (bytes !== null) await persistently(() => send(chunk, bytes))
+            counts[bytes === null ? 'lost' : 'refilled']++
+            advance(bytes?.length ?? 0)
+          }
+          after = page.next
+        }
+      },
+    )
+    report(invocation, counts, [
+      `Refilled ${counted(counts.refilled, 'chunk')}.`,
+      ...(counts.lost > 0
+        ? [`No backup has ${counted(counts.lost, 'further chunk')}. See: ${CHECK_FILES}`]
+        : []),
+    ])
+    return counts.lost > 0 ? EXIT.error : EXIT.ok
+  })

@@ -1,0 +1,90 @@
+/**
+ * `backup verify`: reads each file of each backup once, and names the objects that damage affects.
+ */
+import { escapeControls } from '../../base/text/escape.ts'
+import { counted } from '../../diagnosis/objects.ts'
+import { inParallel } from '../../node/backup/cluster-calls.ts'
+import { PATHS, Repository } from '../../node/backup/repository.ts'
+import { PARALLEL_CHUNKS } from '../../node/backup/run.ts'
+import { chunksOfExtent } from '../../objects/catalog/records.ts'
+import { CommandError, EXIT, type Invocation, type Run, report } from '../command.ts'
+import { withProgress } from '../output/progress.ts'
+import { accessOf } from './given.ts'
+import { objectsIn } from './reading.ts'
+
+interface Damage {
+  readonly backup: number
+  readonly problem: string
+  /** `BUCKET/KEY`, or null if the damage is not to one object. */
+  readonly file: string | null
+}
+
+export const verify: Run = async (invocation) => {
+  const repository = await Repository.open(accessOf(invocation))
+  const names = await repository.names()
+  if (names.length === 0)
+    throw new CommandError('not-found', `${repository.location} has no backup`)
+  const seen = new Map<string, string | null>()
+  const damaged: Damage[] = []
+  for (const name of names) {
+    const found = await damageOf(invocation, repository, name, seen).catch((error) => [
+      { problem: problemOf(error), file: null },
+    ])
+    // A prune may have removed the backup meanwhile.
+    if (found.length === 0 || !(await repository.names()).includes(name)) continue
+    for (const one of found) damaged.push({ backup: Number.parseInt(name, 10), ...one })
+  }
+  const lines = damaged.map(({ backup, file, problem }) =>
+    escapeControls(`backup ${backup}: ${file === null ? '' : `${file}: `}${problem}`),
+  )
+  const end =
+    damaged.length === 0
+      ? `OK ${counted(names.length, 'backup')} and ${counted(seen.size, 'chunk')} are whole.`
+      : 'Delete each damaged file under chunks/, and the next backup sends it again if the cluster has it. Give up a backup by deleting its file under backups/.'
+  report(invocation, { backups: names.length, chunks: seen.size, damaged }, [...lines, end])
+  return damaged.length === 0 ? EXIT.ok : EXIT.error
+}
+
+/** `seen` has the problem, or null, of each chunk that was read for an earlier backup. */
+async function damageOf(
+  invocation: Invocation,
+  repository: Repository,
+  name: string,
+  seen: Map<string, string | null>,
+): Promise<Omit<Damage, 'backup'>[]> {
+  const backup = await repository.backup(name)
+  await repository.blobsOf(backup)
+  const chunks = (await repository.stateOf(backup).blobs()).flatMap(chunksOfExtent)
+  await withProgress(
+    invocation,
+    { label: `backup ${backup.id}`, unit: 'bytes', total: backup.chunkBytes },
+    (advance) =>
+      inParallel(chunks, PARALLEL_CHUNKS, async (chunk) => {
+        if (!seen.has(chunk.name))
+          seen.set(
+            chunk.name,
+            await repository.read(PATHS.chunk(chunk.name)).then(() => null, problemOf),
+          )
+        advance(chunk.size)
+      }),
+  )
+  const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
+  const found: Omit<Damage, 'backup'>[] = []
+  for await (const [file, { extents }] of unexplained.size > 0
+    ? objectsIn(repository.stateOf(backup))
+    : []) {
+    for (const problem of extents
+      .flatMap(chunksOfExtent)
+      .flatMap((chunk) => seen.get(chunk.name) ?? [])) {
+      found.push({ file, problem })
+      unexplained.delete(problem)
+    }
+  }
+  return [...found, ...Array.from(unexplained, (problem) => ({ problem, file: null }))]
+}
+
+/** An unreachable target is no damage, and ends the command. */
+function problemOf(error: CommandError): string {
+  if (['bad-file', 'corrupt-snapshot', 'io'].includes(error.code)) return error.message
+  throw error
+}

@@ -1,0 +1,50 @@
+/**
+ * Finds the migrations of a database. Their names are wrangler's, the paths below `migrations_dir`,
+ * so a database that was exported from Cloudflare keeps its history.
+ */
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import picomatch from 'picomatch'
+import { UsageError } from '../command.ts'
+import { isFolder } from '../functions/project/entry.ts'
+import type { Database } from '../functions/project/workerd-config.ts'
+
+export function migrationNames({
+  migrationsDirectory: folder,
+  migrationsPattern: pattern,
+}: Database): string[] {
+  if (pattern?.startsWith('../'))
+    throw new UsageError(
+      `"migrations_pattern" must begin with "migrations_dir", but leads out of ${folder}`,
+    )
+  const names =
+    pattern === undefined
+      ? readdirSync(folder)
+          .filter((name) => /^[^.].*\.sql$/i.test(name))
+          .sort(new Intl.Collator('en', { numeric: true }).compare)
+      : matching(folder, pattern)
+  if (names.length > 0) return names
+  const isNested = matching(folder, '*/migration.sql').length > 0
+  throw new UsageError(
+    `${folder} must hold ${pattern ?? '.sql files'}, but has none`,
+    isNested
+      ? 'For a folder for each migration, set "migrations_pattern" to "FOLDER/*/migration.sql"'
+      : undefined,
+  )
+}
+
+function matching(folder: string, pattern: string): string[] {
+  const isMatch = picomatch(pattern)
+  const paths = readdirSync(folder, { recursive: true }) as string[]
+  return paths
+    .filter((path) => isMatch(path) && !isFolder(join(folder, path)))
+    .sort((a, b) => (orderOf(a) < orderOf(b) ? -1 : 1))
+}
+
+/** In each segment of a path, a leading number decides first. A segment without one comes last. */
+function orderOf(path: string): string {
+  return path
+    .split('/')
+    .map((segment) => (/^\d+/.exec(segment)?.[0].padStart(40, '0') ?? '~') + segment)
+    .join('\0')
+}

@@ -1,0 +1,69 @@
+/** Compares a point with the present, and counts what differs. Both are read as sorted streams. */
+import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
+import type { StateReader } from '../../node/backup/state-reader.ts'
+import type { Revival } from '../../protocol/points.ts'
+
+const EXAMPLES_MAX = 5
+const SIGNS = { added: '+', changed: '~', removed: '-' } as const
+
+export class Tally {
+  readonly counts = { added: 0, changed: 0, removed: 0, same: 0 }
+  readonly examples: string[] = []
+  readonly #advance: (count: number) => void
+
+  constructor(advance: (count: number) => void) {
+    this.#advance = advance
+  }
+
+  get total(): number {
+    return this.counts.added + this.counts.changed + this.counts.removed + this.counts.same
+  }
+
+  note(kind: Revival | 'removed', name: string): void {
+    this.#advance(1)
+    if (this.counts[kind]++ < EXAMPLES_MAX && kind !== 'same')
+      this.examples.push(`  ${SIGNS[kind]} ${escapeControls(name)}`)
+  }
+}
+
+/**
+ * One pass over the data. It writes only what differs, so a second pass finishes an interrupted
+ * one.
+ */
+export interface Pass {
+  readonly client: Client
+  readonly state: StateReader
+  readonly tally: Tally
+  readonly isDryRun: boolean
+  readonly isMissingOnly: boolean
+  readonly signal?: AbortSignal
+}
+
+/** The part of a key after the prefix, with its item. */
+export type Entry<Item> = readonly [rest: Uint8Array, item: Item]
+
+/** Yields each key of either side, with what the two sides have. */
+export async function* merged<Old, Now>(
+  olds: AsyncIterator<Entry<Old>>,
+  nows: AsyncIterator<Entry<Now>>,
+): AsyncGenerator<readonly [rest: Uint8Array, old: Old | null, now: Now | null]> {
+  for (let [old, now] = [await olds.next(), await nows.next()]; !old.done || !now.done; ) {
+    const order = old.done ? 1 : now.done ? -1 : Buffer.compare(old.value[0], now.value[0])
+    yield [
+      (order <= 0 ? old : now).value[0],
+      order <= 0 ? old.value[1] : null,
+      order >= 0 ? now.value[1] : null,
+    ]
+    if (order <= 0) old = await olds.next()
+    if (order >= 0) now = await nows.next()
+  }
+}
+
+export async function* below<Item extends { readonly key: Uint8Array }>(
+  prefix: string,
+  items: AsyncIterable<Item>,
+): AsyncGenerator<Entry<Item>> {
+  const length = Buffer.byteLength(prefix)
+  for await (const item of items) yield [item.key.subarray(length), item]
+}

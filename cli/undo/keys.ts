@@ -1,0 +1,61 @@
+/** Brings keys back by ordinary writes, so revisions only rise and watches see each change. */
+import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
+import { isLasting, JOB_PREFIXES, keyText } from '../../node/backup/user-keys.ts'
+import { equalBytes } from '../../protocol/bytes.ts'
+import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
+import { below, merged, type Pass } from './differences.ts'
+
+const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
+
+/**
+ * Makes the keys under `to` what those under `from` were. Keys of a client's lease stay as they
+ * are. So do those of jobs and functions, unless `to` lies within their prefix.
+ */
+export async function undoKeys(pass: Pass, from: string, to: string): Promise<void> {
+  const { client, state, tally, isDryRun, isMissingOnly, signal } = pass
+  const { logTimeMs = 0 } = await client.status()
+  const spared = [...JOB_PREFIXES, FUNCTIONS_PREFIX].filter((one) => !to.startsWith(one))
+  const ttlOf = ({ lease }: KvItem): number =>
+    Math.min(KEY_TTL_MS_MAX, Math.floor(deadlineOf(lease) - logTimeMs))
+  let [writes, bytes]: [(() => Promise<unknown>)[], number] = [[], 0]
+  const flush = async (): Promise<void> => {
+    signal?.throwIfAborted()
+    if (!isDryRun) await Promise.all(writes.map((write) => write()))
+    ;[writes, bytes] = [[], 0]
+  }
+  for await (const [rest, was, now] of merged(
+    below(from, state.items('keys', from)),
+    below(to, client.listBytes(to)),
+  )) {
+    const key = Buffer.concat([Buffer.from(to), rest])
+    if (spared.some((one) => keyText(key).startsWith(one)) || (now && !isLasting(now))) continue
+    const old = was && isLasting(was) && (was.lease === 0 || ttlOf(was) > 0) ? was : null
+    if (old === null && (now === null || isMissingOnly)) continue
+    const isSame = old && now && (isMissingOnly || isEqual(old, now))
+    tally.note(
+      isSame ? 'same' : old === null ? 'removed' : now === null ? 'added' : 'changed',
+      `${key}`,
+    )
+    if (isSame) continue
+    const options = { mediaType: old?.mediaType ?? '', ...(old?.lease && { ttlMs: ttlOf(old) }) }
+    writes.push(() =>
+      old === null
+        ? client.delete(key)
+        : isMissingOnly
+          ? client.txn({ if: [[key, 'absent']], do: [['put', key, old.value, options]] })
+          : client.put(key, old.value, options),
+    )
+    bytes += old?.value.length ?? 0
+    if (writes.length >= BATCH.keys || bytes >= BATCH.bytes) await flush()
+  }
+  await flush()
+}
+
+function isEqual(old: KvItem, now: KvItem): boolean {
+  return (
+    equalBytes(old.value, now.value) &&
+    old.mediaType === now.mediaType &&
+    (old.lease === 0) === (now.lease === 0)
+  )
+}

@@ -1,0 +1,185 @@
+/**
+ * The schedule of backups inside a node. It is kept beside the cluster's secret in the
+ * configuration, so no client can read its keys, and it works with any state machine. The leader
+ * runs a backup to S3. One to a folder is run by the member that has the folder.
+ */
+import { decodeJson } from '../../base/json.ts'
+import {
+  type Checked,
+  integer,
+  isObject,
+  objectOf,
+  optional,
+  type Shape,
+  text,
+} from '../../base/pure/shapes.ts'
+import type { Client } from '../../client/client.ts'
+import type { Log } from '../../options/log.ts'
+import {
+  BACKUP_DONE_OPERATION,
+  BACKUP_SCHEDULE_OPERATION,
+  POINTS_LEVEL,
+} from '../../protocol/points.ts'
+import { errorBody } from '../../protocol/protocol.ts'
+import type { BackupStatus } from '../../protocol/status.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { isSchedule, isWanted, type Schedule } from './schedule.ts'
+
+/** The end of the last run of the schedule that has this `sinceMs`. */
+const isOutcome = objectOf({
+  sinceMs: integer(0),
+  endedMs: integer(0),
+  nextMs: integer(0),
+  failure: optional(text(600)),
+})
+type Outcome = Checked<typeof isOutcome>
+
+const HOUR_MS = 3_600_000
+/** A backup is late when it has not ended within its period, clamped to these bounds. */
+const LATE_MS = { min: 60_000, max: 6 * HOUR_MS }
+const RETRY_MS = HOUR_MS / 4
+
+interface NodeBackupsParts {
+  readonly runtime: Runtime
+  readonly memberId: () => number
+  readonly openClient: () => Promise<Client>
+  readonly log: Log
+}
+
+export class NodeBackups {
+  readonly #parts: NodeBackupsParts
+  #running: { readonly sinceMs: number; readonly stop: AbortController } | null = null
+
+  constructor(parts: NodeBackupsParts) {
+    this.#parts = parts
+  }
+
+  /** Runs an admin operation. Returns null for one that is not about backups. */
+  admin(name: string, args: unknown): Promise<unknown> | null {
+    if (name !== BACKUP_SCHEDULE_OPERATION && name !== BACKUP_DONE_OPERATION) return null
+    const { runtime } = this.#parts
+    if (featureLevelOf(runtime.replica?.committed ?? null) < POINTS_LEVEL)
+      return refused(
+        'unsupported',
+        `backups need feature level ${POINTS_LEVEL}: upgrade all members first`,
+      )
+    const { atMs, schedule } = isObject(args) ? args : ({} as Record<string, unknown>)
+    if (name === BACKUP_DONE_OPERATION)
+      return integer(0)(atMs)
+        ? runtime.noteBackups({ goodMs: atMs })
+        : refused('bad-request', '"atMs" must be a time in milliseconds')
+    if (schedule === null) return runtime.noteBackups({ schedule: '' })
+    return isWanted(schedule)
+      ? this.#begin(isWanted.pick(schedule))
+      : refused(
+          'bad-request',
+          '"schedule" must be null, or have a location, a key, cron and keep within their limits',
+        )
+  }
+
+  status(): { backup?: BackupStatus } {
+    const [{ schedule, outcome, goodMs }, nowMs] = [this.#stored, Date.now()]
+    const ageMs = goodMs === undefined ? null : Math.abs(nowMs - goodMs)
+    if (schedule === null) return ageMs === null ? {} : { backup: { ageMs } }
+    const { nextMs, endedMs, failure } = outcome
+    const isLate = nowMs > nextMs + Math.min(LATE_MS.max, Math.max(LATE_MS.min, nextMs - endedMs))
+    return {
+      backup: {
+        ageMs,
+        cron: schedule.cron,
+        target: schedule.location,
+        isLate,
+        ...(failure && { failure }),
+      },
+    }
+  }
+
+  /** Call it about once a second. */
+  tick(): void {
+    const [{ runtime, memberId }, { schedule, outcome }, nowMs] = [
+      this.#parts,
+      this.#stored,
+      Date.now(),
+    ]
+    const isMine =
+      schedule !== null && (schedule.s3 ? runtime.isLeader : schedule.member === memberId())
+    if (!isMine || schedule.sinceMs !== this.#running?.sinceMs) this.#running?.stop.abort()
+    // A run that seems to have ended in the future was noted by a wrong clock.
+    const isDue =
+      nowMs >= outcome.nextMs || nowMs < outcome.endedMs - HOUR_MS || outcome.endedMs === 0
+    if (!isMine || !isDue || this.#running !== null || !runtime.readiness().ready) return
+    const stop = new AbortController()
+    this.#running = { sinceMs: schedule.sinceMs, stop }
+    // If the outcome cannot be noted, the next try finds the backup of this tick on the target.
+    void this.#run(schedule, outcome.nextMs, stop.signal)
+      .catch(() => {})
+      .finally(() => {
+        this.#running = null
+      })
+  }
+
+  close(): void {
+    this.#running?.stop.abort()
+  }
+
+  get #stored(): { schedule: Schedule | null; outcome: Outcome; goodMs: number | undefined } {
+    const {
+      schedule: given,
+      outcome: last,
+      goodMs,
+    } = this.#parts.runtime.replica?.committed?.access?.backups ?? {}
+    const [schedule, outcome] = [parsed(given, isSchedule), parsed(last, isOutcome)]
+    const sinceMs = schedule?.sinceMs ?? 0
+    return {
+      schedule,
+      goodMs,
+      outcome: outcome?.sinceMs === sinceMs ? outcome : { sinceMs, endedMs: 0, nextMs: sinceMs },
+    }
+  }
+
+  async #begin(wanted: Checked<typeof isWanted>): Promise<unknown> {
+    const { runtime, memberId } = this.#parts
+    const schedule = { ...wanted, sinceMs: Date.now(), member: memberId() }
+    const { checkSchedule } = await import('./scheduled-run.ts')
+    await checkSchedule(schedule, runtime.clusterId).catch(({ message }: Error) =>
+      refused('bad-request', `on ${runtime.status().name}, ${message}`),
+    )
+    return runtime.noteBackups({ schedule: JSON.stringify(schedule) })
+  }
+
+  async #run(schedule: Schedule, tickMs: number, signal: AbortSignal): Promise<void> {
+    const { runtime, openClient, log } = this.#parts
+    const { nextTickMs, runScheduled } = await import('./scheduled-run.ts')
+    const client = await openClient()
+    const result = await runScheduled(client, schedule, tickMs, signal)
+      .catch((error: Error) => error)
+      .finally(() => client.close())
+    signal.throwIfAborted()
+    const endedMs = Date.now()
+    const outcome = { sinceMs: schedule.sinceMs, endedMs, nextMs: nextTickMs(schedule, endedMs) }
+    if (result instanceof Error) {
+      const failure = result.message.slice(0, 600)
+      log('warn', 'backup.failed', { target: schedule.location, reason: failure })
+      await runtime.noteBackups({
+        outcome: JSON.stringify({
+          ...outcome,
+          failure,
+          nextMs: Math.min(outcome.nextMs, endedMs + RETRY_MS),
+        }),
+      })
+    } else {
+      log('info', 'backup.made', { target: schedule.location, id: result.id, index: result.index })
+      await runtime.noteBackups({ outcome: JSON.stringify(outcome), goodMs: result.atMs })
+    }
+  }
+}
+
+function parsed<T>(json: string | undefined, fits: Shape<T>): T | null {
+  const value = json && decodeJson(Buffer.from(json))
+  return fits(value) ? value : null
+}
+
+function refused(code: 'unsupported' | 'bad-request', message: string): Promise<never> {
+  return Promise.reject(Object.assign(new Error(message), errorBody(code, message)))
+}

@@ -1,0 +1,232 @@
+/**
+ * The files of all backups on one target (docs/internals/backups.md). A backup exists once its
+ * manifest does. That is written last and removed first.
+ */
+import { randomBytes } from 'node:crypto'
+import { CommandError } from '../../base/command-error.ts'
+import { decodeJson, encodeJson } from '../../base/json.ts'
+import {
+  type Checked,
+  flag,
+  hex,
+  integer,
+  isObject,
+  listOf,
+  objectOf,
+  optional,
+  text,
+} from '../../base/pure/shapes.ts'
+import { CHUNK_BYTES, decodeExtents, type Extent } from '../../objects/catalog/records.ts'
+import { FolderTarget } from './folder-target.ts'
+import { masterKeyOf, seal, unseal } from './sealing.ts'
+import { StateReader } from './state-reader.ts'
+import { CONFIG_FILE, type Target, type TargetAddress } from './target.ts'
+
+const FORMAT = 1
+/** `owner` is the sealed id of the cluster, in base64. Opening it proves the key. */
+const isConfig = objectOf({
+  format: integer(1),
+  isEncrypted: flag,
+  salt: hex(32),
+  owner: text(200),
+})
+const isManifest = objectOf({
+  atMs: integer(0),
+  clusterId: hex(32),
+  index: integer(0),
+  stateBytes: integer(1),
+  /** The size of the chunks that the state names. */
+  chunkBytes: integer(0),
+  /** The chunks of which the cluster had no copy. */
+  missing: listOf(text(64), 1000),
+  /** The admin tokens that open the secrets of functions, under whichever topic. */
+  tokens: listOf(text(200), 1000),
+  /** The tick of the schedule that has made it. */
+  tickMs: optional(integer(0)),
+})
+export type Manifest = Checked<typeof isManifest>
+/** `name` is its number in eight digits, a hyphen and random digits. */
+export type StoredBackup = Manifest & { readonly name: string; readonly id: number }
+
+export const PATHS = {
+  manifest: (backup: string) => `backups/${backup}`,
+  state: (backup: string, piece: number) => `states/${backup}.${piece}`,
+  blobs: (backup: string) => `states/${backup}.blobs`,
+  chunk: (name: string) => `chunks/${name.slice(0, 2)}/${name}`,
+} as const
+
+/** Where the backups are, and the operator's key; null if they are not encrypted. */
+export interface RepositoryAccess extends TargetAddress {
+  readonly key: string | null
+}
+
+export async function targetAt({ location, s3 }: TargetAddress): Promise<Target> {
+  return s3
+    ? new (await import('./s3-target.ts')).S3Target(location, s3)
+    : new FolderTarget(location)
+}
+
+export class Repository {
+  readonly location: string
+  readonly target: Target
+  readonly #master: Buffer | null
+  #config: Checked<typeof isConfig>
+
+  private constructor(
+    location: string,
+    target: Target,
+    master: Buffer | null,
+    config: Checked<typeof isConfig>,
+  ) {
+    this.location = location
+    this.target = target
+    this.#master = master
+    this.#config = config
+  }
+
+  /** With `newOwner`, a target without backups is prepared for the cluster of that id. */
+  static async open(access: RepositoryAccess, newOwner?: string): Promise<Repository> {
+    const { location, key } = access
+    const target = await targetAt(access)
+    const bytes = await target.read(CONFIG_FILE)
+    if (bytes === null) await requireUnused(location, target, newOwner !== undefined)
+    const config =
+      bytes === null
+        ? {
+            format: FORMAT,
+            isEncrypted: key !== null,
+            salt: randomBytes(16).toString('hex'),
+            owner: '',
+          }
+        : decodeJson(bytes)
+    if (isObject(config) && Number(config.format) > FORMAT)
+      throw new CommandError(
+        'unsupported',
+        `${location} has backups of format ${config.format}, but this version reads ${FORMAT}`,
+        'Use the version of raft-p2p that wrote them',
+      )
+    if (!isConfig(config))
+      throw new CommandError(
+        'bad-file',
+        `${CONFIG_FILE} in ${location} is damaged`,
+        `Copy ${CONFIG_FILE}.copy over it`,
+      )
+    if (config.isEncrypted !== (key !== null))
+      throw new CommandError(
+        'bad-request',
+        config.isEncrypted
+          ? `the backups in ${location} are encrypted, so --key-file is required`
+          : `the backups in ${location} are not encrypted, so --no-encryption is required in place of a key`,
+      )
+    const repository = new Repository(
+      location,
+      target,
+      key === null ? null : await masterKeyOf(key, config.salt),
+      config,
+    )
+    if (bytes === null) await repository.giveTo(newOwner ?? '')
+    if (repository.owner !== undefined) return repository
+    throw new CommandError(
+      'bad-request',
+      `the key does not open the backups in ${location}`,
+      `Name the key file that was used at first. If this is it, copy ${CONFIG_FILE}.copy over ${CONFIG_FILE}`,
+    )
+  }
+
+  /** It is the same under every name of the target. */
+  get id(): string {
+    return this.#config.salt.slice(0, 12)
+  }
+
+  /** The id of the only cluster that may add and prune backups. */
+  get owner(): string | undefined {
+    return unseal(this.#master, CONFIG_FILE, Buffer.from(this.#config.owner, 'base64'))?.toString()
+  }
+
+  /** The configuration is written twice, because nothing can be read without its salt. */
+  async giveTo(clusterId: string): Promise<void> {
+    this.#config = {
+      ...this.#config,
+      owner: Buffer.concat(seal(this.#master, CONFIG_FILE, Buffer.from(clusterId))).toString(
+        'base64',
+      ),
+    }
+    for (const path of [CONFIG_FILE, `${CONFIG_FILE}.copy`])
+      await this.target.write(path, [encodeJson(this.#config)])
+  }
+
+  requireOwner(clusterId: string | null): void {
+    if (this.owner === clusterId) return
+    throw new CommandError(
+      'wrong-cluster',
+      `${this.location} has the backups of cluster ${this.owner}, but this is cluster ${clusterId}`,
+      'Choose another target. If this cluster replaces that one, as after a restore, run raft-p2p backup init with --take-over',
+    )
+  }
+
+  write(path: string, content: Uint8Array): Promise<void> {
+    return this.target.write(path, seal(this.#master, path, content))
+  }
+
+  /** Throws CommandError `bad-file` if the file is missing or damaged. */
+  async read(path: string): Promise<Buffer> {
+    const file = await this.target.read(path)
+    const content = file && unseal(this.#master, path, file)
+    if (content !== null) return content
+    throw new CommandError(
+      'bad-file',
+      `${path} is ${file === null ? 'missing' : 'damaged'}`,
+      'See what else is damaged with: raft-p2p backup verify',
+    )
+  }
+
+  /** Returns the names of the backups, the oldest first. */
+  async names(): Promise<string[]> {
+    return [...(await this.target.list('backups/')).keys()]
+      .flatMap((path) => /^backups\/(\d{8}-[0-9a-f]+)$/.exec(path)?.[1] ?? [])
+      .sort()
+  }
+
+  async backup(name: string): Promise<StoredBackup> {
+    const manifest = decodeJson(await this.read(PATHS.manifest(name)))
+    if (!isManifest(manifest))
+      throw new CommandError('bad-file', `${PATHS.manifest(name)} is no manifest`)
+    return { ...manifest, name, id: Number(name.slice(0, 8)) }
+  }
+
+  async blobsOf({ name }: StoredBackup): Promise<Extent[]> {
+    return decodeExtents(await this.read(PATHS.blobs(name)))
+  }
+
+  async *snapshotOf({ name, stateBytes }: StoredBackup): AsyncGenerator<Uint8Array> {
+    for (let at = 0; at * CHUNK_BYTES < stateBytes; at++)
+      yield await this.read(PATHS.state(name, at))
+  }
+
+  stateOf(backup: StoredBackup): StateReader {
+    return new StateReader(backup.stateBytes, () => this.snapshotOf(backup))
+  }
+}
+
+async function requireUnused(location: string, target: Target, mayCreate: boolean): Promise<void> {
+  if ((await target.read(`${CONFIG_FILE}.copy`)) !== null)
+    throw new CommandError(
+      'bad-file',
+      `${CONFIG_FILE} in ${location} is missing`,
+      `Copy ${CONFIG_FILE}.copy to that name`,
+    )
+  if (!mayCreate)
+    throw new CommandError(
+      'not-found',
+      `${location} has no ${CONFIG_FILE}, so it is not mounted, or is no target of backups yet`,
+      'Prepare a new target with: raft-p2p backup init',
+    )
+  for (const folder of ['backups/', 'states/', 'chunks/']) {
+    if ((await target.list(folder)).size > 0)
+      throw new CommandError(
+        'not-empty',
+        `a new target must have no ${folder}, but ${location} has`,
+        'Choose an empty folder or prefix',
+      )
+  }
+}

@@ -1,0 +1,21 @@
+/** The schedule of backups, as a command asks for it and as the cluster stores it. */
+import { type Checked, integer, objectOf, optional, orNull, text } from '../../base/pure/shapes.ts'
+
+const WANTED = {
+  location: text(2048),
+  s3: optional(
+    objectOf({
+      accessKeyId: text(256),
+      secretAccessKey: text(256),
+      sessionToken: optional(text(4096)),
+      region: text(64),
+    }),
+  ),
+  key: orNull(text(1024)),
+  cron: text(200),
+  keep: text(100),
+  bytesPerSecond: optional(integer(1)),
+}
+export const isWanted = objectOf(WANTED)
+export const isSchedule = objectOf({ ...WANTED, sinceMs: integer(0), member: integer(1) })
+export type Schedule = Checked<typeof isSchedule>

@@ -1,0 +1,168 @@
+/** Answers an administrator's requests about restore points, for `undo` and `backup`. */
+import { crc32 } from 'node:zlib'
+import { ByteReader, orNull } from '../../protocol/bytes.ts'
+import type { PointRequests, Revival } from '../../protocol/points.ts'
+import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
+import type { ObjectPath } from '../catalog/objects.ts'
+import {
+  blobOf,
+  type Chunk,
+  isAttributes,
+  isBucketSettings,
+  isContent,
+  KEYS,
+} from '../catalog/records.ts'
+import { layoutOf } from '../chunks/placement.ts'
+import { Semaphore } from '../chunks/semaphore.ts'
+import { Spreader } from '../chunks/spreader.ts'
+import { invalid, ObjectError } from '../errors.ts'
+import { type Caller, propose } from '../host.ts'
+import { requireLevel } from '../native/layout-requests.ts'
+import type { ObjectStore } from '../store.ts'
+import { changePoint, pointGone, storedPoints, takePoint } from './taking.ts'
+
+export type PointRequest = {
+  [Type in keyof PointRequests]: { readonly type: Type } & PointRequests[Type][0]
+}[keyof PointRequests]
+
+const PAGE_CHUNKS = 2000
+const REVIVALS_MAX = 64
+
+export class PointSession {
+  readonly #store: ObjectStore
+  readonly #caller: Caller
+  /** The pieces so far of the chunk that is being refilled. */
+  #refill = Buffer.alloc(0)
+
+  constructor(store: ObjectStore, caller: Caller) {
+    this.#store = store
+    this.#caller = caller
+  }
+
+  /** The node has caught up, and the caller is an administrator. */
+  async run(request: PointRequest, body: Uint8Array): Promise<unknown> {
+    const { host, copies } = this.#store
+    requireLevel(host)
+    switch (request.type) {
+      case 'points':
+        return host.read(storedPoints)
+      case 'takePoint':
+        return takePoint(this.#store, request.reason)
+      case 'removePoint':
+        return void (await propose(host, { type: 'removePoint', point: request.blob }))
+      case 'holdPoint': {
+        const { blob: point, step } = request
+        return changePoint(
+          host,
+          step === 'begin'
+            ? { type: 'beginPoint', point }
+            : { type: 'renewPoint', point, isTaken: step === 'taken' },
+        )
+      }
+      case 'readChunk': {
+        const { layout, file } = await this.#find(request.chunk)
+        return copies.fetch(layout, file, { start: 0, end: file.size })
+      }
+      case 'reviveBucket': {
+        const settings = headOf(body)
+        if (!isBucketSettings(settings)) throw invalid('the body', 'the row of a bucket', settings)
+        if (await host.read((catalog) => catalog.bucket(request.bucket))) return null
+        return this.#store.createBucket(
+          this.#caller,
+          request.bucket,
+          isBucketSettings.pick(settings),
+        )
+      }
+      case 'reviveFiles':
+        return this.#reviveAll(request, new ByteReader(body))
+      case 'lostChunks':
+        return host.read((catalog) => {
+          const [layout, page] = [
+            layoutOf(catalog, host),
+            catalog.chunks('', request.after, PAGE_CHUNKS),
+          ]
+          const isLost = ({ name, holders }: Chunk): boolean =>
+            !holders.some((one) => layout.isSound(one)) && !catalog.has(KEYS.garbage(blobOf(name)))
+          return {
+            chunks: page.filter(isLost).map(({ name }) => name),
+            next: page[PAGE_CHUNKS - 1]?.name ?? null,
+          }
+        })
+      case 'refillChunk':
+        return this.#refillWith(request, body)
+    }
+  }
+
+  #find(
+    name: string,
+  ): Promise<{ layout: ReturnType<typeof layoutOf>; file: Chunk & { store: string } }> {
+    const { host } = this.#store
+    return host.read((catalog) => {
+      const [chunk, layout] = [catalog.chunk(name), layoutOf(catalog, host)]
+      if (chunk === null) throw pointGone()
+      return { layout, file: { ...chunk, store: layout.store.id } }
+    })
+  }
+
+  /** The members that get a copy list themselves as its holders (repair-step.ts). */
+  async #refillWith(
+    { chunk, start }: PointRequests['refillChunk'][0],
+    piece: Uint8Array,
+  ): Promise<void> {
+    const { layout, file } = await this.#find(chunk)
+    if (start !== 0 && start !== this.#refill.length)
+      throw new ObjectError('ServiceUnavailable', 'a piece of the chunk is missing; send it again')
+    const bytes = Buffer.concat([this.#refill.subarray(0, start), piece])
+    this.#refill = bytes.length < file.size ? bytes : Buffer.alloc(0)
+    if (bytes.length < file.size) return
+    if (bytes.length > file.size || crc32(bytes) !== file.crc)
+      throw new ObjectError('BadDigest', `the data does not match the checksum of chunk ${chunk}`)
+    await (await new Spreader(this.#store.host, this.#store.copies).spread(layout, file, bytes))
+      .settled
+  }
+
+  #reviveAll(request: PointRequests['reviveFiles'][0], rows: ByteReader): Promise<Revival[]> {
+    const { bucket, keys, isDryRun, isMissingOnly } = request
+    const objects = keys.map((key) => {
+      const row = orNull(() => rows.bytes())
+      const object = row && isContent(headOf(row)) && orNull(() => decodeObject(row))
+      if (!object || !isAttributes(object.attributes))
+        throw invalid('the row of a key', 'that of an object', key)
+      return [key, object] as const
+    })
+    const workers = new Semaphore(REVIVALS_MAX)
+    const revive = async (key: string, old: StoredObject): Promise<Revival> => {
+      const present = await this.#store.host.read((catalog) => catalog.object(bucket, key))
+      if (present !== null && (isMissingOnly || described(present) === described(old)))
+        return 'same'
+      if (!isDryRun) await this.#revive({ bucket, key }, old, isMissingOnly)
+      return present === null ? 'added' : 'changed'
+    }
+    return Promise.all(objects.map(([key, old]) => workers.run(() => revive(key, old))))
+  }
+
+  async #revive(path: ObjectPath, old: StoredObject, isMissingOnly: boolean): Promise<void> {
+    const content = isContent.pick(old)
+    const request = {
+      ...path,
+      attributes: old.attributes,
+      condition: isMissingOnly ? { noneMatch: ['*'] } : {},
+    }
+    const extents = old.extents.filter(({ size }) => size > 0)
+    const written =
+      extents.length > 0
+        ? this.#store.change(this.#caller, { type: 'revive', ...request, content, extents })
+        : this.#store.put(this.#caller, request, {
+            ...content,
+            bytes: [old.inline],
+            digest: () => content,
+          })
+    await written.catch((error: ObjectError) => {
+      if (error.code !== 'PreconditionFailed') throw error
+    })
+  }
+}
+
+function described({ size, etag, modifiedMs, attributes }: StoredObject): string {
+  return JSON.stringify([size, etag, modifiedMs, attributes])
+}

@@ -1,0 +1,122 @@
+/** Takes restore points, on request and by the schedule. */
+import { parseRetention } from '../../base/retention.ts'
+import { POINTS_LEVEL, type PointInfo, RENEW_MS } from '../../protocol/points.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import type { Change } from '../catalog/changes.ts'
+import { KEYS, type Point } from '../catalog/records.ts'
+import { ObjectError, requireDone } from '../errors.ts'
+import { type Host, propose } from '../host.ts'
+import type { ObjectStore } from '../store.ts'
+
+const RETRY_MS_MAX = 300_000
+
+export function storedPoints(catalog: Catalog): (PointInfo & NonNullable<Point['stored']>)[] {
+  return catalog.points().flatMap(({ blob, stored }) => (stored ? { ...stored, blob } : []))
+}
+
+export function pointGone(): ObjectError {
+  return new ObjectError(
+    'NoSuchKey',
+    'the restore point is gone: it was removed, has expired, or had to make room',
+  )
+}
+
+export async function changePoint(host: Host, change: Change): Promise<void> {
+  const outcome = await propose(host, change)
+  if (outcome === 'outdated') throw pointGone()
+  requireDone(outcome)
+}
+
+/** `keys` is a fingerprint from before the call. A change after it only causes one more point. */
+export async function takePoint(
+  { host, transfers }: ObjectStore,
+  reason: string,
+  keys = '',
+): Promise<PointInfo> {
+  const point = host.randomId()
+  const renew = (): Promise<void> => changePoint(host, { type: 'renewPoint', point, isTaken: true })
+  async function* renewing(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    let dueMs = 0
+    for await (const piece of bytes) {
+      if (host.nowMs() >= dueMs) dueMs = await renew().then(() => host.nowMs() + RENEW_MS)
+      yield piece
+    }
+  }
+  try {
+    await changePoint(host, { type: 'beginPoint', point, store: host.randomId() })
+    await host.catchUp()
+    const atMs = host.wallClockMs()
+    const facts = await host.read((catalog) => ({
+      objects: catalog.counter(KEYS.usage('')).count,
+      fingerprint: fingerprintOf(catalog, keys),
+    }))
+    await host.withSnapshot((size, bytes) =>
+      transfers.write(point, renewing(bytes), ({ blob }) =>
+        changePoint(host, { type: 'storePoint', blob, summary: { ...facts, atMs, reason, size } }),
+      ),
+    )
+  } catch (error) {
+    // If this fails too, the point expires.
+    await propose(host, { type: 'removePoint', point }).catch(() => {})
+    throw error
+  }
+  await host.catchUp()
+  const taken = (await host.read(storedPoints)).find(({ blob }) => blob === point)
+  if (taken === undefined) throw pointGone()
+  return taken
+}
+
+function fingerprintOf(catalog: Catalog, keys: string): string {
+  return `${catalog.counter(KEYS.fileChanges).count} ${keys}`
+}
+
+/** On the leader, takes a point in each period in which keys or files have changed. */
+export class PointSchedule {
+  readonly #store: ObjectStore
+  /** When this node last looked for changes, or started. */
+  #lookedMs: number
+  #hasLooked = false
+  #isRunning = false
+
+  constructor(store: ObjectStore) {
+    this.#store = store
+    this.#lookedMs = store.host.nowMs()
+  }
+
+  /** Call it about once a second. It never rejects. */
+  async run(): Promise<void> {
+    const { host } = this.#store
+    if (this.#isRunning || !host.view().isLeader) return
+    const { restorePoints, featureLevel } = host.settings()
+    const tiers = parseRetention(restorePoints ?? '')
+    if (tiers === null || featureLevel < POINTS_LEVEL) return
+    const everyMs = Math.min(...tiers.map((one) => one.everyMs))
+    this.#isRunning = true
+    await this.#takeIfDue(everyMs).catch(({ message }: Error) => {
+      this.#lookedMs = host.nowMs() - Math.max(0, everyMs - RETRY_MS_MAX)
+      host.warn('no restore point could be taken', message)
+    })
+    this.#isRunning = false
+  }
+
+  async #takeIfDue(everyMs: number): Promise<void> {
+    const { host } = this.#store
+    const isEarly = host.nowMs() < this.#lookedMs + everyMs
+    if (isEarly && this.#hasLooked) return
+    const newest = async () =>
+      (await host.read(storedPoints)).findLast(({ reason }) => reason === '')
+    const last = await newest()
+    // A restart does not postpone the next point, and a new cluster waits one period for its first.
+    if (last === undefined ? isEarly : Math.abs(host.wallClockMs() - last.atMs) < everyMs) return
+    this.#lookedMs = host.nowMs()
+    this.#hasLooked = true
+    const keys = await host.keysFingerprint()
+    const known = (await newest())?.fingerprint
+    const isNew = await host.read((catalog) =>
+      known === undefined
+        ? keys !== '' || catalog.has(KEYS.buckets)
+        : known !== fingerprintOf(catalog, keys),
+    )
+    if (isNew) await takePoint(this.#store, '', keys)
+  }
+}

@@ -1,0 +1,122 @@
+/** The format of backups: its fixture, its seal, and a prune that is interrupted at each step. */
+import { scryptSync, subtle } from 'node:crypto'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { objectsIn } from '../../../cli/backup/reading.ts'
+import { prune } from '../../../node/backup/prune.ts'
+import { PATHS, Repository } from '../../../node/backup/repository.ts'
+import { seal, unseal } from '../../../node/backup/sealing.ts'
+import { chunksOfExtent } from '../../../objects/catalog/records.ts'
+import { temporaryDirectory } from '../../support/storage/storage.ts'
+
+const FIXTURE = fileURLToPath(new URL('../../fixtures/backup-1/target', import.meta.url))
+const KEY = 'the key of the fixture'
+const KEPT = { greeting: 'hello', 'bucket/small': 'small' }
+const CONTENTS = [
+  { ...KEPT, 'bucket/old': 'old'.repeat(6000) },
+  { ...KEPT, 'bucket/new': 'new'.repeat(6000) },
+]
+
+const location = temporaryDirectory()
+const reset = () => cpSync(FIXTURE, location, { recursive: true })
+reset()
+const repository = await Repository.open({ location, key: KEY })
+const pruned = (signal = new AbortController().signal) =>
+  prune(repository, [{ everyMs: 1000, count: 1 }], signal, true)
+test.after.each(reset)
+
+async function contents() {
+  const all = []
+  for (const name of await repository.names()) {
+    const state = repository.stateOf(await repository.backup(name))
+    const found: Record<string, string> = {
+      greeting: `${Buffer.from((await state.value('keys', 'greeting')) ?? [])}`,
+    }
+    for await (const [path, { inline, extents }] of objectsIn(state)) {
+      const chunks = extents
+        .flatMap(chunksOfExtent)
+        .map((one) => repository.read(PATHS.chunk(one.name)))
+      found[path] = `${Buffer.concat([inline, ...(await Promise.all(chunks))])}`
+    }
+    all.push(found)
+  }
+  return all
+}
+
+test('the fixture opens whole', async () => assert.equal(await contents(), CONTENTS))
+
+test('Web Crypto opens a file by docs/internals/backups.md', async () => {
+  const { salt } = JSON.parse(readFileSync(join(location, 'raft-p2p-backup.json'), 'utf8'))
+  const path = `backups/${(await repository.names())[0]}`
+  const file = readFileSync(join(location, path))
+  const master = await subtle.importKey(
+    'raw',
+    scryptSync(KEY, salt, 32, { N: 32768, r: 8, p: 3, maxmem: 1e8 }),
+    'HKDF',
+    false,
+    ['deriveKey'],
+  )
+  const derivation = {
+    name: 'HKDF',
+    hash: 'SHA-256',
+    salt: file.subarray(0, 16),
+    info: Buffer.from(path),
+  }
+  const key = await subtle.deriveKey(derivation, master, { name: 'AES-GCM', length: 256 }, false, [
+    'decrypt',
+  ])
+  const plain = await subtle.decrypt(
+    { name: 'AES-GCM', iv: new Uint8Array(12) },
+    key,
+    file.subarray(16),
+  )
+  assert.is(JSON.parse(`${Buffer.from(plain)}`).chunkBytes, 18_000)
+})
+
+test('a file that is changed, cut off or moved does not open', () => {
+  for (const master of [null, Buffer.alloc(32, 1)]) {
+    const file = Buffer.concat(seal(master, 'a', Buffer.from('content')))
+    assert.equal([`${unseal(master, 'a', file)}`, unseal(master, 'b', file)], ['content', null])
+    for (const [at, byte] of file.entries()) {
+      for (const damaged of [Buffer.from(file).fill(byte ^ 1, at, at + 1), file.subarray(0, at)])
+        assert.is(unseal(master, 'a', damaged), null)
+    }
+  }
+})
+
+test('a newer format and a damaged configuration are named', async () => {
+  for (const [text, wanted] of [
+    ['{"format":2}', 'of format 2'],
+    ['{"form', 'is damaged'],
+    ['null', 'is damaged'],
+  ] as const) {
+    writeFileSync(join(location, 'raft-p2p-backup.json'), text)
+    assert.match(await Repository.open({ location, key: KEY }).then(String, String), wanted)
+  }
+})
+
+test('an interrupted prune leaves each listed backup whole, and the next one finishes', async () => {
+  for (let steps = 0; steps < 4; steps++) {
+    let left = steps
+    const signal = { throwIfAborted: () => assert.ok(left-- > 0, 'interrupted') } as AbortSignal
+    assert.match(await pruned(signal).then(String, String), 'interrupted')
+    assert.equal(await contents(), CONTENTS.slice(Math.min(steps, 1)))
+    await pruned()
+    assert.equal(
+      [(await repository.target.list('')).size, await contents()],
+      [6, CONTENTS.slice(1)],
+    )
+    reset()
+  }
+})
+
+test('a prune removes nothing if it cannot read what stays', async () => {
+  rmSync(join(location, PATHS.blobs(`${(await repository.names())[1]}`)))
+  assert.match(await pruned().then(String, String), 'is missing')
+  assert.equal(await contents(), CONTENTS)
+})
+
+test.run()

@@ -12,6 +12,7 @@ import { SimFailure } from '../failure.ts'
 import { RollingHash } from '../rolling-hash.ts'
 import { unspread } from './claims.ts'
 import { DISK_TROUBLES } from './disk-troubles.ts'
+import { POINT_TROUBLES } from './point-troubles.ts'
 import { restoreOlderBackup } from './restore.ts'
 import { Site } from './site.ts'
 import { TROUBLES as CLUSTER_TROUBLES, start } from './troubles.ts'
@@ -20,7 +21,7 @@ import { Workload } from './workload.ts'
 const RESTORE = 'restore'
 /** This is no fault: the members start with zones. */
 const ZONES = 'zones'
-const TROUBLES = { ...CLUSTER_TROUBLES, ...DISK_TROUBLES }
+const TROUBLES = { ...CLUSTER_TROUBLES, ...DISK_TROUBLES, ...POINT_TROUBLES }
 export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE, ZONES]
 
 const FAULT_PHASE_MS = 30_000
@@ -123,12 +124,19 @@ async function live(site: Site, troubles: readonly string[], faultPhaseMs: numbe
     workload.start('resumption', ({ host }) => propose(host, { type: 'resumeCollection' }))
     await recoveryPhase(site, workload)
   }
+  const points = oracle.catalog?.points() ?? []
+  for (const { blob: point } of points)
+    workload.start('removal of a point', ({ host }) =>
+      propose(host, { type: 'removePoint', point }),
+    )
+  if (points.length > 0) await recoveryPhase(site, workload)
   workload.checkHistory()
 }
 
 function drawTroubles(dice: Dice): string[] {
   const some = dice.shuffle(Object.keys(TROUBLES)).slice(0, dice.between(2, 7))
   if (dice.below(2) === 0) some.push(ZONES)
+  if (dice.below(3) === 0) some.push(...Object.keys(POINT_TROUBLES))
   return dice.below(3) === 0 ? [...some, RESTORE] : some
 }
 

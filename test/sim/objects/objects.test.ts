@@ -22,10 +22,13 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 8, troubles: ['two removals during an upload'] },
   { seed: 10, troubles: ['flipped bits beside a stopped member'] },
   { seed: 10, troubles: ['partition', 'flipped bits', 'kill'] },
+  { seed: 1, troubles: ['partition', 'flipped bits', 'kill'] },
   { seed: 1, troubles: ['uploads of an app', 'partition'] },
   { seed: 1, troubles: ['zones', 'dead disk', 'hung disk', 'uploads to two zones'] },
   { seed: 2, troubles: ['zones', 'read-only disk', 'unmounted disk', 'change of layout'] },
-  { seed: 3, troubles: ['zones', 'new member', 'drain', 'replaced disk'] },
+  { seed: 6, troubles: ['zones', 'new member', 'drain', 'replaced disk'] },
+  { seed: 1, troubles: ['restore points', 'backups', 'flipped bits'] },
+  { seed: 2, troubles: ['restore points', 'backups', 'kill of the leader', 'removal', 'restore'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length
@@ -86,6 +89,8 @@ if (IS_WHOLE) {
         'a failed disk is reported',
         'a replaced disk is accepted',
         'a member is drained',
+        'a deleted object is revived',
+        'a backup has held its chunks',
         'an upload has reached two zones',
         'the loss of a zone is called safe',
         'the loss of a zone is called unsafe',

@@ -35,6 +35,8 @@ export class Oracle {
   /** The disks by the names of their machines, without those of removed members. */
   readonly disks = new Map<string, SimChunkDisk>()
   readonly downloads = new Set<Download>()
+  /** The chunks that the snapshot of each point names. */
+  readonly points = new Map<string, readonly string[]>()
   /** It is true from a restore until the operator agrees. */
   isHeld = false
   #index = 0
@@ -50,7 +52,7 @@ export class Oracle {
     this.#count = count
   }
 
-  /** The chunks that an object or a part needs. */
+  /** The chunks that an object, a part or a point needs. */
   get chunks(): (Chunk & { readonly path: string })[] {
     const { catalog } = this
     const store = catalog?.store?.id
@@ -128,7 +130,13 @@ export class Oracle {
 
   /** Checks what must hold for each chunk at all times. */
   checkCopies(): void {
-    for (const chunk of this.chunks) {
+    const { chunks } = this
+    for (const [point, names] of this.points) {
+      const lost = names.find((name) => !chunks.some((one) => one.name === name))
+      if (lost !== undefined && this.catalog?.point(point))
+        wrong('point', `${lost} is garbage or unknown, but point ${point} names it`)
+    }
+    for (const chunk of chunks) {
       const { name, path, version, holders } = chunk
       if (![...this.disks.values()].some((disk) => disk.hasGood(path)))
         wrong('last-copy', `no member has a good copy of ${name}, whose holders are ${holders}`)
@@ -161,7 +169,9 @@ export class Oracle {
     const used = usedChunks(catalog)
     for (const chunk of chunks) {
       const holders = this.holdersOf(chunk)
-      if (!used.delete(chunk.name)) return `no object uses ${chunk.name}`
+      const blob = blobOf(chunk.name)
+      const isOfPoint = catalog.point(blob) || (catalog.kept(blob) && catalog.points().length > 0)
+      if (!used.delete(chunk.name) && !isOfPoint) return `no object uses ${chunk.name}`
       if (holders.length !== Math.min(3, members.length)) return `${chunk.name} is on ${holders}`
       const bad = holders.find((name) => !this.disks.get(name)?.hasGood(chunk.path))
       if (bad !== undefined) return `${bad} has no good copy of ${chunk.name}`

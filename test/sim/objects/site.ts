@@ -52,7 +52,8 @@ export class Site {
     this.oracle = new Oracle(count)
     this.options = {
       replaceAfterMs: dice.pick([3000, 6000, 600_000]),
-      repairAfterMs: dice.pick([0, 9000, 600_000]),
+      repairAfterMs: dice.pick([null, 9000, 600_000]),
+      restorePointsShare: 50,
       zone: null,
       capacity: null,
       repairBytesPerSecond: dice.pick([2, 32]) * MIB,

@@ -1,0 +1,82 @@
+/**
+ * Takes, uses and removes restore points. The oracle learns what a point names from its snapshot,
+ * and not from the eras.
+ */
+import { StateReader } from '../../../node/backup/state-reader.ts'
+import { decodeObject } from '../../../objects/catalog/catalog.ts'
+import { isContent, KEYS } from '../../../objects/catalog/records.ts'
+import { ObjectError } from '../../../objects/errors.ts'
+import { propose } from '../../../objects/host.ts'
+import { PointSession } from '../../../objects/points/requests.ts'
+import { takePoint } from '../../../objects/points/taking.ts'
+import { pause } from '../apps/app-context.ts'
+import type { ObjectNode } from './object-node.ts'
+import { chunksOf } from './oracle.ts'
+import type { Site } from './site.ts'
+import type { Trouble } from './troubles.ts'
+import { BUCKET, ROOT } from './workload.ts'
+
+const RESTORED = 'restored'
+
+export const POINT_TROUBLES: Readonly<Record<string, Trouble>> = {
+  'restore points': (site) =>
+    repeat(site, async ({ store, host }) => {
+      const { dice, count } = site.world
+      const [point, session] = [await takePoint(store, 'simulated'), new PointSession(store, ROOT)]
+      const state = new StateReader(point.size, async function* () {
+        for (const chunk of chunksOf([point]))
+          yield (await session.run({ type: 'readChunk', chunk }, Uint8Array.of())) as Uint8Array
+      })
+      site.oracle.points.set(point.blob, chunksOf([point, ...(await state.blobs())]))
+      await pause(dice.between(1, 8000))
+      // Half of the objects are revived, while their point may be on its way out.
+      const rows = []
+      for await (const { value } of state.items('catalog', KEYS.object(BUCKET, '')))
+        rows.push(decodeObject(value))
+      if (dice.below(2) === 0) await propose(host, { type: 'removePoint', point: point.blob })
+      if (!site.oracle.catalog?.bucket(RESTORED)) await store.createBucket(ROOT, RESTORED, {})
+      for (const row of rows.filter(({ isInline }) => !isInline && dice.below(2) === 0)) {
+        await pause(dice.between(1, 1000))
+        const { extents, attributes } = row
+        const wasDeleted = extents.some(({ blob }) => site.oracle.catalog?.kept(blob))
+        const object = { bucket: RESTORED, key: dice.hex(1), condition: {}, attributes }
+        await store.change(ROOT, {
+          type: 'revive',
+          ...object,
+          content: isContent.pick(row),
+          extents,
+        })
+        if (wasDeleted) count('a deleted object is revived')
+      }
+    }),
+
+  /** A backup holds a point without a stored snapshot, and may be slow between its steps. */
+  backups: (site) =>
+    repeat(site, async ({ host }) => {
+      const [{ dice, count }, point] = [site.world, host.randomId()]
+      await propose(host, { type: 'beginPoint', point })
+      await pause(dice.between(1, 3000))
+      const blobs = await host.withSnapshot((size, bytes) =>
+        new StateReader(size, () => bytes).blobs(),
+      )
+      site.oracle.points.set(point, chunksOf(blobs))
+      await pause(dice.between(1, 3000))
+      await propose(host, { type: 'renewPoint', point, isTaken: true })
+      await pause(dice.between(1, 8000))
+      await propose(host, { type: 'removePoint', point })
+      count('a backup has held its chunks')
+    }),
+}
+
+async function repeat(site: Site, task: (node: ObjectNode) => Promise<void>): Promise<void> {
+  const { dice } = site.world
+  for (let left = 3; left > 0 && site.nodes.length > 0; left--) {
+    const node = dice.pick(site.nodes)
+    node.launch('use of a point', () =>
+      task(node).catch((error) => {
+        if (!(error instanceof ObjectError)) throw error
+      }),
+    )
+    await pause(dice.between(1, 3000))
+  }
+}

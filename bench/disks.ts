@@ -12,21 +12,9 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { crc32 } from 'node:zlib'
-import { runWhole } from '../base/pure/slices.ts'
-import { nodeDisk } from '../directory/node-disk.ts'
-import { FEATURE_LEVEL } from '../node/members/feature-level.ts'
-import { appliedOptions } from '../node/runtime/replica-options.ts'
-import { readState } from '../node/snapshots/reseed.ts'
-import { reseed } from '../node/snapshots/reseed-directory.ts'
-import { KvMachine } from '../node/state/kv/kv.ts'
-import { type IdentityRecord, readIdentity } from '../node/storage/identity.ts'
-import { storageIn } from '../node/storage/open-storage.ts'
-import { applyChange } from '../objects/catalog/apply.ts'
-import type { Catalog } from '../objects/catalog/catalog.ts'
-import { type Change, encodeChange } from '../objects/catalog/changes.ts'
 import { CHUNK_BYTES, chunkName } from '../objects/catalog/records.ts'
 import { pathOf } from '../objects/chunks/own-copies.ts'
-import { LIMITS, S3_PORT } from '../options/config.ts'
+import { S3_PORT } from '../options/config.ts'
 import { leading } from '../test/process/etcd/programs.ts'
 import { DiskCluster } from '../test/process/objects/disk-cluster.ts'
 import {
@@ -42,6 +30,7 @@ import { cleanUp, eventually } from '../test/support/process/harness.ts'
 import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
 import { cpuMs, quiet } from './machine.ts'
 import { rateOf } from './objects/clients.ts'
+import { fillCatalog } from './objects/stopped-node.ts'
 import { inTurns } from './objects/turns.ts'
 
 const ROUNDS = 5
@@ -128,55 +117,33 @@ async function far(): Promise<void> {
 
 /** Gives a stopped node objects whose chunks are hard links to sparse files of zeros. */
 async function addChunks(directory: string, folder: string, count: number): Promise<void> {
-  const identity = readIdentity(nodeDisk, directory) as IdentityRecord
-  const storage = storageIn(nodeDisk, directory, identity)
-  const log = storage.openLog('open')
-  const old = await readState(
-    log,
-    storage.openSnapshots(),
-    `${identity.clusterId}`,
-    appliedOptions(new KvMachine(), LIMITS),
-  )
-  await new Promise<void>((resolve) => log.close(resolve))
-  const catalog = old.applied.changes?.catalog as Catalog
-  const apply = (change: Change): unknown =>
-    runWhole(applyChange(catalog, encodeChange(change), FEATURE_LEVEL))
-  const chunks = Array(BLOB_CHUNKS).fill({
-    crc: crc32(Buffer.alloc(CHUNK_BYTES)),
-    holders: [old.record.configuration.nextMemberId],
-  })
-  for (let made = 0; made < count; made += BLOB_CHUNKS) {
-    const id = randomBytes(12).toString('hex')
-    const content = { size: BLOB_CHUNKS * CHUNK_BYTES, etag: id, modifiedMs: 0 }
-    apply({ type: 'beginBlob', blob: id, writer: 1 })
-    apply({
-      type: 'putBlob',
-      bucket: 'bucket',
-      key: id,
-      condition: {},
-      attributes: { headers: [] },
-      content,
-      blob: { id, chunks },
+  await fillCatalog(directory, (apply, store, member) => {
+    const chunks = Array(BLOB_CHUNKS).fill({
+      crc: crc32(Buffer.alloc(CHUNK_BYTES)),
+      holders: [member],
     })
-    const [first = '', ...others] = chunks.map((_, at) =>
-      join(folder, pathOf({ store: `${catalog.store?.id}`, name: chunkName(id, at) })),
-    )
-    mkdirSync(dirname(first), { recursive: true })
-    writeFileSync(first, '')
-    truncateSync(first, CHUNK_BYTES)
-    for (const path of others) linkSync(first, path)
-  }
-  await reseed(
-    {
-      disk: nodeDisk,
-      directory,
-      identity,
-      clusterId: randomBytes(16).toString('hex'),
-      urls: [],
-      reason: 'bench',
-    },
-    old,
-  )
+    for (let made = 0; made < count; made += BLOB_CHUNKS) {
+      const id = randomBytes(12).toString('hex')
+      const content = { size: BLOB_CHUNKS * CHUNK_BYTES, etag: id, modifiedMs: 0 }
+      apply({ type: 'beginBlob', blob: id, writer: 1 })
+      apply({
+        type: 'putBlob',
+        bucket: 'bucket',
+        key: id,
+        condition: {},
+        attributes: { headers: [] },
+        content,
+        blob: { id, chunks },
+      })
+      const [first = '', ...others] = chunks.map((_, at) =>
+        join(folder, pathOf({ store, name: chunkName(id, at) })),
+      )
+      mkdirSync(dirname(first), { recursive: true })
+      writeFileSync(first, '')
+      truncateSync(first, CHUNK_BYTES)
+      for (const path of others) linkSync(first, path)
+    }
+  })
 }
 
 /** Returns the number of reads and writes that have reached the block device. */

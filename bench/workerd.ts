@@ -15,7 +15,7 @@ import {
   signalAll,
   startApps,
 } from '../test/process/functions/workerd/app-cluster.ts'
-import { raw } from '../test/process/objects/s3-cluster.ts'
+import { startMinio } from '../test/process/objects/s3-programs.ts'
 import { freePort } from '../test/support/free-port.ts'
 import {
   agreed,
@@ -82,31 +82,8 @@ async function deploys(apps: readonly AppNode[]): Promise<void> {
 }
 
 async function startOnMinio(): Promise<string> {
-  const [s3, web, own] = [await freePort(), await freePort(), await freePort()].map(
-    (port) => `127.0.0.1:${port}`,
-  )
-  const keys = { accessKeyId: 'benchmark', secretAccessKey: 'benchmark' }
-  new Running({
-    command: [
-      'minio',
-      'server',
-      temporaryDirectory(),
-      `--address=${s3}`,
-      `--console-address=${web}`,
-    ],
-    env: {
-      MINIO_ROOT_USER: keys.accessKeyId,
-      MINIO_ROOT_PASSWORD: keys.secretAccessKey,
-      MINIO_UPDATE: 'off',
-      MINIO_BROWSER: 'off',
-    },
-  })
-  await eventually('MinIO', () =>
-    raw(`http://${s3}`, keys, { method: 'PUT', path: '/bench' }).then(
-      ({ status }) => status === 200,
-      () => false,
-    ),
-  )
+  const { endpoint, credentials: keys } = await startMinio('bench')
+  const own = `127.0.0.1:${await freePort()}`
   const flags = [
     '--experimental',
     '--cluster-addr=127.0.0.1:0',
@@ -119,7 +96,7 @@ async function startOnMinio(): Promise<string> {
       WORKERD_ESBUILD: join(ROOT, 'node_modules/.bin/esbuild'),
       WORKERD_CLUSTER_KEY: 'k'.repeat(32),
       WORKERD_CLUSTER_BUCKET: 's3://bench',
-      AWS_ENDPOINT_URL_S3: `http://${s3}`,
+      AWS_ENDPOINT_URL_S3: `${endpoint}`,
       AWS_REGION: 'us-east-1',
       AWS_ACCESS_KEY_ID: keys.accessKeyId,
       AWS_SECRET_ACCESS_KEY: keys.secretAccessKey,

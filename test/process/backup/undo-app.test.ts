@@ -50,7 +50,8 @@ step('DROP TABLE is undone, a replaced secret stays replaced, and no request fai
       assert.is(await other.ask('d1-increment/count'), await sleep(50, count))
   }
   const visitor = async () => {
-    while (!isDone) assert.is(await other.ask('secret', 'ledger'), await sleep(50, 'new'))
+    for (; !isDone; await sleep(50))
+      assert.is((await other.send('secret', 'ledger', { signal: null })).text, '"new"')
   }
   await Promise.all([undone, neighbour(), visitor()])
   await holds(3)

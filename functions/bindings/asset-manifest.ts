@@ -38,16 +38,3 @@ export interface Manifest {
 export function manifestIn(bytes: Uint8Array): Manifest {
   return decodeJsonObject(bytes) as unknown as Manifest
 }
-
-/**
- * Compiles a rule's pattern. `*` matches anything and is named `splat`; `:name` matches a segment
- * of the path or a label of the host.
- */
-export function expressionOf(pattern: string): RegExp {
-  const pathAt = pattern.startsWith('https://') ? pattern.indexOf('/', 'https://'.length) : 0
-  const source = pattern.replaceAll(/:([A-Za-z]\w*)|\W/g, (part, name: string, at: number) => {
-    if (name) return `(?<${name}>${at < pathAt ? '[^/.]' : '[^/]'}+)`
-    return part === '*' ? '(?<splat>.*)' : `\\${part}`
-  })
-  return new RegExp(`^${source}$`)
-}

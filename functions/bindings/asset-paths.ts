@@ -8,6 +8,10 @@ type Exists = (file: string) => boolean
 type Handling = Assets['htmlHandling']
 
 const INDEX = '/index.html'
+/**
+ * No deeper folder is searched for a 404 page, because each lookup costs the length of its path.
+ */
+const FOLDER_CHARS_MAX = 1024
 
 /**
  * Returns the file to serve at `path`, a redirect if `path` is a non-canonical spelling of an HTML
@@ -33,7 +37,7 @@ export function fallbackAt(
   exists: Exists,
 ): Found | null {
   if (handling === 'single-page-application' && exists(INDEX)) return { file: INDEX, status: 200 }
-  for (let folder = path; handling === '404-page' && folder !== ''; ) {
+  for (let folder = path.slice(0, FOLDER_CHARS_MAX); handling === '404-page' && folder !== ''; ) {
     folder = folder.slice(0, folder.lastIndexOf('/'))
     if (exists(`${folder}/404.html`)) return { file: `${folder}/404.html`, status: 404 }
   }

@@ -4,8 +4,9 @@
  */
 import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
-import { type AssetFile, expressionOf, type Manifest, manifestIn } from './asset-manifest.ts'
+import { type AssetFile, type Manifest, manifestIn } from './asset-manifest.ts'
 import { assetAt, fallbackAt } from './asset-paths.ts'
+import { globOf, match, type Pattern, patternOfRule } from './url-patterns.ts'
 
 type LoadBlob = (id: BlobId) => Promise<Uint8Array>
 /** The rules whose pattern matches, each with a function that fills in its placeholders. */
@@ -28,8 +29,8 @@ export class StaticAssets {
   /** The blobs by hash, least recently used first. */
   readonly #cache = new Map<string, { bytes: Promise<Uint8Array>; sizeBytes: number }>()
   #cachedBytes = 0
-  readonly #toAssets: readonly RegExp[]
-  readonly #toApp: readonly RegExp[]
+  readonly #toAssets: readonly Pattern[]
+  readonly #toApp: readonly Pattern[]
 
   constructor(options: Assets, load: LoadBlob) {
     this.#options = options
@@ -43,8 +44,8 @@ export class StaticAssets {
     const { runWorkerFirst, navigationPrefersAssets } = this.#options
     if (runWorkerFirst === true) return app()
     const url = new URL(request.url)
-    if (this.#toAssets.some((rule) => rule.test(url.pathname))) return this.fetch(request)
-    if (this.#toApp.some((rule) => rule.test(url.pathname))) return app()
+    if (this.#toAssets.some((rule) => match(rule, url.pathname))) return this.fetch(request)
+    if (this.#toApp.some((rule) => match(rule, url.pathname))) return app()
     const isNavigation = request.headers.get('sec-fetch-mode') === 'navigate'
     const mayFallBack = runWorkerFirst !== false || (navigationPrefersAssets && isNavigation)
     const response = await this.#answer(request, url, mayFallBack)
@@ -155,21 +156,17 @@ function eachSegment(path: string, convert: (segment: string) => string): string
   })
 }
 
-function globOf(rule: string): RegExp {
-  return new RegExp(`^${rule.replaceAll(/\W/g, (char) => (char === '*' ? '.*' : `\\${char}`))}$`)
-}
-
 function matcherOf<Rule extends { readonly pattern: string }>(
   rules: readonly Rule[],
 ): Matcher<Rule> {
-  const compiled = rules.map((rule) => ({ rule, expression: expressionOf(rule.pattern) }))
+  const compiled = rules.map((rule) => ({ rule, pattern: patternOfRule(rule.pattern) }))
   return ({ hostname, pathname }) =>
-    compiled.flatMap(({ rule, expression }) => {
+    compiled.flatMap(({ rule, pattern }) => {
       const text = rule.pattern[0] === '/' ? pathname : `https://${hostname}${pathname}`
-      const match = expression.exec(text)
-      if (match === null) return []
+      const found = match(pattern, text)
+      if (found === null) return []
       const fill = (template: string): string =>
-        template.replaceAll(/:([A-Za-z]\w*)/g, (all, name) => match.groups?.[name] ?? all)
+        template.replaceAll(/:([A-Za-z]\w*)/g, (all, name) => found.get(name) ?? all)
       return [{ rule, fill }]
     })
 }

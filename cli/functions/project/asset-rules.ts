@@ -2,11 +2,8 @@
  * The files `_redirects` and `_headers` among the assets. As in wrangler, an invalid line gets a
  * warning and is skipped.
  */
-import {
-  expressionOf,
-  type HeaderRule,
-  type RedirectRule,
-} from '../../../functions/bindings/asset-manifest.ts'
+import type { HeaderRule, RedirectRule } from '../../../functions/bindings/asset-manifest.ts'
+import { patternOfRule } from '../../../functions/bindings/url-patterns.ts'
 
 const STATUSES = [200, 301, 302, 303, 307, 308]
 const ADDRESS = /^(\/|https?:\/\/)/
@@ -61,9 +58,8 @@ function patternOf(text: string): string {
   const [, host = '', path = ''] = /^(?:https?:\/\/([^/]*))?(.*)/.exec(text) ?? []
   if (/[?#]/.test(path)) throw new Error('a pattern cannot match a query or a fragment')
   const pattern = (host && `https://${host}`) + new URL(`http://host${path}`).pathname
-  try {
-    expressionOf(pattern)
-  } catch {
+  const names = patternOfRule(pattern).flatMap((one) => (typeof one === 'string' ? [] : one.name))
+  if (new Set(names).size < names.length) {
     throw new Error('a pattern may use * and each :name only once')
   }
   return pattern

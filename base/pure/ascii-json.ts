@@ -9,22 +9,24 @@ export function encodeAsciiJson(value: unknown): Uint8Array {
   const bytes = new Uint8Array(text.length)
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i)
-    if (code > 0x7f) return encodeAscii(escaped(text))
+    if (code > 0x7f) return encodeEscaped(text)
     bytes[i] = code
   }
   return bytes
 }
 
-function escaped(text: string): string {
-  return text.replace(
-    /[\u0080-\uffff]/g,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
-}
-
-function encodeAscii(text: string): Uint8Array {
-  const bytes = new Uint8Array(text.length)
-  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)
+function encodeEscaped(text: string): Uint8Array {
+  let length = text.length
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) length += 5
+  const bytes = new Uint8Array(length)
+  for (let i = 0, at = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i)
+    bytes[at++] = code > 0x7f ? 0x5c : code
+    if (code <= 0x7f) continue
+    bytes[at++] = 0x75
+    for (let shift = 12; shift >= 0; shift -= 4)
+      bytes[at++] = '0123456789abcdef'.charCodeAt((code >> shift) & 15)
+  }
   return bytes
 }
 

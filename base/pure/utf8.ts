@@ -7,16 +7,20 @@ const NON_ASCII = /[\u0080-\uffff]+/g
 
 /** Throws URIError for a lone surrogate. */
 export function packUtf8(text: string): string {
-  return text.replace(NON_ASCII, (run) =>
-    encodeURIComponent(run).replace(/%(..)/g, (_, hex) =>
-      String.fromCharCode(Number.parseInt(hex, 16)),
-    ),
-  )
+  return text.replace(NON_ASCII, (run) => unescape(encodeURIComponent(run)))
 }
 
 /** Throws URIError for bytes that are not UTF-8. */
 export function unpackUtf8(packed: string): string {
-  return packed.replace(NON_ASCII, (run) =>
-    decodeURIComponent(run.replace(/./g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)),
-  )
+  return packed.replace(NON_ASCII, (run) => decodeURIComponent(escape(run)))
+}
+
+/** The text must have no lone surrogate. */
+export function utf8Length(text: string): number {
+  let length = text.length
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code > 0x7f) length += code < 0x800 || (code & 0xf800) === 0xd800 ? 1 : 2
+  }
+  return length
 }

@@ -250,6 +250,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
             options,
             directory: directory.path,
             topicKey: derived.s3Key,
+            meter: this.#meter.s3,
             view,
             keysFingerprint: () =>
               this.client().then((client) => keysFingerprint(client).finally(() => client.close())),

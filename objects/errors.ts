@@ -23,16 +23,20 @@ const STATUS_OF = {
   InvalidPart: 400,
   InvalidPartNumber: 416,
   InvalidPartOrder: 400,
+  InvalidPolicyDocument: 400,
   InvalidRange: 416,
   InvalidRequest: 400,
   InvalidTag: 400,
   InvalidURI: 400,
   KeyTooLongError: 400,
+  MalformedPOSTRequest: 400,
+  MalformedPolicy: 400,
   MalformedXML: 400,
   MetadataTooLarge: 400,
   MethodNotAllowed: 405,
   MissingContentLength: 411,
   NoSuchBucket: 404,
+  NoSuchBucketPolicy: 404,
   NoSuchCORSConfiguration: 404,
   NoSuchKey: 404,
   NoSuchLifecycleConfiguration: 404,
@@ -68,6 +72,8 @@ export class ObjectError extends Error {
   readonly status: number
   /** The same error for a client of the native protocol. */
   readonly body: ErrorBody
+  /** Further headers of an S3 answer. */
+  readonly headers: Record<string, string> = {}
 
   constructor(code: ObjectErrorCode, message: string, body?: ErrorBody) {
     super(message)

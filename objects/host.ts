@@ -133,6 +133,8 @@ export interface Host {
 
 /** Who makes a request. */
 export interface Caller {
+  /** The name of its user, if it has one. */
+  readonly name?: string
   /** Returns the caller's rights in this node's applied state. */
   rights(): ObjectRights
   /**

@@ -6,6 +6,7 @@ import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/obj
 import { admitChange } from './admission.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
+  type BlobFields,
   type Change,
   decodeOutcomes,
   encodeChange,
@@ -31,11 +32,13 @@ import {
 } from './catalog/records.ts'
 import { type ByteRange, Copies } from './chunks/copies.ts'
 import { Semaphore } from './chunks/semaphore.ts'
+import { type Share, shareOf } from './chunks/shares.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
 import type { Caller, Host } from './host.ts'
 import { untilChunksSpread, untilLogSpread } from './second-zone.ts'
 
+const PIECES_MAX = 64
 const SHORT_PAGE_ENTRIES_MAX = 250
 
 /** The data of a PUT or a part. */
@@ -102,8 +105,10 @@ export class ObjectStore {
   requireBucket(caller: Caller, bucket: string): Promise<void> {
     return this.#readIf(
       bucket,
-      (catalog) =>
-        touches(caller.rights().read, bucket) || catalog.bucket(bucket)?.isListable === true,
+      (catalog) => {
+        const { isListable, listablePrefixes = [] } = catalog.bucket(bucket) ?? {}
+        return isListable || listablePrefixes.length > 0 || touches(caller.rights().read, bucket)
+      },
       () => {},
     )
   }
@@ -168,7 +173,7 @@ export class ObjectStore {
       const read = (range = { start: 0, end: object.size }): Bytes =>
         object.isInline
           ? [object.inline.subarray(range.start, range.end)]
-          : this.#readWhile(isAllowed, object, range)
+          : this.#readWhile(isAllowed, object, range, shareOf(caller, { bucket, key }))
       const blobs = object.extents.map(({ blob }) => blob)
       return blobs.some(isGarbage) ? null : { object, read, close: pins.pin(blobs) }
     }
@@ -201,11 +206,12 @@ export class ObjectStore {
         : failureOf(request.condition, catalog.summary(request.bucket, request.key)),
     )
     requireDone(failure ?? 'done')
-    return this.transfers.write(request, bytes, async (written) => {
+    const commit = async (written: BlobFields): Promise<Content> => {
       const content = contentOf()
       await this.change(caller, { type: 'putBlob', ...request, content, ...written })
       return content
-    })
+    }
+    return this.transfers.write(request, bytes, commit, shareOf(caller, request))
   }
 
   /**
@@ -302,8 +308,9 @@ export class ObjectStore {
     isAllowed: (catalog: Catalog) => boolean,
     object: StoredObject,
     range: ByteRange,
+    share: Share,
   ): AsyncGenerator<Uint8Array> {
-    for await (const bytes of this.transfers.read(object.extents, range)) {
+    for await (const bytes of this.transfers.read(object.extents, range, share)) {
       if (!object.attributes.isPublic && !(await this.host.read(isAllowed)))
         throw errorOfOutcome('AccessDenied')
       yield bytes
@@ -313,6 +320,11 @@ export class ObjectStore {
 
 export async function gather(bytes: Bytes): Promise<Buffer> {
   const pieces: Uint8Array[] = []
-  for await (const piece of bytes) pieces.push(piece)
+  let joined = 0
+  for await (const piece of bytes) {
+    // A tiny piece takes far more memory than its bytes, so runs of pieces are joined.
+    if (pieces.push(piece) > joined + PIECES_MAX)
+      joined = pieces.push(Buffer.concat(pieces.splice(joined)))
+  }
   return Buffer.concat(pieces)
 }

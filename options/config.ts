@@ -341,6 +341,15 @@ const OPTIONS = {
     ...SERVICE_ADDRESS,
     help: `serve the S3 API here, or at the node's host and the first free port from ${S3_PORT}`,
   },
+  s3Domains: {
+    flag: 's3-domain',
+    ...list('NAME', 'host names such as s3.example.org, without a scheme or port', (given) =>
+      /^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/i.test(given) && /[a-z]/i.test(given)
+        ? given.toLowerCase()
+        : null,
+    ),
+    help: 'host names of the S3 API, below which BUCKET.NAME addresses a bucket',
+  },
   objectsDir: {
     flag: 'objects-dir',
     ...text('DIR'),

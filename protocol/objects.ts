@@ -120,6 +120,8 @@ export interface FileInfo {
   /** The MD5 in hex, unless the object was uploaded in parts: then it contains a hyphen. */
   readonly etag: string
   readonly modifiedMs: number
+  /** In a listing, it marks an object that anybody may read. */
+  readonly isPublic?: true
 }
 
 /** An object of which some chunks have no reachable copy. */
@@ -143,6 +145,11 @@ export interface FileRequests extends PointRequests {
    * This is no field of `setPublic`, because 0.3.0 would ignore it and publish the whole bucket.
    */
   setPublicPrefix: [Path & { readonly isPublic: boolean }, null]
+  /** Adds or removes origins for CORS, and returns all. */
+  origins: [
+    { readonly bucket: string; readonly origins: readonly string[]; readonly isAllowed: boolean },
+    readonly string[],
+  ]
   deleteBucket: [{ readonly bucket: string }, null]
   /** `next` is the `after` of the next page. */
   list: [

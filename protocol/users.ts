@@ -24,6 +24,7 @@ export const DENIED = 255
 export const ROOT_ROLE = 'root'
 
 export const NAME_CHARS_MAX = 128
+export const S3_SECRET_CHARS_MAX = 256
 export const GRANTS_MAX = 1024
 export const ROLES_PER_USER_MAX = 64
 export const GRANT_KEY_BYTES_MAX = 4097
@@ -38,6 +39,10 @@ export class DeniedError extends Error {
 
 export const isName: Shape<string> = (value): value is string =>
   text(NAME_CHARS_MAX)(value) && /^[^\p{Cc}\p{Surrogate}]+$/u.test(value)
+
+export const S3_SECRET_RULE = `one line of 8 to ${S3_SECRET_CHARS_MAX} characters`
+export const isS3Secret: Shape<string> = (value): value is string =>
+  text(S3_SECRET_CHARS_MAX)(value) && /^[^\p{Cc}\p{Surrogate}]{8,}$/u.test(value)
 
 /** Keys in grants are strings with one character for each byte. */
 const isKey: Shape<string> = (value): value is string =>
@@ -77,6 +82,10 @@ export const USER_CHANGE = record({
   tokenHash: [3, optional(hex(64))],
   /** The method, salt and hash of the password, as the gateway has written them. */
   passwordHash: [3, optional(text(256))],
+  /**
+   * An S3 secret in place of the derived one. Only `credentials` sets it, and without it ends it.
+   */
+  s3Secret: [4, optional(text(S3_SECRET_CHARS_MAX))],
 })
 export type UserChange = Checked<typeof USER_CHANGE>
 

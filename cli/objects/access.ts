@@ -4,10 +4,11 @@
  */
 import { createHash } from 'node:crypto'
 import { escapeControls } from '../../base/text/escape.ts'
+import { INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
 import { shellWord } from '../../diagnosis/finding.ts'
 import { grantText } from '../../protocol/user-text.ts'
-import { ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
+import { isS3Secret, ROOT_ROLE, S3_SECRET_RULE, type UserInfo } from '../../protocol/users.ts'
 import {
   CommandError,
   type Invocation,
@@ -32,10 +33,12 @@ export const access: Run = async (invocation) => {
   const given = endpointFlag(invocation)
   const isReadOnly = switchFlag(invocation, 'read-only')
   const user = textFlag(invocation, 'user') ?? defaultUser(path, isReadOnly)
+  const s3Secret = await secretOf(invocation)
   return withFiles(invocation, 'admin', async (client, view) => {
     // A grant on a misspelt bucket would go unnoticed.
     await ask(client, 'list', { bucket, prefix, delimiter: '/', after: '' })
     const others = await grant(client, user, prefix ? `${bucket}/${prefix}` : bucket, isReadOnly)
+    if (s3Secret !== null) await client.admin('users.secret', { name: user, s3Secret })
     const { accessKey, secretKey, endpoints } = await ask(client, 'credentials', { user })
     const granted = `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
     const endpoint = given ?? endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
@@ -101,6 +104,23 @@ async function grant(
   return (user?.grants ?? [])
     .filter(({ keys }) => typeof keys === 'object' && 'bucket' in keys && keys.bucket !== bucket)
     .map(grantText)
+}
+
+async function secretOf(invocation: Invocation): Promise<string | null> {
+  const file = textFlag(invocation, 'secret-file')
+  if (file === null) return null
+  if (!/^[^/%,]+$/.test(textFlag(invocation, 'user') ?? ''))
+    throw new UsageError(
+      '--secret-file needs the access key as --user, without a slash, percent sign or comma',
+    )
+  const text =
+    file === '-'
+      ? await readTextStream(invocation.io.stdin, 'stdin', INPUT_BYTES_MAX.secret)
+      : readTextFile(file, INPUT_BYTES_MAX.secret)
+  if (isS3Secret(text.trim())) return text.trim()
+  throw new UsageError(
+    `the secret in ${file === '-' ? 'stdin' : file} must be ${S3_SECRET_RULE}, but is not`,
+  )
 }
 
 function endpointFlag(invocation: Invocation): string | null {

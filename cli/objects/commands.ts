@@ -24,6 +24,7 @@ export const BUCKET_COMMANDS: readonly CommandSpec[] = [
     flags: {
       'format rclone|aws|env': 'for rclone.conf, for ~/.aws/config, or for sh (default: rclone)',
       'user NAME': 'the user (default: one for exactly this access, such as s3_films)',
+      'secret-file FILE': 'keep an existing S3 secret, with its access key as --user; - is stdin',
       'read-only': 'grant only reading and listing',
       'endpoint URL': "print this address, such as a proxy's, in place of a node's",
       ...CLIENT,
@@ -48,6 +49,13 @@ export const BUCKET_COMMANDS: readonly CommandSpec[] = [
     help: 'require credentials for BUCKET or BUCKET/PREFIX again',
     flags: CLIENT,
     load: async () => (await import('./bucket.ts')).setPublic(false),
+  },
+  {
+    usage: 'bucket cors <name> [origins...]',
+    help: 'let the pages of these origins upload and download; without any, list them',
+    notes: ['Example: raft-p2p bucket cors photos https://app.example.org'],
+    flags: { remove: 'take these origins away', ...CLIENT },
+    load: async () => (await import('./bucket-cors.ts')).cors,
   },
   {
     usage: 'bucket set <name>',

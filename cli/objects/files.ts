@@ -31,9 +31,10 @@ export const ls: Run = async (invocation) => {
       }
       // The columns have fixed widths, so that each page can be printed as it arrives.
       const rows = [
-        ...prefixes.map((key) => ({ key, time: '', size: 'folder' })),
-        ...files.map(({ key, size, modifiedMs }) => ({
+        ...prefixes.map((key) => ({ key, time: '', size: 'folder', isPublic: false })),
+        ...files.map(({ key, size, modifiedMs, isPublic }) => ({
           key,
+          isPublic,
           time: timeText(modifiedMs),
           size: sizeText(size),
         })),
@@ -41,8 +42,8 @@ export const ls: Run = async (invocation) => {
       await view.print(
         rows
           .map(
-            ({ key, time, size }) =>
-              `${time.padEnd(20)}  ${size.padStart(8)}  ${escapeControls(key)}\n`,
+            ({ key, time, size, isPublic }) =>
+              `${time.padEnd(20)}  ${size.padStart(8)}  ${escapeControls(key)}${isPublic ? '  (public)' : ''}\n`,
           )
           .join(''),
       )

@@ -15,6 +15,7 @@ const CHANGES: readonly RequestType[] = [
   'createBucket',
   'setPublic',
   'setPublicPrefix',
+  'origins',
   'deleteBucket',
   'remove',
   'resumeCollection',

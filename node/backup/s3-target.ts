@@ -2,9 +2,9 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { buffer } from 'node:stream/consumers'
-import { parseXml, XmlElement } from '@rgrove/parse-xml'
 import aws4 from 'aws4'
 import { CommandError } from '../../base/command-error.ts'
+import { Element } from '../../objects/s3/xml.ts'
 import { persistently } from './cluster-calls.ts'
 import type { S3Access, Target } from './target.ts'
 
@@ -41,17 +41,17 @@ export class S3Target implements Target {
     const sizes = new Map<string, number>()
     const query = `/${this.#bucket}?list-type=2&prefix=${encodeURIComponent(this.#prefix + folder)}`
     for (let more = ''; ; ) {
-      const { root } = parseXml(`${await this.#send('GET', query + more)}`)
-      if (root?.name !== 'ListBucketResult')
-        throw new CommandError(
-          'io',
-          `${this.#url} must answer with an S3 listing, but sent <${root?.name}>`,
-        )
-      for (const one of childrenOf(root, 'Contents'))
-        sizes.set(textOf(one, 'Key').slice(this.#prefix.length), Number(textOf(one, 'Size')))
-      if (textOf(root, 'IsTruncated') !== 'true') return sizes
-      const token = textOf(root, 'NextContinuationToken')
-      if (token === '')
+      const xml = (await this.#send('GET', query + more)) ?? Buffer.alloc(0)
+      const root = await Element.parseInTurns(xml, 'ListBucketResult').catch(
+        ({ message }: Error) => {
+          throw new CommandError('io', `${this.#url} has sent no S3 listing: ${message}`)
+        },
+      )
+      for (const one of root.all('Contents'))
+        sizes.set(one.required('Key').slice(this.#prefix.length), Number(one.text('Size')))
+      if (root.text('IsTruncated') !== 'true') return sizes
+      const token = root.text('NextContinuationToken')
+      if (!token)
         throw new CommandError(
           'io',
           `${this.#url} must support ListObjectsV2, but sent no continuation token`,
@@ -117,12 +117,4 @@ export class S3Target implements Target {
     })
     return [answer.statusCode ?? 500, await buffer(answer)]
   }
-}
-
-function childrenOf({ children }: XmlElement, name: string): XmlElement[] {
-  return children.filter((one): one is XmlElement => one instanceof XmlElement && one.name === name)
-}
-
-function textOf(parent: XmlElement, name: string): string {
-  return childrenOf(parent, name)[0]?.text ?? ''
 }

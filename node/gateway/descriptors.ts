@@ -15,6 +15,7 @@ const RESERVED = 256
  * Slots for links to peers and for unauthenticated connections, where the system allows that many.
  */
 const SPARES = 1280
+const S3_CONNECTIONS_MAX = 2048
 /**
  * The descriptor limit of the strictest supported system. It is assumed when the real limit cannot
  * be read.
@@ -26,10 +27,24 @@ export interface ConnectionSlots {
   readonly sparesMax: number
 }
 
-export function connectionSlots(wantedClients: number, descriptors: number): ConnectionSlots {
-  const connections = descriptors - Math.min(RESERVED, Math.floor(descriptors / 2))
+/** `s3Ports` counts the port of `--s3`, and that for the functions of this machine. */
+export function connectionSlots(
+  wantedClients: number,
+  descriptors: number,
+  s3Ports = 0,
+): ConnectionSlots {
+  const connections = unreserved(descriptors) - s3Ports * s3Slots(descriptors)
   const sparesMax = Math.min(SPARES, Math.floor(connections / 2))
   return { clientsMax: Math.min(wantedClients, connections - sparesMax), sparesMax }
+}
+
+/** Returns how many connections one S3 port may hold. */
+export function s3Slots(descriptors: number): number {
+  return Math.min(S3_CONNECTIONS_MAX, Math.floor(unreserved(descriptors) / 3))
+}
+
+function unreserved(descriptors: number): number {
+  return descriptors - Math.min(RESERVED, Math.floor(descriptors / 2))
 }
 
 /** The soft limit of this process, which Node has already raised to the hard one. */

@@ -16,7 +16,11 @@ export function gatewayLimits(options: NodeOptions): Partial<GatewayLimits> {
     valueBytesMax: options.maxValueBytes,
     stepsMax: options.maxSteps,
     watchesMax: options.maxWatches,
-    ...connectionSlots(options.maxClients, descriptorLimit()),
+    ...connectionSlots(
+      options.maxClients,
+      descriptorLimit(),
+      [options.s3, options.functions].filter(Boolean).length,
+    ),
   }
 }
 

@@ -5,6 +5,7 @@
 import type { Save } from '../raft/ready.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { Histogram } from './histogram.ts'
+import { S3Meter } from './s3-meter.ts'
 
 /** The arrival time that all writes of one event-loop turn share. */
 export interface Arrival {
@@ -27,6 +28,7 @@ export class Meter {
   readonly fsync = new Histogram()
   readonly apply = new Histogram()
   readonly eventLoopLag = new Histogram()
+  readonly s3 = new S3Meter()
   readonly reads = { linearizable: 0, stale: 0 }
   writes = 0
   failedWrites = 0

@@ -28,6 +28,7 @@ export function reportMetrics(meter: Meter, readings: NodeReadings, etcdVersion:
   const out = new Exposition('raft_p2p_')
   for (const add of [addHealth, addRequests, addStorage, addObjects, addNetwork])
     add(out, meter, readings)
+  meter.s3.addTo(out)
   return out.text + reportAsEtcd(meter, readings, etcdVersion) + reportProcess()
 }
 

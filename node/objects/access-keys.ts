@@ -1,7 +1,8 @@
 /**
  * The S3 keys of named users. SigV4 needs the secret itself, and the state holds only hashes. So
  * the secret is derived from the topic and the hashes of the user's credentials: a backup alone
- * does not reveal it, nor does the topic, and it ends with the user's token.
+ * does not reveal it, nor does the topic, and it ends with the user's token. A user may bring a
+ * secret of its own instead.
  */
 import { createHmac } from 'node:crypto'
 import querystring from 'node:querystring'
@@ -18,6 +19,7 @@ export interface AccessKey {
 
 export function callerOf(user: User): Caller {
   return {
+    name: user.name,
     rights: () => user.objectRights ?? ANONYMOUS.rights(),
     enclose: (operation) => user.enclose(operation),
   }
@@ -44,10 +46,12 @@ export class AccessKeys {
       return null
     const { name, generation, tokenHash, passwordHash } = account
     const key = this.#known.get(account) ?? {
-      secret: createHmac('sha256', this.#topicKey)
-        .update(JSON.stringify([name, tokenHash, passwordHash]))
-        .digest('hex')
-        .slice(0, 40),
+      secret:
+        account.s3Secret ??
+        createHmac('sha256', this.#topicKey)
+          .update(JSON.stringify([name, tokenHash, passwordHash]))
+          .digest('hex')
+          .slice(0, 40),
       caller: callerOf(new User(this.#service, name, generation)),
     }
     this.#known.set(account, key)

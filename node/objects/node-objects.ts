@@ -19,9 +19,11 @@ import { runUpkeep } from '../../objects/upkeep/upkeep.ts'
 import { S3_PORT } from '../../options/config.ts'
 import type { FileRequests } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
+import { descriptorLimit, s3Slots } from '../gateway/descriptors.ts'
 import type { PortTls } from '../gateway/port.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
 import { pick } from '../members/membership.ts'
+import type { S3Meter } from '../metrics/s3-meter.ts'
 import type { NodeStatus } from '../service.ts'
 import { AccessKeys, callerOf } from './access-keys.ts'
 import { DiskNotes } from './disk-notes.ts'
@@ -38,6 +40,7 @@ const REMOVALS = ['leave', 'members.remove', 'members.replace']
 interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls' | 'notes' | 'isCramped'> {
   readonly node: StreamingNode
   readonly directory: string
+  readonly meter: S3Meter
   /** The key, derived from the topic, from which S3 secrets are derived. */
   readonly topicKey: Uint8Array
 }
@@ -95,7 +98,11 @@ export class NodeObjects {
   async listen(tls: PortTls | null): Promise<void> {
     const { s3, listen, advertise } = this.#parts.options
     if (!s3) return
-    this.#port = await this.#newPort(tls, (accessKey) => this.#keys.find(accessKey))
+    this.#port = await this.#newPort(
+      tls,
+      (accessKey) => this.#keys.find(accessKey),
+      this.#parts.meter.count,
+    )
     const { host } = s3 === true ? listen : s3
     const port = await this.#port.listen(
       host,
@@ -118,9 +125,19 @@ export class NodeObjects {
     return this.#loopbackPort.listen('127.0.0.1', [0])
   }
 
-  async #newPort(tls: PortTls | null, findKey: AccessKeys['find']): Promise<S3Port> {
+  async #newPort(
+    tls: PortTls | null,
+    findKey: AccessKeys['find'],
+    answered: S3Meter['count'] = () => {},
+  ): Promise<S3Port> {
     const { S3Port } = await import('./s3-port.ts')
-    return new S3Port({ store: this.#store, findKey, failed: this.#failed }, tls)
+    const parts = {
+      store: this.#store,
+      findKey,
+      domains: this.#parts.options.s3Domains,
+      failed: this.#failed,
+    }
+    return new S3Port({ ...parts, answered }, s3Slots(descriptorLimit()), tls)
   }
 
   renewCertificate(tls: PortTls): void {

@@ -5,16 +5,17 @@
 import { once } from 'node:events'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Server as TlsServer } from 'node:tls'
+import { ANONYMOUS } from '../../objects/host.ts'
 import {
   type FrontEndParts,
   HEAD_BYTES_MAX,
   refuseUnparsed,
   serveS3,
 } from '../../objects/s3/front-end.ts'
+import { Connections } from '../gateway/connections.ts'
 import { createPort, type PortTls, secureContextOf } from '../gateway/port.ts'
 import { StartError } from '../local/start-error.ts'
 
-const CONNECTIONS_MAX = 2048
 const SETTINGS = {
   headersTimeout: 10_000,
   // A body is limited by its progress instead (objects/s3/exchange.ts).
@@ -27,21 +28,42 @@ const SETTINGS = {
 
 export class S3Port {
   readonly #server: Server
-  readonly #sockets = new Set<Socket>()
+  readonly #connections: Connections
   readonly #failed: FrontEndParts['failed']
 
   /** Callers prove themselves by signatures, so the port asks for no client certificate. */
-  constructor(parts: FrontEndParts, tls: PortTls | null) {
+  constructor(parts: Omit<FrontEndParts, 'admit'>, connectionsMax: number, tls: PortTls | null) {
     const { listener, http } = createPort(SETTINGS, tls && { cert: tls.cert, key: tls.key }, {
       http2: (socket) => socket.destroy(),
       unparsed: refuseUnparsed,
     })
-    serveS3(http, parts)
-    this.#failed = parts.failed
-    this.#server = listener.on('connection', (socket: Socket) => {
-      if (this.#sockets.size >= CONNECTIONS_MAX) return void socket.destroy()
-      this.#sockets.add(socket.on('close', () => this.#sockets.delete(socket)))
+    // Requests under way keep their connections: anonymous ones up to half of the slots, and signed
+    // ones up to three quarters. Any other may be closed for a new one.
+    const connections = new Connections({
+      connectionsMax,
+      clientsMax: connectionsMax / 2,
+      reservedMax: connectionsMax / 4,
+      askedMax: connectionsMax / 8,
     })
+    serveS3(http, {
+      ...parts,
+      admit: (socket, caller) => {
+        connections.asked(socket)
+        connections.admit(socket, caller === ANONYMOUS ? 'ordinary' : 'operator')
+      },
+      answered: (exchange, ...outcome) => {
+        // As `asked`, idle connections are closed before a new one that has not sent its request
+        // yet.
+        connections.rest(exchange.request.socket)
+        connections.asked(exchange.request.socket)
+        parts.answered(exchange, ...outcome)
+      },
+    })
+    this.#connections = connections
+    this.#failed = parts.failed
+    this.#server = listener
+      .on('connection', (socket: Socket) => connections.accept(socket))
+      .on('secureConnection', (socket: Socket) => connections.secured(socket))
   }
 
   /** Listens on the first of the ports that is free, and returns it. */
@@ -71,6 +93,6 @@ export class S3Port {
 
   close(): void {
     this.#server.close()
-    for (const socket of this.#sockets) socket.destroy()
+    for (const socket of this.#connections.sockets) socket.destroy()
   }
 }

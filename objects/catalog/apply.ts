@@ -23,7 +23,7 @@ import { type Change, decodeChange, encodeOutcomes, type Outcome } from './chang
 import { allowsChange } from './grants.ts'
 import { limitRefusal } from './limits.ts'
 import { listUploads } from './listing.ts'
-import { deleteObjects, putObject, reviveObject, tagObject } from './objects.ts'
+import { deleteObjects, putObject, reviveObject, setAttribute } from './objects.ts'
 import { changePoint, releaseKept } from './points.ts'
 import { isInstanceRecord } from './public.ts'
 import { BUCKETS_MAX, KEYS, RULES_MAX } from './records.ts'
@@ -98,7 +98,8 @@ function* run(
     case 'releaseKept':
       return yield* releaseKept(catalog, change.blobs)
     case 'tag':
-      return tagObject(catalog, change)
+    case 'setAcl':
+      return setAttribute(catalog, change)
     case 'delete':
       return yield* deleteObjects(catalog, change, rights)
     case 'createUpload':
@@ -168,10 +169,17 @@ function setPublicPrefix(
   catalog: Catalog,
   { bucket, prefix, isPublic }: Change<'setPublicPrefix'>,
 ): Outcome {
-  const before = catalog.bucket(bucket)?.publicPrefixes ?? []
-  const publicPrefixes = before.filter((one) => !one.startsWith(prefix))
+  const before = catalog.bucket(bucket)
+  const isOutside = (one: string): boolean => !one.startsWith(prefix)
+  const publicPrefixes = before?.publicPrefixes?.filter(isOutside) ?? []
+  const listablePrefixes = !isPublic && before?.listablePrefixes?.filter(isOutside)
   if (isPublic && publicPrefixes.push(prefix) > RULES_MAX) return 'malformed'
-  return configureBucket(catalog, { type: 'configureBucket', bucket, settings: { publicPrefixes } })
+  return configureBucket(catalog, {
+    type: 'configureBucket',
+    bucket,
+    settings: { publicPrefixes, ...(listablePrefixes && { listablePrefixes }) },
+    remove: ['policy'],
+  })
 }
 
 /** As in S3, unfinished uploads end with their bucket. */

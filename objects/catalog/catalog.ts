@@ -109,6 +109,11 @@ export class Catalog {
     return this.#head(KEYS.object(bucket, key))
   }
 
+  attributes(bucket: string, key: string): Attributes | null {
+    const value = this.table.get(KEYS.object(bucket, key))
+    return value && headOf(decodeMessage(value).body)
+  }
+
   object(bucket: string, key: string): StoredObject | null {
     const value = this.table.get(KEYS.object(bucket, key))
     return value && decodeObject(value)

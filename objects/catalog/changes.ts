@@ -38,6 +38,7 @@ import {
   isPointSummary,
   isUploadSummary,
   MARK_LEVELS,
+  PART_CHECKSUMS,
   PARTS_MAX,
 } from './records.ts'
 
@@ -110,6 +111,7 @@ export const CHANGES = {
    */
   copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents] })],
   tag: [3, record({ ...PATH, tags: [3, isPairs], ...BOUNDS })],
+  setAcl: [4, record({ ...PATH, isPublic: [4, flag] })],
   /** It has one outcome for each object. */
   delete: [
     3,
@@ -139,7 +141,15 @@ export const CHANGES = {
       ...BOUNDS,
     }),
   ],
-  completeUpload: [3, record({ ...OBJECT, upload: [3, isId], extents: [3, isExtents] })],
+  completeUpload: [
+    3,
+    record({
+      ...OBJECT,
+      upload: [3, isId],
+      extents: [3, isExtents],
+      partChecksums: PART_CHECKSUMS,
+    }),
+  ],
   /** With `activeMs`, it is refused if the upload has got a part since. */
   abortUpload: [3, record({ ...PATH, upload: [3, isId], activeMs: [3, optional(integer(0))] })],
   beginBlob: [3, record({ blob: [3, isId], writer: [3, isU32] })],
@@ -276,12 +286,13 @@ export function decodeOutcomes(result: Uint8Array): Outcome[] {
 }
 
 /**
- * These changes run also when the state is full, because deleting and repairing must. They add at
- * most a few bytes for each chunk.
+ * These changes run also when the state is full, because deleting, hiding and repairing must. They
+ * add at most a few bytes for each chunk.
  */
 const ALWAYS_ADMITTED: readonly ChangeType[] = [
   'deleteBucket',
   'delete',
+  'setAcl',
   'abortUpload',
   'abandonBlobs',
   'freeBlobs',

@@ -11,8 +11,8 @@ import type { Change } from './changes.ts'
  * the whole bucket.
  */
 export function covers(grants: readonly string[], bucket: string, key: string): boolean {
-  const path = `${bucket}/${packUtf8(key)}`
-  return grants.some((prefix) => path.startsWith(prefix))
+  const isGranted = (path: string): boolean => grants.some((prefix) => path.startsWith(prefix))
+  return isGranted(`${bucket}/`) || isGranted(`${bucket}/${packUtf8(key)}`)
 }
 
 /**

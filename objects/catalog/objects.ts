@@ -108,10 +108,11 @@ export function fitsShare(
   return before?.isInline === true && content.size <= roomBytes + before.size
 }
 
-export function tagObject(catalog: Catalog, change: Change<'tag'>): Outcome {
+export function setAttribute(catalog: Catalog, change: Change<'tag' | 'setAcl'>): Outcome {
   const object = catalog.object(change.bucket, change.key)
   if (object === null) return 'NoSuchKey'
-  writeRow(catalog, change, { ...object, attributes: { ...object.attributes, tags: change.tags } })
+  const changed = change.type === 'tag' ? { tags: change.tags } : { isPublic: change.isPublic }
+  writeRow(catalog, change, { ...object, attributes: { ...object.attributes, ...changed } })
   return 'done'
 }
 

@@ -2,26 +2,34 @@
 import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'
 import type { ObjectPath } from './objects.ts'
-import { KEYS } from './records.ts'
+import { type BucketSettings, KEYS } from './records.ts'
 
 /** workerd keeps the records of its instances and its databases under these prefixes. */
 const WORKERD_PREFIXES = ['v1/nodes/', 'v1/do/'] as const
 
-export function isPublicObject(catalog: Catalog, path: ObjectPath): boolean {
+export function isPublicObject(
+  catalog: Catalog,
+  path: ObjectPath,
+  settings = catalog.bucket(path.bucket),
+): boolean {
   const isPublished =
-    publicPrefixOf(catalog, path) !== undefined ||
-    catalog.object(path.bucket, path.key)?.attributes.isPublic === true
+    publicPrefixOf(settings, path.key) !== undefined ||
+    catalog.attributes(path.bucket, path.key)?.isPublic === true
   return isPublished && !isAppInternal(catalog, path)
 }
 
 /** Whether anybody may list the keys that begin with the path's key. */
 export function isPublicListing(catalog: Catalog, path: ObjectPath): boolean {
-  return catalog.bucket(path.bucket)?.isListable === true && !isAppInternal(catalog, path)
+  const { isListable, listablePrefixes = [] } = catalog.bucket(path.bucket) ?? {}
+  return (
+    (isListable || listablePrefixes.some((one) => path.key.startsWith(one))) &&
+    !isAppInternal(catalog, path)
+  )
 }
 
 /** Returns the widest public prefix that covers the key. That of a public bucket is ''. */
-export function publicPrefixOf(catalog: Catalog, { bucket, key }: ObjectPath): string | undefined {
-  const { isPublic, publicPrefixes } = catalog.bucket(bucket) ?? {}
+export function publicPrefixOf(settings: BucketSettings | null, key: string): string | undefined {
+  const { isPublic, publicPrefixes } = settings ?? {}
   return isPublic ? '' : publicPrefixes?.find((prefix) => key.startsWith(prefix))
 }
 

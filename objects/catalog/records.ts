@@ -7,7 +7,7 @@
  */
 import { fromHex, toHex } from '../../base/pure/hex.ts'
 import { type Checked, flag, hex, integer, type Shape, text } from '../../base/pure/shapes.ts'
-import { packUtf8 } from '../../base/pure/utf8.ts'
+import { utf8Length } from '../../base/pure/utf8.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { list, optional, record } from '../../protocol/schema.ts'
 
@@ -19,6 +19,7 @@ export const OBJECT_KEY_BYTES_MAX = 1024
 export const PARTS_MAX = 10_000
 export const BUCKETS_MAX = 1000
 export const RULES_MAX = 100
+export const POLICY_BYTES_MAX = 20 * 1024
 export const TAGS_MAX = 10
 export const ID_DIGITS = 24
 
@@ -76,7 +77,7 @@ export const isId = hex(ID_DIGITS)
 export const isObjectKey: Shape<string> = (value): value is string =>
   text(OBJECT_KEY_BYTES_MAX)(value) &&
   !/\p{Surrogate}/u.test(value) &&
-  packUtf8(value).length <= OBJECT_KEY_BYTES_MAX
+  utf8Length(value) <= OBJECT_KEY_BYTES_MAX
 
 export type Pair = readonly [name: string, value: string]
 const isTexts = list(text(16_384), 1024)
@@ -90,12 +91,17 @@ export const isPairs = list(isPair, 2048)
 const isChecksum = record({ algorithm: [3, text(16)], value: [3, text(128)] })
 export type Checksum = Checked<typeof isChecksum>
 
+export const PART_CHECKSUMS_LEVEL = 4
+export const PART_CHECKSUMS = [PART_CHECKSUMS_LEVEL, optional(list(text(128), PARTS_MAX))] as const
+
 export const isAttributes = record({
   /** The headers that a GET returns, user metadata included. Their names are in lower case. */
   headers: [3, isPairs],
   tags: [3, optional(isPairs)],
   /** Whether anybody may read the object. */
   isPublic: [3, optional(flag)],
+  /** The checksum of each part, by the algorithm of the object's. */
+  partChecksums: PART_CHECKSUMS,
 })
 export type Attributes = Checked<typeof isAttributes>
 
@@ -131,6 +137,8 @@ export interface Part extends Content {
   readonly isCounted?: true
 }
 
+/** An origin or a header of a rule is printable ASCII with at most one star. */
+export const CORS_PATTERN = /^[!-)+-~]*(\*[!-)+-~]*)?$/
 const isCorsRule = record({
   id: [3, optional(text(255))],
   origins: [3, isTexts],
@@ -166,6 +174,10 @@ export const BUCKET_SETTINGS = {
   isListable: [3, optional(flag)],
   /** Anybody may read the objects under these prefixes. */
   publicPrefixes: [4, optional(list(isObjectKey, RULES_MAX))],
+  /** Anybody may list the objects under these prefixes. */
+  listablePrefixes: [4, optional(list(isObjectKey, RULES_MAX))],
+  /** The policy that has set `isPublic` and the prefixes, for clients that read it back. */
+  policy: [4, optional(text(POLICY_BYTES_MAX))],
   tags: [3, optional(isPairs)],
   cors: [3, optional(list(isCorsRule, RULES_MAX))],
   /** The enabled rules, and the XML of all rules for clients that read them back. */

@@ -79,7 +79,7 @@ function* complete(
   change: Change<'completeUpload'>,
   { attributes }: Upload,
 ): Sliced<Outcome> {
-  const { bucket, key, upload, extents, content } = change
+  const { bucket, key, upload, extents, content, partChecksums } = change
   const sizes = new Map((yield* partsOf(catalog, upload)).map(({ blob, size }) => [blob, size]))
   const kept = new Set(extents.map(({ blob }) => blob))
   if (kept.size < extents.length || extents.some(({ blob, size }) => sizes.get(blob) !== size))
@@ -90,7 +90,7 @@ function* complete(
   yield* removeUpload(catalog, change, kept)
   yield* replaceObject(catalog, change, {
     ...content,
-    attributes,
+    attributes: partChecksums ? { ...attributes, partChecksums } : attributes,
     upload,
     isInline: false,
     inline: new Uint8Array(0),

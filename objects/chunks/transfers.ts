@@ -16,13 +16,12 @@ import { ObjectError, requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 import type { ByteRange, Copies } from './copies.ts'
 import { layoutOf } from './placement.ts'
+import { NODE_SHARE, type Share, Shares } from './shares.ts'
 import { type Spread, Spreader } from './spreader.ts'
 
 export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
-/** The most uploads and downloads of chunked objects that a node runs at a time. */
-export const TRANSFERS_MAX = 256
-/** How many chunks one transfer may work ahead, and all transfers together. */
+/** How many chunks one transfer may work ahead, and all of one pool together. */
 const AHEAD_MAX = 3
 const ALL_AHEAD_MAX = 8
 /**
@@ -42,7 +41,7 @@ export class Transfers {
   readonly #host: Host
   readonly #copies: Copies
   readonly #spreader: Spreader
-  #count = 0
+  readonly shares = new Shares()
 
   constructor(host: Host, copies: Copies) {
     this.#host = host
@@ -58,6 +57,7 @@ export class Transfers {
     to: Destination | string,
     source: Bytes,
     commit: (written: BlobFields) => Promise<T>,
+    share = NODE_SHARE,
   ): Promise<T> {
     const host = this.#host
     const isPoint = typeof to === 'string'
@@ -75,25 +75,29 @@ export class Transfers {
       await admit(0)
       requireDone(await propose(host, { type: 'beginBlob', blob: id, writer: host.view().self }))
       const chunks: (Spread & { readonly crc: number })[] = []
-      const written = this.#pipelined(inChunks(source, CHUNK_BYTES), async (bytes, index) => {
-        if (index >= BLOB_CHUNKS_MAX)
-          throw new ObjectError(
-            'EntityTooLarge',
-            'one upload may have at most 128 GiB; use the multipart upload of an S3 client',
-          )
-        const { layout, zones, isAppState } = await admit(index * CHUNK_BYTES + bytes.length)
-        const file = {
-          store: layout.store.id,
-          ...(isAppState && { isAppState }),
-          name: chunkName(id, index),
-          size: bytes.length,
-          crc: crc32(bytes),
-        }
-        return {
-          crc: file.crc,
-          ...(await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })),
-        }
-      })
+      const written = this.#pipelined(
+        share,
+        inChunks(source, CHUNK_BYTES),
+        async (bytes, index) => {
+          if (index >= BLOB_CHUNKS_MAX)
+            throw new ObjectError(
+              'EntityTooLarge',
+              'one upload may have at most 128 GiB; use the multipart upload of an S3 client',
+            )
+          const { layout, zones, isAppState } = await admit(index * CHUNK_BYTES + bytes.length)
+          const file = {
+            store: layout.store.id,
+            ...(isAppState && { isAppState }),
+            name: chunkName(id, index),
+            size: bytes.length,
+            crc: crc32(bytes),
+          }
+          return {
+            crc: file.crc,
+            ...(await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })),
+          }
+        },
+      )
       for await (const chunk of written) chunks.push(chunk)
       await Promise.race([
         Promise.all(chunks.map(({ settled }) => settled)),
@@ -113,8 +117,8 @@ export class Transfers {
   }
 
   /** Yields a range of the concatenated extents. The caller must have pinned their blobs. */
-  read(extents: readonly Extent[], range: ByteRange): AsyncGenerator<Uint8Array> {
-    return this.#pipelined(chunkRanges(extents, range), async (wanted) => {
+  read(extents: readonly Extent[], range: ByteRange, share: Share): AsyncGenerator<Uint8Array> {
+    return this.#pipelined(share, chunkRanges(extents, range), async (wanted) => {
       for (let attempt = 0; ; attempt++) {
         const { layout, chunk } = await this.#host.read((catalog) => ({
           layout: layoutOf(catalog, this.#host),
@@ -139,15 +143,11 @@ export class Transfers {
 
   /** Yields the results of `work` in the order of the inputs. */
   async *#pipelined<In, Out>(
+    share: Share,
     inputs: AsyncIterable<In> | Iterable<In>,
     work: (input: In, index: number) => Promise<Out>,
   ): AsyncGenerator<Out> {
-    if (this.#count >= TRANSFERS_MAX)
-      throw new ObjectError(
-        'SlowDown',
-        `a node runs at most ${TRANSFERS_MAX} transfers at a time; try again, or use another node`,
-      )
-    this.#count++
+    const release = this.shares.take(share)
     try {
       const running: Promise<Out>[] = []
       let index = 0
@@ -156,12 +156,14 @@ export class Transfers {
         // A failure is reported when its turn comes, or not at all if the transfer ends before.
         result.catch(() => {})
         running.push(result)
-        while (running.length > Math.min(AHEAD_MAX, ALL_AHEAD_MAX / this.#count))
+        while (
+          running.length > Math.min(AHEAD_MAX, ALL_AHEAD_MAX / this.shares.countOf(share.pool))
+        )
           yield await (running.shift() as Promise<Out>)
       }
       while (running.length > 0) yield await (running.shift() as Promise<Out>)
     } finally {
-      this.#count--
+      release()
     }
   }
 }

@@ -27,7 +27,9 @@ import { isMediaType } from '../../protocol/protocol.ts'
 import { levelOf, NO_LEVEL } from '../../protocol/schema.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
+import { isPublicObject } from '../catalog/public.ts'
 import {
+  CORS_PATTERN,
   type Content,
   isChunkName,
   isId,
@@ -45,6 +47,7 @@ import { type PointRequest, PointSession } from '../points/requests.ts'
 import type { ObjectStore } from '../store.ts'
 import { checkPage } from './copies-report.ts'
 import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-requests.ts'
+import { changeOrigins } from './origins.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
 import { publishBucket, publishPrefix } from './publishing.ts'
 
@@ -85,6 +88,11 @@ const FIELDS = {
   blob: ['24 hex digits', isId],
   chunk: ['the name of a chunk', isChunkName],
   step: ['begin, taken or renew', oneOf(['begin', 'taken', 'renew'])],
+  origins: [
+    'a list of at most 100 origins, each with at most one *',
+    listOf((one): one is string => text(300)(one) && CORS_PATTERN.test(one), 100),
+  ],
+  isAllowed: ['true or false', flag],
   isDryRun: ['true or false', flag],
   isMissingOnly: ['true or false', flag],
   quotaBytes: QUOTA,
@@ -100,6 +108,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   createBucket: ['bucket', 'isPublic'],
   setPublic: ['bucket', 'isPublic'],
   setPublicPrefix: ['bucket', 'key', 'isPublic'],
+  origins: ['bucket', 'origins', 'isAllowed'],
   deleteBucket: ['bucket'],
   list: ['bucket', 'prefix', 'delimiter', 'after'],
   remove: ['bucket', 'keys'],
@@ -207,6 +216,8 @@ export class FileSession {
         return publishBucket(store, caller, request)
       case 'setPublicPrefix':
         return publishPrefix(store, caller, request)
+      case 'origins':
+        return changeOrigins(store, caller, request)
       case 'deleteBucket':
         return store.change(caller, { type: 'deleteBucket', bucket: request.bucket })
       case 'list': {
@@ -214,11 +225,14 @@ export class FileSession {
           ...request,
           limit: PAGE_ENTRIES_MAX,
         })
-        return {
-          files: entries.map((one) => infoOf(one.key, one)),
-          prefixes,
-          next: next?.key ?? null,
-        }
+        const files = await store.host.read((catalog) => {
+          const [{ bucket }, settings] = [request, catalog.bucket(request.bucket)]
+          return entries.map((one) => ({
+            ...infoOf(one.key, one),
+            ...(isPublicObject(catalog, { bucket, key: one.key }, settings) && { isPublic: true }),
+          }))
+        })
+        return { files, prefixes, next: next?.key ?? null }
       }
       case 'remove':
         return store.change(caller, {

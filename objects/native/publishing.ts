@@ -26,7 +26,9 @@ export async function publishBucket(
     bucket,
     settings: isPublic ? { isPublic } : { isPublic, isListable: false },
     // Only a cluster at feature level 4 has prefixes, and only such a cluster accepts `remove`.
-    ...(!isPublic && before?.publicPrefixes && { remove: ['publicPrefixes'] }),
+    ...(before?.publicPrefixes && {
+      remove: isPublic ? ['policy'] : ['policy', 'publicPrefixes', 'listablePrefixes'],
+    }),
   })
 }
 
@@ -46,7 +48,7 @@ export async function publishPrefix(
 function problemOf(catalog: Catalog, wanted: Wanted): string | null {
   const { bucket, key, isPublic } = wanted
   if (!isPublic) {
-    const wider = publicPrefixOf(catalog, wanted) ?? key
+    const wider = publicPrefixOf(catalog.bucket(bucket), key) ?? key
     return wider === key
       ? null
       : `${bucket}/${key} cannot be private while ${bucket}/${wider} is public; make that private first`

@@ -10,6 +10,7 @@ import type { Verifier } from './signature.ts'
 import { splitAt } from './values.ts'
 
 const LINE_BYTES_MAX = 256
+const APART_MAX = 16
 const TRAILER_BYTES_MAX = 2048
 const TRAILER_SIGNATURE = 'x-amz-trailer-signature'
 
@@ -30,6 +31,7 @@ export async function* decodeAwsChunked(
     digest &&= createHash('sha256')
   }
   for await (const piece of source) {
+    const found: Uint8Array[] = []
     for (let at = 0; at < piece.length; ) {
       if (state === 'data') {
         const data = piece.subarray(at, at + left)
@@ -37,7 +39,7 @@ export async function* decodeAwsChunked(
         left -= data.length
         digest?.update(data)
         if (left === 0) state = 'data end'
-        yield data
+        found.push(data)
         continue
       }
       text += String.fromCharCode(piece[at++] as number)
@@ -55,6 +57,8 @@ export async function* decodeAwsChunked(
       if (state !== 'data') endChunk()
       text = ''
     }
+    // Each piece that is yielded costs several promises, so tiny chunks are joined.
+    yield* found.length > APART_MAX ? [Buffer.concat(found)] : found
   }
   if (state !== 'trailers')
     throw new ObjectError(

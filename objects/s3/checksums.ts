@@ -121,11 +121,12 @@ export function uploadChecksum(
   return { algorithm, isComposite }
 }
 
-export function checksumHeaders(checksum: Checksum | undefined): AnswerHeaders {
+/** The checksum of a part comes with the type of the `whole` object's. */
+export function checksumHeaders(checksum: Checksum | undefined, whole = checksum): AnswerHeaders {
   if (checksum === undefined) return {}
   return {
     [`x-amz-checksum-${checksum.algorithm.toLowerCase()}`]: checksum.value,
-    'x-amz-checksum-type': typeName(checksum.value.includes('-')),
+    'x-amz-checksum-type': typeName(whole?.value.includes('-') ?? false),
   }
 }
 

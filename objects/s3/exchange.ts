@@ -20,6 +20,9 @@ export class S3Exchange {
   readonly request: IncomingMessage
   /** The headers of any answer, errors included. */
   readonly headers: AnswerHeaders = { vary: 'Origin', 'x-content-type-options': 'nosniff' }
+  /** The bytes of the two bodies so far. */
+  receivedBytes = 0
+  sentBytes = 0
   readonly #response: ServerResponse
   readonly #turns: TurnQueue
   #awaitsContinue: boolean
@@ -51,6 +54,7 @@ export class S3Exchange {
     try {
       for await (const piece of request.iterator({ destroyOnReturn: false })) {
         isWaiting = false
+        this.receivedBytes += piece.length
         await this.#turns.wait(piece.length)
         yield piece
         isWaiting = true
@@ -91,6 +95,7 @@ export class S3Exchange {
       if (!response.headersSent) this.#writeHead(status, headers)
       for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
         if (this.#isGone || this.request.socket.destroyed) return
+        this.sentBytes += Math.min(PIECE_BYTES, bytes.length - at)
         if (!response.write(bytes.subarray(at, at + PIECE_BYTES))) await this.#drained()
       }
     }

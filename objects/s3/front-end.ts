@@ -5,16 +5,18 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { TurnQueue } from '../../base/turn-queue.ts'
-import { errorOfOutcome, invalid, ObjectError } from '../errors.ts'
+import { errorOfOutcome, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
-import type { ObjectStore, OpenObject } from '../store.ts'
+import type { OpenObject } from '../store.ts'
+import { authenticate, type Keys, signerOf } from './authentication.ts'
 import { S3Exchange } from './exchange.ts'
+import { bucketInHost, hostNameOf, refuseAmbiguous } from './host-style.ts'
 import { refuseUnsupported } from './operations/attributes.ts'
-import type { S3Call } from './operations/call.ts'
 import { corsHeaders, preflight } from './operations/cors.ts'
+import { probe } from './operations/health.ts'
+import { postObject } from './operations/post.ts'
 import { type Answer, effectiveHeaders, parseHead, type RequestHead } from './request.ts'
 import { operationOf } from './routes.ts'
-import { claimOf, Verifier } from './signature.ts'
 import { xmlDocument } from './xml.ts'
 
 export const HEAD_BYTES_MAX = 32 * 1024
@@ -26,12 +28,12 @@ const PIPELINED_MAX = 64
  */
 const REQUEST_COST_BYTES = 16 * 1024
 
-export interface FrontEndParts {
-  readonly store: ObjectStore
-  /** Looks an access key up in this node's applied state. */
-  readonly findKey: (
-    accessKey: string,
-  ) => { readonly secret: string; readonly caller: Caller } | null
+export interface FrontEndParts extends Keys {
+  /** The domains of `--s3-domain`. */
+  readonly domains: readonly string[]
+  /** Says that the connection is in use by this caller. */
+  readonly admit: (socket: Duplex, caller: Caller) => void
+  readonly answered: (exchange: S3Exchange, status: number, durationMs: number) => void
   /** Reports a bug. */
   readonly failed: (error: unknown) => void
 }
@@ -52,12 +54,14 @@ export function serveS3(http: Server, parts: FrontEndParts): void {
       queues.set(socket, queue)
       if (queue.length++ >= PIPELINED_MAX) return void socket.destroy()
       queue.last = queue.last.then(async () => {
+        const startMs = parts.store.host.nowMs()
         await turns.wait(REQUEST_COST_BYTES)
         await respond(parts, exchange).catch((error) => {
           parts.failed(error)
           socket.destroy()
         })
         queue.length--
+        parts.answered(exchange, response.statusCode, parts.store.host.nowMs() - startMs)
       })
     }
   http.on('request', listener(false)).on('checkContinue', listener(true))
@@ -96,12 +100,13 @@ async function respond(parts: FrontEndParts, exchange: S3Exchange): Promise<void
     await exchange.send(await run(parts, exchange, opened))
   } catch (thrown) {
     if (!(thrown instanceof ObjectError)) parts.failed(thrown)
-    const { status, code, message } =
+    const { status, code, message, headers } =
       thrown instanceof ObjectError
         ? thrown
         : new ObjectError('InternalError', 'the request failed inside the node; its log says why')
     await exchange.send({
       status,
+      headers,
       body: xmlDocument('Error', {
         Code: code,
         Message: message,
@@ -119,41 +124,47 @@ async function run(
   opened: OpenObject[],
 ): Promise<Answer> {
   const { store } = parts
-  const head = parseHead(exchange.request)
+  const head = parseHead(exchange.request, parts.domains)
   const cors = head.headers.has('origin') ? await corsHeaders(store.host, head) : null
   Object.assign(exchange.headers, cors)
   if (head.method === 'OPTIONS') return preflight(head, cors !== null)
   const { caller, verifier } = await authenticate(parts, head)
+  const isRead = head.method === 'GET' || head.method === 'HEAD'
+  const probed = caller === ANONYMOUS && isRead && (await probe(store.host, head))
+  if (probed) return probed
+  const admitted = async (known: Caller): Promise<Caller> => {
+    parts.admit(exchange.request.socket, known)
+    const name = hostNameOf(head.headers.get('host'))
+    if (bucketInHost(name, parts.domains) === null && !listsBuckets(head))
+      await refuseAmbiguous(store.host, known, name, head.bucket)
+    return known
+  }
+  // A form is admitted only when its signature has arrived.
+  if (caller !== ANONYMOUS || isRead) await admitted(caller)
   const operation = operationOf(head)
-  if (verifier === null && head.method !== 'GET' && head.method !== 'HEAD')
+  if (caller === ANONYMOUS && !isRead && operation !== postObject)
     throw errorOfOutcome('AccessDenied')
   const headers = effectiveHeaders(head)
   refuseUnsupported(headers)
-  return operation({ ...head, headers, store, caller, verifier, opened, body: exchange.body() })
+  const body = exchange.body()
+  return operation({
+    ...head,
+    headers,
+    store,
+    caller,
+    verifier,
+    opened,
+    body,
+    signerOf: (fields) => signerOf(parts, fields).then(admitted),
+  }).finally(() => body.return(null))
 }
 
-async function authenticate(
-  { store, findKey }: FrontEndParts,
-  head: RequestHead,
-): Promise<Pick<S3Call, 'caller' | 'verifier'>> {
-  const claim = claimOf(head, store.host.wallClockMs())
-  if (claim === null) return { caller: ANONYMOUS, verifier: null }
-  for (const isCurrent of [false, true]) {
-    // This node may not have applied a new key yet.
-    if (isCurrent) await store.host.catchUp()
-    const key = findKey(claim.accessKey)
-    const verifier = key && new Verifier(claim, key.secret)
-    if (key && verifier?.matchesHead(head)) return { caller: key.caller, verifier }
-  }
-  if (findKey(claim.accessKey) === null)
-    throw invalid(
-      'the access key',
-      'one that `raft-p2p bucket access` has printed, of a user that is not revoked',
-      claim.accessKey,
-      'InvalidAccessKeyId',
+function listsBuckets({ method, bucket, query }: RequestHead): boolean {
+  return (
+    method === 'GET' &&
+    bucket === '' &&
+    !['list-type', 'delimiter', 'encoding-type', 'marker', 'max-keys'].some((name) =>
+      query.has(name),
     )
-  throw new ObjectError(
-    'SignatureDoesNotMatch',
-    'the signature does not match the request; check the secret key, and that no proxy changes the Host header or the path',
   )
 }

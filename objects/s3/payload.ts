@@ -27,7 +27,7 @@ export interface RequestBody extends Pick<RequestHead, 'headers'> {
    * read.
    */
   readonly body: Bytes
-  /** It is null for a request without credentials. */
+  /** It is null without Signature Version 4. */
   readonly verifier: Verifier | null
 }
 
@@ -45,6 +45,12 @@ export function payloadOf(
     throw invalid(
       'x-amz-content-sha256',
       `a SHA-256 in hex, ${[UNSIGNED, UNSIGNED_CHUNKS, ...SIGNED_CHUNKS].join(', ')}`,
+      mode,
+    )
+  if (isSigned && verifier === null)
+    throw invalid(
+      'x-amz-content-sha256',
+      'no mode with signed chunks, which need Signature Version 4',
       mode,
     )
   const size = parseInteger(

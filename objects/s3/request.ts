@@ -1,12 +1,14 @@
 /**
- * The head of an S3 request, and the shape of an answer. Addresses are in path style, and a path is
- * never normalised.
+ * The head of an S3 request, and the shape of an answer. A path is never normalised.
  */
 import type { IncomingMessage } from 'node:http'
+import type { TLSSocket } from 'node:tls'
+import { BUCKET_NAME_RULE, isBucketName } from '../../protocol/objects.ts'
 import type { Pair } from '../catalog/records.ts'
 import type { Bytes } from '../chunks/transfers.ts'
 import { invalid } from '../errors.ts'
-import { checkedKey, parseQuery, percentDecode, splitAt } from './values.ts'
+import { bucketInHost, hostNameOf } from './host-style.ts'
+import { checkedKey, encodePath, parseQuery, percentDecode, splitAt } from './values.ts'
 import { type Fields, xmlDocument } from './xml.ts'
 
 export interface RequestHead {
@@ -16,6 +18,9 @@ export interface RequestHead {
   /** It is '' in a request for the list of buckets, and `key` is '' in a request for a bucket. */
   readonly bucket: string
   readonly key: string
+  /** Whether the host name has named the bucket. */
+  readonly isHostStyle: boolean
+  readonly isTls: boolean
   readonly query: ReadonlyMap<string, string>
   /**
    * The names are in lower case, and repeated headers are joined by commas. A value has one
@@ -37,37 +42,79 @@ export function xmlAnswer(root: string, fields: Fields, headers: AnswerHeaders =
   return { headers, body: xmlDocument(root, fields) }
 }
 
-export function parseHead({
-  method = '',
-  url = '',
-  rawHeaders,
-}: Pick<IncomingMessage, 'method' | 'url' | 'rawHeaders'>): RequestHead {
+/** `domains` are those of `--s3-domain`. */
+export function parseHead(
+  {
+    method = '',
+    url = '',
+    rawHeaders,
+    socket = {},
+  }: Pick<IncomingMessage, 'method' | 'url' | 'rawHeaders'> & { readonly socket?: object },
+  domains: readonly string[] = [],
+): RequestHead {
+  const headers = new Map<string, string>()
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const [name, value] = [(rawHeaders[at] as string).toLowerCase(), rawHeaders[at + 1] as string]
+    headers.set(name, headers.has(name) ? `${headers.get(name)},${value}` : value)
+  }
   const [rawPath, rawQuery] = splitAt(url.replace(/^https?:\/\/[^/]*/i, ''), '?')
-  const [bucket, key] = splitAt(percentDecode(rawPath).slice(1), '/')
+  const [inHost, path] = [
+    bucketInHost(hostNameOf(headers.get('host')), domains),
+    percentDecode(rawPath).slice(1),
+  ]
+  if (inHost && !isBucketName(inHost))
+    throw invalid('the start of the host name', BUCKET_NAME_RULE, inHost, 'InvalidBucketName')
+  const [bucket, key] = inHost ? [inHost, path] : splitAt(path, '/')
   if (!rawPath.startsWith('/') || (bucket === '' && key !== ''))
     throw invalid('the path', '/BUCKET/KEY', rawPath, 'InvalidURI')
   const parameters = parseQuery(rawQuery)
   const query = new Map(parameters)
   if (query.size < parameters.length)
     throw invalid('the query', 'free of repeated parameters', rawQuery)
-  const headers = new Map<string, string>()
-  for (let at = 0; at < rawHeaders.length; at += 2) {
-    const [name, value] = [(rawHeaders[at] as string).toLowerCase(), rawHeaders[at + 1] as string]
-    headers.set(name, headers.has(name) ? `${headers.get(name)},${value}` : value)
+  return {
+    method,
+    rawPath,
+    bucket,
+    key: checkedKey(key),
+    query,
+    headers,
+    isHostStyle: Boolean(inHost),
+    isTls: (socket as Partial<TLSSocket>).encrypted === true,
   }
-  return { method, rawPath, bucket, key: checkedKey(key), query, headers }
 }
+
+/**
+ * Returns the URL of a key in the request's bucket. Only the caller gets it, so any proxy is
+ * believed.
+ */
+export function urlOf({ headers, isTls, isHostStyle, bucket }: RequestHead, key: string): string {
+  const scheme =
+    isTls || /^https\b/i.test(headers.get('x-forwarded-proto') ?? '') ? 'https' : 'http'
+  return `${scheme}://${headers.get('host')}/${encodePath(isHostStyle ? key : `${bucket}/${key}`)}`
+}
+
+export const STORED_HEADERS = [
+  'cache-control',
+  'content-disposition',
+  'content-encoding',
+  'content-language',
+  'content-type',
+  'expires',
+]
 
 /**
  * The AWS SDKs put the checksum of an empty body into a presigned URL, because they do not know the
  * body.
  */
 const PLACEHOLDER_CHECKSUM = 'x-amz-checksum-crc32=AAAAAA=='
+const HOISTED_IN_WRITES =
+  /^(x-amz-.*|cache-control|content-(disposition|encoding|language|md5|type)|if-(none-)?match)$/i
 
 /** Returns the headers together with those that a presigned URL carries in its query. */
-export function effectiveHeaders({ headers, query }: RequestHead): RequestHead['headers'] {
+export function effectiveHeaders({ method, headers, query }: RequestHead): RequestHead['headers'] {
+  const names = method === 'GET' || method === 'HEAD' ? /^x-amz-/i : HOISTED_IN_WRITES
   const hoisted = [...query]
-    .filter(([name, value]) => /^x-amz-/i.test(name) && `${name}=${value}` !== PLACEHOLDER_CHECKSUM)
+    .filter(([name, value]) => names.test(name) && `${name}=${value}` !== PLACEHOLDER_CHECKSUM)
     .map(([name, value]): Pair => [name.toLowerCase(), headerValueOf(name, value)])
   return hoisted.length === 0 ? headers : new Map([...headers, ...hoisted])
 }
@@ -75,6 +122,6 @@ export function effectiveHeaders({ headers, query }: RequestHead): RequestHead['
 /** Converts the text of a parameter into the value of a header. */
 export function headerValueOf(name: string, text: string): string {
   if (/\p{Cc}/u.test(text) || !/^[\w!#$%&'*+.^`|~-]+$/.test(name))
-    throw invalid('a header in the query', 'a token and printable text', `${name}=${text}`)
+    throw invalid('a header in a query or form', 'a token and printable text', `${name}=${text}`)
   return Buffer.from(text).toString('latin1')
 }

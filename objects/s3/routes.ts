@@ -3,6 +3,7 @@
  * plain read or write of its bucket or object.
  */
 import { ObjectError } from '../errors.ts'
+import { getBucketAcl, getObjectAcl, putBucketAcl, putObjectAcl } from './operations/acl.ts'
 import {
   configure,
   createBucket,
@@ -29,6 +30,8 @@ import {
   listParts,
   uploadPart,
 } from './operations/multipart.ts'
+import { deleteBucketPolicy, getBucketPolicy, putBucketPolicy } from './operations/policy.ts'
+import { postObject } from './operations/post.ts'
 import {
   deleteObject,
   deleteObjects,
@@ -37,6 +40,7 @@ import {
   putObjectTagging,
 } from './operations/put.ts'
 import { type RequestHead, xmlAnswer } from './request.ts'
+import { selectorsOf } from './selectors.ts'
 import { requireNullVersion } from './values.ts'
 
 /**
@@ -52,10 +56,16 @@ export const ROUTES: Readonly<Record<string, Operation>> = {
   'GET /bucket?list-type': listObjectsV2,
   'GET /bucket?versions': listObjectVersions,
   'GET /bucket?uploads': listMultipartUploads,
+  'POST /bucket': postObject,
   'POST /bucket?delete': deleteObjects,
   // The empty elements mean us-east-1, and that versioning was never turned on.
   'GET /bucket?location': describingBucket(xmlAnswer('LocationConstraint', {})),
   'GET /bucket?versioning': describingBucket(xmlAnswer('VersioningConfiguration', {})),
+  'GET /bucket?acl': getBucketAcl,
+  'PUT /bucket?acl': putBucketAcl,
+  'GET /bucket?policy': getBucketPolicy,
+  'PUT /bucket?policy': putBucketPolicy,
+  'DELETE /bucket?policy': deleteBucketPolicy,
   'GET /bucket?cors': getBucketCors,
   'PUT /bucket?cors': putBucketCors,
   'DELETE /bucket?cors': (call) => configure(call, { cors: [] }),
@@ -69,6 +79,8 @@ export const ROUTES: Readonly<Record<string, Operation>> = {
   'HEAD /bucket/key': getObject,
   'PUT /bucket/key': putObject,
   'DELETE /bucket/key': deleteObject,
+  'GET /bucket/key?acl': getObjectAcl,
+  'PUT /bucket/key?acl': putObjectAcl,
   'GET /bucket/key?attributes': getObjectAttributes,
   'GET /bucket/key?tagging': getObjectTagging,
   'PUT /bucket/key?tagging': putObjectTagging,
@@ -80,33 +92,14 @@ export const ROUTES: Readonly<Record<string, Operation>> = {
   'DELETE /bucket/key?uploadId': abortMultipartUpload,
 }
 
-const IN_ANY_REQUEST = /^(x-amz-.*|x-id|versionId)$/i
-const IN_LISTINGS =
-  /^(prefix|delimiter|encoding-type|((key|version-id|upload-id)-)?marker|max-(keys|uploads|buckets)|continuation-token|start-after|fetch-owner|bucket-region|metadata)$/
-/**
- * A link to an object may carry any parameter, as for a cache. So in a read only these select an
- * operation.
- */
-const SELECTING_READS = /^(acl|attributes|legal-hold|retention|tagging|torrent|uploadId|uploads)$/
-
-export function operationOf({ method, bucket, key, query }: RequestHead): Operation {
-  const isRead = method === 'GET' || method === 'HEAD'
-  const selects = (name: string): boolean =>
-    isRead && key !== ''
-      ? SELECTING_READS.test(name)
-      : !IN_ANY_REQUEST.test(name) && !(isRead && IN_LISTINGS.test(name))
-  const selectors = [...query.keys()].filter(selects).sort()
+export function operationOf(head: RequestHead): Operation {
+  const [{ method, bucket, key, query }, selectors] = [head, selectorsOf(head)]
   const route = `${method} /${bucket && 'bucket'}${key && '/key'}${selectors.length > 0 ? `?${selectors.join('&')}` : ''}`
   const operation = ROUTES[route]
   requireNullVersion(query.get('versionId'))
   if (operation !== undefined) return operation
-  if (route === 'POST /bucket')
-    throw new ObjectError(
-      'InvalidRequest',
-      'uploads from an HTML form are not supported; use a presigned PUT',
-    )
   throw new ObjectError(
     selectors.length > 0 ? 'NotImplemented' : 'MethodNotAllowed',
-    `${route.slice(0, 100)} is not supported; docs/reference/s3.md lists the operations, which take addresses in path style`,
+    `${route.slice(0, 100)} is not supported; docs/reference/s3.md lists the operations`,
   )
 }

@@ -4,7 +4,7 @@
  */
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 import { invalid, ObjectError } from '../errors.ts'
-import type { RequestHead } from './request.ts'
+import { effectiveHeaders, type RequestHead } from './request.ts'
 import { encodePath, isoDate, percentDecode, percentEncode, splitAt } from './values.ts'
 
 const ALGORITHM = 'AWS4-HMAC-SHA256'
@@ -12,6 +12,7 @@ export const UNSIGNED = 'UNSIGNED-PAYLOAD'
 const EMPTY_HASH = hash('sha256', '')
 const SKEW_MS_MAX = 15 * 60_000
 const EXPIRES_SECONDS_MAX = 7 * 24 * 3600
+const SCOPE = /^\d{8}\/[^/]{0,64}\/s3\/aws4_request$/
 const CACHED_KEYS_MAX = 1024
 
 /** What a request says about its signature. None of it is verified yet. */
@@ -58,7 +59,7 @@ export function claimOf(
     : (headers.get('x-amz-date') ?? compactDate(headers.get('date')))
   requireTimely(time, isPresigned ? field('Expires') : null, nowMs)
   const [accessKey, scope] = splitAt(field('Credential'), '/')
-  if (!scope.startsWith(time.slice(0, 8)) || !/^\d{8}\/[^/]{0,64}\/s3\/aws4_request$/.test(scope)) {
+  if (!scope.startsWith(time.slice(0, 8)) || !SCOPE.test(scope)) {
     const code = isPresigned ? 'AuthorizationQueryParametersError' : 'AuthorizationHeaderMalformed'
     throw invalid(
       'the credential',
@@ -68,14 +69,26 @@ export function claimOf(
     )
   }
   const signedHeaders = field('SignedHeaders').split(';')
-  // The hash of the payload is part of every signature, listed or not.
+  const signed = new Set(signedHeaders)
+  // Each repetition would copy the header's value into the text to sign.
+  if (signed.size < signedHeaders.length)
+    throw invalid(
+      'SignedHeaders',
+      'free of repeated names',
+      field('SignedHeaders'),
+      'AuthorizationHeaderMalformed',
+    )
+  // The hash of the payload is part of every signature, listed or not. So is each parameter, which
+  // replaces the header of its name.
   const mustBeSigned = [
     'host',
     ...[...headers.keys()].filter(
       (name) => name.startsWith('x-amz-') && name !== 'x-amz-content-sha256',
     ),
   ]
-  const unsigned = mustBeSigned.find((name) => !signedHeaders.includes(name))
+  const unsigned = mustBeSigned.find(
+    (name) => !signed.has(name) && (name === 'host' || query.get(name) !== headers.get(name)),
+  )
   if (unsigned !== undefined)
     throw new ObjectError('AccessDenied', `the header ${unsigned} must be signed, but is not`)
   const payloadHash =
@@ -117,7 +130,10 @@ function requireTimely(time: string, expires: string | null, nowMs: number): voi
       expires,
       'AccessDenied',
     )
-  const endMs = signedMs + 1000 * Number(expires)
+  requireUnexpired(signedMs + 1000 * Number(expires), nowMs)
+}
+
+export function requireUnexpired(endMs: number, nowMs: number): void {
   if (endMs <= nowMs)
     throw new ObjectError(
       'AccessDenied',
@@ -127,6 +143,31 @@ function requireTimely(time: string, expires: string | null, nowMs: number): voi
 
 /** Deriving a signing key takes four HMACs, and the key serves for a day. */
 const signingKeys = new Map<string, Buffer>()
+
+function signingKeyOf(secret: string, scope: string): Buffer {
+  const name = `${secret}\n${scope}`
+  const key = signingKeys.get(name) ?? scope.split('/').reduce(hmac, Buffer.from(`AWS4${secret}`))
+  if (signingKeys.size >= CACHED_KEYS_MAX) signingKeys.clear()
+  signingKeys.set(name, key)
+  return key
+}
+
+/** Checks the signature of a form, which is that of its policy in base64. */
+export function matchesPolicy(
+  secret: string,
+  scope: string,
+  policy: string,
+  signature: string,
+): boolean {
+  return SCOPE.test(scope) && hasSigned(signingKeyOf(secret, scope), policy, signature)
+}
+
+function hasSigned(key: Buffer, text: string, signature: string): boolean {
+  return (
+    /^[0-9a-f]{64}$/.test(signature) &&
+    timingSafeEqual(Buffer.from(signature, 'hex'), hmac(key, text))
+  )
+}
 
 /**
  * Checks the signatures of one request. That of each chunk covers the one before, so they must be
@@ -138,16 +179,15 @@ export class Verifier {
   #previous: string
 
   constructor(claim: UnverifiedSignature, secret: string) {
-    const name = `${secret} ${claim.scope}`
     this.#claim = claim
     this.#previous = claim.signature
-    this.#key =
-      signingKeys.get(name) ?? claim.scope.split('/').reduce(hmac, Buffer.from(`AWS4${secret}`))
-    if (signingKeys.size >= CACHED_KEYS_MAX) signingKeys.clear()
-    signingKeys.set(name, this.#key)
+    this.#key = signingKeyOf(secret, claim.scope)
   }
 
-  matchesHead({ method, rawPath, query, headers }: RequestHead): boolean {
+  matchesHead(head: RequestHead): boolean {
+    const { method, rawPath, query, headers } = head
+    // aws-sdk 2 lists headers as signed that its link carries as parameters.
+    const hoisted = effectiveHeaders(head)
     const { signedHeaders, payloadHash, signature } = this.#claim
     const parameters = [...query]
       .filter(([name]) => name !== 'X-Amz-Signature')
@@ -156,7 +196,8 @@ export class Verifier {
     const rest = [
       parameters.map((pair) => pair.join('=')).join('&'),
       ...signedHeaders.map(
-        (name) => `${name}:${(headers.get(name) ?? '').replace(/[ \t]+/g, ' ')}`,
+        (name) =>
+          `${name}:${(headers.get(name) ?? hoisted.get(name) ?? '').replace(/[ \t]+/g, ' ')}`,
       ),
       '',
       signedHeaders.join(';'),
@@ -190,13 +231,7 @@ export class Verifier {
 
   #matches(signature: string, algorithm: string, signed: string): boolean {
     const { time, scope } = this.#claim
-    return (
-      /^[0-9a-f]{64}$/.test(signature) &&
-      timingSafeEqual(
-        Buffer.from(signature, 'hex'),
-        hmac(this.#key, `${algorithm}\n${time}\n${scope}\n${signed}`),
-      )
-    )
+    return hasSigned(this.#key, `${algorithm}\n${time}\n${scope}\n${signed}`, signature)
   }
 }
 

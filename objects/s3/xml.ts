@@ -2,13 +2,19 @@
  * Writes the XML of answers, and reads that of requests. Text is kept exactly: nothing is trimmed
  * or converted.
  */
-import { parseXml, XmlElement, XmlText } from '@rgrove/parse-xml'
+
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { SaxesParser } from 'saxes'
+import { runWhole, type Sliced } from '../../base/pure/slices.ts'
 import { invalid, ObjectError } from '../errors.ts'
-import { parseInteger } from './values.ts'
+import { parseInteger, splitAt } from './values.ts'
 
 type Value = string | number | boolean | null | undefined | Fields | readonly Value[]
 
-/** Each field is an element, a list repeats it, and null or undefined leaves it out. */
+/**
+ * Each field is an element, a list repeats it, and null or undefined leaves it out. A name may end
+ * in attributes.
+ */
 export interface Fields {
   readonly [name: string]: Value
 }
@@ -21,11 +27,12 @@ const ENTITIES: Readonly<Record<string, string>> = {
   '>': '&gt;',
   '"': '&quot;',
 }
-/** This bounds the time of parsing. A list of 10,000 parts with checksums has 80,000 tags. */
-const TAGS_MAX = 100_000
+/** This bounds the memory of a document. A list of 10,000 parts with checksums has 40,000. */
+const NODES_MAX = 100_000
+const SLICE_BYTES = 32 * 1024
 
 export function xmlDocument(root: string, fields: Fields): string {
-  return `${DECLARATION}<${root}${root === 'Error' ? '' : NAMESPACE}>${contentOf(fields)}</${root}>`
+  return `${DECLARATION}<${root}${root === 'Error' || root === 'PostResponse' ? '' : NAMESPACE}>${contentOf(fields)}</${root}>`
 }
 
 function contentOf(value: NonNullable<Value>): string {
@@ -36,70 +43,100 @@ function contentOf(value: NonNullable<Value>): string {
     )
   let text = ''
   for (const [name, field] of Object.entries(value)) {
+    const [tag] = splitAt(name, ' ')
     for (const one of Array.isArray(field) ? field : [field]) {
-      if (one !== null && one !== undefined) text += `<${name}>${contentOf(one)}</${name}>`
+      if (one !== null && one !== undefined) text += `<${name}>${contentOf(one)}</${tag}>`
     }
   }
   return text
 }
 
-/** An element of a request. Its methods throw ObjectError. */
+/** An element of a document. Its methods throw ObjectError. */
 export class Element {
-  readonly #element: XmlElement
+  readonly #name: string
+  readonly #children: Element[] = []
+  #text = ''
 
-  constructor(element: XmlElement) {
-    this.#element = element
+  private constructor(name: string) {
+    this.#name = name
   }
 
   static parse(bytes: Uint8Array, root: string): Element {
-    let parsed: XmlElement | null
+    return runWhole(Element.#parsing(bytes, root))
+  }
+
+  /** Parses a long document without stopping the event loop. */
+  static async parseInTurns(bytes: Uint8Array, root: string): Promise<Element> {
+    for (const slices = Element.#parsing(bytes, root); ; await nextTurn()) {
+      const step = slices.next()
+      if (step.done) return step.value
+    }
+  }
+
+  static *#parsing(bytes: Uint8Array, root: string): Sliced<Element> {
+    const [parser, document] = [new SaxesParser(), new Element('')]
+    const decoder = new TextDecoder('utf-8', { fatal: true })
+    const open = [document]
+    let nodes = 0
+    const count = (): void => {
+      if (++nodes > NODES_MAX)
+        throw new Error(`it has more than ${NODES_MAX} elements and attributes`)
+    }
+    const addText = (text: string): void => {
+      ;(open.at(-1) as Element).#text += text
+    }
+    parser.on('opentag', ({ name }) => {
+      const element = new Element(name)
+      count()
+      ;(open.at(-1) as Element).#children.push(element)
+      open.push(element)
+    })
+    parser.on('closetag', () => open.pop())
+    parser.on('attribute', count)
+    parser.on('text', addText)
+    parser.on('cdata', addText)
     try {
-      const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
-      if (text.split('<', TAGS_MAX + 1).length > TAGS_MAX)
-        throw new Error(`it has more than ${TAGS_MAX} tags`)
-      parsed = parseXml(text).root
+      for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
+        if (at > 0) yield
+        parser.write(decoder.decode(bytes.subarray(at, at + SLICE_BYTES), { stream: true }))
+      }
+      parser.write(decoder.decode()).close()
     } catch (error) {
       throw new ObjectError(
         'MalformedXML',
-        `the body must be a ${root} in XML, but is not: ${(error as Error).message.split('\n', 1)[0]?.slice(0, 200)}`,
+        `the body must be a ${root} in XML, but is not: ${(error as Error).message.slice(0, 200)}`,
       )
     }
-    if (parsed?.name !== root) throw invalid('the root element', root, parsed?.name, 'MalformedXML')
-    return new Element(parsed)
-  }
-
-  get #children(): XmlElement[] {
-    return this.#element.children.filter((child) => child instanceof XmlElement)
+    const [parsed = document] = document.#children
+    if (parsed.#name !== root) throw invalid('the root element', root, parsed.#name, 'MalformedXML')
+    return parsed
   }
 
   /** Refuses text, and children with other names, so that no setting is silently ignored. */
   only(...names: readonly string[]): this {
-    const other = this.#children.find(({ name }) => !names.includes(name))
+    const other = this.#children.find((child) => !names.includes(child.#name))
     if (other !== undefined)
       throw invalid(
-        `an element of ${this.#element.name}`,
+        `an element of ${this.#name}`,
         `one of ${names.join(', ')}`,
-        other.name,
+        other.#name,
         'NotImplemented',
       )
-    const text = this.#element.children.find(
-      (child): child is XmlText => child instanceof XmlText && child.text.trim() !== '',
-    )
-    if (text !== undefined)
-      throw invalid(`the content of ${this.#element.name}`, 'elements', text.text, 'MalformedXML')
+    if (this.#text.trim() !== '')
+      throw invalid(`the content of ${this.#name}`, 'elements', this.#text.trim(), 'MalformedXML')
     return this
   }
 
   all(name: string, { min = 0, max = Number.POSITIVE_INFINITY } = {}): Element[] {
-    const all = this.#children.filter((child) => child.name === name)
+    const all = this.#children.filter((child) => child.#name === name)
     if (all.length < min || all.length > max)
       throw invalid(
-        `the number of ${name} in ${this.#element.name}`,
+        `the number of ${name} in ${this.#name}`,
         all.length < min ? `at least ${min}` : `at most ${max}`,
         all.length,
         'MalformedXML',
       )
-    return all.map((child) => new Element(child))
+    return all
   }
 
   child(name: string): Element | undefined {
@@ -110,7 +147,7 @@ export class Element {
     return this.all(name, count).map((child) => {
       if (child.#children.length > 0)
         throw new ObjectError('MalformedXML', `${name} must contain only text, but has elements`)
-      return child.#element.text
+      return child.#text
     })
   }
 
@@ -130,10 +167,9 @@ export class Element {
   toFields(): Fields {
     const fields: Record<string, Value[]> = {}
     for (const child of this.#children) {
-      const element = new Element(child)
-      fields[child.name] = [
-        ...(fields[child.name] ?? []),
-        element.#children.length === 0 ? child.text : element.toFields(),
+      fields[child.#name] = [
+        ...(fields[child.#name] ?? []),
+        child.#children.length === 0 ? child.#text : child.toFields(),
       ]
     }
     return fields

@@ -6,20 +6,12 @@ import type { Condition } from '../../catalog/conditions.ts'
 import { type Attributes, type Pair, TAGS_MAX } from '../../catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
 import type { Answer, RequestHead } from '../request.ts'
-import { xmlAnswer } from '../request.ts'
+import { STORED_HEADERS, xmlAnswer } from '../request.ts'
 import { defined, parseEtags, parseQuery } from '../values.ts'
 import type { Element } from '../xml.ts'
 
 type Headers = RequestHead['headers']
 
-export const STORED_HEADERS = [
-  'cache-control',
-  'content-disposition',
-  'content-encoding',
-  'content-language',
-  'content-type',
-  'expires',
-]
 const METADATA_BYTES_MAX = 8 * 1024
 const TAG_NAME_CHARS_MAX = 128
 const TAG_VALUE_CHARS_MAX = 256

@@ -1,6 +1,7 @@
 /** The operations on buckets themselves. */
 import type { Bucket, BucketSettings } from '../../catalog/records.ts'
 import { found, ObjectError } from '../../errors.ts'
+import { ANONYMOUS } from '../../host.ts'
 import { gather } from '../../store.ts'
 import { payloadOf } from '../payload.ts'
 import { type Answer, xmlAnswer } from '../request.ts'
@@ -11,8 +12,8 @@ import { NO_CONTENT, type Operation, readXml, type S3Call, SETTINGS_BYTES_MAX } 
 
 const BUCKET_TAGS_MAX = 50
 
-export const listBuckets: Operation = async ({ store, caller, query, verifier }) => {
-  if (verifier === null)
+export const listBuckets: Operation = async ({ store, caller, query }) => {
+  if (caller === ANONYMOUS)
     throw new ObjectError(
       'AccessDenied',
       'this is the S3 API of raft-p2p, and listing buckets needs a signature; `raft-p2p bucket access` prints keys',

@@ -1,4 +1,6 @@
 /** What every S3 operation gets and returns, and the steps that several of them share. */
+import { Semaphore } from '../../chunks/semaphore.ts'
+import { shareOf } from '../../chunks/shares.ts'
 import type { Caller } from '../../host.ts'
 import { gather, type ObjectStore, type OpenObject } from '../../store.ts'
 import { payloadOf, type RequestBody } from '../payload.ts'
@@ -8,6 +10,8 @@ import { Element } from '../xml.ts'
 export interface S3Call extends RequestHead, RequestBody {
   readonly store: ObjectStore
   readonly caller: Caller
+  /** Authenticates the fields of a form. */
+  readonly signerOf: (fields: ReadonlyMap<string, string>) => Promise<Caller>
   /** The objects that the server closes once the answer has left. */
   readonly opened: OpenObject[]
 }
@@ -19,12 +23,23 @@ export const NO_CONTENT: Answer = { status: 204 }
 export const SETTINGS_BYTES_MAX = 64 * 1024
 export const LIST_BYTES_MAX = 3 * 1024 * 1024
 
+/** A document that is being parsed takes many times its size, so long ones go one by one. */
+const longDocuments = new Semaphore(1)
+
 export async function readXml(
-  call: RequestBody,
+  call: S3Call,
   root: string,
   bytesMax = SETTINGS_BYTES_MAX,
 ): Promise<Element> {
-  return Element.parse(await gather(payloadOf(call, bytesMax).bytes), root)
+  const { size, bytes } = payloadOf(call, bytesMax)
+  // A long document takes as much memory as a transfer.
+  const isLong = (size ?? bytesMax) > SETTINGS_BYTES_MAX
+  const release = isLong ? call.store.transfers.shares.take(shareOf(call.caller, call)) : null
+  return gather(bytes)
+    .then((xml) =>
+      isLong ? longDocuments.run(() => Element.parseInTurns(xml, root)) : Element.parse(xml, root),
+    )
+    .finally(release)
 }
 
 export async function openObject(

@@ -1,5 +1,5 @@
 /** A bucket's CORS rules, and the headers that they give to browsers. */
-import { type CorsRule, RULES_MAX } from '../../catalog/records.ts'
+import { CORS_PATTERN, type CorsRule, RULES_MAX } from '../../catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
 import type { Host } from '../../host.ts'
 import { type Answer, type AnswerHeaders, type RequestHead, xmlAnswer } from '../request.ts'
@@ -8,7 +8,8 @@ import type { Element } from '../xml.ts'
 import { configure, readBucket } from './buckets.ts'
 import { type Operation, readXml } from './call.ts'
 
-const PATTERN = /^[!-)+-~]*(\*[!-)+-~]*)?$/
+/** Each is compared with each pattern, so a preflight with more matches no rule. */
+const WANTED_HEADERS_MAX = 200
 
 export const putBucketCors: Operation = async (call) => {
   const root = (await readXml(call, 'CORSConfiguration')).only('CORSRule')
@@ -27,7 +28,7 @@ function ruleIn(rule: Element): CorsRule {
   const list = (
     name: string,
     min: number,
-    form = PATTERN,
+    form = CORS_PATTERN,
     required = 'ASCII without spaces, with at most one *',
   ): string[] => {
     const texts = rule.texts(name, { min }).map((one) => one.trim())
@@ -75,17 +76,21 @@ export async function corsHeaders(
 ): Promise<AnswerHeaders | null> {
   const origin = headers.get('origin') ?? ''
   const wantedMethod = headers.get('access-control-request-method') ?? method
-  const wantedHeaders =
-    headers
-      .get('access-control-request-headers')
-      ?.toLowerCase()
-      .match(/[^\s,]+/g) ?? []
+  const wantedHeaders = [
+    ...new Set(
+      headers
+        .get('access-control-request-headers')
+        ?.toLowerCase()
+        .match(/[^\s,]+/g),
+    ),
+  ]
+  if (wantedHeaders.length > WANTED_HEADERS_MAX) return null
   await host.catchUp()
   const rule = (await host.read((catalog) => catalog.bucket(bucket)?.cors))?.find(
     (one) =>
       one.methods.includes(wantedMethod) &&
-      matchesAny(one.origins, origin.toLowerCase()) &&
-      wantedHeaders.every((name) => matchesAny(one.headers, name)),
+      matcherOf(one.origins)(origin.toLowerCase()) &&
+      wantedHeaders.every(matcherOf(one.headers)),
   )
   if (rule === undefined) return null
   const isOpen = rule.origins.includes('*')
@@ -109,16 +114,17 @@ export function preflight({ headers }: RequestHead, isAllowed: boolean): Answer 
   if (!isAllowed)
     throw new ObjectError(
       'AccessForbidden',
-      "the bucket's CORS rules do not allow this origin, method or header; PutBucketCors sets them",
+      "the bucket's CORS rules do not allow this origin, method or header; `raft-p2p bucket cors` or PutBucketCors sets them",
     )
   return {}
 }
 
-function matchesAny(patterns: readonly string[], text: string): boolean {
-  return patterns.some((pattern) => {
-    const [start = '', end] = pattern.toLowerCase().split('*')
-    return end === undefined
-      ? text === start
-      : text.startsWith(start) && text.slice(start.length).endsWith(end)
-  })
+function matcherOf(patterns: readonly string[]): (text: string) => boolean {
+  const halves = patterns.map((pattern) => pattern.toLowerCase().split('*'))
+  return (text) =>
+    halves.some(([start = '', end]) =>
+      end === undefined
+        ? text === start
+        : text.length >= start.length + end.length && text.startsWith(start) && text.endsWith(end),
+    )
 }

@@ -1,13 +1,14 @@
 /** The operations that read one object. */
 import type { StoredObject } from '../../catalog/catalog.ts'
 import { matchesEtag } from '../../catalog/conditions.ts'
-import { PARTS_MAX } from '../../catalog/records.ts'
+import { type Checksum, PARTS_MAX } from '../../catalog/records.ts'
 import type { ByteRange } from '../../chunks/copies.ts'
 import { errorOfOutcome, found, invalid, ObjectError } from '../../errors.ts'
+import { ANONYMOUS } from '../../host.ts'
 import { checksumFields, checksumHeaders } from '../checksums.ts'
-import { type AnswerHeaders, headerValueOf, xmlAnswer } from '../request.ts'
+import { type AnswerHeaders, headerValueOf, STORED_HEADERS, xmlAnswer } from '../request.ts'
 import { parseEtags, parseInteger, unquoted } from '../values.ts'
-import { STORED_HEADERS, tagsAnswer } from './attributes.ts'
+import { tagsAnswer } from './attributes.ts'
 import { type Operation, openObject, type S3Call } from './call.ts'
 
 /** This is GetObject and HeadObject. */
@@ -24,7 +25,7 @@ export const getObject: Operation = async (call) => {
   for (const name of STORED_HEADERS) {
     const value = call.query.get(`response-${name}`)
     if (value === undefined) continue
-    if (call.verifier === null)
+    if (call.caller === ANONYMOUS)
       throw new ObjectError(
         'InvalidRequest',
         `a request with response-${name} must be signed, but is not`,
@@ -37,8 +38,12 @@ export const getObject: Operation = async (call) => {
     headers['x-amz-mp-parts-count'] = object.extents.length
   if (range !== undefined)
     headers['content-range'] = `bytes ${range.start}-${range.end - 1}/${object.size}`
-  else if (call.headers.get('x-amz-checksum-mode')?.toUpperCase() === 'ENABLED')
-    Object.assign(headers, checksumHeaders(object.checksum))
+  const checksum =
+    range === undefined
+      ? object.checksum
+      : checksumOfPart(object, Number(call.query.get('partNumber')))
+  if (call.headers.get('x-amz-checksum-mode')?.toUpperCase() === 'ENABLED')
+    Object.assign(headers, checksumHeaders(checksum, object.checksum))
   headers['content-length'] = range === undefined ? object.size : range.end - range.start
   return {
     status: range === undefined ? 200 : 206,
@@ -58,9 +63,11 @@ export const getObjectAttributes: Operation = async (call) => {
     1000,
     parseInteger('x-amz-max-parts', call.headers.get('x-amz-max-parts')) ?? 1000,
   )
-  const Part = object.extents
-    .slice(after, after + limit)
-    .map(({ size }, at) => ({ PartNumber: after + at + 1, Size: size }))
+  const Part = object.extents.slice(after, after + limit).map(({ size }, at) => ({
+    PartNumber: after + at + 1,
+    Size: size,
+    ...checksumFields(checksumOfPart(object, after + at + 1), { hasType: false }),
+  }))
   const [PartsCount, NextPartNumberMarker] = [object.extents.length, after + Part.length]
   const all = {
     ETag: object.etag,
@@ -90,10 +97,18 @@ export const getObjectAttributes: Operation = async (call) => {
   })
 }
 
-function describe({ store, caller, bucket, key }: S3Call): Promise<StoredObject> {
+export function describe({ store, caller, bucket, key }: S3Call): Promise<StoredObject> {
   return store.read(caller, 'read', { bucket, key }, (catalog) =>
     found(catalog.object(bucket, key), 'NoSuchKey'),
   )
+}
+
+function checksumOfPart(
+  { checksum, attributes }: StoredObject,
+  number: number,
+): Checksum | undefined {
+  const value = attributes.partChecksums?.[number - 1]
+  return checksum && value ? { ...checksum, value } : undefined
 }
 
 function isMultipart({ etag }: StoredObject): boolean {
@@ -150,12 +165,15 @@ function rangeOfHeader(
   )
     return undefined
   const start = first === '' ? Math.max(0, size - Number(last)) : Number(first)
-  if (start >= size)
-    throw invalid(
+  if (start >= size) {
+    const error = invalid(
       'the range',
       `within the object's ${size} bytes`,
       headers.get('range'),
       'InvalidRange',
     )
+    error.headers['content-range'] = `bytes */${size}`
+    throw error
+  }
   return { start, end: first === '' || last === '' ? size : Math.min(size, Number(last) + 1) }
 }

@@ -1,8 +1,16 @@
 /** The operations of a multipart upload. */
 import { hash } from 'node:crypto'
 import type { Upload } from '../../catalog/catalog.ts'
-import { type Content, isId, PARTS_MAX, type Part } from '../../catalog/records.ts'
+import type { BlobFields } from '../../catalog/changes.ts'
+import {
+  type Content,
+  isId,
+  PART_CHECKSUMS_LEVEL,
+  PARTS_MAX,
+  type Part,
+} from '../../catalog/records.ts'
 import type { UploadPath } from '../../catalog/uploads.ts'
+import { shareOf } from '../../chunks/shares.ts'
 import { errorOfOutcome, found, invalid } from '../../errors.ts'
 import type { Payload } from '../../store.ts'
 import {
@@ -15,8 +23,8 @@ import {
   uploadChecksum,
 } from '../checksums.ts'
 import { digested, PUT_BYTES_MAX, requireSame } from '../payload.ts'
-import { type Answer, xmlAnswer } from '../request.ts'
-import { defined, encodePath, isoDate, OWNER, parseInteger, unquoted } from '../values.ts'
+import { type Answer, urlOf, xmlAnswer } from '../request.ts'
+import { defined, isoDate, OWNER, parseInteger, unquoted } from '../values.ts'
 import { attributesIn, conditionIn } from './attributes.ts'
 import { LIST_BYTES_MAX, NO_CONTENT, type Operation, readXml, type S3Call } from './call.ts'
 import { limitIn } from './list.ts'
@@ -74,11 +82,17 @@ export const uploadPart: Operation = async (call) => {
   const algorithm = (await findUpload(call)).checksum?.algorithm
   const isCopy = call.headers.has('x-amz-copy-source')
   const payload = isCopy ? await copiedRange(call, algorithm) : dataOf(call, algorithm)
-  return store.transfers.write({ ...pathOf(call), number }, payload.bytes, async (written) => {
+  const commit = async (written: BlobFields): Promise<Answer> => {
     const content = { ...payload.digest(), modifiedMs: store.timestamp() }
     await store.change(caller, { type: 'putPart', ...pathOf(call), number, content, ...written })
     return isCopy ? copiedAnswer('CopyPartResult', content) : storedAnswer(content)
-  })
+  }
+  return store.transfers.write(
+    { ...pathOf(call), number },
+    payload.bytes,
+    commit,
+    shareOf(caller, call),
+  )
 }
 
 async function copiedRange(call: S3Call, algorithm: string | undefined): Promise<Payload> {
@@ -115,7 +129,7 @@ export const completeMultipartUpload: Operation = async (call) => {
     return object
   })
   const fields = {
-    Location: encodePath(`/${bucket}/${key}`),
+    Location: urlOf(call, key),
     Bucket: bucket,
     Key: key,
     ETag: `"${etag}"`,
@@ -187,6 +201,10 @@ async function complete(
     ...path,
     content,
     extents,
+    ...(content.checksum &&
+      store.host.settings().featureLevel >= PART_CHECKSUMS_LEVEL && {
+        partChecksums: parts.map(({ checksum }) => checksum?.value ?? ''),
+      }),
     condition: conditionIn(headers),
   })
   return content

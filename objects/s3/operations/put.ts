@@ -1,5 +1,6 @@
 /** The operations that write, copy, tag and delete objects. */
 import { BATCH_MAX } from '../../catalog/changes.ts'
+import { touches } from '../../catalog/grants.ts'
 import type { ObjectPath } from '../../catalog/objects.ts'
 import type { Content } from '../../catalog/records.ts'
 import { errorOfOutcome, invalid, ObjectError, OutdatedError, requireDone } from '../../errors.ts'
@@ -99,8 +100,10 @@ async function copyObject(call: S3Call, attempt = 1): Promise<Answer> {
       'a copy of an object onto itself must change something; set x-amz-metadata-directive to REPLACE',
     )
   const given = attributesIn(headers)
+  const keepsChecksum = algorithm === undefined || algorithm === object.checksum?.algorithm
   const attributes = {
     ...given,
+    ...(keepsChecksum && defined({ partChecksums: object.attributes.partChecksums })),
     headers: (replacesHeaders ? given : object.attributes).headers,
     tags: (replacesTags ? given : object.attributes).tags ?? [],
   }
@@ -112,7 +115,6 @@ async function copyObject(call: S3Call, attempt = 1): Promise<Answer> {
     source: { ...path, version: object.version },
   }
   try {
-    const keepsChecksum = algorithm === undefined || algorithm === object.checksum?.algorithm
     const copying = keepsChecksum
       ? store.copy(caller, request, object)
       : store.put(caller, request, digested(read(), { size: object.size, algorithm }))
@@ -158,6 +160,7 @@ export const deleteObject: Operation = async ({ store, caller, bucket, key, head
 export const deleteObjects: Operation = async (call) => {
   const { store, caller, bucket } = call
   await store.requireBucket(caller, bucket)
+  if (!touches(caller.rights().write, bucket)) throw errorOfOutcome('AccessDenied')
   const root = (await readXml(call, 'Delete', LIST_BYTES_MAX)).only('Object', 'Quiet')
   const isQuiet = root.text('Quiet')?.trim().toLowerCase() === 'true'
   const objects = root.all('Object', { min: 1, max: BATCH_MAX }).map((one) => {

@@ -3,7 +3,7 @@
  * requests.
  */
 import fc from 'fast-check'
-import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
+import { packUtf8, unpackUtf8, utf8Length } from '../../../base/pure/utf8.ts'
 import { parseRetention, type Tier } from '../../../base/retention.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import {
@@ -23,6 +23,8 @@ import {
   encodeExtents,
 } from '../../../objects/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'
+import { checkPolicy } from '../../../objects/s3/form-policy.ts'
+import { parsePolicy, policyOf } from '../../../objects/s3/operations/policy.ts'
 import { effectiveHeaders, parseHead } from '../../../objects/s3/request.ts'
 import { operationOf } from '../../../objects/s3/routes.ts'
 import { claimOf, Verifier } from '../../../objects/s3/signature.ts'
@@ -74,6 +76,7 @@ const change = fc.constantFrom<Change>(
     summary: { atMs: 0, reason: '', objects: 0, size: 3, fingerprint: '' },
   },
   { type: 'removePoint', point: BLOB, renewals: 0, evictedMs: 1 },
+  { type: 'setAcl', ...PATH, isPublic: true },
   { type: 'releaseKept', blobs: [BLOB] },
   { type: 'revive', ...PATH, content, attributes, condition: {}, extents },
 )
@@ -197,6 +200,43 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
     decode: orNull(parseRetention),
     again: 'no',
   }),
+  row<string, readonly string[] | undefined>({
+    name: 'the policy of a bucket',
+    covers: ['objects/s3/operations/policy.ts#parsePolicy'],
+    kind: 'text',
+    inner: 'json',
+    values: fc.subarray(['a/', 'b', 'é'], { minLength: 1 }),
+    encode: (publicPrefixes = []) =>
+      policyOf('bucket', { publicPrefixes, listablePrefixes: publicPrefixes }),
+    decode: throwing(
+      (text) => parsePolicy('bucket', Buffer.from(text)).publicPrefixes,
+      ObjectError,
+    ),
+    again: 'no',
+  }),
+  row<string, number>({
+    name: 'the policy of a form',
+    covers: ['objects/s3/form-policy.ts#checkPolicy'],
+    kind: 'text',
+    inner: 'json',
+    values: u32,
+    encode: (max) =>
+      JSON.stringify({
+        expiration: isoDate(SIGNED_MS),
+        conditions: [{ key: 'k' }, ['starts-with', '$a', ''], ['content-length-range', 0, max]],
+      }),
+    decode: throwing(
+      (text) =>
+        checkPolicy(
+          new Map([
+            ['key', 'k'],
+            ['policy', Buffer.from(text).toString('base64')],
+          ]),
+          0,
+        ).max,
+      ObjectError,
+    ),
+  }),
   row<string, string>({
     name: 'packed UTF-8',
     covers: ['base/pure/utf8.ts#unpackUtf8'],
@@ -208,6 +248,8 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
       URIError,
     ),
     sound: (text) => {
+      if (utf8Length(text) !== Buffer.byteLength(text))
+        throw new Error('utf8Length differs from the runtime')
       if (packUtf8(text) !== Buffer.from(text).toString('latin1'))
         throw new Error('packUtf8 differs from the runtime')
     },

@@ -6,7 +6,7 @@
  * the examples of the docs.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import aws4 from 'aws4'
 import { suite } from 'uvu'
@@ -18,7 +18,6 @@ import {
   http,
   NodeProcess,
   put,
-  ROOT,
   Running,
   raft,
   TOPIC,
@@ -28,6 +27,7 @@ import { addUser, asAdmin, endpointOf, raw } from '../objects/s3-cluster.ts'
 import {
   type Call,
   eventsThrough,
+  exampleOf,
   type Nginx,
   nginxInstalled,
   nginxVersion,
@@ -107,14 +107,6 @@ async function assertClosed(nginx: Pick<Nginx, 'socketOf'>, server: string): Pro
   assert.is(await through(socket, '/v1/kv/pizzatoppings', { headers }), 200, 'with a token')
   // The proxy may use the connection again that has just carried a token.
   assert.is(await through(socket, '/v1/kv/pizzatoppings'), 401, `${server}, after a token`)
-}
-
-/** Returns the example under this heading of the docs, in front of the node at `to`. */
-function exampleOf(heading: string, to: string): string {
-  const page = readFileSync(join(ROOT, 'docs/operating/proxies.md'), 'utf8')
-  const example = page.split(`\n## ${heading}\n`)[1]?.split(/^```.*\n/m)[1]
-  assert.ok(example, `proxies.md must have an example under "${heading}", but has none`)
-  return example.replace(/127\.0\.0\.1:\d+/, to)
 }
 
 async function assertServes(socket: string): Promise<void> {

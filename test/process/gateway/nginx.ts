@@ -3,13 +3,15 @@
  * needs no rights. It is never a service of the system.
  */
 import { spawnSync } from 'node:child_process'
-import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { type IncomingHttpHeaders, request } from 'node:http'
 import { join } from 'node:path'
+import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import {
   DEADLINE_MS,
   eventually,
+  ROOT,
   Running,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
@@ -84,6 +86,14 @@ export async function startNginx(options: {
       await running.stop()
     },
   }
+}
+
+/** Returns the example under this heading of the docs, in front of the node at `to`. */
+export function exampleOf(heading: string, to: string): string {
+  const page = readFileSync(join(ROOT, 'docs/operating/proxies.md'), 'utf8')
+  const example = page.split(`\n## ${heading}\n`)[1]?.split(/^```.*\n/m)[1]
+  assert.ok(example, `proxies.md must have an example under "${heading}", but has none`)
+  return example.replace(/127\.0\.0\.1:\d+/, to)
 }
 
 export interface Call {

@@ -32,7 +32,7 @@ export class HttpClient {
     this.#url = new URL(url)
     this.#isTls = this.#url.protocol === 'https:'
     this.#headers = { Host: this.host, ...(token && { Authorization: `Bearer ${token}` }) }
-    const options = { keepAlive: true, maxSockets: 4, ca: AUTHORITY }
+    const options = { keepAlive: true, maxSockets: 4, ca: AUTHORITY, servername: '' }
     this.#agent = this.#isTls ? new TlsAgent(options) : new Agent(options)
   }
 

@@ -72,7 +72,16 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
     return [`--tls-${part}`, fileWith('file.pem', pem)]
   })
   const functions = ['--functions', '127.0.0.1:0', '--functions-unconfined']
-  const args = ['--no-lan', ...CALM, ...functions, '--s3', '127.0.0.1:0', ...(isTls ? tls : [])]
+  const args = [
+    '--no-lan',
+    ...CALM,
+    ...functions,
+    '--s3',
+    '127.0.0.1:0',
+    '--s3-domain',
+    'localhost',
+    ...(isTls ? tls : []),
+  ]
   const nodes = startCluster(NODES, { runtime, args: ['--expect', `${NODES}`, ...args] })
   const urls = await Promise.all(nodes.map((node) => node.url()))
   for (const node of nodes) await functionsUrl(node)

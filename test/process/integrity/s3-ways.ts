@@ -7,6 +7,7 @@ import { crc32 } from 'node:zlib'
 import aws4 from 'aws4'
 import type { Dice } from '../../../node/testing/dice.ts'
 import { CHUNK_BYTES } from '../../../objects/catalog/records.ts'
+import { linkOf, postOf } from '../../support/s3-forms.ts'
 import type { Credentials } from '../objects/s3-cluster.ts'
 import type { HttpClient, Request } from './http.ts'
 import { PART_BYTES_MIN } from './values.ts'
@@ -146,6 +147,16 @@ export const S3_WRITERS: Readonly<Record<string, Writer>> = {
     client.http.pipeline(
       items.map((item, at) => (at % 2 ? put(client, item) : putAwsChunked(client, item, 'signed'))),
     ),
+  form: sendEach((client, { key, value }) => ({
+    ...inPieces(client, postOf(client.credentials, key, value)),
+    status: 204,
+  })),
+  'a link of version 2 in host style': sendEach(({ credentials }, { key, value }) => ({
+    method: 'PUT',
+    path: linkOf(credentials, 'PUT', key).replace(/^\/[^/]+/, ''),
+    headers: { Host: `${key.split('/')[1]}.localhost` },
+    body: value,
+  })),
   multipart: (client, items) => Promise.all(items.map((item) => uploadParts(client, item))),
 }
 

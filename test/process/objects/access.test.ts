@@ -12,6 +12,7 @@ import { chunkName } from '../../../objects/catalog/records.ts'
 import { REQUEST_FIELDS } from '../../../objects/native/file-session.ts'
 import { ROUTES } from '../../../objects/s3/routes.ts'
 import { cleanUp, eventually, http, type NodeProcess } from '../../support/process/harness.ts'
+import { linkOf, postOf } from '../../support/s3-forms.ts'
 import {
   addUser,
   asAdmin,
@@ -54,6 +55,8 @@ const BODIES: Readonly<Record<string, string>> = {
   cors: '<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>',
   lifecycle:
     '<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>',
+  acl: '<AccessControlPolicy/>',
+  policy: '{"Statement":[]}',
   tagging: '<Tagging><TagSet/></Tagging>',
 }
 
@@ -63,8 +66,20 @@ async function openTo(who: Credentials | null): Promise<string[]> {
   for (const route of Object.keys(ROUTES)) {
     const line = route.replace('uploadId', `$&=${uploadId}`).replace(/partNumber|list-type/, '$&=2')
     const body = route.startsWith('P') ? BODIES[route.split('?')[1] ?? ''] : undefined
-    const answer = await send(who, line, { body })
-    if (answer.status !== 403 && !answer.body.includes('AccessDenied')) open.push(route)
+    const [method = '', path = ''] = line.split(' ')
+    const keys = who ?? { accessKeyId: '', secretAccessKey: '' }
+    const answers =
+      route === 'POST /bucket'
+        ? [await send(null, line, postOf(keys, '/bucket/key', Buffer.from('form')))]
+        : [
+            await send(who, line, { body }),
+            await send(null, `${method} ${who ? linkOf(who, method, path) : path}`, { body }),
+          ]
+    const verdicts = new Set(
+      answers.map((one) => one.status !== 403 && !one.body.includes('AccessDenied')),
+    )
+    assert.is(verdicts.size, 1, `${route} treats the two signatures differently`)
+    if (verdicts.has(true)) open.push(route)
   }
   assert.is(`${(await send(cluster.credentials, 'GET /bucket/key')).body}`, 'secret')
   return open
@@ -123,7 +138,7 @@ access('every native request needs a grant or a role', async () => {
     user: 'tester',
     ...{ member: 'n1', members: [], settings: {}, reason: 'none', step: 'begin' as const },
     ...{ blob: 'a'.repeat(24), chunk: chunkName('a'.repeat(24), 0) },
-    ...{ isDryRun: true, isMissingOnly: false, start: 0 },
+    ...{ isDryRun: true, isMissingOnly: false, start: 0, origins: [], isAllowed: true },
   }
   const answered = async ({ token }: { token: string }) => {
     const client = await connect(await node.url(), { token })

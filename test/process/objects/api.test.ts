@@ -267,7 +267,13 @@ api(
           JSON.stringify(headers),
         )
     }
-    for (const query of ['acl', 'retention', 'renameObject', 'versionId=7', 'partNumber=1']) {
+    for (const query of [
+      'legal-hold',
+      'retention',
+      'renameObject',
+      'versionId=7',
+      'partNumber=1',
+    ]) {
       for (const method of ['PUT', 'DELETE'])
         assert.is((await send({ method, path: `${path}?${query}` })).code, 'NotImplemented', query)
     }

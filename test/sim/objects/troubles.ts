@@ -147,6 +147,12 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
           if (at < 2) await node.store.createBucket(ROOT, bucket, {})
           await node.store.put(ROOT, object, { size: null, bytes: [Uint8Array.of(at)], digest })
           await node.store.change(ROOT, publish)
+          await node.store.change(ROOT, {
+            type: 'setAcl',
+            bucket,
+            key: object.key,
+            isPublic: at < 4,
+          })
           count('an app has written')
         } catch (error) {
           if (!(error instanceof ObjectError)) throw error

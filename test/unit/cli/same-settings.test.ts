@@ -38,6 +38,7 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'bucket private': ['films'],
   'bucket remove': ['films'],
   'bucket set': ['films'],
+  'bucket cors': ['films'],
   undo: ['keys', 'k'],
   'backup restore': [fileURLToPath(new URL('../../fixtures/backup-1/target', import.meta.url))],
   'files put': ['-', 'films/k'],

@@ -113,7 +113,11 @@ export class CatalogModel {
         })
       }
       case 'setPublicPrefix': {
-        const before: BucketSettings = this.buckets.get(change.bucket) ?? {}
+        const { policy: _, ...before }: BucketSettings = this.buckets.get(change.bucket) ?? {}
+        if (before.listablePrefixes && !change.isPublic)
+          before.listablePrefixes = before.listablePrefixes.filter(
+            (one) => one.indexOf(change.prefix) !== 0,
+          )
         const kept = (before.publicPrefixes ?? []).filter((one) => one.indexOf(change.prefix) !== 0)
         const publicPrefixes = change.isPublic ? [...kept, change.prefix] : kept
         return void this.buckets.set(change.bucket, { ...before, publicPrefixes })
@@ -127,10 +131,17 @@ export class CatalogModel {
       case 'putBlob':
       case 'copy':
         return this.#put(change, inline)
+      case 'setAcl':
       case 'tag': {
         const before = this.find(change)
         if (before === undefined) return 'NoSuchKey'
-        return this.#store({ ...before, attributes: { ...before.attributes, tags: change.tags } })
+        return this.#store({
+          ...before,
+          attributes: {
+            ...before.attributes,
+            ...('tags' in change ? { tags: change.tags } : { isPublic: change.isPublic }),
+          },
+        })
       }
       case 'createUpload': {
         const { bucket, key, upload: id, attributes, summary } = change

@@ -53,6 +53,8 @@ function drawSettings(dice: Dice): Required<BucketSettings> {
     isPublic: dice.below(2) === 0,
     isListable: dice.below(2) === 0,
     publicPrefixes: [text],
+    listablePrefixes: [text],
+    policy: text,
     // limits.test.ts has the limits that bind. These make the parts count.
     ...{ quotaBytes: 2 ** 50, quotaObjects: 2 ** 50, zonesMin: 1 },
     tags: [['tag', text]],
@@ -128,6 +130,7 @@ export function drawChange(dice: Dice, model: CatalogModel): Change {
       return { ...put, content: contentOf(from.size), source, extents: from.extents }
     },
     tag: () => ({ bucket, key, tags: [['tag', drawText(dice, 0, 3)]] }),
+    setAcl: () => ({ bucket, key, isPublic: dice.below(2) === 0 }),
     delete: () => ({
       bucket,
       objects: [

@@ -318,6 +318,7 @@ const FIELDS: Readonly<Record<Field, Json>> = {
   validMs: { ...WHOLE, description: 'how long the invitation is valid' },
   role: oneOfWords('read', 'write', 'admin'),
   name: { ...TEXT, description: 'the name of a user' },
+  s3Secret: { ...TEXT, description: 'the secret key of its S3 requests' },
   read: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read' },
   write: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read and write' },
 }
@@ -351,6 +352,7 @@ const ADMIN_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, 
   'users.grant': ['give a user more grants', CHANGED_USER],
   'users.revoke': ['take these grants away or, if none is named, lock the user out', CHANGED_USER],
   'users.token': ['replace the token of a user, and readmit a revoked one', USER_TOKEN],
+  'users.secret': ['give a user an S3 secret of your choice, until its next token', CHANGED_USER],
   'users.remove': ['remove a user', CHANGED_USER],
 }
 

@@ -49,6 +49,7 @@ const FIELDS = {
     validMs: PERIOD,
   },
   name: ['a string', (value) => typeof value === 'string'],
+  s3Secret: ['a string', (value) => typeof value === 'string'],
   ...{ read: GRANTED, write: GRANTED },
   role: ['read, write or admin', oneOf(CLIENT_ROLES)],
   ifConfig: ['the index of a configuration', integer(1)],
@@ -57,7 +58,7 @@ const FIELDS = {
 export type Field = keyof typeof FIELDS
 
 /** These fields are required by every admin operation that takes them. */
-export const REQUIRED: readonly Field[] = ['id', 'settings', 'name']
+export const REQUIRED: readonly Field[] = ['id', 'settings', 'name', 's3Secret']
 
 /**
  * The fields of each admin operation, by its name. `members.add` is at /v1/members/add;

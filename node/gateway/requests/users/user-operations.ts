@@ -2,7 +2,14 @@
 import { isObject } from '../../../../base/pure/shapes.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import { isBucketName } from '../../../../protocol/objects.ts'
-import type { Grant, GrantedKeys, UserChange, UserInfo } from '../../../../protocol/users.ts'
+import {
+  type Grant,
+  type GrantedKeys,
+  isS3Secret,
+  S3_SECRET_RULE,
+  type UserChange,
+  type UserInfo,
+} from '../../../../protocol/users.ts'
 import type { Account, UserDirectory } from '../../../service.ts'
 import type { Call } from '../call.ts'
 import { invalidField, refuse } from '../refusal.ts'
@@ -20,6 +27,7 @@ export const USER_FIELDS = {
   'users.grant': ['name', 'read', 'write'],
   'users.revoke': ['name', 'read', 'write'],
   'users.token': ['name'],
+  'users.secret': ['name', 's3Secret'],
   'users.remove': ['name'],
 } as const
 
@@ -56,6 +64,7 @@ export async function runUserOperation(
   if (typeof name !== 'string') throw invalidField('name', 'a string', name)
   if (operation === 'users.show')
     return infoOf(await store.read(call), await store.find(call, 'user', name))
+  if (operation === 'users.secret') return setS3Secret(store, call, name, args.s3Secret)
   const grants = [...grantsIn(args.read, 'read'), ...grantsIn(args.write, 'write')]
   const namesGrants = args.read !== undefined || args.write !== undefined
   if (
@@ -77,6 +86,25 @@ export async function runUserOperation(
   }
   await store.change(call, { of: 'user', name, ...changes[operation] })
   return 'tokenHash' in changes[operation] ? { name, token } : { name }
+}
+
+async function setS3Secret(
+  store: UserStore,
+  call: Call,
+  name: string,
+  s3Secret: unknown,
+): Promise<object> {
+  if (!isS3Secret(s3Secret))
+    throw refuse('bad-request', `"s3Secret" must be ${S3_SECRET_RULE}, but is not`)
+  const user = await store.find(call, 'user', name)
+  if ((user.tokenHash ?? user.passwordHash) === null)
+    throw refuse(
+      'bad-request',
+      `S3 keys need a user with a token or a password, but ${JSON.stringify(name)} has neither`,
+    )
+  if (user.s3Secret !== s3Secret)
+    await store.change(call, { action: 'credentials', of: 'user', name, s3Secret })
+  return { name }
 }
 
 function grantsIn(list: unknown, field: 'read' | 'write'): Grant[] {
@@ -155,9 +183,10 @@ export function describeGrant({ access, kind, key, end }: Grant): {
  */
 export function describeChange(
   call: Call,
-  { action, of, name, grants, roles, tokenHash, passwordHash }: UserChange,
+  { action, of, name, grants, roles, tokenHash, passwordHash, s3Secret }: UserChange,
 ): Record<string, unknown> {
-  const secret = tokenHash !== undefined ? 'token' : passwordHash && 'password'
+  const secret =
+    tokenHash !== undefined ? 'token' : s3Secret ? 'S3 secret' : passwordHash && 'password'
   const by = call.user === undefined ? 'admin role' : `user ${call.user.name}`
   return {
     by,

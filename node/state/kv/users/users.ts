@@ -10,6 +10,7 @@ import {
   listOf,
   objectOf,
   oneOf,
+  optional,
   orNull,
   text,
 } from '../../../../base/pure/shapes.ts'
@@ -31,6 +32,7 @@ import {
   principalIn,
   ROLES_PER_USER_MAX,
   ROOT_ROLE,
+  S3_SECRET_CHARS_MAX,
   type UserChange,
 } from '../../../../protocol/users.ts'
 import { hashItem, type Lanes, MultisetHash } from '../../hash.ts'
@@ -70,6 +72,11 @@ const isAccount = objectOf({
   passwordHash: orNull(text(256)),
   grants: listOf(isGrant, GRANTS_MAX),
   roles: listOf(isName, ROLES_PER_USER_MAX),
+  /**
+   * Signatures need the secret itself. It is not sealed, so that it outlasts a restore under a new
+   * topic.
+   */
+  s3Secret: optional(text(S3_SECRET_CHARS_MAX)),
 })
 export type Account = Checked<typeof isAccount>
 
@@ -208,6 +215,7 @@ export class Users {
       passwordHash = before.passwordHash,
     } = change
     const generation = this.serial + 1
+    const { s3Secret: _, ...keyless } = before
     const named = new Map(grants.map((grant) => [keysOf(grant), isGrant.pick(grant)]))
     const others = before.grants.filter((grant) => !named.has(keysOf(grant)))
     switch (change.action) {
@@ -233,9 +241,16 @@ export class Users {
         }
       }
       case 'credentials':
-        return { ...before, state: 'active', generation, tokenHash, passwordHash }
+        return {
+          ...keyless,
+          state: 'active',
+          generation,
+          tokenHash,
+          passwordHash,
+          ...(change.s3Secret && { s3Secret: change.s3Secret }),
+        }
       case 'revoke':
-        return { ...before, state: 'revoked', generation, tokenHash: null, passwordHash: null }
+        return { ...keyless, state: 'revoked', generation, tokenHash: null, passwordHash: null }
       case 'remove':
         return { ...blank(before.of, before.name, before.id), state: 'removed' }
     }

@@ -1,0 +1,48 @@
+/** Addresses with the bucket in the host name, which the AWS SDKs use by default. */
+import { isBucketName } from '../../protocol/objects.ts'
+import { touches } from '../catalog/grants.ts'
+import { KEYS } from '../catalog/records.ts'
+import { ObjectError } from '../errors.ts'
+import type { Caller, Host } from '../host.ts'
+
+const NAME_CHARS_MAX = 63
+
+export function hostNameOf(header = ''): string {
+  return header.toLowerCase().replace(/\.?(:\d*)?$/, '')
+}
+
+/**
+ * Returns '' for one of the domains itself, and null for a name outside them. The longest domain
+ * counts.
+ */
+export function bucketInHost(name: string, domains: readonly string[]): string | null {
+  if (domains.includes(name)) return ''
+  const length = Math.max(...domains.map((one) => (name.endsWith(`.${one}`) ? one.length : 0)))
+  return length > 0 ? name.slice(0, -length - 1) : null
+}
+
+/**
+ * Refuses a request outside the domains that could mean two buckets: its host name begins with one
+ * that the caller may use, and its path with another.
+ */
+export async function refuseAmbiguous(
+  host: Host,
+  caller: Caller,
+  name: string,
+  inPath: string,
+): Promise<void> {
+  if (/^[\d.]*$/.test(name) || name.startsWith(`${inPath}.`)) return
+  const candidates = Array.from(name.slice(0, NAME_CHARS_MAX + 1).matchAll(/\./g), ({ index }) =>
+    name.slice(0, index),
+  ).filter((one) => isBucketName(one) && touches(caller.rights().read, one))
+  if (candidates.length === 0) return
+  await host.catchUp()
+  const bucket = await host.read((catalog) =>
+    candidates.find((one) => catalog.has(KEYS.bucket(one))),
+  )
+  if (bucket === undefined) return
+  throw new ObjectError(
+    'InvalidRequest',
+    `the host name begins with the bucket ${bucket}, but the path does not. For host style, start the node with --s3-domain ${name.slice(bucket.length + 1)}, or set the client to path style. If this is path style, use --s3-domain ${name}`,
+  )
+}

@@ -1,0 +1,18 @@
+/** The paths that load balancers and Compose files probe on Garage and MinIO. */
+import { isPublicListing, isPublicObject } from '../../catalog/public.ts'
+import type { Host } from '../../host.ts'
+import type { Answer, RequestHead } from '../request.ts'
+
+const PATHS = /^\/(health|minio\/health\/(live|ready|cluster|cluster\/read))$/
+
+/**
+ * Returns null unless this anonymous read is a probe. Something public at such a path comes first.
+ */
+export async function probe(host: Host, head: RequestHead): Promise<Answer | null> {
+  if (head.isHostStyle || !PATHS.test(head.rawPath)) return null
+  const isPublic = head.key === '' ? isPublicListing : isPublicObject
+  if (head.key === '' && head.query.size > 0) return null
+  if (await host.read((catalog) => isPublic(catalog, head)).catch(() => false)) return null
+  if (!head.rawPath.endsWith('/live')) await host.catchUp()
+  return {}
+}

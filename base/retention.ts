@@ -32,16 +32,17 @@ export function parseRetention(text: string): Tier[] | null {
 /**
  * Keeps the newest item of each of the last `count` periods that have one, as restic does. It
  * counts periods and not age, so neither a quiet month nor a wrong clock empties the list. `items`
- * are in the order of their making.
+ * are in the order of their making, and one never stands in for one of another `origin`.
  */
 export function retained<Item>(
   items: readonly Item[],
   tiers: readonly Tier[],
   timeOf: (item: Item) => number,
+  originOf = (_: Item): string => '',
 ): Set<Item> {
   const kept = new Set<Item>()
   for (const { everyMs, count } of tiers) {
-    const periods = items.map((item) => Math.floor(timeOf(item) / everyMs))
+    const periods = items.map((item) => `${originOf(item)} ${Math.floor(timeOf(item) / everyMs)}`)
     for (const item of items.filter((_, at) => periods[at] !== periods[at + 1]).slice(-count))
       kept.add(item)
   }

@@ -28,7 +28,7 @@ export function backupFindings({ backup, points }: NodeStatus): Finding[] {
       ? `has failed: ${backup.failure}`
       : 'is late: it still runs, or the member with its folder is down or was removed'
     const steps = [
-      step('Fix the cause. The backup is tried again by itself'),
+      step('Fix the cause. A failed run is repeated by itself'),
       step(
         'To try at once, or on another member, set the schedule again',
         'raft-p2p backup schedule <target> --key-file <file>',

@@ -256,7 +256,10 @@ function heldCollection(_: NodeStatus, { isCollectionHeld }: ObjectsStatus): Fin
   const problem =
     'Garbage collection is held since a restore or recovery: no chunk is deleted, so deleting objects frees no space.'
   const steps = [
-    step('Let all machines join with their old data directories. Then check', CHECK_FILES),
+    step(
+      'Let all machines join, with their old data directories if they have any. Then check',
+      CHECK_FILES,
+    ),
     step(
       'If you will not restore a newer state, let the nodes delete the chunks that this one does not know',
       RESUME_COLLECTION,

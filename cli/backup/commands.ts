@@ -13,6 +13,7 @@ const KEY = {
 const AT = {
   'at WHEN': "a backup's number, a time, or a duration before now (default: the newest)",
 }
+const TAKE_OVER = { 'take-over': 'continue the backups of the cluster that this one replaces' }
 const RATE = { 'rate BYTES': 'send at most this much a second' }
 const KEEP = { 'keep EVERY:FOR,...': `which backups stay (default: ${DEFAULTS.keep})` }
 
@@ -22,7 +23,7 @@ const COMMANDS: readonly CommandSpec[] = [
     help: "prepare a target for this cluster's backups, and make the key file if there is none",
     flags: {
       ...KEY,
-      'take-over': 'continue the backups of the cluster that this one replaces',
+      ...TAKE_OVER,
       ...CLIENT,
     },
     load: async () => (await import('./writing.ts')).init,
@@ -41,6 +42,7 @@ const COMMANDS: readonly CommandSpec[] = [
       'cron EXPR': `when, in UTC (default: ${DEFAULTS.cron})`,
       ...KEEP,
       ...RATE,
+      ...TAKE_OVER,
       ...CLIENT,
     },
     load: async () => (await import('./writing.ts')).schedule,

@@ -44,7 +44,7 @@ export const list: Run = async (invocation) => {
     { backups },
     rows.length === 0
       ? ['There are no backups yet.']
-      : alignedLines(['BACKUP', 'TAKEN', 'CLUSTER', 'STATE', 'FILES'], rows),
+      : alignedLines(['BACKUP', 'TAKEN', 'CLUSTER', 'STATE', 'LARGER FILES'], rows),
   )
 }
 

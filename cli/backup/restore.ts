@@ -47,7 +47,8 @@ export const restore: Run = async (given) => {
     const complete = async (old: OldState, path: string): Promise<string[]> => {
       const catalog = old.applied.changes?.catalog
       const lines = [
-        'Backups of the new cluster need another target, or: raft-p2p backup init --take-over',
+        'Under a new topic, role tokens and generated S3 keys change.',
+        'The new cluster makes no backups until you repeat `backup schedule` or `backup init` with --take-over.',
       ]
       if (!catalog) return lines
       setFormerTopics(nodeDisk, path, [

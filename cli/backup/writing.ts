@@ -40,7 +40,7 @@ export const init: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
     const { location, key } = await prepare(invocation, client)
     return report(invocation, { target: location, isEncrypted: key !== null }, [
-      `${location} is ready for the backups of this cluster. Make one with: raft-p2p backup run`,
+      `${location} is ready for the backups of this cluster. To make one, repeat this command with run in place of init.`,
     ])
   })
 
@@ -83,7 +83,7 @@ export const run: Run = (invocation) =>
         warn(invocation.io, `the backup is whole, but status will not show it: ${message}`),
     )
     return report(invocation, { id, atMs, index, stateBytes, chunkBytes, sentBytes }, [
-      `OK backup ${id}  (${sizeText(stateBytes)} of state and ${sizeText(chunkBytes)} of files, ${sizeText(sentBytes)} sent)`,
+      `OK backup ${id}  (${sizeText(stateBytes)} of state and ${sizeText(chunkBytes)} of larger files, ${sizeText(sentBytes)} sent)`,
     ])
   })
 
@@ -109,7 +109,7 @@ export const schedule: Run = (invocation) =>
     )
     const runner = access.s3 ? 'The leader' : (await client.status()).name
     return report(invocation, { target: access.location, cron, keep }, [
-      `${runner} backs up to ${access.location} now, and then at ${cron} in UTC, and keeps ${keep}.`,
+      `${runner} backs up to ${access.location} now, and then at ${cron} in UTC, and keeps the last one of each period in ${keep}.`,
       'See the result with: raft-p2p status',
     ])
   })

@@ -35,6 +35,8 @@ const isOutcome = objectOf({
 })
 type Outcome = Checked<typeof isOutcome>
 
+const INHERITED =
+  'its schedule is from before a restore or recovery, and must be set again with --take-over'
 const HOUR_MS = 3_600_000
 /** A backup is late when it has not ended within its period, clamped to these bounds. */
 const LATE_MS = { min: 60_000, max: 6 * HOUR_MS }
@@ -82,7 +84,9 @@ export class NodeBackups {
     const [{ schedule, outcome, goodMs }, nowMs] = [this.#stored, Date.now()]
     const ageMs = goodMs === undefined ? null : Math.abs(nowMs - goodMs)
     if (schedule === null) return ageMs === null ? {} : { backup: { ageMs } }
-    const { nextMs, endedMs, failure } = outcome
+    const { nextMs, endedMs } = outcome
+    const failure =
+      schedule.clusterId === this.#parts.runtime.clusterId ? outcome.failure : INHERITED
     const isLate = nowMs > nextMs + Math.min(LATE_MS.max, Math.max(LATE_MS.min, nextMs - endedMs))
     return {
       backup: {
@@ -103,7 +107,8 @@ export class NodeBackups {
       Date.now(),
     ]
     const isMine =
-      schedule !== null && (schedule.s3 ? runtime.isLeader : schedule.member === memberId())
+      schedule?.clusterId === runtime.clusterId &&
+      (schedule.s3 ? runtime.isLeader : schedule.member === memberId())
     if (!isMine || schedule.sinceMs !== this.#running?.sinceMs) this.#running?.stop.abort()
     // A run that seems to have ended in the future was noted by a wrong clock.
     const isDue =
@@ -140,9 +145,14 @@ export class NodeBackups {
 
   async #begin(wanted: Checked<typeof isWanted>): Promise<unknown> {
     const { runtime, memberId } = this.#parts
-    const schedule = { ...wanted, sinceMs: Date.now(), member: memberId() }
+    const schedule = {
+      ...wanted,
+      sinceMs: Date.now(),
+      member: memberId(),
+      clusterId: `${runtime.clusterId}`,
+    }
     const { checkSchedule } = await import('./scheduled-run.ts')
-    await checkSchedule(schedule, runtime.clusterId).catch(({ message }: Error) =>
+    await checkSchedule(schedule).catch(({ message }: Error) =>
       refused('bad-request', `on ${runtime.status().name}, ${message}`),
     )
     return runtime.noteBackups({ schedule: JSON.stringify(schedule) })

@@ -11,7 +11,8 @@ export interface Pruned {
 
 /**
  * Call it within `exclusively`. It removes nothing unless it can read what every remaining backup
- * names. A backup that lacks chunks never displaces a whole one.
+ * names. A backup that lacks chunks never displaces a whole one, nor does that of a restored
+ * cluster displace the last one from before the restore.
  */
 export async function prune(
   repository: Repository,
@@ -29,7 +30,14 @@ export async function prune(
   for (const name of await repository.names()) all.push(await repository.backup(name))
   const whole = all.filter(({ missing }) => missing.length === 0)
   const kept = new Set(
-    [all, whole].flatMap((some) => [...retained(some, tiers, ({ atMs }) => atMs)]),
+    [all, whole].flatMap((some) => [
+      ...retained(
+        some,
+        tiers,
+        ({ atMs }) => atMs,
+        ({ clusterId }) => clusterId,
+      ),
+    ]),
   )
   const needed = new Set<string>()
   for (const backup of kept) {

@@ -160,7 +160,7 @@ export class Repository {
     throw new CommandError(
       'wrong-cluster',
       `${this.location} has the backups of cluster ${this.owner}, but this is cluster ${clusterId}`,
-      'Choose another target. If this cluster replaces that one, as after a restore, run raft-p2p backup init with --take-over',
+      'Choose another target. If this cluster replaces that one, as after a restore, add --take-over to backup init or backup schedule',
     )
   }
 

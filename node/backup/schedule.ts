@@ -17,5 +17,10 @@ const WANTED = {
   bytesPerSecond: optional(integer(1)),
 }
 export const isWanted = objectOf(WANTED)
-export const isSchedule = objectOf({ ...WANTED, sinceMs: integer(0), member: integer(1) })
+export const isSchedule = objectOf({
+  ...WANTED,
+  sinceMs: integer(0),
+  member: integer(1),
+  clusterId: text(32),
+})
 export type Schedule = Checked<typeof isSchedule>

@@ -17,12 +17,12 @@ export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): n
 }
 
 /** Rejects unless this node can run the schedule. */
-export async function checkSchedule(schedule: Schedule, clusterId: string | null): Promise<void> {
+export async function checkSchedule(schedule: Schedule): Promise<void> {
   nextTickMs(schedule, schedule.sinceMs)
   tiersOf(schedule)
   if (!schedule.s3 && !isAbsolute(schedule.location))
     throw new Error(`the folder must be an absolute path, but is ${schedule.location}`)
-  ;(await Repository.open(schedule)).requireOwner(clusterId)
+  ;(await Repository.open(schedule)).requireOwner(schedule.clusterId)
 }
 
 export async function runScheduled(

@@ -78,15 +78,16 @@ test('backups are incremental and encrypted, and are read without a cluster', as
   )
   await fresh.run(`backup init ${target} --take-over`)
   assert.match(await fresh.run(`backup run ${target}`), /OK backup 3 .* KiB sent/)
-  await fresh.n(1).kill()
   assert.equal((await offline(`backup ls ${target} --at 1`)).match(/bucket\S+/g), [
     'bucket/empty',
     'bucket/plaintext',
     'bucket/plaintext/b.txt',
   ])
+  await fresh.run(`backup prune ${target}`)
+  await fresh.n(1).kill()
   for (const [key, bytes] of cluster.stored) {
     const file = join(temporaryDirectory(), 'file')
-    await offline(`backup get ${target} bucket/${key} ${file}`)
+    await offline(`backup get ${target} bucket/${key} ${file} --at 2`)
     assert.ok(readFileSync(file).equals(Buffer.alloc(bytes, key)), key)
   }
 })
@@ -210,7 +211,7 @@ test('a failed run of the schedule is a finding until one succeeds', async () =>
   for (const line of ['status --json', 'config --json', 'members --json'])
     assert.not.match(await cluster.run(line), key)
   const fresh = await restored(cluster, target)
-  await fresh.shows(/The backup to /)
+  await fresh.shows(/from before a restore .* --take-over/)
 })
 
 test('the schedule makes one backup a tick, across a leader kill', async () => {
@@ -234,7 +235,10 @@ test('the schedule makes one backup a tick, across a leader kill', async () => {
   const leader = await leading(cluster.nodes)
   await leader.running.waitForEvent('backup.made', ({ id }) => id === 2)
   await cluster.put('large', 9e6)
-  await eventually('the middle of a run', () => chunkFilesOf(vault.nodes[0] as NodeProcess).length > 4)
+  await eventually(
+    'the middle of a run',
+    () => chunkFilesOf(vault.nodes[0] as NodeProcess).length > 4,
+  )
   await leader.kill()
   const next = await leading(cluster.nodes.filter((one) => one !== leader))
   await next.running.waitForEvent('backup.made', ({ id }) => id === 4)

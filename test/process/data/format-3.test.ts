@@ -86,6 +86,19 @@ test('a data directory, with a snapshot, a log and chunks', async () => {
   assert.is((await node.status()).clusterId, expected.clusterId)
 })
 
+test('an upgraded cluster is offered restore points, and its backup holds everything', async () => {
+  const [{ data }, fresh] = [unpackFixture(FIXTURES, temporaryDirectory()), temporaryDirectory()]
+  const node = await startS3Node({ data, topic: 'demo' })
+  await eventually('level 4', async () => (await node.status()).points)
+  assert.match(await outputOf('present', ['status', '--data', data]), 'restore-points=on')
+  const target = [temporaryDirectory(), '--no-encryption']
+  for (const verb of ['init', 'run'])
+    await outputOf('present', ['backup', verb, ...target, '--data', data])
+  await node.kill()
+  await outputOf('present', ['backup', 'restore', ...target, '--data', fresh])
+  await checkServed(fresh, expected.inDirectory, ['before', 'after'])
+})
+
 test('a backup, restored beside its chunks', async () => {
   const folder = temporaryDirectory()
   const { backup } = unpackFixture(FIXTURES, folder)

@@ -6,7 +6,14 @@ import { randomBytes } from 'node:crypto'
 import * as assert from 'uvu/assert'
 import { axeFindings, browserSuite, openPage } from '../../support/browser.ts'
 import { shows } from '../../support/dashboard.ts'
-import { cleanUp, eventually, http, type NodeProcess, raft } from '../../support/process/harness.ts'
+import {
+  cleanUp,
+  eventually,
+  http,
+  type NodeProcess,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { raw, startS3Cluster } from '../objects/s3-cluster.ts'
 
 const HOSTILE = '<script>document.title = "stored page"</script>'
@@ -50,6 +57,12 @@ buckets('it shows buckets, disks and missing copies, and serves no object', asyn
   await shows(page, 'Copies', /survives the loss of 1 member.*Missing copies2/)
   await shows(page, 'Disks', 'out of reach')
   await page.setViewportSize({ width: 360, height: 800 })
+  assert.is(await page.evaluate('document.documentElement.scrollWidth'), 360)
+
+  const target = [temporaryDirectory(), '--no-encryption', '--data', `${first.options.data}`]
+  await raft(['backup', 'schedule', ...target])
+  await page.getByRole('link', { name: 'Overview', exact: true }).click()
+  await page.getByText(/^[\d.]+ m?s old$/).waitFor()
   assert.is(await page.evaluate('document.documentElement.scrollWidth'), 360)
 })
 

@@ -126,7 +126,7 @@ step('the deletion of a class takes a point', async () => {
     'deploy',
     projectOf('ledger', 'export default { fetch: () => Response.json(0) }', { migrations }),
   )
-  assert.match(`${(await points()).at(-1)?.reason}`, /^before .*Book/)
+  assert.match(`${(await points()).at(-1)?.reason}`, /^before the deletion of a class/)
   await app.raft('undo', 'app', 'ledger')
   await holds(4)
 })

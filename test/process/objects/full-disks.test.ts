@@ -94,17 +94,23 @@ onDisks('deletes free space on all members while the log of one has stopped', as
   const cluster = await DiskCluster.of([{}, {}, { data }])
   await cluster.putMany(25, 4 * MIB)
   await cluster.settled()
-  const { bavail, bsize } = statfsSync(data)
-  assert.throws(
-    () => appendFileSync(join(data, 'filler'), Buffer.alloc(bavail * bsize + MIB)),
-    /ENOSPC/,
-  )
   const url = await cluster.n(1).url()
-  await eventually('that the log of n3 stops', async () => {
+  // A full log first frees files of its own, and goes on applying entries from memory for a while.
+  const hasStopped = async () => {
+    const { bavail, bsize } = statfsSync(data)
+    try {
+      appendFileSync(join(data, 'filler'), Buffer.alloc(bavail * bsize + MIB))
+    } catch (error) {
+      assert.match(`${error}`, 'ENOSPC')
+    }
     await put(url, 'key', 'v'.repeat(MIB))
-    return (await cluster.n(1).status()).reports?.some(({ isLogFull }) => isLogFull)
-  })
-  for (let left = 10; left > 0; left--) await put(url, 'key', 'v'.repeat(MIB))
+    const { reports, appliedIndex } = await cluster.n(1).status()
+    return (
+      reports?.some(({ isLogFull }) => isLogFull) &&
+      appliedIndex > (await cluster.n(3).status()).appliedIndex + 20
+    )
+  }
+  await eventually('that n3 stops applying', hasStopped, 120_000)
   await cluster.deleteAll()
   for (const [at, node] of cluster.nodes.entries())
     await eventually(`no chunk on n${at + 1}`, () => chunkFilesOf(node).length === 0)

@@ -59,7 +59,7 @@ export function progressLine(task: Task, done: number, elapsedMs: number, column
     return `${label}  ${done > 0 ? `${formatAmount(done)}${suffix}  ` : ''}${Math.floor(elapsedMs / 1000)} s`
   }
   const share = total > 0 ? Math.min(1, done / total) : 1
-  const isEstimated = share > 0 && share < 1 && elapsedMs >= 1000
+  const isEstimated = share >= 0.001 && share < 1 && elapsedMs >= 1000
   const left = isEstimated ? `  ${Math.ceil((elapsedMs / share - elapsedMs) / 1000)} s left` : ''
   const percent = `${Math.floor(share * 100)}%`.padStart(4)
   const amounts = `${formatAmount(Math.min(done, total))} of ${formatAmount(total)}${suffix}`

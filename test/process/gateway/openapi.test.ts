@@ -79,6 +79,7 @@ step('the cluster', async () => {
   await node.call('PUT /v1/config', 200, { body: { settings: { maxVoters: 3 } } })
   await post('/v1/users/add', 200, { body: { name: 'u', write: ['a/'] } })
   await post('/v1/users/grant', 200, { body: { name: 'u', read: [{ from: 'b', to: null }] } })
+  await post('/v1/users/secret', 200, { body: { name: 'u', s3Secret: 'an old secret' } })
   await post('/v1/users/list', 200)
   for (const action of ['show', 'revoke', 'token', 'remove'])
     await post(`/v1/users/${action}`, 200, { body: { name: 'u' } })

@@ -41,7 +41,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'born >= horizon',
     breaks,
     objectTroubles: ['backups'],
-    seed: 1,
+    seed: 9,
   },
   {
     name: 'objects: the blobs of a point are released while it exists',
@@ -86,7 +86,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'host.view().members.filter((one) => one.isReachable)',
     breaks,
     objectTroubles: ['partition', 'freeze'],
-    seed: 2,
+    seed: 8,
   },
   {
     name: 'objects: a copy is given up before the targets have read theirs',

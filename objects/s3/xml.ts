@@ -29,6 +29,8 @@ const ENTITIES: Readonly<Record<string, string>> = {
 }
 /** This bounds the memory of a document. A list of 10,000 parts with checksums has 40,000. */
 const NODES_MAX = 100_000
+/** The parser may make a string for each character of an attribute. */
+const TAG_CHARS_MAX = 256 * 1024
 const SLICE_BYTES = 32 * 1024
 
 export function xmlDocument(root: string, fields: Fields): string {
@@ -78,6 +80,8 @@ export class Element {
     const decoder = new TextDecoder('utf-8', { fatal: true })
     const open = [document]
     let nodes = 0
+    /** Where the tag that is being read has begun. */
+    let tagStart: number | null = null
     const count = (): void => {
       if (++nodes > NODES_MAX)
         throw new Error(`it has more than ${NODES_MAX} elements and attributes`)
@@ -85,7 +89,11 @@ export class Element {
     const addText = (text: string): void => {
       ;(open.at(-1) as Element).#text += text
     }
+    parser.on('opentagstart', () => {
+      tagStart = parser.position
+    })
     parser.on('opentag', ({ name }) => {
+      tagStart = null
       const element = new Element(name)
       count()
       ;(open.at(-1) as Element).#children.push(element)
@@ -98,6 +106,8 @@ export class Element {
     try {
       for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
         if (at > 0) yield
+        if (tagStart !== null && parser.position > tagStart + TAG_CHARS_MAX)
+          throw new Error('a tag is too long')
         parser.write(decoder.decode(bytes.subarray(at, at + SLICE_BYTES), { stream: true }))
       }
       parser.write(decoder.decode()).close()

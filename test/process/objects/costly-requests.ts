@@ -72,7 +72,7 @@ export function costlyRequests(scale: number): Record<string, Costly> {
     'XML of line breaks': [200, batch(many('\r\n', 3e6))],
     'XML of references': [200, batch(many('&#32;', 3e6))],
     'XML with a long comment': [200, batch(`<!--😀${many('- ', 3e6)}-->`)],
-    'XML with a long attribute': [200, batch(`<Quiet a="${many('\t', 3e6)}"/>`)],
+    'XML with a long attribute': [400, batch(`<Quiet a="${many('\t', 3e6)}"/>`)],
     'XML of attributes': [
       400,
       batch(`<Quiet ${names(scale * 3e5, (id) => `a${id}=""`).join(' ')}>`),

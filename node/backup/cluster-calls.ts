@@ -17,15 +17,21 @@ export async function persistently<T>(attempt: () => Promise<T>): Promise<T> {
     try {
       return await attempt()
     } catch (error) {
-      if (!PASSING.includes((error as { code: string }).code) || performance.now() > endMs) throw error
+      if (!PASSING.includes((error as { code: string }).code) || performance.now() > endMs)
+        throw error
     }
     await sleep(pauseMs)
   }
   return attempt()
 }
 
-export async function readChunk(client: Client, chunk: string, signal?: AbortSignal): Promise<Uint8Array> {
-  return (await persistently(() => askFiles(client, 'readChunk', { chunk }, { ...SLOW, signal }))).body
+export async function readChunk(
+  client: Client,
+  chunk: string,
+  signal?: AbortSignal,
+): Promise<Uint8Array> {
+  return (await persistently(() => askFiles(client, 'readChunk', { chunk }, { ...SLOW, signal })))
+    .body
 }
 
 export async function holdPoint(

@@ -64,7 +64,11 @@ export async function exclusively<T>(
     .lock(`raft-p2p/backup/${repository.id}`, locked, { waitMs: LOCK_WAIT_MS })
     .catch((error) => {
       if (error?.code === 'lock-lost')
-        throw new CommandError('unreachable', 'the cluster has stopped answering', 'Earlier backups are unharmed. Run the command again, and it continues')
+        throw new CommandError(
+          'unreachable',
+          'the cluster has stopped answering',
+          'Earlier backups are unharmed. Run the command again, and it continues',
+        )
       if (hasBegun || error?.code !== 'timeout') throw error
       throw new CommandError(
         'overloaded',
@@ -156,7 +160,7 @@ export class BackupRun {
     ]
     const { clusterId, index, sizeBytes, chunks } = await this.#client.snapshot({
       timeoutMs: SNAPSHOT_MS_MAX,
-signal: this.#options.signal,
+      signal: this.#options.signal,
     })
     const send = (piece: number, bytes: Uint8Array): Promise<void> =>
       this.#send(PATHS.state(name, piece), bytes)
@@ -192,10 +196,12 @@ signal: this.#options.signal,
     )
     const missing: string[] = []
     const copy = async (name: string): Promise<void> => {
-      const bytes = await readChunk(this.#client, name, this.#options.signal).catch((error: CommandError) => {
-        if (!error.message.includes(`copy of chunk ${name}`) || missing.push(name) > MISSING_MAX)
-          throw error
-      })
+      const bytes = await readChunk(this.#client, name, this.#options.signal).catch(
+        (error: CommandError) => {
+          if (!error.message.includes(`copy of chunk ${name}`) || missing.push(name) > MISSING_MAX)
+            throw error
+        },
+      )
       if (bytes) await this.#send(PATHS.chunk(name), bytes)
     }
     await this.#stage(

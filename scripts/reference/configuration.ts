@@ -28,7 +28,8 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   AWS_SESSION_TOKEN: 'For `backup` to S3: the token of temporary keys.',
   AWS_REGION: 'For `backup` to S3: the region. Default: `$AWS_DEFAULT_REGION` or `us-east-1`.',
   AWS_DEFAULT_REGION: null,
-  AWS_ENDPOINT_URL: 'For `backup` to `s3://BUCKET`: the endpoint. `AWS_ENDPOINT_URL_S3` overrides it.',
+  AWS_ENDPOINT_URL:
+    'For `backup` to `s3://BUCKET`: the endpoint. `AWS_ENDPOINT_URL_S3` overrides it.',
   AWS_ENDPOINT_URL_S3: null,
   RAFT_P2P_DATA_ROOT:
     'The default data directories and the saved contexts are in the folder `raft-p2p` below it. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',

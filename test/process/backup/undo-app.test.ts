@@ -72,7 +72,10 @@ step('a copy runs only when it is started, with its own data and pending work', 
     (await app.attempt(['undo', 'app', 'ledger', '--to', 'stateful'])).stderr,
     'needs a free name',
   )
-  assert.match((await app.attempt(['functions', 'start', 'twin'])).stderr, 'a queue has one consumer')
+  assert.match(
+    (await app.attempt(['functions', 'start', 'twin'])).stderr,
+    'a queue has one consumer',
+  )
   await app.raft('functions', 'remove', 'stateful')
   await app.raft('functions', 'start', 'twin')
   await app.until('object-read/bell', (count) => count === 1, 'twin')

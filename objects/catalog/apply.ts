@@ -108,7 +108,7 @@ function* run(
     case 'putPart':
     case 'completeUpload':
     case 'abortUpload':
-      return yield* changeUpload(catalog, change)
+      return yield* changeUpload(catalog, change, level)
     case 'beginBlob':
       return beginBlob(catalog, change)
     case 'abandonBlobs':

@@ -4,7 +4,7 @@
  */
 import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
-import { encodeMessage } from '../../protocol/objects.ts'
+import { encodeMessage, LAYOUT_LEVEL } from '../../protocol/objects.ts'
 import { commitBlob, releaseBlob } from './blobs.ts'
 import type { Catalog, Upload } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
@@ -33,10 +33,11 @@ export function writeUpload(
 export function* changeUpload(
   catalog: Catalog,
   change: Change<'putPart' | 'completeUpload' | 'abortUpload'>,
+  level: number,
 ): Sliced<Outcome> {
   const upload = catalog.upload(change.bucket, change.key, change.upload)
   if (upload === null) return 'NoSuchUpload'
-  if (change.type === 'putPart') return yield* putPart(catalog, change, upload)
+  if (change.type === 'putPart') return yield* putPart(catalog, change, upload, level)
   if (change.type === 'completeUpload') return yield* complete(catalog, change, upload)
   if ((change.activeMs ?? upload.activeMs) !== upload.activeMs) {
     mark('catalog: an expiring upload has got another part')
@@ -46,7 +47,12 @@ export function* changeUpload(
   return 'done'
 }
 
-function* putPart(catalog: Catalog, change: Change<'putPart'>, upload: Upload): Sliced<Outcome> {
+function* putPart(
+  catalog: Catalog,
+  change: Change<'putPart'>,
+  upload: Upload,
+  level: number,
+): Sliced<Outcome> {
   const { number, content, blob } = change
   const outcome = yield* commitBlob(catalog, change, content.size)
   if (outcome !== 'done') return outcome
@@ -56,7 +62,8 @@ function* putPart(catalog: Catalog, change: Change<'putPart'>, upload: Upload): 
     releaseBlob(catalog, before)
     if (before.isCounted) addTo(catalog, KEYS.partUsage(change.bucket), -1, -before.size)
   }
-  const isCounted = catalog.bucket(change.bucket)?.quotaBytes !== undefined
+  // Level 3 stores settings that it does not know, and must not act on them.
+  const isCounted = level >= LAYOUT_LEVEL && catalog.bucket(change.bucket)?.quotaBytes !== undefined
   if (isCounted) addTo(catalog, KEYS.partUsage(change.bucket), 1, content.size)
   catalog.table.set(
     KEYS.part(change.upload, number),

@@ -60,7 +60,7 @@ function* putPart(
   if (before !== null) {
     mark('catalog: a part is replaced')
     releaseBlob(catalog, before)
-    if (before.isCounted) addTo(catalog, KEYS.partUsage(change.bucket), -1, -before.size)
+    uncount(catalog, change.bucket, before)
   }
   // Level 3 stores settings that it does not know, and must not act on them.
   const isCounted = level >= LAYOUT_LEVEL && catalog.bucket(change.bucket)?.quotaBytes !== undefined
@@ -113,13 +113,19 @@ export function* removeUpload(
   kept = new Set<string>(),
 ): Sliced {
   const pace = new Pace()
-  for (const { number, blob, size, isCounted } of yield* partsOf(catalog, upload)) {
-    catalog.table.delete(KEYS.part(upload, number))
-    if (isCounted) addTo(catalog, KEYS.partUsage(bucket), -1, -size)
-    if (!kept.has(blob)) releaseBlob(catalog, { blob, size })
+  for (const part of yield* partsOf(catalog, upload)) {
+    catalog.table.delete(KEYS.part(upload, part.number))
+    uncount(catalog, bucket, part)
+    if (!kept.has(part.blob)) releaseBlob(catalog, part)
     if (pace.isDue()) yield
   }
   catalog.table.delete(KEYS.upload(bucket, key, upload))
+}
+
+/** Level 3 has no such counter, whatever unknown fields a part's row holds. */
+function uncount(catalog: Catalog, bucket: string, { isCounted, size }: Part): void {
+  if (isCounted && catalog.has(KEYS.partUsage(bucket)))
+    addTo(catalog, KEYS.partUsage(bucket), -1, -size)
 }
 
 function* partsOf(catalog: Catalog, upload: string): Sliced<Part[]> {

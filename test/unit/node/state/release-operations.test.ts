@@ -149,6 +149,9 @@ third(
         const inline = new Uint8Array(change.type === 'putInline' ? change.content.size : 0).fill(
           step,
         )
+        // Level 3 stores this unknown field in the part's row, where level 4 gives it a meaning.
+        if (change.type === 'putPart' && step % 2 === 0)
+          Object.assign(change.content, { isCounted: true })
         const operation = encodeChange(change, inline)
         // The variants run on clones, so that the model still describes the machines.
         for (const variant of [

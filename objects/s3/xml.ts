@@ -107,7 +107,7 @@ export class Element {
       for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
         if (at > 0) yield
         if (tagStart !== null && parser.position > tagStart + TAG_CHARS_MAX)
-          throw new Error('a tag is too long')
+          throw new Error(`a tag has more than ${TAG_CHARS_MAX} characters`)
         parser.write(decoder.decode(bytes.subarray(at, at + SLICE_BYTES), { stream: true }))
       }
       parser.write(decoder.decode()).close()

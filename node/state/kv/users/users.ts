@@ -1,6 +1,6 @@
 /**
- * The replicated table of users and roles. It holds only hashes of tokens and passwords. Cloning is
- * O(1). Pure.
+ * The replicated table of users and roles. It holds only hashes of tokens and passwords, but an S3
+ * secret that a user has brought is in clear. Cloning is O(1). Pure.
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
 import {

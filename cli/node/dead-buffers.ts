@@ -7,6 +7,7 @@
 
 /** A young collection is due when buffers have grown by this much. */
 const GROWTH_BYTES_MAX = 12 * 1024 * 1024
+const SIGN_BYTES = 2 * 1024 * 1024
 const POLL_MS = 10
 /**
  * Polling ends after this many polls without a collection, so that it costs nothing on an idle node
@@ -38,7 +39,16 @@ export class DeadBuffers {
     return this.#timer !== null
   }
 
-  /** Call it after each full collection, which is the first sign of bulk data. */
+  /**
+   * Call it after each young collection. The allocator keeps the peak of dead buffers, so polling
+   * should begin before they cause a full collection.
+   */
+  check(): void {
+    if (!this.isPolling && Math.abs(this.#heap.bufferBytes() - this.#lowestBytes) > SIGN_BYTES)
+      this.wake()
+  }
+
+  /** Call it after each full collection, which is a sign of bulk data. */
   wake(): void {
     this.#quietPolls = 0
     this.#lowestBytes = this.#heap.bufferBytes()

@@ -82,6 +82,7 @@ export function tuneV8(): void {
     for (const entry of entries) {
       const { kind } = (entry as { detail?: unknown }).detail as NodeGCPerformanceDetail
       if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isMarking = true
+      if (kind === constants.NODE_PERFORMANCE_GC_MINOR) deadBuffers.check()
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
       isMarking = false
       flags.collectedFully(entry.startTime, getHeapStatistics().used_heap_size)

@@ -30,7 +30,8 @@ const INLINE_SHARE = 4
 /** The default of `repair-after` outlasts a night or a power cut. */
 const GONE_MS = 24 * 3_600_000
 const DEFAULT_AWAY_MS = 600_000
-const SNAPSHOT_PIECE_BYTES = 1024 * 1024
+/** Larger pieces would stay with the allocator after they are freed. */
+const SNAPSHOT_PIECE_BYTES = 64 * 1024
 const SYNC_POLL_MS = 2
 const PENDING_WRITES_MAX = 4096
 const WARNING_REPEAT_MS = 60_000

@@ -35,6 +35,11 @@ test('it collects after 12 MiB of growth, and stops polling when there is none',
   assert.is(collections, 22)
   poll(100)
   assert.equal([collections, buffers.isPolling], [22, false])
+  buffers.check()
+  assert.not.ok(buffers.isPolling)
+  deadBytes += 3 * MIB
+  buffers.check()
+  assert.ok(buffers.isPolling)
 })
 
 test('it waits for a full collection that is under way', () => {

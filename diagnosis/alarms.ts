@@ -114,6 +114,14 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         step('See the whole error', 'raft-p2p functions logs <name>'),
       ],
     }),
+    'alerts-failing': () => ({
+      steps: [
+        step(
+          'The message is repeated by itself. If the address has changed',
+          'raft-p2p alerts set <url>',
+        ),
+      ],
+    }),
     'restored-copy': () => ({
       severity: 'critical',
       steps: [step('On that member, archive the data, and start the node as before', REJOIN)],

@@ -8,6 +8,7 @@ import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './alarms.ts'
 import { backupFindings } from './backups.ts'
 import { backlogOf } from './catch-up.ts'
+import { domainFindings } from './domains.ts'
 import {
   admitCommand,
   type Finding,
@@ -53,6 +54,7 @@ const FINDERS = [
   objectFindings,
   zoneFindings,
   backupFindings,
+  domainFindings,
   timeoutFindings,
   startFindings,
 ]

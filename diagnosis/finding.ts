@@ -16,6 +16,8 @@ export interface Finding {
   readonly severity: Severity
   /** The names of the members at fault; empty when it is the whole cluster. */
   readonly members: readonly string[]
+  /** What else tells it from other findings of its kind, such as a domain. */
+  readonly subject?: string
   readonly problem: string
   /** In the order in which to try them. */
   readonly steps: readonly Step[]

@@ -194,7 +194,7 @@ async function acquireUnlessLocked(disk: HostDisk, path: string): Promise<Direct
   }
 }
 
-function slotsFolder(root: string, discoveryKey: string): string {
+export function slotsFolder(root: string, discoveryKey: string): string {
   const digits = discoveryKey.slice(0, DISCOVERY_DIGITS)
   if (!/^[0-9a-f]{16}$/.test(digits)) throw new Error('bug: a discovery key must be hex')
   return join(resolve(root), APPLICATION_FOLDER, digits)
@@ -268,7 +268,7 @@ export function holdsNode(disk: HostDisk, directory: string): boolean {
 
 /** Names that may exist in the directory of a new node. */
 const HARMLESS =
-  /^(lock|topic|former-topics\.json|functions\.d|objects\.json|endpoint\.json|archive-\d+|lost\+found)$/
+  /^(lock|topic|former-topics\.json|functions\.d|objects\.json|alerts\.json|endpoint\.json|archive-\d+|lost\+found)$/
 
 /**
  * Returns the entries that a new node could misread or destroy: all but harmless names, temporary

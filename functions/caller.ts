@@ -18,11 +18,20 @@ export interface Trust {
 }
 
 /**
- * On a request that the host forwards: `peerKey`, a space, and the address at the other end of the
- * host's connection.
+ * On a request that the host forwards: `peerKey`, a space, and the result of `peerOf`.
  */
 export const PEER_HEADER = 'x-raft-p2p-peer'
+const SECURE = ' https'
 const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
+
+/** The connections that a node with `--https` has decrypted (host/entrance.ts). */
+export const VISITORS = new WeakMap<object, { readonly name: string; readonly address: string }>()
+
+/** Returns the address at the other end of a request's connection, and ` https` if it has TLS. */
+export function peerOf({ socket }: IncomingMessage): string {
+  const visitor = VISITORS.get(socket)
+  return visitor === undefined ? (socket.remoteAddress ?? '') : `${visitor.address}${SECURE}`
+}
 
 /**
  * Converts an address or a network such as `10.0.0.0/8` to CIDR notation. Returns null when the
@@ -44,15 +53,16 @@ export function callerOf(
   headers: IncomingHttpHeaders,
   isProxy: Trust['isProxy'],
 ): Caller {
-  let address = bareAddress(peer)
-  if (!isProxy(address)) return { address, scheme: 'http' }
+  const hasTls = peer.endsWith(SECURE)
+  let address = bareAddress(hasTls ? peer.slice(0, -SECURE.length) : peer)
+  if (!isProxy(address)) return { address, scheme: hasTls ? 'https' : 'http' }
   for (const entry of `${headers['x-forwarded-for'] ?? ''}`.split(',').reverse()) {
     const earlier = bareAddress(entry.trim())
     if (isIP(earlier) === 0) break
     address = earlier
     if (!isProxy(address)) break
   }
-  const isSecure = /(^|,)\s*(https|wss)$/i.test(`${headers['x-forwarded-proto']}`)
+  const isSecure = hasTls || /(^|,)\s*(https|wss)$/i.test(`${headers['x-forwarded-proto']}`)
   return { address, scheme: isSecure ? 'https' : 'http' }
 }
 
@@ -63,9 +73,7 @@ export function callerOf(
 export function markCaller(incoming: IncomingMessage, { peerKey, isProxy }: Trust): void {
   const { headers } = incoming
   const said = headers[PEER_HEADER] as string | undefined
-  const peer = said?.startsWith(`${peerKey} `)
-    ? said.slice(peerKey.length + 1)
-    : (incoming.socket.remoteAddress ?? '')
+  const peer = said?.startsWith(`${peerKey} `) ? said.slice(peerKey.length + 1) : peerOf(incoming)
   const { address, scheme } = callerOf(peer, headers, isProxy)
   if (REPLACED.some((name) => headers[name] !== undefined)) {
     incoming.rawHeaders = without(incoming.rawHeaders, REPLACED)

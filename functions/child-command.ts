@@ -7,7 +7,6 @@ import { fileURLToPath } from 'node:url'
 import { HEAD_BYTES_MAX } from './http-server.ts'
 import { NOT_ON_BUN } from './store/record.ts'
 
-const HEAP_MB_MAX = 256
 /**
  * The variables that name files of trusted certificate authorities. The runtime reads those files
  * before it confines the process.
@@ -20,10 +19,10 @@ const TRUST_FLAGS = ['--use-openssl-ca', '--use-system-ca']
  * Returns the command that starts the process. Throws on Bun, which has no permission model, unless
  * `unconfined` accepts that.
  */
-export function childCommand(unconfined: boolean): [file: string, args: string[]] {
+export function childCommand(unconfined: boolean, heapMb: number): [file: string, args: string[]] {
   // child.mjs is a bundle that includes all its imports (scripts/bundle-function.ts).
   const child = fileURLToPath(new URL('./child.mjs', import.meta.url))
-  return [process.execPath, [...runtimeFlags(child, unconfined), child]]
+  return [process.execPath, [...runtimeFlags(child, unconfined, heapMb), child]]
 }
 
 /**
@@ -41,14 +40,14 @@ export function childEnvironment(): NodeJS.ProcessEnv {
   return passed
 }
 
-function runtimeFlags(child: string, unconfined: boolean): string[] {
+function runtimeFlags(child: string, unconfined: boolean, heapMb: number): string[] {
   if ('Bun' in globalThis) {
     if (!unconfined) throw new Error(NOT_ON_BUN)
     // Without `--no-install`, Bun would download a package that an import names.
     return ['--no-install', '--no-env-file']
   }
   if ('Deno' in globalThis) {
-    const heap = `--v8-flags=--max-old-space-size=${HEAP_MB_MAX}`
+    const heap = `--v8-flags=--max-old-space-size=${heapMb}`
     return ['run', heap, '--allow-net', '--allow-env', `--allow-read=${child}`]
   }
   const known = process.allowedNodeEnvironmentFlags
@@ -59,7 +58,7 @@ function runtimeFlags(child: string, unconfined: boolean): string[] {
     // Since Node 25 the network needs a permission.
     ...(known.has('--allow-net') ? ['--allow-net'] : []),
     ...TRUST_FLAGS.filter((flag) => own.includes(flag)),
-    `--max-old-space-size=${HEAP_MB_MAX}`,
+    `--max-old-space-size=${heapMb}`,
     // This limit applies to the responses that `fetch` receives.
     `--max-http-header-size=${HEAD_BYTES_MAX}`,
     '--experimental-vm-modules',

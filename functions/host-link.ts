@@ -11,6 +11,7 @@ import { inNetworks } from '../discovery/addresses.ts'
 import { markCaller, type Trust } from './caller.ts'
 import { HttpServer } from './http-server.ts'
 import type { FromFunction, FunctionEvent, StartMessage, ToFunction } from './messages.ts'
+import { RequestMeter } from './request-meter.ts'
 
 /**
  * In a request, `cf-connecting-ip` is the caller's address and `x-forwarded-proto` is `http` or
@@ -32,6 +33,8 @@ const FINISH_POLL_MS = 50
  */
 const QUIET_PINGS_MAX = 30
 
+/** It counts the requests that bypass the host. */
+const meter = new RequestMeter((line) => process.stderr.write(`${line}\n`))
 let trust: Trust
 let handlers: Handlers
 let http: HttpServer | null = null
@@ -65,6 +68,7 @@ export function serve(given: Handlers): void {
   handlers = given
   http = new HttpServer({
     request(incoming, outgoing) {
+      if (http?.isAdopted(incoming.socket)) meter.watch(incoming, outgoing)
       markCaller(incoming, trust)
       given.request(incoming, outgoing)
     },
@@ -106,7 +110,7 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
     if (awaited > 0 && quietPings === QUIET_PINGS_MAX) {
       console.warn('waitUntil: not done 30 s after the last response; the process may be stopped')
     }
-    tell({ type: 'pong', memoryMb, isUsed: hadRequest || isBusy() })
+    tell({ type: 'pong', memoryMb, isUsed: hadRequest || isBusy(), work: meter.take() })
   } else if (message.type === 'connection') {
     tell({ type: 'taken', id: message.id })
     if (socket !== undefined) http?.adopt(socket)

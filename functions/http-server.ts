@@ -79,7 +79,7 @@ export class HttpServer {
     })
     this.server.on('clientError', (error, socket) => this.#unparsed(error, socket))
     this.server.on('timeout', (socket: Socket) => {
-      if (!parts.keepsCallers || this.#connections.get(socket)?.isAdopted) socket.destroy()
+      if (!parts.keepsCallers || this.isAdopted(socket)) socket.destroy()
     })
   }
 
@@ -90,6 +90,10 @@ export class HttpServer {
 
   get hasAdopted(): boolean {
     return [...this.#connections.values()].some(({ isAdopted }) => isAdopted)
+  }
+
+  isAdopted(socket: Duplex): boolean {
+    return this.#connections.get(socket)?.isAdopted === true
   }
 
   /** Whether a request has ended since the last call. */

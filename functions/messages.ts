@@ -3,6 +3,7 @@
  * function's process (host-link.ts).
  */
 import type { TlsTrust } from '../client/node.ts'
+import type { Work } from '../protocol/host-ports.ts'
 import type { FunctionRecord } from './store/record.ts'
 import type { Source } from './store/source.ts'
 
@@ -71,7 +72,12 @@ export type FromFunction =
    * `isUsed`: the process has had a request since the last ping, or is still busy with a request or
    * `waitUntil`.
    */
-  | { readonly type: 'pong'; readonly memoryMb: number; readonly isUsed: boolean }
+  | {
+      readonly type: 'pong'
+      readonly memoryMb: number
+      readonly isUsed: boolean
+      readonly work: Work
+    }
   | { readonly type: 'taken'; readonly id: number }
   /** Carries a socket that the process gives back after `retire`. */
   | { readonly type: 'connection' }

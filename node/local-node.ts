@@ -6,6 +6,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { EventEmitter } from 'node:events'
+import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { fromHex, toHex } from '../base/pure/hex.ts'
 import type { CallOptions, Client } from '../client/client.ts'
@@ -33,8 +34,10 @@ import type { Log } from '../options/log.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
+import { NodeAlerts } from './alerts/node-alerts.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { keysFingerprint } from './backup/user-keys.ts'
+import { NodeDomains } from './domains/node-domains.ts'
 import { NodeFunctions } from './functions/node-functions.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
@@ -49,6 +52,7 @@ import { handOver } from './local/hand-over.ts'
 import { listenOnPort } from './local/listen.ts'
 import { leaveEndpoint } from './local/local-endpoint.ts'
 import { runNodeOperation } from './local/node-admin.ts'
+import { runNoteOperation } from './local/note-admin.ts'
 import { StartError } from './local/start-error.ts'
 import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
 import { Meter } from './metrics/meter.ts'
@@ -100,9 +104,10 @@ export async function startNode(
     readonly folders?: readonly string[]
   },
 ): Promise<LocalNode> {
-  const { s3, zone, capacity, objectsDir } = options
+  const { s3, https, zone, capacity, objectsDir } = options
   for (const [flag, value] of Object.entries({
     s3: s3 || null,
+    https: https || null,
     zone,
     capacity,
     'objects-dir': objectsDir,
@@ -162,7 +167,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   /** Null when the state machine is not the key-value store. */
   readonly #objects: NodeObjects | null
   readonly #functions: NodeFunctions | null
+  readonly #domains: NodeDomains | null
   readonly #backups: NodeBackups
+  readonly #alerts: NodeAlerts
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
   readonly #guard = guardWith((error) => this.#halt(error))
@@ -204,6 +211,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     claimTopic(directory.path, options.topic)
     this.#identity = openIdentity(nodeDisk, directory.path, {
       makeKeyPair: newKeyPair,
+      host: hostname(),
       ...(options.name === null ? {} : { name: options.name }),
     })
     const { record } = this.#identity
@@ -258,6 +266,16 @@ export class LocalNode extends EventEmitter<NodeEvents> {
           })
         : null
     this.#functions = this.#objects && this.#makeFunctions(this.#objects)
+    const common = { runtime: this.#runtime, node: this, log }
+    this.#domains =
+      this.#objects &&
+      new NodeDomains({
+        ...common,
+        options,
+        objects: this.#objects,
+        entrance: () => this.#functions?.report?.entrance,
+      })
+    this.#alerts = new NodeAlerts({ ...common, directory: directory.path })
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
@@ -366,10 +384,14 @@ export class LocalNode extends EventEmitter<NodeEvents> {
    */
   async start(): Promise<void> {
     this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
-    await this.#objects?.listen(this.#certificate?.pair ?? null).catch(async (error) => {
-      await this.#gateway.close()
+    try {
+      await this.#objects?.listen(this.#certificate?.pair ?? null)
+      await this.#domains?.listen()
+    } catch (error) {
+      this.#domains?.close()
+      await Promise.all([this.#gateway.close(), this.#objects?.close()])
       throw error
-    })
+    }
     const { url } = this
     this.#writeEndpoint()
     this.#log('info', 'node.listening', {
@@ -406,6 +428,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#gateway.drain()
     this.#backups.close()
     await this.beforeStop()
+    this.#domains?.close()
     const objects = this.#objects?.close()
     this.#functions?.ports.close()
     this.#streams.close()
@@ -539,8 +562,18 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       admin: (name, args) =>
         this.#functions?.admin(name, args) ??
         this.#backups.admin(name, args) ??
-        runNodeOperation({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
-      backupStatus: () => this.#backups.status(),
+        runNoteOperation(this.#runtime, name, args) ??
+        runNodeOperation(
+          { flags: options.explicit, tokens: () => this.#tokens(), stop: () => this.stop() },
+          name,
+          args,
+        ),
+      moreStatus: () => ({
+        ...this.#backups.status(),
+        ...this.#domains?.status(),
+        ...this.#alerts.status(),
+      }),
+      alertsProblem: () => this.#alerts.problem,
       objects: () => this.#objects,
       functionsProblem: () => this.#functions?.problem ?? null,
       rekey: async () => this.#functions?.rekeying.run(),
@@ -557,7 +590,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       report: (readings) =>
         reportMetrics(
           this.#meter,
-          { ...readings, clients: this.#gateway.clientCount },
+          {
+            ...readings,
+            clients: this.#gateway.clientCount,
+            functions: this.#functions?.report?.functions,
+          },
           options.etcdVersion,
         ),
     })
@@ -571,6 +608,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         directory: this.directory,
         freeBytes: this.#freeBytes(),
         routerAddress: routerOf(this.#discovery?.view().nat ?? UNKNOWN_NAT),
+        servesHttps: Boolean(this.#options.https),
+        functions: this.#functions?.loads,
         chunkRoomBytes: this.#objects?.roomBytes,
         clients: this.#gateway.clientCount,
       }),
@@ -664,7 +703,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     let compared = false
     const pace = setInterval(() => {
       this.#objects?.tick()
-      if (this.#stopping === null) this.#backups.tick()
+      if (this.#stopping === null) {
+        this.#backups.tick()
+        this.#domains?.tick()
+        void this.#alerts.tick()
+      }
       this.#functions?.rekeying.tick()
       if (!compared) compared = this.#warnOfOverruled()
       const wanted = !this.#runtime.meshed

@@ -350,6 +350,18 @@ const OPTIONS = {
     ),
     help: 'host names of the S3 API, below which BUCKET.NAME addresses a bucket',
   },
+  https: {
+    flag: 'https',
+    ...SERVICE_ADDRESS,
+    help: 'serve the domains of `domain add` here, or on port 443 of all addresses',
+  },
+  httpPort: {
+    flag: 'http-port',
+    ...wholeNumber(0, 65_535),
+    takes: 'PORT',
+    help: "with --https: the port for redirects and the certificate authority's challenges",
+    default: '80',
+  },
   objectsDir: {
     flag: 'objects-dir',
     ...text('DIR'),
@@ -703,6 +715,8 @@ function checkTogether(options: NodeOptions, called: (flag: string) => string): 
         'or one lost packet starts an election',
     )
   }
+  if (options.httpPort !== 80 && !options.https)
+    throw new UsageError(`${called('http-port')} needs --https`)
   if (options.tlsClientCa !== null && options.tlsCert === null) {
     throw new UsageError('--tls-client-ca needs --tls-cert and --tls-key')
   }

@@ -2,14 +2,24 @@
  * What a node and the function host beside it (`raft-p2p serve`) agree on.
  */
 import { createHmac } from 'node:crypto'
+import { BOUNDS_MS } from '../base/pure/histogram.ts'
+import {
+  type Checked,
+  integer,
+  listOf,
+  objectOf,
+  optional,
+  orNull,
+  text,
+} from '../base/pure/shapes.ts'
 
 /** The admin operation that opens the ports, and answers with HostPorts. */
 export const HOST_PORTS_OPERATION = 'functions.ports'
 /** The admin operation that answers with EarlierTokens. */
 export const EARLIER_TOKENS_OPERATION = 'functions.earlier-tokens'
 /**
- * The admin operation with which a host says why functions do not run, as `{ problem }`, which is a
- * text or null. The host repeats it while the problem lasts.
+ * The admin operation that takes a HostReport, which the host repeats every few seconds. It answers
+ * with the `folder` of HostPorts.
  */
 export const HOST_REPORT_OPERATION = 'functions.report'
 /** The name of a function's user is this prefix and the function's name. */
@@ -19,6 +29,35 @@ export const FUNCTION_USER_PREFIX = 'fn_'
  * size.
  */
 export const TUNNEL_HEAD_BYTES = 128
+
+/** A connection to a host's entrance begins with `SECRET FUNCTION ADDRESS`, padded to this size. */
+export const VISITOR_HEAD_BYTES = 192
+
+const isEntrance = objectOf({ port: integer(1, 65_535), secret: text(36), proof: text(36) })
+/** The port on 127.0.0.1 at which a host takes visitors from `--https`. It answers with `proof`. */
+export type Entrance = Checked<typeof isEntrance>
+
+/** `counts` and `sumMs` are the histogram of the requests' durations. */
+export const isWork = objectOf({
+  counts: listOf(integer(0), BOUNDS_MS.length + 1),
+  sumMs: (value): value is number => typeof value === 'number' && value >= 0 && value < 2 ** 50,
+  errors: integer(0),
+})
+export type Work = Checked<typeof isWork>
+
+export const REPORTED_FUNCTIONS_MAX = 100
+export const isHostReport = objectOf({
+  /** Why functions do not run. */
+  problem: orNull(text(Number.POSITIVE_INFINITY)),
+  entrance: optional(isEntrance),
+  functions: optional(
+    listOf(
+      objectOf({ name: text(64), restarts: integer(0), work: isWork }),
+      REPORTED_FUNCTIONS_MAX,
+    ),
+  ),
+})
+export type HostReport = Checked<typeof isHostReport>
 
 /** All ports are on 127.0.0.1. */
 export interface HostPorts {

@@ -117,6 +117,10 @@ export interface NodeStatus {
   readonly points?: PointsStatus
   /** The backups. Absent until one is made or scheduled. */
   readonly backup?: BackupStatus
+  /** The domains of `domain add`. Absent if there are none. */
+  readonly domains?: readonly DomainStatus[]
+  /** The host name of the webhook that gets alerts. Absent without one. */
+  readonly alerts?: string
   /** The address of this node's S3 API. Absent without `--s3`. */
   readonly s3Url?: string
   /** The milliseconds since this node started. */
@@ -190,6 +194,40 @@ export interface BackupStatus {
   readonly isLate?: boolean
   /** Why the last scheduled backup failed, if it did. */
   readonly failure?: string
+}
+
+/** A host name that the nodes with `--https` serve. */
+export interface DomainStatus {
+  /** The host name. */
+  readonly name: string
+  /** Whether it leads to an app, to the S3 API or to one bucket. */
+  readonly kind: 'app' | 's3' | 'bucket'
+  /** The name of that app or bucket. */
+  readonly to: string
+  /** Whether its certificate comes by ACME. */
+  readonly isAutomatic: boolean
+  /** Whether it waits for a new certificate. */
+  readonly isPending: boolean
+  /** How long its certificate stays valid; negative after that, and null without one. */
+  readonly validForMs: number | null
+  /** Why the last order failed, if it did. */
+  readonly failure?: string
+  /** The time until that order is repeated. */
+  readonly retryInMs?: number
+}
+
+/** The work of one function on one member, since its host started. */
+export interface FunctionLoad {
+  /** The name of the function. */
+  readonly name: string
+  /** The HTTP requests that have ended. */
+  readonly requests: number
+  /** Those with a status of 500 or above. */
+  readonly errors: number
+  /** The sum of their durations. */
+  readonly sumMs: number
+  /** How often its process has crashed, or was killed at a limit. */
+  readonly restarts: number
 }
 
 /** One member's disk for chunks. The optional fields are absent on older nodes. */
@@ -343,6 +381,10 @@ export interface MemberReport extends Load {
   readonly chunkRoomBytes?: number | undefined
   /** The public address of its router. Absent without NAT or a DHT, and on older nodes. */
   readonly routerAddress?: string | undefined
+  /** True if it has `--https`. */
+  readonly servesHttps?: boolean | undefined
+  /** The functions of its host, a hundred at most. Absent without a host, and on older nodes. */
+  readonly functions?: readonly FunctionLoad[] | undefined
   /** How many clients are connected to it. */
   readonly clients: number
 }

@@ -55,11 +55,13 @@ const INSIDE = 'functions/workerd/inside'
 const common = { absWorkingDir: ROOT, tsconfig: 'tsconfig.build.json', bundle: true }
 await build({
   ...common,
-  entryPoints: ['control', 'd1', 'extension', 'workflows'].map((name) => `${INSIDE}/${name}.ts`),
+  entryPoints: ['allowed', 'control', 'd1', 'extension', 'workflows'].map(
+    (name) => `${INSIDE}/${name}.ts`,
+  ),
   outdir: `dist/${INSIDE}`,
   outExtension: { '.js': '.mjs' },
   format: 'esm',
-  external: ['workerd-d1', 'workerd-workflows'],
+  external: ['cloudflare-internal:*', 'workerd-d1', 'workerd-workflows'],
 })
 await build({
   ...common,

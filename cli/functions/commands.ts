@@ -55,9 +55,14 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
       'functions set <name> <KEY> <value>': 'give it a setting, as env.KEY',
       'functions secret <name> <KEY> < FILE': 'the same for a secret, which is never shown again',
       'functions unset <name> <KEY>': 'remove a setting or a secret',
+      'functions allow <name> <HOST:PORT,...>':
+        'let it reach these addresses on its own machine; or none',
+      'functions memory <name> <size>': 'limit its memory, such as 2GiB; or default',
     },
     flags: {
       follow: 'with logs: print new lines until Ctrl-C',
+      'since WHEN':
+        'with logs: all lines since this time, or of the last 2h (default: 100 lines a machine)',
       bytes: 'with secret: keep the exact bytes; the function gets a Uint8Array',
       ...CLIENT,
     },

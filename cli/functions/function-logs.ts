@@ -2,10 +2,12 @@
 
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
-import { followLogs, type LogLine } from '../../functions/host/logs.ts'
+import type { LogLine } from '../../functions/host/log-file.ts'
+import { followLogs, type WantedLines } from '../../functions/host/logs.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
-import { EXIT, type Invocation, report, switchFlag } from '../command.ts'
+import { EXIT, type Invocation, report, switchFlag, textFlag, UsageError } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
+import { MOMENT_RULE, momentOf } from '../output/moment.ts'
 import { onEndingSignal } from '../signals.ts'
 
 export const NO_HOST =
@@ -15,14 +17,23 @@ type NodeLine = LogLine & { readonly node: string }
 
 export async function logs(invocation: Invocation, access: Access, name: string): Promise<number> {
   const { stderr } = invocation.io
+  const since = textFlag(invocation, 'since')
+  const sinceMs = since === null ? undefined : momentOf(since.trim(), 'start')
+  if (sinceMs === null)
+    throw new UsageError(`--since takes ${MOMENT_RULE}, not ${JSON.stringify(since)}`)
+  const wanted = { name, sinceMs }
   const silent = new Set((await hostsOf(access)).map(({ node }) => node))
   if (silent.size === 0) stderr.write(`${NO_HOST}\n`)
-  if (switchFlag(invocation, 'follow')) return follow(invocation, access, name)
+  if (switchFlag(invocation, 'follow')) return follow(invocation, access, wanted)
   const all: NodeLine[] = []
-  const signal = AbortSignal.timeout(timeoutOf(invocation))
-  for await (const { node, lines } of silent.size === 0 ? [] : followLogs(access, name, signal)) {
+  const end = new AbortController()
+  const late = setTimeout(() => end.abort(), timeoutOf(invocation)).unref()
+  for await (const { node, lines, more } of silent.size === 0
+    ? []
+    : followLogs(access, wanted, end.signal)) {
     all.push(...lines.map((line) => ({ node, ...line })))
-    silent.delete(node)
+    if (more) late.refresh()
+    else silent.delete(node)
     if (silent.size === 0) break
   }
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
@@ -30,10 +41,14 @@ export async function logs(invocation: Invocation, access: Access, name: string)
   return report(invocation, all, all.map(shown))
 }
 
-async function follow(invocation: Invocation, access: Access, name: string): Promise<number> {
+async function follow(
+  invocation: Invocation,
+  access: Access,
+  wanted: WantedLines,
+): Promise<number> {
   const end = new AbortController()
   onEndingSignal(() => end.abort())
-  for await (const { node, lines } of followLogs(access, name, end.signal)) {
+  for await (const { node, lines } of followLogs(access, wanted, end.signal)) {
     for (const line of lines) report(invocation, { node, ...line }, [shown({ node, ...line })])
   }
   return EXIT.ok

@@ -3,6 +3,7 @@
  * (functions/).
  */
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
+import { HYPERDRIVE, hyperdriveOf } from '../../functions/bindings/hyperdrive.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { blobsPrefix } from '../../functions/store/blobs.ts'
 import {
@@ -28,6 +29,7 @@ import { engineNote } from './engine.ts'
 import { logs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { keepClasses } from './kept-classes.ts'
+import { allowedOf, memoryMbOf } from './limits.ts'
 import { checkName } from './names.ts'
 import { haveSameClasses } from './project/classes.ts'
 import { reportVersion, rollout, shown } from './rollout.ts'
@@ -47,6 +49,8 @@ const ACTIONS = new Map<string, readonly [Action, ...string[]]>([
   ['remove', [remove, '<name>']],
   ['set', [setVariable, '<name>', '<KEY>', '<value>']],
   ['secret', [setVariable, '<name>', '<KEY>']],
+  ['allow', [setLimit, '<name>', '<HOST:PORT,...>']],
+  ['memory', [setLimit, '<name>', '<size>']],
   ['unset', [setVariable, '<name>', '<KEY>']],
 ])
 
@@ -107,7 +111,7 @@ async function exists({ client }: Access, name: string): Promise<boolean> {
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
   const record = await addVersion(access, name, async (present) => {
     const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
-    const { settings, secrets, port, hosts, stopped } = present
+    const { settings, secrets, port, hosts, stopped, allowed, memoryMb } = present
     if (earlier === null)
       throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
     if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
@@ -116,7 +120,7 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
         'Deploy the earlier code with the present migrations and classes',
       )
     }
-    return { ...earlier, settings, secrets, port, hosts, stopped }
+    return { ...earlier, settings, secrets, port, hosts, stopped, allowed, memoryMb }
   })
   return served(invocation, access, record, [`${name} is as it was, now version ${record.version}`])
 }
@@ -133,6 +137,16 @@ async function start(invocation: Invocation, access: Access, name: string): Prom
     return { ...present, stopped: undefined }
   })
   return served(invocation, access, record, [`${name} runs, as version ${record.version}`])
+}
+
+async function setLimit(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const [word, , text = ''] = invocation.args
+  const change = word === 'allow' ? { allowed: allowedOf(text) } : { memoryMb: memoryMbOf(text) }
+  const record = await addVersion(access, name, async (present) => {
+    if (present.version === 0) throw new CommandError('not-found', `${name} must be deployed first`)
+    return { ...present, ...change }
+  })
+  return served(invocation, access, record, [`${name}  ${summaryOf(record)}`])
 }
 
 async function setVariable(invocation: Invocation, access: Access, name: string): Promise<number> {
@@ -157,6 +171,14 @@ async function setVariable(invocation: Invocation, access: Access, name: string)
         `${key} is a binding of ${name}: choose another KEY, or take ${key} out of the wrangler file and deploy again`,
       )
     }
+    if (
+      word !== 'unset' &&
+      present.bindings.unavailable?.[key] === HYPERDRIVE &&
+      !hyperdriveOf(`${secret ?? value}`)
+    )
+      throw new UsageError(
+        `${key} is a Hyperdrive binding, and takes a URL such as postgres://USER:PASSWORD@HOST/DATABASE or mysql://...`,
+      )
     const { [key]: oldSetting, ...settings } = { ...present.settings }
     const { [key]: oldSecret, ...secrets } = { ...present.secrets }
     if (secret !== null) secrets[key] = storedSecret(secret)
@@ -201,6 +223,8 @@ function summaryOf(record: FunctionRecord | null): string {
     watch && `on changes of ${watch}`,
     ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),
+    record.allowed && `may reach ${record.allowed.join(',')}`,
+    record.memoryMb && `at most ${record.memoryMb} MiB`,
     ...engineNote(record),
     record.stopped && stoppedText(record.name, record.stopped),
   ]

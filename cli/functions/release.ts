@@ -1,4 +1,10 @@
 /** Makes a built project the next version of its function, for `deploy` and `dev`. */
+
+import {
+  HYPERDRIVE,
+  hyperdrivesOf,
+  missingStringText,
+} from '../../functions/bindings/hyperdrive.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { exportsOf } from '../../functions/host/function-process.ts'
 import { type Bindings, type FunctionRecord, isBinding } from '../../functions/store/record.ts'
@@ -50,6 +56,11 @@ export async function release(
   await checkAddressesAreFree(access, draft)
   checkVariables(project, draft)
   const notes = [
+    ...Object.entries(draft.bindings.unavailable ?? {}).flatMap(([binding, product]) =>
+      product === HYPERDRIVE && !(binding in hyperdrivesOf(draft))
+        ? missingStringText(binding)
+        : [],
+    ),
     ...(await checkSharedData(access, draft)),
     ...(await tryOut(project, draft, choices)),
   ]

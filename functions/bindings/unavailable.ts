@@ -1,4 +1,5 @@
 /** The stand-in for a binding to a service that exists only at Cloudflare. Both engines use it. */
+import { HYPERDRIVE, missingStringText } from './hyperdrive.ts'
 
 /**
  * Libraries probe these properties when they await, print or copy `env`, which is no use of the
@@ -17,6 +18,7 @@ export function unavailable({
       get(target, key) {
         if (typeof key === 'symbol' || key in target || PROBED.includes(key))
           return Reflect.get(target, key)
+        if (product === HYPERDRIVE) throw new Error(missingStringText(name))
         throw new Error(`env.${name} is a binding to ${product}, which raft-p2p does not provide`)
       },
     },

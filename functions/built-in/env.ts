@@ -5,6 +5,7 @@
 import type { Client } from '../../client/client.ts'
 import { openClient } from '../../client/connect-to.ts'
 import { type Bound, bind } from '../bindings/bindings.ts'
+import { hyperdrivesOf } from '../bindings/hyperdrive.ts'
 import type { StartMessage } from '../messages.ts'
 import { secretValue } from '../store/secret-value.ts'
 
@@ -17,7 +18,7 @@ export async function envOf(start: StartMessage): Promise<Bound> {
   const db = urls.length === 0 ? null : clientOf(start)
   const { env: bound, route } = await bind(name, bindings, db)
   const values = Object.entries(secrets).map(([key, one]) => [key, secretValue(one)])
-  const own = { ...bound, ...settings, ...Object.fromEntries(values) }
+  const own = { ...bound, ...settings, ...Object.fromEntries(values), ...hyperdrivesOf(start) }
   for (const [key, value] of Object.entries(own)) {
     if (typeof value === 'string' && !value.includes('\0')) process.env[key] = value
   }

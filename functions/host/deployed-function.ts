@@ -10,6 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsTrust } from '../../client/node.ts'
 import { inNetworks } from '../../discovery/addresses.ts'
 import type { FunctionEvent } from '../messages.ts'
+import { RequestMeter } from '../request-meter.ts'
 import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
@@ -18,6 +19,7 @@ import { WorkerdProcess } from '../workerd/process.ts'
 import type { Access } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
 import type { FunctionStatus } from './presence.ts'
+import { redactorOf } from './redaction.ts'
 import type { Running, RunningEvents } from './running.ts'
 import { followTriggers } from './triggers.ts'
 
@@ -88,6 +90,10 @@ export class DeployedFunction {
   failed: FunctionStatus['failed'] = null
   /** The process that takes new work. While it is null, `wake` starts one. */
   running: Running | null = null
+  readonly meter = new RequestMeter((line) =>
+    this.#parts.log(this.record.name, redactorOf(this.record.secrets)(line)),
+  )
+  restarts = 0
   readonly #parts: FunctionParts
   #newest: Version
   #served: Version | null = null
@@ -286,7 +292,9 @@ export class DeployedFunction {
       const reason = await process.ended
       this.#processes.delete(process)
       if (this.running === process) this.running = null
-      if (reason !== '') log(name, `the process ended: ${reason}`)
+      if (reason === '') return
+      this.restarts++
+      log(name, `the process ended: ${reason}`)
     })
     joined.catch(() => {})
     return process
@@ -307,7 +315,14 @@ export class DeployedFunction {
     const { name, bindings, settings, secrets } = record
     const token = this.deployment.access.writeToken
     const start = { ...source, name, bindings, settings, secrets, urls, token, tls, trustedProxies }
-    return new FunctionProcess({ start, unconfined, adopt, ...events })
+    return new FunctionProcess({
+      start,
+      unconfined,
+      adopt,
+      memoryMb: record.memoryMb,
+      meter: this.meter,
+      ...events,
+    })
   }
 
   /**

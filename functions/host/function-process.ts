@@ -8,7 +8,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
-import { PEER_HEADER } from '../caller.ts'
+import { isWork } from '../../protocol/host-ports.ts'
+import { PEER_HEADER, peerOf } from '../caller.ts'
 import { childCommand, childEnvironment } from '../child-command.ts'
 import type {
   FromFunction,
@@ -17,6 +18,7 @@ import type {
   StartMessage,
   ToFunction,
 } from '../messages.ts'
+import type { RequestMeter } from '../request-meter.ts'
 import { NO_BINDINGS } from '../store/record.ts'
 import { lateAuthorities } from './authorities.ts'
 import { Forwarder } from './forward.ts'
@@ -27,15 +29,18 @@ import { Watchdog } from './watchdog.ts'
 export interface FunctionProcessParts extends RunningEvents {
   readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'authorities'>
   readonly unconfined: boolean
+  readonly memoryMb?: number | undefined
+  /** Gets the requests that the process has served directly. */
+  readonly meter?: RequestMeter
   /** Takes back a caller's connection that was handed to the process with `take`. */
   readonly adopt: (socket: Socket) => void
 }
 
 /**
- * The limit on resident memory. The heap limit alone is not enough, because buffers are allocated
- * outside the heap.
+ * The default limit on resident memory. The heap may take half of it: buffers are allocated outside
+ * the heap.
  */
-const MEMORY_MB_MAX = 512
+const MEMORY_MB = 512
 const START_MS_MAX = 15_000
 
 export class FunctionProcess implements Running {
@@ -44,6 +49,7 @@ export class FunctionProcess implements Running {
   /** The names of the handlers that the module exports. */
   exports: readonly string[] = []
   readonly #parts: Omit<FunctionProcessParts, 'start'>
+  readonly #memoryMb: number
   readonly #child: ChildProcess
   readonly #peerKey = randomUUID()
   readonly #withoutSecrets: (text: string) => string
@@ -65,8 +71,9 @@ export class FunctionProcess implements Running {
   constructor({ start, ...parts }: FunctionProcessParts) {
     this.#parts = parts
     this.#withoutSecrets = redactorOf(start.secrets)
+    this.#memoryMb = parts.memoryMb ?? MEMORY_MB
     const authorities = lateAuthorities()
-    this.#child = spawn(...childCommand(parts.unconfined), {
+    this.#child = spawn(...childCommand(parts.unconfined, Math.floor(this.#memoryMb / 2)), {
       env: {
         ...childEnvironment(),
         ...(authorities !== null && { NODE_EXTRA_CA_CERTS: undefined }),
@@ -157,7 +164,7 @@ export class FunctionProcess implements Running {
         cancel()
         this.#forwarder = new Forwarder({
           target: { host: '127.0.0.1', port: message.port },
-          added: (incoming) => [PEER_HEADER, `${this.#peerKey} ${incoming.socket.remoteAddress}`],
+          added: (incoming) => [PEER_HEADER, `${this.#peerKey} ${peerOf(incoming)}`],
         })
         this.#readyMs = this.#watchdog.nowMs
         this.#firstError = ''
@@ -184,8 +191,9 @@ export class FunctionProcess implements Running {
   #hear(message: Exclude<FromFunction, { type: 'ready' }>, socket: Socket | undefined): void {
     switch (message?.type) {
       case 'pong':
-        if (message.memoryMb > MEMORY_MB_MAX)
-          this.kill(`it took more than ${MEMORY_MB_MAX} MB of memory`)
+        if (isWork(message.work)) this.#parts.meter?.add(message.work)
+        if (message.memoryMb > this.#memoryMb)
+          this.kill(`it took more than ${this.#memoryMb} MB of memory`)
         else if (message.isUsed || this.#open > 0) this.#usedMs = this.#watchdog.nowMs
         else
           this.#parts.idle(

@@ -4,20 +4,30 @@
  * library alone, so that what functions do cannot hold up heartbeats.
  */
 
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
+import {
+  type Entrance,
+  HOST_REPORT_OPERATION,
+  type HostPorts,
+  type HostReport,
+  REPORTED_FUNCTIONS_MAX,
+} from '../../protocol/host-ports.ts'
 import { REKEYING_LEVEL } from '../../protocol/users.ts'
 import { decodeRecordText, FUNCTIONS_PREFIX, keyOf, nameIn, sealRecord } from '../store/record.ts'
 import { functionNames, storedAt } from '../store/versions.ts'
 import { findWorkerd } from '../workerd/binary.ts'
 import { answerRequest, REQUESTS_PREFIX } from '../workerd/database-requests.ts'
 import { WorkerdEngine } from '../workerd/engine.ts'
+import { usableFolder } from '../workerd/folder/folders.ts'
 import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
+import { openEntrance } from './entrance.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
 import { announce, type FunctionStatus, type Presence } from './presence.ts'
-import { problemOf, reportProblems } from './problems.ts'
+import { problemOf, reportToNode } from './problems.ts'
 import { Router } from './router.ts'
 
 export interface HostParts extends FunctionSettings {
@@ -39,7 +49,8 @@ const LOAD_MS_MAX = 10_000
 export class FunctionHost {
   readonly #parts: HostParts
   readonly #functions = new Map<string, DeployedFunction>()
-  readonly #logs = new FunctionLogs()
+  #logFolder = ''
+  readonly #logs = new FunctionLogs((name) => join(this.#logFolder, `${name}.jsonl`))
   readonly #router: Router
   readonly #engine: WorkerdEngine
   /** The functions whose stored version has no valid signature. */
@@ -82,9 +93,25 @@ export class FunctionHost {
     readonly port: number | null
   }): Promise<string> {
     const { client } = await this.#connect()
-    const { name: node } = await client.status()
+    const { name: node, nodeId } = await client.status()
+    const { folder } = (await client
+      .admin(HOST_REPORT_OPERATION, { problem: null })
+      .catch(() => ({}))) as Pick<HostPorts, 'folder'>
+    this.#logFolder = join(
+      usableFolder(folder, join(this.#parts.spareFolder, nodeId.slice(0, 16))),
+      'logs',
+    )
+    const serves = (name: string): boolean => {
+      const one = this.#functions.get(name)
+      return one !== undefined && (one.version !== null || one.failed === null)
+    }
+    const entrance = await openEntrance(
+      serves,
+      (socket) => this.#router.adopt(socket),
+      this.#stop.signal,
+    )
     const url = await this.#router.listen(host, port)
-    void this.#followAlways({ node, url, hasWorkerd: typeof findWorkerd() === 'string' })
+    void this.#followAlways({ node, url, hasWorkerd: typeof findWorkerd() === 'string' }, entrance)
     return url
   }
 
@@ -95,7 +122,10 @@ export class FunctionHost {
     const gone = this.#lease === null ? null : this.#client?.revokeLease(this.#lease)
     await Promise.race([Promise.allSettled([closed, gone, ...ended]), pause(CLOSE_MS_MAX)])
     for (const one of this.#functions.values()) one.kill()
-    await Promise.race([Promise.allSettled([this.#engine.close(), ...ended]), pause(KILL_MS_MAX)])
+    await Promise.race([
+      Promise.allSettled([this.#engine.close(), this.#logs.flush(), ...ended]),
+      pause(KILL_MS_MAX),
+    ])
     this.#router.closeConnections()
     this.#client?.close()
   }
@@ -119,6 +149,19 @@ export class FunctionHost {
     if (JSON.stringify(statuses) === JSON.stringify(this.#statuses)) return
     this.#statuses = statuses
     this.#wakeReporter()
+  }
+
+  #report(entrance: Entrance): HostReport {
+    const functions = Array.from(this.#functions, ([name, { meter, restarts }]) => ({
+      name,
+      restarts,
+      work: meter.work,
+    }))
+    return {
+      problem: problemOf(this.#functions, this.#unsigned),
+      entrance,
+      functions: functions.slice(0, REPORTED_FUNCTIONS_MAX),
+    }
   }
 
   #log(name: string, line: string): void {
@@ -159,7 +202,7 @@ export class FunctionHost {
    * Follows the cluster's functions, and reconnects after each failure. The functions keep
    * answering while it reconnects.
    */
-  async #followAlways(presence: Presence): Promise<void> {
+  async #followAlways(presence: Presence, entrance: Entrance): Promise<void> {
     while (!this.#stop.signal.aborted) {
       const round = linkedSignal(this.#stop.signal)
       const { signal } = round
@@ -171,7 +214,7 @@ export class FunctionHost {
           this.#follow(access, presence, this.#lease, signal),
           keepLease(access.client, this.#lease, signal),
           confirmAlways(access, signal),
-          reportProblems(access, () => problemOf(this.#functions, this.#unsigned), signal),
+          reportToNode(access, () => this.#report(entrance), signal),
         ])
       } catch (error) {
         if (!signal.aborted)
@@ -251,7 +294,7 @@ export class FunctionHost {
       if (item !== null) this.#parts.log(name, 'not run: no administrator has signed this version')
       void present?.end()
       this.#functions.delete(name)
-      this.#logs.forget(name)
+      if (item === null) this.#logs.forget(name)
       return this.#changed()
     }
     const deployment = { record, revision: item.revision, access }

@@ -1,6 +1,6 @@
 /**
  * Delivers what functions print to the command `functions logs`. Each host (`raft-p2p serve`) keeps
- * the last lines in memory. A reader puts a key with a lease, and the hosts put their lines below
+ * the last lines on its disk. A reader puts a key with a lease, and the hosts put their lines below
  * that key, encrypted. So the Raft log carries lines only while an administrator reads them.
  */
 
@@ -9,22 +9,24 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
-import { decodeRecordText, FUNCTIONS_PREFIX } from '../store/record.ts'
+import { decodeRecordText, FUNCTIONS_PREFIX, isFunctionName } from '../store/record.ts'
 import { type Access, grantLease, keepLease } from './access.ts'
-
-export interface LogLine {
-  /** The wall-clock time of the host that logged the line, in ISO 8601 form. */
-  readonly at: string
-  readonly text: string
-}
+import { LINE_CHARS_MAX, LogFile, type LogLine } from './log-file.ts'
 
 export interface LogBatch {
   readonly node: string
   readonly lines: readonly LogLine[]
+  /** Whether more of the stored lines follow. */
+  readonly more?: boolean
 }
 
-interface LogRequest {
+export interface WantedLines {
   readonly name: string
+  /** Without it, each host begins with its last LINES_MAX lines. */
+  readonly sinceMs?: number | undefined
+}
+
+interface LogRequest extends WantedLines {
   /**
    * The reader's lease, under which the hosts put their lines. It ends with the reader, so a later
    * replay of this request yields no lines.
@@ -38,89 +40,115 @@ export const READERS_PREFIX = `${FUNCTIONS_PREFIX}.readers/`
  * characters are.
  */
 const LINES_MAX = 100
-const LINE_CHARS_MAX = 1000
 const BATCH_MS = 200
 
-/** Buffers the functions' log lines on this host, and sends them to readers. */
+interface Reader extends LogRequest {
+  readonly end: AbortController
+  /** The newest lines that it has not got yet, and the number of all such lines. */
+  fresh: LogLine[]
+  count: number
+}
+
+/** Keeps the functions' log lines on this host, and sends them to readers. */
 export class FunctionLogs {
-  /**
-   * The last lines of each function, by its name. `count` is the number of all its lines so far,
-   * including those no longer kept.
-   */
-  readonly #logs = new Map<string, { lines: LogLine[]; count: number }>()
-  readonly #readers = new Map<string, AbortController>()
+  readonly #pathOf: (name: string) => string
+  readonly #files = new Map<string, LogFile>()
+  readonly #readers = new Map<string, Reader>()
+
+  constructor(pathOf: (name: string) => string) {
+    this.#pathOf = pathOf
+  }
 
   add(name: string, text: string): void {
-    const log = this.#logs.get(name) ?? { lines: [], count: 0 }
-    this.#logs.set(name, log)
-    log.lines.push({ at: new Date().toISOString(), text: text.slice(0, LINE_CHARS_MAX) })
-    if (log.lines.length > LINES_MAX) log.lines.shift()
-    log.count++
+    const line = { at: new Date().toISOString(), text: text.slice(0, LINE_CHARS_MAX) }
+    this.#fileOf(name).add(line)
+    for (const reader of this.#readers.values()) {
+      if (reader.name !== name) continue
+      if (reader.fresh.push(line) > LINES_MAX) reader.fresh.shift()
+      reader.count++
+    }
   }
 
   forget(name: string): void {
-    this.#logs.delete(name)
+    void this.#fileOf(name).remove()
+  }
+
+  flush(): Promise<unknown> {
+    return Promise.all(Array.from(this.#files.values(), (file) => file.flush()))
   }
 
   /** Handles a watch event under READERS_PREFIX: starts or stops sending to that reader. */
   changed(event: WatchEvent, access: Access, node: string): void {
     const key = decodeRecordText(event.key)
     if (key.includes('/', READERS_PREFIX.length)) return
-    this.#readers.get(key)?.abort()
+    this.#readers.get(key)?.end.abort()
     this.#readers.delete(key)
     const request = decrypt(decodeRecordText(event.value), key, access.adminToken) as
       | LogRequest
       | undefined
-    if (request === undefined) return
-    const reader = new AbortController()
+    if (request === undefined || !isFunctionName(request.name)) return
+    const reader = { ...request, end: new AbortController(), fresh: [], count: 0 }
     this.#readers.set(key, reader)
-    const send = (lines: readonly LogLine[]): Promise<unknown> => {
+    const send = async (lines: readonly LogLine[], more = false): Promise<void> => {
       const location = `${key}/${node}`
-      const batch = encrypt({ node, lines }, location, access.adminToken)
-      return access.client.put(location, batch, { lease: request.lease })
+      const batch = encrypt({ node, lines, more }, location, access.adminToken)
+      await access.client.put(location, batch, { lease: request.lease })
     }
     // Ignore failures: a put fails once the reader has gone and its lease has ended.
-    this.#sendAlways(request.name, send, reader.signal).catch(() => {})
+    this.#sendAlways(reader, send).catch(() => {})
   }
 
   dropReaders(): void {
-    for (const reader of this.#readers.values()) reader.abort()
+    for (const { end } of this.#readers.values()) end.abort()
     this.#readers.clear()
   }
 
+  #fileOf(name: string): LogFile {
+    const file = this.#files.get(name) ?? new LogFile(this.#pathOf(name))
+    this.#files.set(name, file)
+    return file
+  }
+
   /**
-   * Sends the new lines every BATCH_MS. The first put is made even without lines, because the
-   * reader waits for one from each host.
+   * Sends the stored lines, and then the new ones every BATCH_MS. The first put is made even
+   * without lines, because the reader waits for one from each host.
    */
   async #sendAlways(
-    name: string,
-    send: (lines: readonly LogLine[]) => Promise<unknown>,
-    signal: AbortSignal,
+    reader: Reader,
+    send: (lines: readonly LogLine[], more?: boolean) => Promise<void>,
   ): Promise<never> {
-    for (let sent: number | null = null; ; await pause(BATCH_MS, null, { signal })) {
-      const { lines = [], count = 0 } = this.#logs.get(name) ?? {}
-      if (count === sent) continue
-      const fresh = sent === null || count < sent ? lines.length : count - sent
-      const batch = lines.slice(-fresh)
-      const [first] = batch
-      if (first !== undefined && fresh > batch.length) {
-        batch.unshift({ at: first.at, text: `(${fresh - batch.length} lines are left out)` })
-      }
-      await send(batch).catch((error) => {
+    const { name, sinceMs, end } = reader
+    let stored: LogLine[] = []
+    await this.#fileOf(name).read((lines) => {
+      stored =
+        sinceMs === undefined
+          ? lines.slice(-LINES_MAX)
+          : lines.filter(({ at }) => Date.parse(at) >= sinceMs)
+      Object.assign(reader, { fresh: [], count: 0 })
+    })
+    do await send(stored.splice(0, LINES_MAX), stored.length > 0)
+    while (stored.length > 0)
+    for (;;) {
+      await pause(BATCH_MS, null, { signal: end.signal })
+      const { fresh, count } = reader
+      if (fresh[0] === undefined) continue
+      Object.assign(reader, { fresh: [], count: 0 })
+      if (count > fresh.length)
+        fresh.unshift({ at: fresh[0].at, text: `(${count - fresh.length} lines are left out)` })
+      await send(fresh).catch((error) => {
         if (!error.retriable && !error.maybeApplied) throw error
       })
-      sent = count
     }
   }
 }
 
 /**
- * Yields the buffered lines of function `name` from each host, then new lines as they come. Ends
+ * Yields the stored lines of a function from each host, then new lines as they come. Ends
  * when the signal aborts.
  */
 export async function* followLogs(
   { client, adminToken }: Access,
-  name: string,
+  wanted: WantedLines,
   signal: AbortSignal,
 ): AsyncGenerator<LogBatch> {
   const key = `${READERS_PREFIX}${randomUUID()}`
@@ -128,7 +156,9 @@ export async function* followLogs(
   const end = linkedSignal(signal)
   keepLease(client, lease, end.signal).catch(() => end.abort())
   try {
-    const { revision } = await client.put(key, encrypt({ name, lease }, key, adminToken), { lease })
+    const { revision } = await client.put(key, encrypt({ ...wanted, lease }, key, adminToken), {
+      lease,
+    })
     for await (const event of client.watch(`${key}/`, { from: revision, signal: end.signal })) {
       const batch = decrypt(decodeRecordText(event.value), decodeRecordText(event.key), adminToken)
       if (batch !== undefined) yield batch as LogBatch

@@ -1,10 +1,12 @@
-/** Tells the node beside a host which functions do not run there, for its alarm `function-down`. */
+/** The host's report to its node, for the alarm `function-down`, the metrics and the domains. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { HOST_REPORT_OPERATION } from '../../protocol/host-ports.ts'
+import { HOST_REPORT_OPERATION, type HostReport } from '../../protocol/host-ports.ts'
 import type { Access } from './access.ts'
 import type { FunctionStatus } from './presence.ts'
 
 const REPORT_MS = 1000
+/** An unchanged report is sent only in every fourth round. */
+const REPEAT_ROUNDS = 4
 const UNSIGNED =
   'no administrator has signed its stored version. Deploy it again, or after a restore under a new topic, let a machine join with its old data directory'
 
@@ -27,15 +29,15 @@ export function problemOf(
 }
 
 /** Rejects when the signal aborts. A report that fails is dropped: an older node refuses each. */
-export async function reportProblems(
+export async function reportToNode(
   { client }: Access,
-  find: () => string | null,
+  find: () => HostReport,
   signal: AbortSignal,
 ): Promise<never> {
-  for (let reported: string | null = null; ; await pause(REPORT_MS, null, { signal })) {
-    const problem = find()
-    if ((problem ?? reported) === null) continue
-    await client.admin(HOST_REPORT_OPERATION, { problem }).catch(() => {})
-    reported = problem
+  for (let [round, sent] = [0, '']; ; await pause(REPORT_MS, null, { signal })) {
+    const [report, before] = [find(), sent]
+    sent = JSON.stringify(report)
+    if (round++ % REPEAT_ROUNDS === 0 || sent !== before)
+      await client.admin(HOST_REPORT_OPERATION, report).catch(() => {})
   }
 }

@@ -8,6 +8,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
+import { VISITORS } from '../caller.ts'
 import { HttpServer, refuseOn } from '../http-server.ts'
 import type { DeployedFunction } from './deployed-function.ts'
 import { OwnPort } from './own-port.ts'
@@ -172,6 +173,8 @@ export class Router {
 
   #functionOf({ socket, headers, url = '' }: IncomingMessage): DeployedFunction | undefined {
     const { functions } = this.#parts
+    const visitor = VISITORS.get(socket)
+    if (visitor !== undefined) return functions.get(visitor.name)
     const { localPort = 0 } = socket
     if (localPort !== this.#port) return functions.get(this.#owners.get(localPort) ?? '')
     const host = (headers.host ?? '').toLowerCase().replace(/\.?(:\d*)?$/, '')
@@ -184,6 +187,7 @@ export class Router {
       incoming,
       (process) => process.request(incoming, outgoing),
       (status, text) => refuse(outgoing, status, text),
+      outgoing,
     )
   }
 
@@ -199,11 +203,13 @@ export class Router {
     incoming: IncomingMessage,
     use: (process: Running) => void,
     refused: (status: number, text: string) => void,
+    outgoing?: ServerResponse,
   ): Promise<void> {
     if (!(await this.#parts.loaded()))
       return refused(503, 'this node does not know the functions yet')
     const found = this.#functionOf(incoming)
     if (found === undefined) return refused(404, 'there is no function at this path')
+    if (outgoing !== undefined) found.meter.watch(incoming, outgoing)
     try {
       await found.wake((process) => incoming.socket.destroyed || use(process))
     } catch (error) {

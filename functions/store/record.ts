@@ -6,6 +6,7 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
+import { HYPERDRIVE } from '../bindings/hyperdrive.ts'
 import type { BlobId } from './blobs.ts'
 import { decrypt, encrypt } from './cipher.ts'
 import type { Engine, WorkerdBindings } from './workerd-bindings.ts'
@@ -103,6 +104,9 @@ export interface FunctionRecord {
   readonly settings: Variables
   /** Encrypted in the store. */
   readonly secrets: Variables
+  /** The `HOST:PORT` on its own machine that it may reach on workerd. */
+  readonly allowed?: readonly string[] | undefined
+  readonly memoryMb?: number | undefined
   readonly deployedAt: string
   /** While it is set, no host runs the function. `undo` sets it. */
   readonly stopped?: Stopped | undefined
@@ -134,8 +138,9 @@ export function isFunctionName(name: string): boolean {
   return NAME.test(name)
 }
 
-/** Whether a binding other than a var has this name in `env`. */
+/** Whether a binding has this name in `env`, and no setting or secret may have it too. */
 export function isBinding({ kv, assets, unavailable, workerd }: Bindings, key: string): boolean {
+  if (unavailable?.[key] === HYPERDRIVE) return false
   return Object.hasOwn({ ...kv, ...unavailable, ...workerd?.env }, key) || key === assets?.binding
 }
 

@@ -96,6 +96,8 @@ export class Output {
  */
 function ownMessage(message: string, level: unknown): string | null {
   const exception = /^uncaught exception; source = (.*?); (?:stack|exception) = /.exec(message)
+  // The D1 service passes its error on to the function, which may catch it.
+  if (exception !== null && message.includes('(file:///bundle/workerd-d1:')) return null
   if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`
   if (level === 'info' || /^Uncaught exception: .*\bjsg\./.test(message)) return null
   return message.replace(/\nstack: .*/g, '')

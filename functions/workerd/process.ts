@@ -30,10 +30,10 @@ export interface WorkerdProcessParts extends RunningEvents {
 }
 
 /**
- * It is twice the built-in engine's limit, because workerd holds a whole database in memory while
- * it writes its snapshot.
+ * The default limit is twice the built-in engine's, because workerd holds a whole database in
+ * memory while it writes its snapshot.
  */
-const MEMORY_MB_MAX = 1024
+const MEMORY_MB = 1024
 /** workerd does not report `waitUntil`, so a retired process stays for as long as that may take. */
 const WAIT_UNTIL_MS = 30_000
 /**
@@ -52,6 +52,7 @@ export class WorkerdProcess implements Running {
   readonly #watchdog = new Watchdog()
   readonly #output: Output
   readonly #trust: Trust
+  readonly #memoryMb: number
   readonly #idle: RunningEvents['idle']
   readonly #forwarders = new Map<string, Forwarder>()
   readonly #rpcSockets = new Set<Duplex>()
@@ -79,6 +80,7 @@ export class WorkerdProcess implements Running {
       )
     }
     this.#trust = trust
+    this.#memoryMb = record.memoryMb ?? MEMORY_MB
     this.#idle = idle
     this.ended = this.#child.ended
     this.ready = engine
@@ -212,7 +214,7 @@ export class WorkerdProcess implements Running {
       },
     )
     this.#child.residentMb().then((sizeMb) => {
-      if (sizeMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB of memory`)
+      if (sizeMb > this.#memoryMb) this.kill(`it took more than ${this.#memoryMb} MB of memory`)
     }, ignore)
     if (this.#membership?.isBlocked) this.kill('its loopback port is in use on another machine')
     if (this.#membership !== null || this.#open.requests + this.#open.sockets > 0) return

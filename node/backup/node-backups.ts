@@ -1,27 +1,26 @@
 /**
- * The schedule of backups inside a node. It is kept beside the cluster's secret in the
- * configuration, so no client can read its keys, and it works with any state machine. The leader
+ * The schedule of backups inside a node. It is kept in notes (protocol/notes.ts). The leader
  * runs a backup to S3. One to a folder is run by the member that has the folder.
  */
-import { decodeJson } from '../../base/json.ts'
+
 import {
   type Checked,
   integer,
   isObject,
   objectOf,
   optional,
-  type Shape,
   text,
 } from '../../base/pure/shapes.ts'
 import type { Client } from '../../client/client.ts'
 import type { Log } from '../../options/log.ts'
+import { noteValue } from '../../protocol/notes.ts'
 import {
   BACKUP_DONE_OPERATION,
   BACKUP_SCHEDULE_OPERATION,
   POINTS_LEVEL,
 } from '../../protocol/points.ts'
-import { errorBody } from '../../protocol/protocol.ts'
 import type { BackupStatus } from '../../protocol/status.ts'
+import { refused } from '../local/note-admin.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { isSchedule, isWanted, type Schedule } from './schedule.ts'
@@ -69,9 +68,9 @@ export class NodeBackups {
     const { atMs, schedule } = isObject(args) ? args : ({} as Record<string, unknown>)
     if (name === BACKUP_DONE_OPERATION)
       return integer(0)(atMs)
-        ? runtime.noteBackups({ goodMs: atMs })
+        ? this.#note('good', atMs)
         : refused('bad-request', '"atMs" must be a time in milliseconds')
-    if (schedule === null) return runtime.noteBackups({ schedule: '' })
+    if (schedule === null) return this.#note('schedule', null)
     return isWanted(schedule)
       ? this.#begin(isWanted.pick(schedule))
       : refused(
@@ -129,18 +128,24 @@ export class NodeBackups {
   }
 
   get #stored(): { schedule: Schedule | null; outcome: Outcome; goodMs: number | undefined } {
-    const {
-      schedule: given,
-      outcome: last,
-      goodMs,
-    } = this.#parts.runtime.replica?.committed?.access?.backups ?? {}
-    const [schedule, outcome] = [parsed(given, isSchedule), parsed(last, isOutcome)]
+    const { notes } = this.#parts.runtime
+    const schedule = noteValue(notes['backup schedule'] ?? '', isSchedule)
+    const outcome = noteValue(notes['backup outcome'] ?? '', isOutcome)
+    const goodMs = noteValue(notes['backup good'] ?? '', integer(0)) ?? undefined
     const sinceMs = schedule?.sinceMs ?? 0
     return {
       schedule,
       goodMs,
       outcome: outcome?.sinceMs === sinceMs ? outcome : { sinceMs, endedMs: 0, nextMs: sinceMs },
     }
+  }
+
+  async #note(name: 'schedule' | 'outcome' | 'good', value: unknown): Promise<object> {
+    await this.#parts.runtime.setNote({
+      name: `backup ${name}`,
+      text: value === null ? '' : JSON.stringify(value),
+    })
+    return {}
   }
 
   async #begin(wanted: Checked<typeof isWanted>): Promise<unknown> {
@@ -155,11 +160,11 @@ export class NodeBackups {
     await checkSchedule(schedule).catch(({ message }: Error) =>
       refused('bad-request', `on ${runtime.status().name}, ${message}`),
     )
-    return runtime.noteBackups({ schedule: JSON.stringify(schedule) })
+    return this.#note('schedule', schedule)
   }
 
   async #run(schedule: Schedule, tickMs: number, signal: AbortSignal): Promise<void> {
-    const { runtime, openClient, log } = this.#parts
+    const { openClient, log } = this.#parts
     const { nextTickMs, runScheduled } = await import('./scheduled-run.ts')
     const client = await openClient()
     const result = await runScheduled(client, schedule, tickMs, signal)
@@ -171,25 +176,15 @@ export class NodeBackups {
     if (result instanceof Error) {
       const failure = result.message.slice(0, 600)
       log('warn', 'backup.failed', { target: schedule.location, reason: failure })
-      await runtime.noteBackups({
-        outcome: JSON.stringify({
-          ...outcome,
-          failure,
-          nextMs: Math.min(outcome.nextMs, endedMs + RETRY_MS),
-        }),
+      await this.#note('outcome', {
+        ...outcome,
+        failure,
+        nextMs: Math.min(outcome.nextMs, endedMs + RETRY_MS),
       })
     } else {
       log('info', 'backup.made', { target: schedule.location, id: result.id, index: result.index })
-      await runtime.noteBackups({ outcome: JSON.stringify(outcome), goodMs: result.atMs })
+      await this.#note('good', result.atMs)
+      await this.#note('outcome', outcome)
     }
   }
-}
-
-function parsed<T>(json: string | undefined, fits: Shape<T>): T | null {
-  const value = json && decodeJson(Buffer.from(json))
-  return fits(value) ? value : null
-}
-
-function refused(code: 'unsupported' | 'bad-request', message: string): Promise<never> {
-  return Promise.reject(Object.assign(new Error(message), errorBody(code, message)))
 }

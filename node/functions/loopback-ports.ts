@@ -47,7 +47,7 @@ export class LoopbackPorts {
   }
 
   async open(): Promise<HostPorts> {
-    const { topic, electionMs, directory } = this.#parts
+    const { topic, electionMs } = this.#parts
     this.#numbers ??= this.#listen().catch((error) => {
       this.close()
       throw error
@@ -59,8 +59,12 @@ export class LoopbackPorts {
       sharedKey,
       electionMs,
       bucketSecret: this.#bucketSecret,
-      folder: join(directory, FUNCTIONS_FOLDER),
+      folder: this.folder,
     }
+  }
+
+  get folder(): string {
+    return join(this.#parts.directory, FUNCTIONS_FOLDER)
   }
 
   /** Stops listening. Open connections end with the gateway and the links. */

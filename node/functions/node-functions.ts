@@ -1,21 +1,24 @@
 /** What a node does for functions. The host beside it (`raft-p2p serve`) runs them. */
-import { isObject } from '../../base/pure/shapes.ts'
+
 import {
   EARLIER_TOKENS_OPERATION,
   HOST_PORTS_OPERATION,
   HOST_REPORT_OPERATION,
+  type HostReport,
+  isHostReport,
 } from '../../protocol/host-ports.ts'
+import type { FunctionLoad } from '../../protocol/status.ts'
 import { LoopbackPorts, type LoopbackPortsParts } from './loopback-ports.ts'
 import { Rekeying, type RekeyingParts } from './rekeying.ts'
 
-/** A problem is forgotten if the host has not repeated it for this long. */
+/** A report is forgotten if the host has not repeated it for this long. */
 const REPORT_MS_MAX = 10_000
 const PROBLEM_CHARS_MAX = 600
 
 export class NodeFunctions {
   readonly ports: LoopbackPorts
   readonly rekeying: Rekeying
-  #problem: string | null = null
+  #report: HostReport | null = null
   #reportedMs = 0
 
   constructor(parts: LoopbackPortsParts & RekeyingParts) {
@@ -23,9 +26,21 @@ export class NodeFunctions {
     this.rekeying = new Rekeying(parts)
   }
 
+  get report(): HostReport | null {
+    return performance.now() - this.#reportedMs < REPORT_MS_MAX ? this.#report : null
+  }
+
   /** Why the host does not run some functions, or null. */
   get problem(): string | null {
-    return performance.now() - this.#reportedMs < REPORT_MS_MAX ? this.#problem : null
+    return this.report?.problem?.slice(0, PROBLEM_CHARS_MAX) ?? null
+  }
+
+  get loads(): FunctionLoad[] | undefined {
+    return this.report?.functions?.map(({ name, restarts, work: { counts, sumMs, errors } }) => ({
+      ...{ name, restarts, errors },
+      requests: counts.reduce((sum, count) => sum + count, 0),
+      sumMs: Math.round(sumMs),
+    }))
   }
 
   /** Runs an admin operation. Returns null for one that is not about functions. */
@@ -33,9 +48,8 @@ export class NodeFunctions {
     if (name === HOST_PORTS_OPERATION) return this.ports.open()
     if (name === EARLIER_TOKENS_OPERATION) return this.rekeying.earlierTokens()
     if (name !== HOST_REPORT_OPERATION) return null
-    const problem = isObject(args) && args.problem
-    this.#problem = typeof problem === 'string' ? problem.slice(0, PROBLEM_CHARS_MAX) : null
+    this.#report = isHostReport(args) ? args : null
     this.#reportedMs = performance.now()
-    return Promise.resolve({})
+    return Promise.resolve({ folder: this.ports.folder })
   }
 }

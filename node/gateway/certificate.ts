@@ -11,6 +11,7 @@ import { decodeSource, encodingOf } from '../../base/text/decode.ts'
 import { withLineFeeds } from '../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../../base/text/read.ts'
 import type { Log } from '../../options/log.ts'
+import { validityOf } from '../../protocol/domains.ts'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
 
 const POLL_MS = 5000
@@ -90,11 +91,8 @@ export class Certificate {
    * otherwise null.
    */
   problemAt(nowMs: number): string | null {
-    if (this.#validity?.of !== this.#pair) {
-      const { validFrom, validTo } = new X509Certificate(this.#pair.cert)
-      const [fromMs, toMs] = [Date.parse(validFrom), Date.parse(validTo)]
-      this.#validity = { of: this.#pair, fromMs, toMs }
-    }
+    if (this.#validity?.of !== this.#pair)
+      this.#validity = { of: this.#pair, ...validityOf(this.#pair.cert) }
     const { fromMs, toMs } = this.#validity
     const { cert } = this.#files
     const renew = 'Replace the file; the node reloads it without a restart.'
@@ -171,7 +169,7 @@ function readAuthorities(path: string): Buffer {
   }
 }
 
-function readPair(files: CertificateFiles): CertificatePair {
+export function readPair(files: CertificateFiles): CertificatePair {
   const authorities = files.clientCa ? { clientCa: readAuthorities(files.clientCa) } : {}
   try {
     const pair = { cert: pemIn(files.cert), key: pemIn(files.key), ...authorities }

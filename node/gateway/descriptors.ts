@@ -16,6 +16,7 @@ const RESERVED = 256
  */
 const SPARES = 1280
 const S3_CONNECTIONS_MAX = 2048
+const HTTPS_DESCRIPTORS_MAX = 9000
 /**
  * The descriptor limit of the strictest supported system. It is assumed when the real limit cannot
  * be read.
@@ -32,8 +33,12 @@ export function connectionSlots(
   wantedClients: number,
   descriptors: number,
   s3Ports = 0,
+  hasHttps = false,
 ): ConnectionSlots {
-  const connections = unreserved(descriptors) - s3Ports * s3Slots(descriptors)
+  const connections =
+    unreserved(descriptors) -
+    s3Ports * s3Slots(descriptors) -
+    (hasHttps ? httpsDescriptors(descriptors) : 0)
   const sparesMax = Math.min(SPARES, Math.floor(connections / 2))
   return { clientsMax: Math.min(wantedClients, connections - sparesMax), sparesMax }
 }
@@ -41,6 +46,16 @@ export function connectionSlots(
 /** Returns how many connections one S3 port may hold. */
 export function s3Slots(descriptors: number): number {
   return Math.min(S3_CONNECTIONS_MAX, Math.floor(unreserved(descriptors) / 3))
+}
+
+/** A connection to an app takes a second descriptor, towards its host. */
+export function httpsSlots(descriptors: number): Readonly<Record<'https' | 'http', number>> {
+  const http = Math.floor(httpsDescriptors(descriptors) / 9)
+  return { https: 4 * http, http }
+}
+
+function httpsDescriptors(descriptors: number): number {
+  return Math.min(HTTPS_DESCRIPTORS_MAX, Math.floor(unreserved(descriptors) / 6))
 }
 
 function unreserved(descriptors: number): number {

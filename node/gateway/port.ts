@@ -13,7 +13,12 @@ import {
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer, type Server as NetServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls'
+import {
+  createServer as createTlsServer,
+  type SecureContext,
+  type SecureContextOptions,
+  type TlsOptions,
+} from 'node:tls'
 
 const IS_BUN = 'Bun' in globalThis
 /** The start of the HTTP/2 connection preface. No request of HTTP/1.1 has this method. */
@@ -30,10 +35,17 @@ export interface PortTls {
   readonly clientCa?: string | Uint8Array | undefined
 }
 
+/** Chooses the certificate by the name in the handshake, which fails without one. */
+export interface NamedTls {
+  readonly contextOf: (name: string) => SecureContext | undefined
+}
+
 type Settings = ServerOptions &
   Readonly<Record<'headersTimeout' | 'requestTimeout' | 'keepAliveTimeout', number>>
 
 export interface PortEvents {
+  /** May take a paused socket with its first bytes away from the HTTP server. */
+  readonly takes?: (socket: Socket) => boolean
   /** Called with a paused socket whose next bytes are the HTTP/2 preface. */
   readonly http2: (socket: Socket) => void
   /** Called when an HTTP/1.1 request is malformed or times out. */
@@ -47,11 +59,14 @@ export interface Port {
   readonly http: Server
 }
 
-export function createPort(settings: Settings, tls: PortTls | null, events: PortEvents): Port {
+export function createPort(
+  settings: Settings,
+  tls: PortTls | NamedTls | null,
+  events: PortEvents,
+): Port {
   const secure = tls && {
-    ...secureContextOf(tls),
+    ...certificatesOf(tls),
     ALPNProtocols: ['http/1.1', 'h2'],
-    requestCert: tls.clientCa !== undefined,
     rejectUnauthorized: false,
     handshakeTimeout: settings.headersTimeout,
   }
@@ -76,6 +91,16 @@ export function createPort(settings: Settings, tls: PortTls | null, events: Port
   http.off(event, serveHttp1).on(event, sortWith(serveHttp1.bind(http)))
   http.on('clientError', events.unparsed)
   return { listener: http, http }
+}
+
+function certificatesOf(tls: PortTls | NamedTls): TlsOptions {
+  if ('cert' in tls) return { ...secureContextOf(tls), requestCert: tls.clientCa !== undefined }
+  return {
+    SNICallback(name, done): void {
+      const context = tls.contextOf(name)
+      done(context ? null : new Error('there is no certificate for this name'), context)
+    },
+  }
 }
 
 export function secureContextOf({ cert, key, clientCa }: PortTls): SecureContextOptions {
@@ -105,7 +130,7 @@ function sort(
     clearTimeout(timer)
     socket.off('data', onData).off('end', onEnd).pause().unshift(first)
     if (isHttp2) return to.http2(socket)
-    setImmediate(handOver, socket, to.serveHttp1)
+    if (!to.takes?.(socket)) setImmediate(handOver, socket, to.serveHttp1)
   }
   socket
     .on('data', onData)

@@ -20,6 +20,7 @@ export function gatewayLimits(options: NodeOptions): Partial<GatewayLimits> {
       options.maxClients,
       descriptorLimit(),
       [options.s3, options.functions].filter(Boolean).length,
+      Boolean(options.https),
     ),
   }
 }

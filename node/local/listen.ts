@@ -1,5 +1,7 @@
 /** Chooses the single port on which a node serves both clients and peers. */
 
+import { once } from 'node:events'
+import type { AddressInfo, Server } from 'node:net'
 import type { NodeOptions } from '../../options/config.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
@@ -34,5 +36,34 @@ export async function listenOnPort(
   throw new StartError(
     'port-in-use',
     `Port ${listen.port} on ${listen.host} is in use. Choose another with --listen HOST:PORT, or leave --listen out.`,
+  )
+}
+
+/** Listens on the first of the ports that is free, and returns it. `flag` sets another one. */
+export async function listenOnFirst(
+  server: Server,
+  host: string | undefined,
+  ports: readonly number[],
+  flag: string,
+): Promise<number> {
+  for (const port of ports) {
+    try {
+      await once(server.listen({ host, port, backlog: 1024, exclusive: true }), 'listening')
+      // A connection that cannot be accepted must not end the node.
+      return (server.on('error', () => {}).address() as AddressInfo).port
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException
+      if (code === 'EADDRINUSE') continue
+      const service =
+        code === 'EACCES' ? ', or run the node with: sudo raft-p2p service install' : '.'
+      throw new StartError(
+        'io',
+        `Cannot listen: ${message}. Choose another address with ${flag}${service}`,
+      )
+    }
+  }
+  throw new StartError(
+    'port-in-use',
+    `Port ${ports[0]} on ${host ?? 'this machine'} is in use. Choose another with ${flag}.`,
   )
 }

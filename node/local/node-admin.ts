@@ -6,6 +6,8 @@ import type { clientTokens, Tokens } from '../gateway/access/client-tokens.ts'
 
 interface AdminTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>
+  /** The names of the options that the node was started with. */
+  readonly flags: ReadonlySet<string>
   readonly stop: () => Promise<void>
 }
 
@@ -19,6 +21,7 @@ export async function runNodeOperation(
     const { tokens, epoch } = node.tokens()
     return { role, epoch, token: tokens[role] }
   }
+  if (name === 'flags') return [...node.flags]
   if (name !== 'stop') {
     throw Object.assign(
       new Error(

@@ -19,9 +19,10 @@ import {
   type Shape,
   text,
 } from '../../base/pure/shapes.ts'
+import { NOTE_CHARS_MAX } from '../../protocol/notes.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
-import { isBackupNotes, settingsOf } from '../raft/configuration.ts'
+import { settingsOf } from '../raft/configuration.ts'
 
 /**
  * The admin operations. `transfer` changes no member: `id` names the next leader, which defaults to
@@ -48,7 +49,7 @@ export const ACCESS_MS_MAX = 366 * 24 * 3_600_000
 
 const ID_CHARS_MAX = 128
 const REASON_CHARS_MAX = 200
-/** A generous bound: the largest answer has one sentence for each of 64 members. */
+/** The largest request has two texts of a note. */
 const BYTES_MAX = 64 * 1024
 
 /** A duration in ms, counted from the time of the change. */
@@ -69,10 +70,14 @@ const isInvitation = objectOf({
 })
 /** The functions have got the keys of this epoch. */
 const isRekeyed = objectOf({ type: oneOf(['rekeyed']), epoch: integer(0) })
-/** It replaces the given notes. */
-const isBackups = objectOf({ type: oneOf(['backups']), notes: isBackupNotes })
+const isNote = objectOf({
+  type: oneOf(['note']),
+  name: text(300),
+  text: text(NOTE_CHARS_MAX),
+  ifText: optional(text(NOTE_CHARS_MAX)),
+})
 export type AccessChange =
-  | Checked<typeof isBackups>
+  | Checked<typeof isNote>
   | Checked<typeof isRotation>
   | Checked<typeof isInvitation>
   | Checked<typeof isRekeyed>
@@ -87,10 +92,10 @@ const isRequest = objectOf({
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
-  /** For `access`: a rotation of the cluster's secret, its completion, or an invitation. */
+  /** For `access`: a rotation of the cluster's secret, its completion, an invitation or a note. */
   access: optional(
     (value): value is AccessChange =>
-      isRotation(value) || isInvitation(value) || isRekeyed(value) || isBackups(value),
+      isRotation(value) || isInvitation(value) || isRekeyed(value) || isNote(value),
   ),
   /**
    * For `remove`: the entry that removes the member also revokes the cluster's secret. A leader of

@@ -3,6 +3,8 @@
  * (docs/internals/access.md). Pure; the caller gives the randomness.
  */
 
+import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
+import { NOTES_BYTES_MAX, NOTES_LEVEL, type NoteChange } from '../../protocol/notes.ts'
 import { REKEYING_LEVEL } from '../../protocol/users.ts'
 import { EARLIER_SECRETS_MAX, INVITES_MAX } from '../raft/configuration.ts'
 import type { Raft } from '../raft/raft.ts'
@@ -62,8 +64,7 @@ export function changedAccess(
   change: AccessChange,
   { nowMs, level }: Moment,
 ): AccessRecord | string {
-  if (change.type === 'backups')
-    return { ...access, backups: { ...access.backups, ...change.notes } }
+  if (change.type === 'note') return { ...access, notes: notesAfter(access, change) }
   const { rekeying, ...rekeyed } = access
   if (change.type === 'rekeyed')
     return rekeying && change.epoch === access.epoch ? rekeyed : 'another change has come first'
@@ -76,6 +77,7 @@ export function changedAccess(
     return { ...access, changedAtMs: nowMs, invites: [...invites, made] }
   }
   const { secret, graceMs, revoke } = change
+  const notesRevokedEpoch = revoke && access.notes ? access.epoch + 1 : access.notesRevokedEpoch
   return {
     epoch: access.epoch + 1,
     secret,
@@ -85,7 +87,8 @@ export function changedAccess(
     revoked: revoke,
     // A revocation cancels all invitations, because an untrusted party may hold one.
     invites: revoke ? [] : invites,
-    ...(access.backups && { backups: access.backups }),
+    ...(access.notes && { notes: access.notes }),
+    ...(notesRevokedEpoch !== undefined && { notesRevokedEpoch }),
     ...(level >= REKEYING_LEVEL && {
       rekeying: {
         sinceEpoch: rekeying?.sinceEpoch ?? access.epoch,
@@ -93,6 +96,34 @@ export function changedAccess(
       },
     }),
   }
+}
+
+/** Returns why a note may not be changed, or null. */
+export function noteRefusal(
+  access: AccessRecord,
+  change: NoteChange,
+  level: number,
+): readonly ['unsupported' | 'compare-failed' | 'quota', string] | null {
+  if (level < NOTES_LEVEL)
+    return ['unsupported', `this needs feature level ${NOTES_LEVEL}: upgrade all members first`]
+  const { name, ifText } = change
+  if (ifText !== undefined && ifText !== (access.notes?.[name] ?? ''))
+    return ['compare-failed', `"${name}" was changed meanwhile: try again`]
+  const { length } = encodeAsciiJson(notesAfter(access, change))
+  return length > NOTES_BYTES_MAX
+    ? [
+        'quota',
+        `domains and their certificates may take ${NOTES_BYTES_MAX} bytes, but would take ${length}`,
+      ]
+    : null
+}
+
+function notesAfter(
+  { notes = {} }: AccessRecord,
+  { name, text }: NoteChange,
+): Record<string, string> {
+  const { [name]: _, ...others } = notes
+  return text === '' ? others : { ...others, [name]: text }
 }
 
 /**

@@ -29,7 +29,13 @@ import {
   decodeChangeRequest,
 } from './change-request.ts'
 import { featureLevelOf } from './feature-level.ts'
-import { changedAccess, newSecret, REVOKING_LEVEL, revokedAccess } from './member-secret.ts'
+import {
+  changedAccess,
+  newSecret,
+  noteRefusal,
+  REVOKING_LEVEL,
+  revokedAccess,
+} from './member-secret.ts'
 
 /** A linked node that belongs to this cluster but is in no configuration. */
 export interface Applicant extends Newcomer {
@@ -239,15 +245,15 @@ export class MemberChanges<Requester> {
     if (before.access === undefined || before.access.revoking || this.#reachesRemoved(before)) {
       return this.#refuse(requester, 'overloaded', JUST_CHANGED)
     }
-    const access = changedAccess(before.access, change, {
-      nowMs: logTimeMs(),
-      level: featureLevelOf(before),
-    })
+    const level = featureLevelOf(before)
+    const refusal = change.type === 'note' && noteRefusal(before.access, change, level)
+    if (refusal) return this.#refuse(requester, ...refusal)
+    const access = changedAccess(before.access, change, { nowMs: logTimeMs(), level })
     if (typeof access === 'string') return this.#refuse(requester, 'overloaded', access)
     const reason = {
       rotate: RENEWED,
       invite: 'an invitation is made',
-      backups: 'the notes on backups are changed',
+      note: 'a note is changed',
       rekeyed: 'the rotation is complete',
     }[change.type]
     const options = { ifIndex: null, reason }
@@ -397,7 +403,7 @@ export class MemberChanges<Requester> {
  * Finds a member by memberId, name or unique prefix of its nodeId. Returns an error message when
  * none or several match.
  */
-export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: number }>(
+export function pick<M extends Pick<Member, 'name' | 'nodeKey'> & { readonly memberId?: number }>(
   members: readonly M[],
   id: string,
 ): M | string {

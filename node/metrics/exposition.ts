@@ -1,10 +1,12 @@
 /** Writes metrics in the text format of Prometheus, version 0.0.4. */
-import { BOUNDS_MS, type Histogram } from './histogram.ts'
+import { BOUNDS_MS } from '../../base/pure/histogram.ts'
 
 type Labels = Readonly<Record<string, string | number>>
 /** A null value is unknown, and its sample is omitted. */
 type Value = number | boolean | null
 type Samples = Value | readonly (readonly [Labels, Value])[]
+
+type Durations = { readonly counts: ArrayLike<number>; readonly sumMs: number }
 
 export class Exposition {
   readonly #prefix: string
@@ -35,16 +37,23 @@ export class Exposition {
   }
 
   /** Writes a histogram, converted from milliseconds to seconds. */
-  histogram(name: string, help: string, { counts, sumMs }: Histogram): void {
+  histogram(
+    name: string,
+    help: string,
+    samples: Durations | readonly (readonly [Labels, Durations])[],
+  ): void {
     this.#head(name, 'histogram', help)
-    let total = 0
-    for (const [at, count] of counts.entries()) {
-      total += count
-      const boundMs = BOUNDS_MS[at]
-      this.#sample(`${name}_bucket`, { le: boundMs === undefined ? '+Inf' : boundMs / 1000 }, total)
+    for (const [labels, { counts, sumMs }] of 'counts' in samples
+      ? [[{}, samples] as const]
+      : samples) {
+      let total = 0
+      for (const [at, le] of [...BOUNDS_MS.map((ms) => ms / 1000), '+Inf'].entries()) {
+        total += counts[at] ?? 0
+        this.#sample(`${name}_bucket`, { ...labels, le }, total)
+      }
+      this.#sample(`${name}_sum`, labels, sumMs / 1000)
+      this.#sample(`${name}_count`, labels, total)
     }
-    this.#sample(`${name}_sum`, {}, sumMs / 1000)
-    this.#sample(`${name}_count`, {}, total)
   }
 
   #head(name: string, type: string, help: string): void {

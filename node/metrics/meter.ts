@@ -2,9 +2,10 @@
  * Counts and times what one node does. The clock is read a few times per event-loop turn, never for
  * each request. The meter must never influence the node: a simulated node runs without one.
  */
+
+import { Histogram } from '../../base/pure/histogram.ts'
 import type { Save } from '../raft/ready.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
-import { Histogram } from './histogram.ts'
 import { S3Meter } from './s3-meter.ts'
 
 /** The arrival time that all writes of one event-loop turn share. */

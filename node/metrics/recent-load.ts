@@ -1,6 +1,7 @@
 /** Turns the meter's totals into the rates and durations of the last seconds, for the status. */
+
+import { BOUNDS_MS, type Histogram } from '../../base/pure/histogram.ts'
 import type { Durations, Load } from '../../protocol/status.ts'
-import { BOUNDS_MS, type Histogram } from './histogram.ts'
 import type { Meter } from './meter.ts'
 
 /**

@@ -3,6 +3,7 @@
  * name, with `raft_p2p_` in place of `etcd_`. No key, value, topic or token may appear here.
  */
 import { CARRIERS, type Carrier } from '../../protocol/carriers.ts'
+import type { HostReport } from '../../protocol/host-ports.ts'
 import type { MemberStatus, NodeStatus } from '../service.ts'
 import type { RelayLoad } from '../transport/transport.ts'
 import { Exposition } from './exposition.ts'
@@ -22,11 +23,14 @@ export interface Readings {
   readonly counts: { readonly keys: number; readonly leases: number } | null
 }
 
-type NodeReadings = Readings & { readonly clients: number }
+type NodeReadings = Readings & {
+  readonly clients: number
+  readonly functions?: HostReport['functions']
+}
 
 export function reportMetrics(meter: Meter, readings: NodeReadings, etcdVersion: string): string {
   const out = new Exposition('raft_p2p_')
-  for (const add of [addHealth, addRequests, addStorage, addObjects, addNetwork])
+  for (const add of [addHealth, addRequests, addStorage, addObjects, addApps, addNetwork])
     add(out, meter, readings)
   meter.s3.addTo(out)
   return out.text + reportAsEtcd(meter, readings, etcdVersion) + reportProcess()
@@ -127,6 +131,34 @@ function addObjects(out: Exposition, _: Meter, { status }: NodeReadings): void {
     ['objects_zone_waiting_bytes', 'The most data that the loss of one zone would take.', objects && Math.max(0, ...(status.zones ?? []).map((one) => one.waitingBytes))],
   ] as const
   for (const [name, help, value] of rows) out.gauge(name, help, value ?? null)
+}
+
+function addApps(out: Exposition, _: Meter, { status, functions = [] }: NodeReadings): void {
+  const each = <T>(read: (one: (typeof functions)[number]) => T) =>
+    functions.map((one) => [{ function: one.name }, read(one)] as const)
+  out.histogram(
+    'function_request_duration_seconds',
+    'From a request to a function to the end of its answer.',
+    each(({ work }) => work),
+  )
+  out.counter(
+    'function_errors_total',
+    'Answers with a status of 500 or above.',
+    each(({ work }) => work.errors),
+  )
+  out.counter(
+    'function_restarts_total',
+    'Processes that crashed, or were killed at a limit.',
+    each(({ restarts }) => restarts),
+  )
+  out.gauge(
+    'domain_certificate_valid_seconds',
+    "How long a domain's certificate stays valid.",
+    (status.domains ?? []).map(({ name, validForMs }) => [
+      { domain: name },
+      (validForMs ?? 0) / 1000,
+    ]),
+  )
 }
 
 function addNetwork(

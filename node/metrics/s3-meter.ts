@@ -1,7 +1,8 @@
 /** Counts the requests of the port of `--s3`. */
+
+import { Histogram } from '../../base/pure/histogram.ts'
 import type { FrontEndParts } from '../../objects/s3/front-end.ts'
 import type { Exposition } from './exposition.ts'
-import { Histogram } from './histogram.ts'
 
 const METHODS = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'OPTIONS']
 

@@ -3,6 +3,7 @@
  * opens the port. It is idle until the first bucket, unless a flag describes its disk or zone.
  */
 import { isObject } from '../../base/pure/shapes.ts'
+import { listenOnLoopback } from '../../base/streams.ts'
 import { reachableUrls } from '../../discovery/addresses.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { KEYS } from '../../objects/catalog/records.ts'
@@ -13,6 +14,7 @@ import { healthOf, type Sight } from '../../objects/health.ts'
 import { FileSession } from '../../objects/native/file-session.ts'
 import { pointsStatusOf } from '../../objects/points/keeper.ts'
 import { PointSchedule } from '../../objects/points/taking.ts'
+import type { FrontEndParts } from '../../objects/s3/front-end.ts'
 import { ObjectStore } from '../../objects/store.ts'
 import { removeSafely } from '../../objects/upkeep/removal.ts'
 import { runUpkeep } from '../../objects/upkeep/upkeep.ts'
@@ -22,6 +24,7 @@ import { errorBody } from '../../protocol/protocol.ts'
 import { descriptorLimit, s3Slots } from '../gateway/descriptors.ts'
 import type { PortTls } from '../gateway/port.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
+import { listenOnFirst } from '../local/listen.ts'
 import { pick } from '../members/membership.ts'
 import type { S3Meter } from '../metrics/s3-meter.ts'
 import type { NodeStatus } from '../service.ts'
@@ -30,7 +33,7 @@ import { DiskNotes } from './disk-notes.ts'
 import { LogReserve } from './log-reserve.ts'
 import { MarkedDisk } from './marked-disk.ts'
 import { CHUNKS_PROTOCOL, NodeHost, type NodeHostParts } from './node-host.ts'
-import type { S3Port } from './s3-port.ts'
+import type { S3Port, S3PortSettings } from './s3-port.ts'
 
 const ENDPOINT_PROTOCOL = 'raft-p2p/s3-endpoint'
 /** The disk of the log is measured every few seconds, and every second while it is cramped. */
@@ -98,15 +101,14 @@ export class NodeObjects {
   async listen(tls: PortTls | null): Promise<void> {
     const { s3, listen, advertise } = this.#parts.options
     if (!s3) return
-    this.#port = await this.#newPort(
-      tls,
-      (accessKey) => this.#keys.find(accessKey),
-      this.#parts.meter.count,
-    )
+    // Callers prove themselves by signatures, so the port asks for no client certificate.
+    this.#port = await this.newPublicPort({ tls: tls && { cert: tls.cert, key: tls.key } })
     const { host } = s3 === true ? listen : s3
-    const port = await this.#port.listen(
+    const port = await listenOnFirst(
+      this.#port.server,
       host,
       s3 === true ? Array.from({ length: 10 }, (_, at) => S3_PORT + at) : [s3.port],
+      '--s3 HOST:PORT',
     )
     const [own = ''] = reachableUrls({
       host,
@@ -119,25 +121,34 @@ export class NodeObjects {
 
   /** Opens a further port, without TLS, for the functions of this machine. */
   async listenOnLoopback(bucketSecret: string): Promise<number> {
-    this.#loopbackPort = await this.#newPort(null, (accessKey) =>
-      this.#keys.findOnLoopback(accessKey, bucketSecret),
-    )
-    return this.#loopbackPort.listen('127.0.0.1', [0])
+    this.#loopbackPort = await this.#newPort({
+      findKey: (accessKey) => this.#keys.findOnLoopback(accessKey, bucketSecret),
+      answered() {},
+    })
+    return listenOnLoopback(this.#loopbackPort.server)
+  }
+
+  newPublicPort(settings: Partial<S3PortSettings>): Promise<S3Port> {
+    return this.#newPort({
+      findKey: (accessKey) => this.#keys.find(accessKey),
+      answered: this.#parts.meter.count,
+      ...settings,
+    })
   }
 
   async #newPort(
-    tls: PortTls | null,
-    findKey: AccessKeys['find'],
-    answered: S3Meter['count'] = () => {},
+    parts: Partial<S3PortSettings> & Pick<FrontEndParts, 'findKey' | 'answered'>,
   ): Promise<S3Port> {
     const { S3Port } = await import('./s3-port.ts')
-    const parts = {
+    const addressing = { domains: this.#parts.options.s3Domains }
+    return new S3Port({
       store: this.#store,
-      findKey,
-      domains: this.#parts.options.s3Domains,
       failed: this.#failed,
-    }
-    return new S3Port({ ...parts, answered }, s3Slots(descriptorLimit()), tls)
+      addressing: () => addressing,
+      connectionsMax: s3Slots(descriptorLimit()),
+      tls: null,
+      ...parts,
+    })
   }
 
   renewCertificate(tls: PortTls): void {

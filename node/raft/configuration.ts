@@ -154,17 +154,14 @@ const isInvite = objectOf({
   once: flag,
 })
 
-/** The texts are JSON of node/backup/node-backups.ts. The schedule holds keys. */
-export const isBackupNotes = objectOf({
-  schedule: optional(text(16_384)),
-  outcome: optional(text(4096)),
-  goodMs: optional(integer(0)),
-})
-export type BackupNotes = Checked<typeof isBackupNotes>
+const isNotes: Shape<Readonly<Record<string, string>>> = (value): value is Record<string, string> =>
+  isObject(value) && Object.values(value).every((one) => typeof one === 'string')
 
 const isAccess = objectOf({
-  /** It exists from feature level 4. */
-  backups: optional(isBackupNotes),
+  /** From feature level 4. The JSON texts of protocol/notes.ts, by name. */
+  notes: optional(isNotes),
+  /** The last epoch that began with a revocation while there were notes. */
+  notesRevokedEpoch: optional(integer(1)),
   /**
    * Counts the rotations of the secret, and only grows. In epoch 0 the topic alone grants access.
    */

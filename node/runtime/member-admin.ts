@@ -8,6 +8,7 @@
 import { decodeJson } from '../../base/json.ts'
 import { UsageError } from '../../options/config.ts'
 import { readSettings } from '../../options/settings.ts'
+import type { NoteChange } from '../../protocol/notes.ts'
 import { type ErrorBody, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import {
@@ -19,7 +20,6 @@ import {
 import { featureLevelOf } from '../members/feature-level.ts'
 import { newSecret, REVOKING_LEVEL } from '../members/member-secret.ts'
 import { pick } from '../members/membership.ts'
-import type { BackupNotes } from '../raft/configuration.ts'
 import type { ConfigurationRecord, Index } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
@@ -146,8 +146,10 @@ export class MemberAdmin {
     return report
   }
 
-  noteBackups(notes: BackupNotes): Promise<unknown> {
-    return this.#changeAccess('backup', { type: 'backups', notes })
+  /** Resolves when this node has applied the change, or has waited long for that. */
+  async setNote(change: NoteChange): Promise<void> {
+    const report = await this.#changeAccess('a note', { ...change, type: 'note' })
+    await this.#isRenewed((report as ChangeResult).configIndex)
   }
 
   /** Ends `access.rekeying`, unless the secret has been renewed since this epoch. */

@@ -70,6 +70,8 @@ export interface RuntimeParts {
   readonly certificateProblem?: () => string | null
   /** Returns why the host beside this node does not run some functions, or null. */
   readonly functionsProblem?: () => string | null
+  /** Returns why this node's last alert was not delivered, or null. */
+  readonly alertsProblem?: () => string | null
   /** Gives the functions their new keys after a rotation. It never rejects. */
   readonly rekey?: () => Promise<void>
   /** How much of its limit of clients the node uses, from 0 to 1. */
@@ -90,7 +92,7 @@ export interface RuntimeParts {
     status(rest: NodeStatus): object
     guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
   } | null
-  readonly backupStatus?: () => Pick<NodeStatus, 'backup'>
+  readonly moreStatus?: () => Pick<NodeStatus, 'backup' | 'domains' | 'alerts'>
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
   /**
    * `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which

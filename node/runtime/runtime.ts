@@ -10,6 +10,7 @@
 
 import { StorageError } from '../../directory/storage-error.ts'
 import { LIMITS, tickMsFor } from '../../options/config.ts'
+import type { NoteChange } from '../../protocol/notes.ts'
 import {
   type ClaimRequest,
   type ClaimStatus,
@@ -26,7 +27,6 @@ import {
   raiseFeatureLevel,
 } from '../members/feature-level.ts'
 import type { ClientAccess } from '../members/member-secret.ts'
-import type { BackupNotes } from '../raft/configuration.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { Save } from '../raft/ready.ts'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -79,6 +79,8 @@ import { PeerSender } from './peer-sender.ts'
 import { appliedOptions, replicaOptions } from './replica-options.ts'
 import { SideFiles } from './side-files.ts'
 import { buildStatus, type StatusParts, whyNotReady } from './status.ts'
+
+const NO_NOTES = {}
 
 export class Runtime implements Service, TransportEvents {
   readonly sideFiles: SideFiles
@@ -576,7 +578,7 @@ export class Runtime implements Service, TransportEvents {
     return Object.assign(
       status,
       this.#parts.objects?.()?.status(status),
-      this.#parts.backupStatus?.(),
+      this.#parts.moreStatus?.(),
     )
   }
 
@@ -637,8 +639,13 @@ export class Runtime implements Service, TransportEvents {
     return this.#parts.objects?.()?.guard(name, args, run) ?? run()
   }
 
-  noteBackups(notes: BackupNotes): Promise<unknown> {
-    return this.#memberAdmin.noteBackups(notes)
+  /** The committed notes (protocol/notes.ts). */
+  get notes(): Readonly<Record<string, string>> {
+    return this.#replica?.committed?.access?.notes ?? NO_NOTES
+  }
+
+  setNote(change: NoteChange): Promise<void> {
+    return this.#memberAdmin.setNote(change)
   }
 
   noteRekeyed(epoch: number): Promise<void> {

@@ -103,9 +103,11 @@ export interface OpenIdentityOptions {
   readonly makeKeyPair: () => { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
   /**
    * The node's name, which replaces the stored one. By default the stored name stays, and a new
-   * identity is named after its public key.
+   * identity is named after `host`.
    */
   readonly name?: string
+  /** The host name. Digits of the key are added, because many machines have the same one. */
+  readonly host?: string
   /** Returns 16 random bytes, by default from node:crypto. The simulator passes a seeded source. */
   readonly makeStorageId?: () => Uint8Array
 }
@@ -246,11 +248,12 @@ function blankIdentity(
 export function newIdentity(options: OpenIdentityOptions): IdentityRecord {
   const { publicKey, secretKey } = options.makeKeyPair()
   const key = toHex(publicKey)
+  const [host] = /^[a-z0-9][\w-]{0,31}/i.exec(options.host ?? '') ?? []
   return {
     publicKey: key,
     secretKey: toHex(secretKey),
     storageId: toHex(options.makeStorageId?.() ?? randomBytes(16)),
-    name: `n-${key.slice(0, 6)}`,
+    name: host ? `${host}-${key.slice(0, 4)}` : `n-${key.slice(0, 6)}`,
     bootCounter: 0,
     founding: blankRecord,
     members: [],

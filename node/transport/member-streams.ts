@@ -41,7 +41,12 @@ export const STREAMS_MAX = 32
  * and have smaller windows.
  */
 export const TUNNEL_PROTOCOL = 'raft-p2p/tunnel'
-const TUNNELS: Budget = { streamsMax: 128, windowBytes: 128 * 1024 }
+/** The visitors of apps are counted apart too, so that they cannot crowd out anything else. */
+export const VISITOR_PROTOCOL = 'raft-p2p/visitor'
+const BUDGETS: ReadonlyMap<string, Budget> = new Map([
+  [TUNNEL_PROTOCOL, { streamsMax: 128, windowBytes: 128 * 1024 }],
+  [VISITOR_PROTOCOL, { streamsMax: 256, windowBytes: 64 * 1024 }],
+])
 const OTHERS: Budget = { streamsMax: STREAMS_MAX, windowBytes: WINDOW_BYTES }
 const PROTOCOL_CHARS_MAX = 100
 const REASON_CHARS_MAX = 200
@@ -171,7 +176,7 @@ export class MemberStreams {
 }
 
 function budgetOf(protocol: string): Budget {
-  return protocol === TUNNEL_PROTOCOL ? TUNNELS : OTHERS
+  return BUDGETS.get(protocol) ?? OTHERS
 }
 
 /** The key includes `isOpener`, because a member that connects to itself holds both ends. */

@@ -15,7 +15,13 @@ import { refuseUnsupported } from './operations/attributes.ts'
 import { corsHeaders, preflight } from './operations/cors.ts'
 import { probe } from './operations/health.ts'
 import { postObject } from './operations/post.ts'
-import { type Answer, effectiveHeaders, parseHead, type RequestHead } from './request.ts'
+import {
+  type Addressing,
+  type Answer,
+  effectiveHeaders,
+  parseHead,
+  type RequestHead,
+} from './request.ts'
 import { operationOf } from './routes.ts'
 import { xmlDocument } from './xml.ts'
 
@@ -29,8 +35,7 @@ const PIPELINED_MAX = 64
 const REQUEST_COST_BYTES = 16 * 1024
 
 export interface FrontEndParts extends Keys {
-  /** The domains of `--s3-domain`. */
-  readonly domains: readonly string[]
+  readonly addressing: (socket: Duplex) => Addressing
   /** Says that the connection is in use by this caller. */
   readonly admit: (socket: Duplex, caller: Caller) => void
   readonly answered: (exchange: S3Exchange, status: number, durationMs: number) => void
@@ -124,7 +129,8 @@ async function run(
   opened: OpenObject[],
 ): Promise<Answer> {
   const { store } = parts
-  const head = parseHead(exchange.request, parts.domains)
+  const addressing = parts.addressing(exchange.request.socket)
+  const head = parseHead(exchange.request, addressing)
   const cors = head.headers.has('origin') ? await corsHeaders(store.host, head) : null
   Object.assign(exchange.headers, cors)
   if (head.method === 'OPTIONS') return preflight(head, cors !== null)
@@ -135,7 +141,7 @@ async function run(
   const admitted = async (known: Caller): Promise<Caller> => {
     parts.admit(exchange.request.socket, known)
     const name = hostNameOf(head.headers.get('host'))
-    if (bucketInHost(name, parts.domains) === null && !listsBuckets(head))
+    if (bucketInHost(name, addressing.domains) === null && !listsBuckets(head))
       await refuseAmbiguous(store.host, known, name, head.bucket)
     return known
   }

@@ -42,7 +42,13 @@ export function xmlAnswer(root: string, fields: Fields, headers: AnswerHeaders =
   return { headers, body: xmlDocument(root, fields) }
 }
 
-/** `domains` are those of `--s3-domain`. */
+export interface Addressing {
+  /** The host names of the S3 API, below which `BUCKET.NAME` addresses a bucket. */
+  readonly domains: readonly string[]
+  /** The bucket that a connection serves as a web site, with `index.html` for each folder. */
+  readonly site?: string
+}
+
 export function parseHead(
   {
     method = '',
@@ -50,7 +56,7 @@ export function parseHead(
     rawHeaders,
     socket = {},
   }: Pick<IncomingMessage, 'method' | 'url' | 'rawHeaders'> & { readonly socket?: object },
-  domains: readonly string[] = [],
+  { domains, site }: Addressing = { domains: [] },
 ): RequestHead {
   const headers = new Map<string, string>()
   for (let at = 0; at < rawHeaders.length; at += 2) {
@@ -58,16 +64,21 @@ export function parseHead(
     headers.set(name, headers.has(name) ? `${headers.get(name)},${value}` : value)
   }
   const [rawPath, rawQuery] = splitAt(url.replace(/^https?:\/\/[^/]*/i, ''), '?')
-  const [inHost, path] = [
-    bucketInHost(hostNameOf(headers.get('host')), domains),
-    percentDecode(rawPath).slice(1),
-  ]
+  const inHost = site ?? bucketInHost(hostNameOf(headers.get('host')), domains)
+  // A link to a site may have any query, such as `?v=2`, unless it is signed.
+  const isVisit =
+    site !== undefined &&
+    /^(GET|HEAD)$/.test(method) &&
+    !headers.has('authorization') &&
+    !rawQuery.includes('Signature=')
+  const path =
+    percentDecode(rawPath).slice(1) + (isVisit && rawPath.endsWith('/') ? 'index.html' : '')
   if (inHost && !isBucketName(inHost))
     throw invalid('the start of the host name', BUCKET_NAME_RULE, inHost, 'InvalidBucketName')
   const [bucket, key] = inHost ? [inHost, path] : splitAt(path, '/')
   if (!rawPath.startsWith('/') || (bucket === '' && key !== ''))
     throw invalid('the path', '/BUCKET/KEY', rawPath, 'InvalidURI')
-  const parameters = parseQuery(rawQuery)
+  const parameters = isVisit ? [] : parseQuery(rawQuery)
   const query = new Map(parameters)
   if (query.size < parameters.length)
     throw invalid('the query', 'free of repeated parameters', rawQuery)

@@ -2,6 +2,8 @@
  * Reads the keys of a wrangler file for services that exist only at Cloudflare. They get a warning,
  * and do not block a deploy.
  */
+
+import { HYPERDRIVE } from '../../../functions/bindings/hyperdrive.ts'
 import { type Table, TEXT } from './wrangler-file.ts'
 
 /** A binding that throws when it is used. */
@@ -20,7 +22,7 @@ export const CLOUDFLARE_BINDINGS: Readonly<Record<string, string>> = {
   dispatch_namespaces: 'Workers for Platforms',
   federated_credentials: 'federated credentials',
   flagship: 'Flagship',
-  hyperdrive: 'Hyperdrive',
+  hyperdrive: HYPERDRIVE,
   images: 'Images',
   k2: 'K2',
   media: 'Media Transformations',

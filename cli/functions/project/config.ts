@@ -5,6 +5,7 @@
  */
 import { dirname, resolve } from 'node:path'
 import { distance } from '../../../base/options/nearest.ts'
+import { HYPERDRIVE } from '../../../functions/bindings/hyperdrive.ts'
 import type { Assets, Compatibility, Cron } from '../../../functions/store/record.ts'
 import { UsageError } from '../../command.ts'
 import { hostNameIn } from '../addresses.ts'
@@ -128,10 +129,12 @@ export function configOf(
     devPort: table.table('dev').ignoreAll().get('port', NUMBER) ?? null,
     warnings: [
       ...table.warnings(),
-      ...unavailable.map(
-        ([binding, product]) =>
-          `${file}: env.${binding} throws when it is used, because raft-p2p does not provide ${product}`,
-      ),
+      ...unavailable
+        .filter(([, product]) => product !== HYPERDRIVE)
+        .map(
+          ([binding, product]) =>
+            `${file}: env.${binding} throws when it is used, because raft-p2p does not provide ${product}`,
+        ),
     ],
   }
   const refused = table.unread().map((key) => {

@@ -6,6 +6,7 @@ import { PEER_HEADER } from '../../caller.ts'
 import type { WorkerdSource } from '../../store/source.ts'
 import type { WorkerdBindings } from '../../store/workerd-bindings.ts'
 import { WORKERD_DATE } from '../binary.ts'
+import { ALLOWED_EXTENSION, allowedOf } from './allowed.ts'
 import type { Struct } from './capnp.ts'
 import { EXTENSION, envOf, frontOf, type Target, type Version } from './env.ts'
 import { outboundNetwork } from './network.ts'
@@ -52,6 +53,7 @@ export function planOf(version: Version, source: WorkerdSource, assetSettings: s
     targets.set(name, target)
     return name
   })
+  const allowed = allowedOf(version)
   const classes = [...bindings.classes, ...bindings.workflows].map(({ className }) => className)
   const entrypoints = source.exports.filter((name) => name !== 'default' && !classes.includes(name))
   const entries = [
@@ -69,14 +71,26 @@ export function planOf(version: Version, source: WorkerdSource, assetSettings: s
   const config = {
     logging: { structuredLogging: true },
     extensions: [
-      { modules: [{ name: EXTENSION, internal: true, esModule: insideCode('extension') }] },
+      {
+        modules: [
+          { name: EXTENSION, internal: true, esModule: insideCode('extension') },
+          { name: ALLOWED_EXTENSION, internal: true, esModule: insideCode('allowed') },
+        ],
+      },
     ],
     services: [
-      { name: APP, worker: { ...codeOf(source, env), ...settingsOf(version, bindings) } },
+      {
+        name: APP,
+        worker: {
+          ...codeOf(source, [...env, ...allowed.bindings]),
+          ...settingsOf(version, bindings),
+        },
+      },
       { name: 'internet', network: outboundNetwork() },
       { name: 'do-storage', disk: { path: FOLDERS.objects, writable: true } },
       { name: 'cache', cache: { path: FOLDERS.cache } },
       ...(version.bindings.assets === null ? [] : [assets]),
+      ...allowed.services,
       ...servicesFor(bindings),
       ...[...targets.keys()].map(hostService),
     ],

@@ -1,4 +1,6 @@
 /** The bindings of a function's `env` in workerd's configuration. */
+
+import { hyperdrivesOf } from '../../bindings/hyperdrive.ts'
 import type { FunctionRecord } from '../../store/record.ts'
 import { secretValue } from '../../store/secret-value.ts'
 import type { WorkerdBinding } from '../../store/workerd-bindings.ts'
@@ -7,7 +9,7 @@ import { APP, withProps, workflowService } from './services.ts'
 
 export type Version = Pick<
   FunctionRecord,
-  'name' | 'version' | 'deployedAt' | 'bindings' | 'settings' | 'secrets'
+  'name' | 'version' | 'deployedAt' | 'bindings' | 'settings' | 'secrets' | 'allowed'
 >
 
 /** What the host serves for a binding (bindings/server.ts). */
@@ -47,6 +49,7 @@ export function envOf(version: Version, atHost: AtHost): Struct[] {
     })
   addAll(version.settings, constant)
   addAll(version.secrets, (stored) => constant(secretValue(stored)))
+  addAll(hyperdrivesOf(version), constant)
   return [...env.values()]
 }
 

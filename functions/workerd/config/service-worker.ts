@@ -2,6 +2,8 @@
  * A service worker has no modules, so it cannot have the bindings of inside/extension.ts. Its
  * script makes them itself, from their inner bindings.
  */
+
+import { ALLOWED_EXTENSION } from './allowed.ts'
 import type { Struct } from './capnp.ts'
 import { EXTENSION } from './env.ts'
 import { insideCode } from './services.ts'
@@ -14,6 +16,10 @@ export function serviceWorkerOf(script: string, env: readonly Struct[]): Struct 
   const steps: string[] = []
   const bindings = env.flatMap((binding): Struct[] => {
     const { moduleName, entrypoint, innerBindings } = (binding.wrapped ?? {}) as Struct
+    if (moduleName === ALLOWED_EXTENSION)
+      throw new Error(
+        'a function must be an ES module to reach its own machine, but this is a service worker',
+      )
     if (moduleName !== EXTENSION) return [binding]
     const inner = innerBindings as readonly Struct[]
     const nameOf = ({ name }: Struct): string => `${binding.name} ${name}`

@@ -34,7 +34,7 @@ export class Folders {
 
   /** Returns where the function's next folder goes. Rejects if its objects would find no room. */
   async parentFor({ name, bindings }: FunctionRecord, offered?: string): Promise<string> {
-    const parent = offered !== undefined && isWritable(dirname(offered)) ? offered : this.#spare
+    const parent = usableFolder(offered, this.#spare)
     if (mkdirSync(parent, { recursive: true, mode: 0o700 }) !== undefined) inheritOwner(parent)
     this.#cleaned ??= removeLeftovers(parent)
     await this.#cleaned
@@ -79,12 +79,13 @@ function fullText(parent: string): string {
   return `its working files need room in ${parent}, but that disk is full`
 }
 
-function isWritable(path: string): boolean {
+/** Returns the folder that the node has offered, unless this process may not create it. */
+export function usableFolder(offered: string | undefined, spare: string): string {
   try {
-    accessSync(path, constants.W_OK)
-    return true
+    if (offered !== undefined) accessSync(dirname(offered), constants.W_OK)
+    return offered ?? spare
   } catch {
-    return false
+    return spare
   }
 }
 

@@ -17,6 +17,7 @@ import {
   type Shape,
   text,
 } from '../../../base/pure/shapes.ts'
+import { REPORTED_FUNCTIONS_MAX } from '../../../protocol/host-ports.ts'
 import type { Load } from '../../../protocol/status.ts'
 import type { PeerFrame } from '../../frames.ts'
 import { AUTOPILOT_ALARMS } from '../../members/autopilot.ts'
@@ -58,6 +59,13 @@ const isBehind = objectOf({
   bytesPerSecond: amount,
   isLineBusy: flag,
 })
+const isFunctionLoad = objectOf({
+  name: text(64),
+  requests: amount,
+  errors: amount,
+  sumMs: amount,
+  restarts: amount,
+})
 const isSentReport = objectOf({
   /** The sender's wall clock, in ms since the Unix epoch. */
   timeMs: integer(0),
@@ -73,6 +81,8 @@ const isSentReport = objectOf({
   freeBytes: orNull(amount),
   chunkRoomBytes: optional(amount),
   routerAddress: optional(text(64)),
+  servesHttps: optional(flag),
+  functions: optional(listOf(isFunctionLoad, REPORTED_FUNCTIONS_MAX)),
   clients: integer(0),
   writesPerSecond: amount,
   readsPerSecond: amount,
@@ -92,6 +102,7 @@ export function decodeReport(body: Uint8Array): SentReport | null {
     ...isSentReport.pick(report),
     ...(report.lastEntry && { lastEntry: isEntryId.pick(report.lastEntry) }),
     ...(report.behind && { behind: report.behind.map(isBehind.pick) }),
+    ...(report.functions && { functions: report.functions.map(isFunctionLoad.pick) }),
     missingLinks: report.missingLinks.map(isMissingLink.pick),
     alarms: report.alarms.map(isAlarm.pick),
     fsync: report.fsync && isDurations.pick(report.fsync),
@@ -103,7 +114,16 @@ export function decodeReport(body: Uint8Array): SentReport | null {
 export interface Gauges {
   /** Called once for each report. */
   readonly sample: () => Load &
-    Pick<MemberReport, 'directory' | 'freeBytes' | 'routerAddress' | 'chunkRoomBytes' | 'clients'>
+    Pick<
+      MemberReport,
+      | 'directory'
+      | 'freeBytes'
+      | 'routerAddress'
+      | 'chunkRoomBytes'
+      | 'clients'
+      | 'servesHttps'
+      | 'functions'
+    >
   readonly dialFailure: (url: string, withinMs: number) => DialFailure | null
 }
 
@@ -207,11 +227,13 @@ export class MemberReports {
   #ownReport(replica: Replica, others: readonly Member[], nowMs: number): SentReport {
     const { gauges, peers, alarms, wallClock } = this.#parts
     const { leader, log } = replica.raft
-    const { routerAddress, chunkRoomBytes, ...sample } = gauges.sample()
+    const { routerAddress, chunkRoomBytes, servesHttps, functions, ...sample } = gauges.sample()
     return {
       ...sample,
       ...(routerAddress !== undefined && { routerAddress }),
       ...(chunkRoomBytes !== undefined && { chunkRoomBytes }),
+      ...(servesHttps && { servesHttps }),
+      ...(functions && { functions }),
       directory: sample.directory.slice(0, TEXT_CHARS_MAX),
       timeMs: wallClock().getTime(),
       leaderId: leader === null ? null : (replica.memberOf(leader)?.memberId ?? null),

@@ -60,7 +60,6 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/backup/s3-target.ts': 'a URL that the command has checked',
   'node/backup/schedule.ts#isSchedule': 'a shape of base/pure/shapes.ts',
   'node/backup/schedule.ts#isWanted': 'a shape of base/pure/shapes.ts',
-  'node/raft/configuration.ts#isBackupNotes': 'a shape of base/pure/shapes.ts',
   'node/backup/state-reader.ts#StateReader': 'a checksummed snapshot: unit/backup/format.test.ts',
   'node/backup/user-keys.ts#isLasting': 'looks at a decoded item',
   'objects/admission.ts#isQuorumCramped': 'counts members',

@@ -8,6 +8,7 @@ import type { BusyWorld } from '../busy-cluster.ts'
 import { follow } from './remedies.ts'
 import { Site } from './site.ts'
 import { restartBeforeNetwork, TROUBLES } from './troubles.ts'
+import { UNATTENDED } from './unattended.ts'
 
 /** Links have timed out, alarms are raised, and the reports of all members have arrived. */
 const SETTLE_MS = 8000
@@ -24,7 +25,7 @@ export class OperatedCluster {
     this.#site = new Site(world)
   }
 
-  /** `troubles`: names from TROUBLES; by default some that chance chooses. */
+  /** `troubles`: names from TROUBLES or UNATTENDED; by default chance chooses from the first. */
   async run(troubles?: readonly string[]): Promise<void> {
     const site = this.#site
     const { dice, count, hasFailed, tell } = site.world
@@ -35,7 +36,7 @@ export class OperatedCluster {
       if (hasFailed()) break
       tell(() => `TROUBLE ${name}`)
       count(`operated clusters: ${name}`)
-      await TROUBLES[name]?.(site)
+      await (TROUBLES[name] ?? UNATTENDED[name])?.(site)
       await site.wait(SETTLE_MS)
       await this.#checkTolerance()
       await this.#heal()

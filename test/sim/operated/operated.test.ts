@@ -10,6 +10,7 @@ import { Timeline } from '../../../node/testing/timeline.ts'
 import { VirtualGlobals } from '../apps/virtual-globals.ts'
 import { OperatedCluster } from './operated-cluster.ts'
 import { TROUBLES } from './troubles.ts'
+import { UNATTENDED } from './unattended.ts'
 
 const { OPERATED_SEEDS = '1', OPERATED_TELL } = process.env
 
@@ -41,7 +42,7 @@ async function live(seed: number, trouble: string): Promise<Set<string>> {
   return counted
 }
 
-for (const trouble of Object.keys(TROUBLES)) {
+for (const trouble of Object.keys({ ...TROUBLES, ...UNATTENDED })) {
   test(trouble, async () => {
     const all = Array.from({ length: Number(OPERATED_SEEDS) }, (_, at) => at + 1)
     for (const seed of OPERATED_TELL ? [Number(OPERATED_TELL)] : all) {

@@ -146,6 +146,8 @@ test('every flag is an environment variable and a key of the file', () => {
 const OPTION_OF: Record<string, string> = {
   'repair-rate': 'repairBytesPerSecond',
   'repair-after': 'repairAfterMs',
+  https: 'https',
+  'http-port': 'httpPort',
   's3-domain': 's3Domains',
   'scrub-interval': 'scrubIntervalMs',
   'replace-after': 'replaceAfterMs',

@@ -132,7 +132,13 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     } satisfies Record<
       Exclude<
         keyof MemberReport,
-        'lastEntry' | 'isLogFull' | 'behind' | 'chunkRoomBytes' | 'routerAddress'
+        | 'lastEntry'
+        | 'isLogFull'
+        | 'behind'
+        | 'chunkRoomBytes'
+        | 'routerAddress'
+        | 'servesHttps'
+        | 'functions'
       >,
       Json
     >,
@@ -140,6 +146,10 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       lastEntry: object({ term: WHOLE, index: WHOLE }),
       isLogFull: FLAG,
       routerAddress: TEXT,
+      servesHttps: FLAG,
+      functions: list(
+        object({ name: TEXT, requests: WHOLE, errors: WHOLE, sumMs: WHOLE, restarts: WHOLE }),
+      ),
       chunkRoomBytes: WHOLE,
       behind: list(
         object({ memberId: COUNT, bytes: WHOLE, bytesPerSecond: WHOLE, isLineBusy: FLAG }),
@@ -207,6 +217,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'zones'
         | 'points'
         | 'backup'
+        | 'domains'
+        | 'alerts'
       >,
       Json
     >,
@@ -219,6 +231,20 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       lostQuorum: ref('LostQuorum'),
       objects: ref('Objects'),
       s3Url: TEXT,
+      alerts: TEXT,
+      domains: list(
+        object(
+          {
+            name: TEXT,
+            kind: oneOfWords('app', 's3', 'bucket'),
+            to: TEXT,
+            isAutomatic: FLAG,
+            isPending: FLAG,
+            validForMs: orNull({ type: 'integer' }),
+          },
+          { failure: TEXT, retryInMs: WHOLE },
+        ),
+      ),
       points: object(
         { schedule: orNull(TEXT), count: WHOLE, bytes: WHOLE, newestAgeMs: orNull(WHOLE) },
         { evictedMsAgo: WHOLE },

@@ -2,7 +2,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { AccessChange } from '../../../../node/members/change-request.ts'
-import { changedAccess, knownEpochs } from '../../../../node/members/member-secret.ts'
+import { changedAccess, knownEpochs, noteRefusal } from '../../../../node/members/member-secret.ts'
 import type { AccessRecord } from '../../../../node/raft/types.ts'
 
 const FIRST: AccessRecord = {
@@ -52,6 +52,29 @@ test('each known epoch has its own secret, also after the oldest were dropped', 
     assert.equal([first, later.length], [{ epoch: 0, secret: null }, Math.min(count, 33)])
     for (const { epoch, secret } of later) assert.is(secret, `s${epoch}`)
   }
+})
+
+test('notes outlast rotations, remember a revocation, and are bounded', () => {
+  const note = (name: string, text: string) => ({ type: 'note', name, text }) as const
+  const access = after([
+    note('a', '1'),
+    note('b', '2'),
+    rotate('s1', true),
+    rotate('s2'),
+    note('b', ''),
+  ])
+  assert.equal([access.notes, access.notesRevokedEpoch], [{ a: '1' }, 1])
+  const codeOf = (change: object, level = 4) =>
+    noteRefusal(access, { ...note('a', '2'), ...change }, level)?.[0]
+  assert.equal(
+    [
+      codeOf({ ifText: '1' }),
+      codeOf({ ifText: '' }),
+      codeOf({}, 3),
+      codeOf({ text: 'ü'.repeat(100_000) }),
+    ],
+    [undefined, 'compare-failed', 'unsupported', 'quota'],
+  )
 })
 
 test.run()

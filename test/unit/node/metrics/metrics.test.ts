@@ -1,9 +1,9 @@
 /** Tests the meter under a fake clock, and the Prometheus text that is made from it. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Histogram } from '../../../../base/pure/histogram.ts'
 import { Exposition } from '../../../../node/metrics/exposition.ts'
 import { findTraces } from '../../../../node/metrics/find-traces.ts'
-import { Histogram } from '../../../../node/metrics/histogram.ts'
 import { Meter } from '../../../../node/metrics/meter.ts'
 import { errorBody } from '../../../../protocol/protocol.ts'
 

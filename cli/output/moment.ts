@@ -1,0 +1,20 @@
+/** Reads a point in time from the command line. */
+import { parseDurationMs } from '../../base/duration.ts'
+
+const TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?)?$/
+
+export const MOMENT_RULE = 'a time such as 2027-01-31T14:00, or a duration such as 2h'
+
+/**
+ * Returns the start or the end of the given day or second, or null. A time without a zone is local,
+ * and a duration counts back from now.
+ */
+export function momentOf(text: string, edge: 'start' | 'end'): number | null {
+  const agoMs = /^\d+$/.test(text) ? null : parseDurationMs(text.replace(/\s*ago$/i, ''))
+  if (agoMs !== null) return Date.now() - agoMs
+  const [, date, time = edge === 'end' ? '23:59:59' : '00:00', zone = ''] =
+    TIME.exec(text.toUpperCase()) ?? []
+  const atMs = Date.parse(`${date}T${time}${zone}`)
+  if (Number.isNaN(atMs) || !new Date(`${date}`).toJSON()?.startsWith(`${date}`)) return null
+  return atMs + (edge === 'end' && !time.includes('.') ? 999 : 0)
+}

@@ -1,0 +1,42 @@
+/**
+ * The loopback port at which the host takes the visitors of domains from its node
+ * (node/domains/app-connections.ts). The node sends their bytes only after the host's answer, so
+ * none is buffered when the HTTP server gets the socket.
+ */
+import { randomUUID, timingSafeEqual } from 'node:crypto'
+import { createServer, type Socket } from 'node:net'
+import { listenOnLoopback, takeHead } from '../../base/streams.ts'
+import { type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
+import { VISITORS } from '../caller.ts'
+
+const HEAD_MS_MAX = 5000
+
+/** The port closes when the signal aborts. */
+export async function openEntrance(
+  serves: (name: string) => boolean,
+  adopt: (socket: Socket) => void,
+  signal: AbortSignal,
+): Promise<Entrance> {
+  const [secret, proof] = [randomUUID(), randomUUID()]
+  const server = createServer({ noDelay: true }, async (socket) => {
+    const late = setTimeout(() => socket.destroy(), HEAD_MS_MAX).unref()
+    const head = await takeHead(
+      socket.on('error', () => {}),
+      VISITOR_HEAD_BYTES,
+    ).catch(() => null)
+    clearTimeout(late)
+    const [, name = '', address = ''] = `${head}`.split(' ')
+    const isNode =
+      head?.length === VISITOR_HEAD_BYTES &&
+      timingSafeEqual(head.subarray(0, secret.length), Buffer.from(secret))
+    if (!isNode || !serves(name)) return void socket.destroy()
+    VISITORS.set(socket, { name, address })
+    setImmediate(() => {
+      if (socket.destroyed) return
+      socket.write(proof)
+      adopt(socket)
+    })
+  })
+  signal.addEventListener('abort', () => server.close())
+  return { port: await listenOnLoopback(server), secret, proof }
+}

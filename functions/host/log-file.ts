@@ -1,0 +1,85 @@
+/**
+ * The log of one function on this machine's disk: a file of JSON lines, and the full one before it.
+ * Nothing is synced. While the disk refuses them, the newest lines stay in memory.
+ */
+import { appendFile, readFile, rename, rm, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { makeOwnedDirectory } from '../../base/files/owner.ts'
+import { decodeJson } from '../../base/json.ts'
+import { type Checked, objectOf, text } from '../../base/pure/shapes.ts'
+
+export const LINE_CHARS_MAX = 1000
+const FILE_BYTES_MAX = 2 ** 20
+const WAITING_LINES_MAX = 10_000
+const WRITE_MS = 200
+
+/** `at` is the wall-clock time of the host that logged the line, in ISO 8601 form. */
+const isLine = objectOf({ at: text(32), text: text(LINE_CHARS_MAX) })
+export type LogLine = Checked<typeof isLine>
+
+export class LogFile {
+  readonly #paths: readonly [older: string, newer: string]
+  readonly #waiting: LogLine[] = []
+  #timer: NodeJS.Timeout | null = null
+  #last: Promise<unknown> = Promise.resolve()
+
+  constructor(path: string) {
+    this.#paths = [`${path}.1`, path]
+  }
+
+  add(line: LogLine): void {
+    if (this.#waiting.push(line) > 2 * WAITING_LINES_MAX) this.#waiting.splice(0, WAITING_LINES_MAX)
+    this.#timer ??= setTimeout(() => this.flush(), WRITE_MS).unref()
+  }
+
+  /** It never rejects. */
+  flush(): Promise<void> {
+    return this.#inTurn(async () => {
+      const lines = this.#waiting.splice(0)
+      this.#timer = null
+      if (lines.length > 0)
+        await this.#write(lines).catch(() =>
+          this.#waiting.unshift(...lines.slice(-WAITING_LINES_MAX)),
+        )
+    })
+  }
+
+  /** Calls `take` with all lines so far, before any other can be added. */
+  read(take: (lines: LogLine[]) => void): Promise<void> {
+    return this.#inTurn(async () => {
+      const texts = await Promise.all(
+        this.#paths.map((path) => readFile(path, 'utf8').catch(() => '')),
+      )
+      const stored = texts
+        .join('')
+        .split('\n')
+        .map((line) => line && decodeJson(Buffer.from(line)))
+      take([...stored.filter(isLine), ...this.#waiting])
+    })
+  }
+
+  remove(): Promise<unknown> {
+    this.#waiting.length = 0
+    return this.#inTurn(() => Promise.allSettled(this.#paths.map((path) => rm(path))))
+  }
+
+  /** A line begins with its line end, so that a torn one does not spoil the next. */
+  async #write(lines: readonly LogLine[]): Promise<void> {
+    const [older, newer] = this.#paths
+    const bytes = Buffer.from(lines.map((line) => `\n${JSON.stringify(line)}`).join(''))
+    const { size } = await stat(newer).catch(() => ({ size: 0 }))
+    if (size === 0) makeOwnedDirectory(dirname(newer))
+    else if (size + bytes.length > FILE_BYTES_MAX) await rename(newer, older)
+    await appendFile(
+      newer,
+      bytes.subarray(bytes.indexOf('\n', Math.max(0, bytes.length - FILE_BYTES_MAX))),
+      { mode: 0o600 },
+    )
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(work)
+    this.#last = result.catch(() => {})
+    return result
+  }
+}

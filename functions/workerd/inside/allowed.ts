@@ -1,0 +1,26 @@
+/**
+ * Runs inside workerd before the function's code, and sends its `fetch` and `connect` for allowed
+ * addresses to their services (config/allowed.ts). It enforces nothing: the configuration does.
+ */
+import sockets from 'cloudflare-internal:sockets'
+
+type Service = typeof sockets & { readonly fetch: typeof fetch }
+
+export default function reroute(services: Readonly<Record<string, Service>>): object {
+  const find = (kind: 'http' | 'tcp', address: string): Service | undefined =>
+    services[`${kind} ${address}`] ??
+    services[`${kind} ${address.replace(/^localhost:/, '127.0.0.1:')}`] ??
+    services[`${kind} ${address.replace(/^127\.0\.0\.1:/, 'localhost:')}`]
+  const outside = { fetch: fetch.bind(globalThis), connect: sockets.connect.bind(sockets) }
+  globalThis.fetch = (input, init) => {
+    const url = input instanceof Request ? input.url : `${input}`
+    const [, host, port = ':80'] = /^http:\/\/([^/?#]+?)(:\d+)?(?:[/?#]|$)/.exec(url) ?? []
+    return (find('http', host + port) ?? outside).fetch(input, init)
+  }
+  sockets.connect = (to, options) =>
+    (find('tcp', typeof to === 'string' ? to : `${to?.hostname}:${to?.port}`) ?? outside).connect(
+      to,
+      options,
+    )
+  return {}
+}

@@ -1,0 +1,73 @@
+/** The domains in the committed notes. Each is parsed once for each of its changes. */
+import { X509Certificate } from 'node:crypto'
+import { createSecureContext, type SecureContext } from 'node:tls'
+import {
+  DOMAIN_NOTE,
+  type Domain,
+  isDomain,
+  type Validity,
+  validityOf,
+} from '../../protocol/domains.ts'
+import { noteValue } from '../../protocol/notes.ts'
+
+export interface KnownDomain {
+  readonly name: string
+  /** The text of its note. */
+  readonly text: string
+  readonly domain: Domain
+  /** It is null without a usable certificate. */
+  readonly tls:
+    | (Validity & { readonly context: SecureContext; readonly leaf: X509Certificate })
+    | null
+}
+
+type Notes = Readonly<Record<string, string>>
+
+export class DomainTable {
+  readonly #notes: () => Notes
+  #parsed: Notes | null = null
+  #all = new Map<string, KnownDomain>()
+
+  constructor(notes: () => Notes) {
+    this.#notes = notes
+  }
+
+  get all(): ReadonlyMap<string, KnownDomain> {
+    const [notes, before] = [this.#notes(), this.#all]
+    if (notes === this.#parsed) return before
+    this.#parsed = notes
+    this.#all = new Map()
+    for (const note of Object.keys(notes)
+      .filter((one) => one.startsWith(DOMAIN_NOTE))
+      .sort()) {
+      const [name, text = ''] = [note.slice(DOMAIN_NOTE.length), notes[note]]
+      const known = before.get(name)?.text === text ? before.get(name) : knownOf(name, text)
+      if (known !== undefined) this.#all.set(name, known)
+    }
+    return this.#all
+  }
+
+  /** `BUCKET.NAME` belongs to the S3 domain NAME, if that has a wildcard certificate. */
+  find(host: string): KnownDomain | undefined {
+    const [own, parent] = [this.all.get(host), this.all.get(host.replace(/^[a-z0-9-]+\./, ''))]
+    return (
+      own ?? (parent?.domain.kind === 's3' && parent.tls?.leaf.checkHost(host) ? parent : undefined)
+    )
+  }
+}
+
+function knownOf(name: string, text: string): KnownDomain | undefined {
+  const domain = noteValue(text, isDomain)
+  if (domain === null) return undefined
+  const { cert = '', key } = domain.certificate ?? {}
+  try {
+    const tls = {
+      ...validityOf(cert),
+      leaf: new X509Certificate(cert),
+      context: createSecureContext({ cert, key }),
+    }
+    return { name, text, domain, tls }
+  } catch {
+    return { name, text, domain, tls: null }
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * The domains inside a node. The port of `--https` routes each connection by the name in its TLS
+ * handshake: it is an S3 port, from which the connections for apps are led away.
+ */
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { TLSSocket } from 'node:tls'
+import { splice } from '../../base/streams.ts'
+import { hostNameOf } from '../../objects/s3/host-style.ts'
+import type { NodeOptions } from '../../options/config.ts'
+import type { Log } from '../../options/log.ts'
+import type { DomainStatus, NodeStatus } from '../../protocol/status.ts'
+import { descriptorLimit, httpsSlots } from '../gateway/descriptors.ts'
+import { listenOnFirst } from '../local/listen.ts'
+import type { NodeObjects } from '../objects/node-objects.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { AppConnections, type AppConnectionsParts } from './app-connections.ts'
+import { Certificates } from './certificates.ts'
+import { DomainTable, type KnownDomain } from './domain-table.ts'
+import { RedirectPort } from './redirect-port.ts'
+import { isOld, retryInMs } from './renewal.ts'
+
+interface NodeDomainsParts extends AppConnectionsParts {
+  readonly runtime: Runtime
+  readonly objects: NodeObjects
+  readonly options: NodeOptions
+  readonly log: Log
+}
+
+const NO_APP =
+  'HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\n\r\nno machine can serve this app at the moment\n'
+const LINGER_MS = 5000
+
+export class NodeDomains {
+  readonly #parts: NodeDomainsParts
+  readonly #table: DomainTable
+  readonly #certificates: Certificates
+  readonly #apps: AppConnections
+  readonly #ports: { close(): void }[] = []
+  /** The open connections, each with the domain that it had at its start. */
+  readonly #visitors = new Map<Duplex, KnownDomain>()
+  #checked: unknown = null
+
+  constructor(parts: NodeDomainsParts) {
+    this.#parts = parts
+    this.#table = new DomainTable(() => parts.runtime.notes)
+    this.#certificates = new Certificates(parts.runtime, this.#table, parts.log)
+    this.#apps = new AppConnections(parts)
+  }
+
+  /** Opens the ports of `--https`, if that is given. */
+  async listen(): Promise<void> {
+    const { options, objects, log } = this.#parts
+    if (!options.https) return
+    // Without a host, a port listens on IPv6 too, which an authority prefers.
+    const { host, port } = options.https === true ? { host: undefined, port: 443 } : options.https
+    const slots = httpsSlots(descriptorLimit())
+    const secure = await objects.newPublicPort({
+      connectionsMax: slots.https,
+      tls: { contextOf: (name) => this.#table.find(hostNameOf(name))?.tls?.context },
+      takes: (socket) => this.#takes(socket),
+      addressing: (socket) => {
+        const { name = '', domain } = this.#visitors.get(socket) ?? {}
+        return { domains: [name], ...(domain?.kind === 'bucket' && { site: domain.to }) }
+      },
+    })
+    this.#ports.push(secure)
+    const httpsPort = await listenOnFirst(secure.server, host, [port], '--https HOST:PORT')
+    const plain = new RedirectPort(this.#table, { httpsPort, connectionsMax: slots.http })
+    this.#ports.push(plain)
+    const httpPort = await listenOnFirst(plain.server, host, [options.httpPort], '--http-port PORT')
+    log('info', 'https.listening', { httpsPort, httpPort })
+  }
+
+  /** Call it about once a second. */
+  tick(): void {
+    this.#certificates.tick()
+    const { all } = this.#table
+    if (all === this.#checked) return
+    this.#checked = all
+    for (const [socket, { name, domain }] of this.#visitors) {
+      const now = all.get(name)?.domain
+      if (now?.kind !== domain.kind || now.to !== domain.to) socket.destroy()
+    }
+  }
+
+  status(): Pick<NodeStatus, 'domains'> {
+    const domains = Array.from(this.#table.all.values(), (one) => statusOf(one, Date.now()))
+    return domains.length === 0 ? {} : { domains }
+  }
+
+  close(): void {
+    this.#certificates.stop()
+    for (const port of this.#ports) port.close()
+  }
+
+  /** Returns false for a connection that the S3 API is to serve. */
+  #takes(socket: Socket): boolean {
+    const known = this.#table.find(
+      hostNameOf((socket as TLSSocket & { servername?: string }).servername || ''),
+    )
+    if (known === undefined) socket.destroy()
+    else {
+      this.#visitors.set(
+        socket.once('close', () => this.#visitors.delete(socket)),
+        known,
+      )
+      if (known.domain.kind !== 'app') return false
+      void this.#toApp(socket, known.domain.to)
+    }
+    return true
+  }
+
+  async #toApp(socket: Socket, app: string): Promise<void> {
+    const host = await this.#apps.open(app, `${socket.remoteAddress}`)
+    if (host !== null) return splice(socket.setKeepAlive(true, 60_000), host)
+    socket.resume().end(NO_APP)
+    setTimeout(() => socket.destroy(), LINGER_MS).unref()
+  }
+}
+
+function statusOf({ name, domain, tls }: KnownDomain, nowMs: number): DomainStatus {
+  const { kind, to, acme, failure, certificate } = domain
+  return {
+    ...{ name, kind, to },
+    isAutomatic: acme !== undefined,
+    isPending:
+      acme !== undefined && (tls === null || certificate?.acme !== acme || isOld(tls, nowMs)),
+    validForMs: tls && tls.toMs - nowMs,
+    ...(failure && { failure: failure.text, retryInMs: retryInMs(domain, nowMs) }),
+  }
+}

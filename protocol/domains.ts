@@ -1,0 +1,39 @@
+/** A domain as `raft-p2p domain` and the nodes keep it in a note (protocol/notes.ts). */
+import { X509Certificate } from 'node:crypto'
+import { type Checked, integer, objectOf, oneOf, optional, text } from '../base/pure/shapes.ts'
+import { NOTE_CHARS_MAX } from './notes.ts'
+
+/** The name of a domain's note is this prefix and the host name. */
+export const DOMAIN_NOTE = 'domain '
+export const FAILURE_CHARS_MAX = 600
+
+const pem = text(NOTE_CHARS_MAX)
+const url = text(2048)
+
+export const isDomain = objectOf({
+  kind: oneOf(['app', 's3', 'bucket']),
+  /** The name of the app or bucket. */
+  to: text(255),
+  /** The URL of the authority's directory. It is absent with the operator's own certificate. */
+  acme: optional(url),
+  email: optional(text(254)),
+  /** `epoch` is that of the cluster's secret when the key was made. `acme` names the issuer. */
+  certificate: optional(
+    objectOf({ cert: pem, key: pem, epoch: optional(integer(0)), acme: optional(url) }),
+  ),
+  account: optional(objectOf({ key: pem, epoch: integer(0) })),
+  /** The order under way, which the next leader continues. `answer` is that of its challenge. */
+  order: optional(objectOf({ url, key: pem, answer: text(512) })),
+  failure: optional(
+    objectOf({ text: text(FAILURE_CHARS_MAX), atMs: integer(0), count: integer(1) }),
+  ),
+})
+export type Domain = Checked<typeof isDomain>
+
+export type Validity = Readonly<Record<'fromMs' | 'toMs', number>>
+
+/** Reads the first certificate of a chain. Throws if there is none. */
+export function validityOf(chain: string | Buffer): Validity {
+  const { validFrom, validTo } = new X509Certificate(chain)
+  return { fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) }
+}

@@ -1,0 +1,33 @@
+/**
+ * Notes are small JSON values beside the cluster's secret in the configuration: the schedule of
+ * backups, the domains with their private keys, and the webhook. No read or write token can see
+ * them, they need no key-value store, and a member knows them without a quorum.
+ */
+import { decodeJson } from '../base/json.ts'
+import type { Shape } from '../base/pure/shapes.ts'
+
+export const NOTES_LEVEL = 4
+/** The admin operation that answers with the text of the note `{ name }`, as `{ text }`. */
+export const NOTE_GET_OPERATION = 'notes.get'
+/** The admin operation that takes a NoteChange. */
+export const NOTE_SET_OPERATION = 'notes.set'
+
+export const NOTE_CHARS_MAX = 24_000
+/** Each configuration entry repeats all notes, and the header of a snapshot holds 1 MiB. */
+export const NOTES_BYTES_MAX = 512 * 1024
+
+/** `service restart` holds this note, so that one member restarts at a time. */
+export const RESTART_NOTE = 'restart'
+
+/** An absent note has the text ''. With `ifText`, the change fails unless that is its text. */
+export interface NoteChange {
+  readonly name: string
+  readonly text: string
+  readonly ifText?: string
+}
+
+/** Returns null for a note that is absent, or has another shape. */
+export function noteValue<T>(text: string, fits: Shape<T>): T | null {
+  const value = text && decodeJson(new TextEncoder().encode(text))
+  return fits(value) ? value : null
+}

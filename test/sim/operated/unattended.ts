@@ -1,0 +1,71 @@
+/** Notes and alerts, while machines lose power. */
+import { isSender, Ledger } from '../../../node/alerts/ledger.ts'
+import { encodeChangeRequest } from '../../../node/members/change-request.ts'
+import type { Site } from './site.ts'
+
+const AFTER_MS = 5000
+
+/** Callers race to extend one note. Each acknowledged change must be in it at the end. */
+async function racingNotes(site: Site): Promise<void> {
+  const { dice } = site.world
+  const texts = () => site.running.map(({ process }) => process?.runtime?.notes.race ?? '')
+  const acknowledged: string[] = []
+  for (let round = 1; round <= 120; round++) {
+    // Some callers have read the note long ago.
+    const ifText = dice.pick([...texts(), acknowledged.at(-2) ?? ''])
+    const access = { type: 'note', name: 'race', text: `${ifText}${round} `, ifText } as const
+    site.ask(
+      { type: 'change', body: encodeChangeRequest({ verb: 'access', access }), timeoutMs: 3000 },
+      ({ ok }) => void (ok && acknowledged.push(access.text)),
+    )
+    await site.wait(dice.pick([1, 10, 500]))
+    const victim = round % 30 === 0 ? site.leader : null
+    victim?.kill('powerCut')
+    victim?.start()
+  }
+  await site.expect({ check: 'notes', withinMs: 30_000 }, () =>
+    acknowledged.length > 5 &&
+    texts().every((text) => acknowledged.every((one) => text.startsWith(one)))
+      ? null
+      : `the note is ${texts()}, after ${acknowledged}`,
+  )
+}
+
+async function alertedOutage(site: Site): Promise<void> {
+  const { dice, timeline } = site.world
+  const ledgers = site.machines.map(() => new Ledger())
+  const sent: string[] = []
+  const watch = async (): Promise<void> => {
+    for (let seconds = 0; seconds < 30; seconds++) {
+      for (const machine of site.running) {
+        const [status, ledger] = [site.statusOf(machine), ledgers[machine.index] as Ledger]
+        if (status === null) continue
+        for (const { index } of site.running) ledger.merge(ledgers[index]?.entries)
+        const due = ledger.due(status, { nowMs: timeline.nowMs, afterMs: AFTER_MS })
+        if (!isSender(status)) continue
+        sent.push(...due.map(({ alert }) => `${alert.state} ${alert.kind}`))
+        ledger.merge(due.map(({ entry }) => entry))
+      }
+      await site.wait(1000)
+    }
+  }
+  const majority = dice.shuffle([...site.machines]).slice(site.machines.length >> 1)
+  const groups = [majority.slice(0, 1), majority.slice(1)]
+  for (const group of groups) {
+    for (const machine of group) machine.kill('powerCut')
+    await watch()
+  }
+  for (const group of groups.reverse()) {
+    for (const machine of group) machine.start()
+    await watch()
+  }
+  const wanted = 'firing member-down,firing no-quorum,resolved no-quorum,resolved member-down'
+  await site.expect({ check: 'alerts', withinMs: 0 }, () =>
+    `${sent}` === wanted ? null : `the alerts were ${sent}`,
+  )
+}
+
+export const UNATTENDED: Readonly<Record<string, (site: Site) => Promise<void>>> = {
+  'racing notes': racingNotes,
+  'an outage with alerts': alertedOutage,
+}

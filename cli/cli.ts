@@ -16,13 +16,16 @@ import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
 import { collectValues, invocationOf } from './command-line.ts'
 import { unknownCommand } from './help/unknown.ts'
 import { unwritable } from './output/unwritable.ts'
-import { closeOutput, isHarmless, standardInput, standardOutput } from './stdio.ts'
+import { closeOutput, IN_SHELL, isHarmless, standardInput, standardOutput } from './stdio.ts'
 import { COMMANDS, type CommandSpec, GROUPS, HELP_SECTIONS, helpBelow } from './table.ts'
 
 // A larger thread pool keeps hung fsyncs from holding up name lookups. The pool's size is set at
 // the first asynchronous file operation. The executable is CommonJS, because the loader of ES
 // modules would do such an operation before this line runs.
 process.env.UV_THREADPOOL_SIZE ??= '16'
+
+// A command that the shell runs must not outlive it.
+if (process.env[IN_SHELL]) process.once('disconnect', () => process.kill(process.pid, 'SIGINT'))
 
 const io: Io = {
   // This is a getter because Node creates the stdin stream at its first use, and most commands

@@ -4,18 +4,31 @@
  * device as empty.
  */
 import { closeSync, createReadStream, fstatSync } from 'node:fs'
-import { Writable } from 'node:stream'
+import { Readable, Writable } from 'node:stream'
 import { isatty } from 'node:tty'
+import { UsageError } from '../base/command-error.ts'
 import { writeAll } from '../base/files/write-all.ts'
 
 const STDIN = 0
 const STDOUT = 1
+
+/**
+ * The shell sets this variable for a command that it runs: to `asks` on a terminal, or `script`.
+ */
+export const IN_SHELL = 'RAFT_P2P_IN_SHELL'
 
 let stdin: NodeJS.ReadStream | null = null
 let isWholeOutputNeeded = false
 
 export function standardInput(): NodeJS.ReadStream {
   if (stdin !== null) return stdin
+  if (process.env[IN_SHELL]) {
+    const refusal = new UsageError(
+      'this reads standard input, which the shell does not pass on: use the command line',
+    )
+    const refusing: Readable = new Readable({ read: () => refusing.destroy(refusal) })
+    return refusing as NodeJS.ReadStream
+  }
   const kind = fstatSync(STDIN)
   const isMisread = kind.isDirectory() || kind.isBlockDevice()
   stdin = isMisread ? (createReadStream('', { fd: STDIN }) as never) : process.stdin

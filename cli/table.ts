@@ -1,18 +1,20 @@
 /** All commands of `raft-p2p`. Each is declared in the `commands.ts` of its subject. */
 
 import { BACKUP_COMMANDS } from './backup/commands.ts'
-import { BENCH, CLUSTER_COMMANDS } from './cluster/commands.ts'
+import { ALERTS, BENCH, CLUSTER_COMMANDS } from './cluster/commands.ts'
 import { CONTEXT } from './connect/commands.ts'
 import { D1_COMMANDS } from './d1/commands.ts'
 import { GROUPS, RECOVERY_COMMANDS, WAL_DUMP } from './data/commands.ts'
 import type { CommandSpec } from './declaration.ts'
 import { DEMO_COMMANDS } from './demo/commands.ts'
+import { DOMAIN } from './domains/commands.ts'
 import { FUNCTION_COMMANDS } from './functions/commands.ts'
 import { HELP_COMMANDS } from './help/commands.ts'
 import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
 import { BUCKET_COMMANDS, FILE_COMMANDS, LAYOUT } from './objects/commands.ts'
+import { SERVICE_COMMANDS } from './service/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
 import { UNDO_COMMANDS } from './undo/commands.ts'
@@ -34,6 +36,9 @@ export const COMMANDS: readonly CommandSpec[] = [
   ...D1_COMMANDS,
   ...CLUSTER_COMMANDS,
   USER,
+  DOMAIN,
+  ALERTS,
+  ...SERVICE_COMMANDS,
   WAL_DUMP,
   REJOIN,
   ...UNDO_COMMANDS,
@@ -54,7 +59,16 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Locks and elections:': ['lock', 'elect'],
   'Files and S3:': ['bucket', 'files', 'layout'],
-  'Functions and state machines:': ['deploy', 'dev', 'functions', 'd1', 'serve', 'call', 'ask'],
+  'Functions and state machines:': [
+    'deploy',
+    'dev',
+    'functions',
+    'd1',
+    'domain',
+    'serve',
+    'call',
+    'ask',
+  ],
   'Members and access:': [
     'members',
     'leader',
@@ -65,8 +79,8 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'key',
     'context',
   ],
-  'Monitoring:': ['top', 'doctor', 'dashboard', 'ready', 'bench'],
-  "This machine's node:": ['stop', 'leave', 'rejoin'],
+  'Monitoring:': ['alerts', 'top', 'doctor', 'dashboard', 'ready', 'bench'],
+  "This machine's node:": ['service', 'stop', 'leave', 'rejoin'],
   'Backup and recovery:': ['points', 'undo', 'backup', 'snapshot', 'recover', 'founding', 'wal'],
   'More:': ['simulate', 'completion', 'help'],
 }

@@ -50,7 +50,12 @@ const USES: readonly Use[] = [
     isUsed: (_, { rollback }) => !rollback,
     matters: true,
   },
-  { command: 'functions', flags: ['follow'], form: 'functions logs', isUsed: after('logs') },
+  {
+    command: 'functions',
+    flags: ['follow', 'since'],
+    form: 'functions logs',
+    isUsed: after('logs'),
+  },
   {
     command: 'functions',
     flags: ['bytes'],
@@ -64,6 +69,14 @@ const USES: readonly Use[] = [
     form: 'a change of members',
     isUsed: ([action = 'list']) => action !== 'list',
   },
+  {
+    command: 'domain',
+    flags: ['app', 's3', 'bucket', 'email', 'acme', 'cert', 'key'],
+    form: 'domain add',
+    isUsed: after('add'),
+    matters: true,
+  },
+  { command: 'alerts', flags: ['after'], form: 'alerts set', isUsed: after('set'), matters: true },
   { command: 'config', flags: ['dry-run', 'if-config'], form: 'config set', isUsed: after('set') },
   {
     command: 'elect',

@@ -16,10 +16,12 @@ import {
   transferLeadership,
 } from '../../client/admin.ts'
 import type { ChangeResult } from '../../client/client.ts'
+import { pick } from '../../node/members/membership.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { undrainedText } from '../objects/drain.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { printLeader } from './status.ts'
+import { leaderName } from './status-screen.ts'
 
 const POLL_MS = 50
 
@@ -151,7 +153,7 @@ type TransferArguments = { readonly to: string | null; readonly timeoutMs: numbe
 
 /**
  * Hands leadership to the voter `to`, or to the voter with the longest log. Waits until a member
- * other than the old leader leads, and prints it.
+ * other than the old leader leads, and prints it. It fails if that is not `to`.
  */
 export const transferLeader: Action<TransferArguments> = async (client, given, view) => {
   const { to, timeoutMs } = given
@@ -165,7 +167,21 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
     const now = await client.status({ signal })
     // A new term is not enough: the old leader may have won it.
     const hasMoved = now.leaderId !== null && now.leaderId !== before.leaderId
-    if (now.term > before.term && hasMoved) return printLeader(now, view)
+    if (now.term > before.term && hasMoved) {
+      const wanted =
+        to &&
+        pick(
+          now.members.map((one) => ({ ...one, nodeKey: one.nodeId })),
+          to,
+        )
+      if (!wanted || typeof wanted === 'string' || wanted.memberId === now.leaderId)
+        return printLeader(now, view)
+      throw new CommandError(
+        'not-transferred',
+        `${wanted.name} was to lead, but ${leaderName(now)} has won the election, and leads`,
+        'Run the command again',
+      )
+    }
     if (performance.now() > endMs) {
       if (now.leaderId === null) {
         throw new CommandError(
@@ -175,7 +191,7 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
       }
       throw new CommandError(
         'timeout',
-        'leadership did not move in time',
+        `leadership did not move in time: ${leaderName(now)} still leads`,
         'The member must be a voter that is alive and has caught up: raft-p2p members',
       )
     }

@@ -23,12 +23,20 @@ import { showLeader, showMembers, showStatus } from './status.ts'
 const HERE = { ...OPERATOR, followLeader: false }
 
 export const status: Run = async (invocation) => {
+  const isCheck = switchFlag(invocation, 'check')
+  if (isCheck && switchFlag(invocation, 'watch'))
+    throw new UsageError('--check and --watch exclude each other')
   if (switchFlag(invocation, 'watch'))
     return (await import('./live-screen.ts')).watchStatus(invocation)
   if ((textFlag(invocation, 'interval') ?? textFlag(invocation, 'limit')) !== null) {
     throw new UsageError('--interval and --limit are for status --watch')
   }
-  return withClient(invocation, 'read', showStatus, HERE).catch((error) => {
+  return withClient(
+    invocation,
+    'read',
+    (client, view) => showStatus(client, view, isCheck),
+    HERE,
+  ).catch((error) => {
     if (failureOf(error).code !== 'timeout') throw error
     // Replace the default hint for a timeout: it suggests `status`, which is the command that has
     // just failed.

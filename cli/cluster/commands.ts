@@ -18,7 +18,13 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'status',
     help: 'the cluster on one screen: what is wrong, what to run, what the next failure does',
-    flags: { watch: 'refresh the screen continuously; q quits', ...REPEATING, ...CLIENT },
+    flags: {
+      check:
+        "exit with 1 unless the cluster is healthy, and with 4 if it or this machine's node is down",
+      watch: 'refresh the screen continuously; q quits',
+      ...REPEATING,
+      ...CLIENT,
+    },
     load: async () => (await import('./cluster.ts')).status,
     shell: {
       usage: 'STATUS',
@@ -140,6 +146,19 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./secrets.ts')).token,
   },
 ]
+
+export const ALERTS: CommandSpec = {
+  usage: 'alerts [action] [url]',
+  help: 'send a message to a webhook when a finding of `status` begins, and when it ends',
+  forms: {
+    alerts: 'show where they go',
+    'alerts set <url>': 'test this webhook of ntfy, Slack or your own, and use it',
+    'alerts test': 'send a test message from this machine',
+    'alerts off': 'send no more',
+  },
+  flags: { 'after D': 'set: how long a finding must last, or be gone (default: 1m)', ...CLIENT },
+  load: async () => (await import('./alerts.ts')).alerts,
+}
 
 export const BENCH: CommandSpec = {
   usage: 'bench',

@@ -3,6 +3,7 @@
  * but the public key are secrets.
  */
 
+import { hostname } from 'node:os'
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
@@ -214,7 +215,7 @@ async function newKey(invocation: Invocation): Promise<NodeKey> {
   const { path, lock } = await takeDirectory(nodeDisk, location)
   try {
     if (named !== null) writeTopic(nodeDisk, path, parseTopic(named).text)
-    const { record } = openIdentity(nodeDisk, path, { makeKeyPair: newKeyPair })
+    const { record } = openIdentity(nodeDisk, path, { makeKeyPair: newKeyPair, host: hostname() })
     return { publicKey: record.publicKey, path }
   } finally {
     await lock.release()

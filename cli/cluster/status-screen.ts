@@ -14,6 +14,7 @@ import {
   type Step,
   sizeText,
 } from '../../diagnosis/diagnosis.ts'
+import { domainText } from '../../diagnosis/domains.ts'
 import { counted, objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
 import { linkText } from '../../diagnosis/reach.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
@@ -130,10 +131,12 @@ function facts(status: NodeStatus, look: Look): string[] {
     }),
     ...(status.points && { undo: pointsText(status.points) }),
     ...(status.backup && { backup: backupText(status.backup) }),
+    ...(status.alerts && { alerts: `to ${status.alerts}` }),
   }
   const { dim } = paintOf(look)
   const zones = (status.zones ?? []).map((one) => ['zone', zoneText(status, one)] as const)
-  return [...Object.entries(rows), ...zones].map(
+  const domains = (status.domains ?? []).map((one) => ['domain', domainText(one)] as const)
+  return [...Object.entries(rows), ...zones, ...domains].map(
     ([label, text]) => `${dim(label.padEnd(8))} ${escapeControls(text)}`,
   )
 }

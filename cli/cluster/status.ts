@@ -19,12 +19,20 @@ import { leaderName, statusScreen } from './status-screen.ts'
 
 /**
  * Prints the status screen. The exit code is 4 (unavailable) if the diagnosis calls the cluster
- * `down`, and otherwise 0.
+ * `down`, and otherwise 0. A check gives 1 for anything between that and `healthy`.
  */
-export async function showStatus(client: ShellClient, view: View): Promise<number> {
+export async function showStatus(
+  client: ShellClient,
+  view: View,
+  isCheck = false,
+): Promise<number> {
   const status = await client.status({ signal: view.signal })
   await view.print(view.json ? jsonLine(status) : statusScreen(status, view))
-  return diagnose(status).health === 'down' ? EXIT.unavailable : EXIT.ok
+  const { health } = diagnose(status)
+  if (health === 'down') return EXIT.unavailable
+  // A lost link becomes a finding only after a moment.
+  const isWhole = health === 'healthy' && status.members.every(({ link }) => link !== 'down')
+  return isCheck && !isWhole ? EXIT.error : EXIT.ok
 }
 
 export async function showMembers(client: ShellClient, view: View): Promise<number> {

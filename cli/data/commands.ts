@@ -104,6 +104,7 @@ export const GROUPS: Readonly<Record<string, string>> = {
   d1: 'migrate, query and export the D1 databases of functions',
   files: 'put, get, list and remove the files in buckets, without an S3 client',
   founding: 'give up founding a cluster when a founder is lost',
+  service: "run this machine's node under systemd, from boot on",
   snapshot: 'back up the replicated state, or restore a backup as a new cluster',
   wal: 'print a log directory',
 }

@@ -3,6 +3,7 @@
  * lost. It changes neither log nor identity.
  */
 
+import { hostname } from 'node:os'
 import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -40,7 +41,11 @@ export async function salvage(invocation: Invocation, path: string): Promise<Sal
       : 'No later entry was found. If the end of the log is damaged or missing, its writes are lost.',
     'If another member or a backup has newer data, use that instead. The damaged files are archived.',
   ]
-  return { old, identity: stored ?? newIdentity({ makeKeyPair: newKeyPair }), loss }
+  return {
+    old,
+    identity: stored ?? newIdentity({ makeKeyPair: newKeyPair, host: hostname() }),
+    loss,
+  }
 }
 
 function intactIdentity(path: string): IdentityRecord | null {

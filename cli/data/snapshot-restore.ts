@@ -3,6 +3,7 @@
  * directory must be empty, and the file is verified before any of it is used. `-` is stdin.
  */
 import { randomBytes } from 'node:crypto'
+import { hostname } from 'node:os'
 import {
   dataRoot,
   foreignNames,
@@ -99,7 +100,7 @@ export async function restoreFrom(
     ])
     const ownLines = await complete?.(old, path)
     const name = textFlag(invocation, 'name')
-    const identity = newIdentity({ makeKeyPair: newKeyPair })
+    const identity = newIdentity({ makeKeyPair: newKeyPair, host: hostname() })
     const parts = {
       disk: nodeDisk,
       directory: path,

@@ -17,6 +17,7 @@ import { demoPathPrefix } from '../../locate/demo-folders.ts'
 import { S3_PORT } from '../../options/config.ts'
 import { randomTopic } from '../../options/topic.ts'
 import { CommandError } from '../command.ts'
+import type { ShellCluster } from '../output/types.ts'
 import { ownCommand } from '../own-command.ts'
 import { LIFELINE_ENV, PAUSED_FILE } from './lifeline.ts'
 
@@ -87,6 +88,11 @@ export class DemoCluster {
   /** The data directory of the first node. */
   get directory(): string {
     return join(this.folder, 'n1')
+  }
+
+  /** Leads the command line to whichever nodes are up. */
+  get reach(): ShellCluster {
+    return { flags: ['--context=local'], env: { ...this.#env, [LIFELINE_ENV]: undefined } }
   }
 
   get urls(): string[] {
@@ -161,6 +167,8 @@ export class DemoCluster {
           ...['--data', join(this.folder, name), '--no-lan'],
           ...['--dht', 'private', '--bootstrap', bootstrap, '--dht-port', String(dhtPort)],
           ...['--log', 'json'],
+          // Bun cannot confine a function.
+          ...('Bun' in globalThis ? [] : ['--functions']),
         ],
         port: (await isAnswering(FIRST_PORT + i)) ? 0 : FIRST_PORT + i,
         s3Port: (await isAnswering(S3_PORT + i)) ? 0 : S3_PORT + i,

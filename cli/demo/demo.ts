@@ -81,6 +81,7 @@ async function attach({ io, json, isInteractive }: Surface, cluster: DemoCluster
     if (isInteractive) io.stdout.write(await welcome(cluster, client, io))
     return await attachShell(io, client, {
       topic: 'demo',
+      cluster: cluster.reach,
       keepsHistory: false,
       dotCommands: demoCommands(cluster, client),
       json,
@@ -98,7 +99,7 @@ async function welcome(cluster: DemoCluster, client: Client, io: Io): Promise<st
     '',
     `Dashboard: ${await dashboardLink(client, cluster.urls, 'admin')}`,
     `From another terminal: raft-p2p status${flags}`,
-    `For S3: raft-p2p bucket create photos${flags}, then raft-p2p bucket access photos${flags}`,
+    'For S3: BUCKET CREATE photos, then BUCKET ACCESS photos. For a Workers app: DEPLOY ./my-app',
     '',
     'Try: PUT pizzatoppings pepperoni cheddar, then .kill leader, then GET pizzatoppings.',
     'All commands: .help. Ctrl-C ends the demo and removes every trace.',

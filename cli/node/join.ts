@@ -213,13 +213,15 @@ async function whenDiskHasSpace<T>(log: Log, start: () => Promise<T>): Promise<T
  */
 async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
   const { attachShell } = await import('../shell/repl.ts')
-  const target = await findCluster({
-    flags: { data },
-    io: { env: { ...io.env, RAFT_P2P_TOKEN: '' } },
-  })
+  const env = { ...io.env, RAFT_P2P_TOKEN: '' }
+  const target = await findCluster({ flags: { data }, io: { env } })
   const client = await openClient({ ...target, role: 'admin', timeoutMs: SHELL_CALL_MS })
   try {
-    await attachShell(io, client, { keepsHistory: true, json })
+    await attachShell(io, client, {
+      keepsHistory: true,
+      json,
+      cluster: { flags: [`--data=${data}`], env },
+    })
   } finally {
     client.close()
   }

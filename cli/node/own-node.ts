@@ -53,7 +53,7 @@ export const stop: Run = async (invocation) => {
  * Stops the node by a request, not a signal: the pid in its directory may have been reused, or
  * belong to another container.
  */
-async function stopNode(node: NodeDirectory): Promise<void> {
+export async function stopNode(node: NodeDirectory): Promise<void> {
   const client = await openNode(node, ASK_MS_MAX)
   try {
     await client.admin('stop', {})

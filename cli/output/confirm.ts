@@ -1,5 +1,6 @@
 /** Asks for confirmation before a command that no other command can undo. */
 import { CommandError, type Invocation, type Io, switchFlag, textFlag } from '../command.ts'
+import { IN_SHELL } from '../stdio.ts'
 
 /**
  * Requires the user to type `word` on a terminal, or to pass `--confirm <word>`. Throws
@@ -43,7 +44,8 @@ export async function confirmOnTerminal(
 }
 
 export function isAsked(invocation: Invocation): boolean {
-  return invocation.io.stdin.isTTY === true && !switchFlag(invocation, 'yes')
+  const { io } = invocation
+  return (io.stdin.isTTY === true || io.env[IN_SHELL] === 'asks') && !switchFlag(invocation, 'yes')
 }
 
 /** Asks a question to which Enter means yes. Ctrl-C and Ctrl-D throw `not-confirmed`. */
@@ -61,6 +63,14 @@ async function ask(io: Io, word: string, what: readonly string[]): Promise<void>
 
 /** Returns null after Ctrl-C or Ctrl-D. Uses stderr when stdout is a file or a pipe. */
 async function prompt(io: Io, what: readonly string[], question: string): Promise<string | null> {
+  if (io.env[IN_SHELL]) {
+    process.send?.(
+      question.startsWith('Type yes') ? what : [...what, question.replace(' [Y/n] ', '')],
+    )
+    return new Promise((resolve) =>
+      process.once('message', (isYes) => resolve(isYes ? 'yes' : 'no')),
+    )
+  }
   const output = io.stdout.isTTY === true ? io.stdout : io.stderr
   for (const line of what) output.write(`${line}\n`)
   // Loaded late: most commands never ask.

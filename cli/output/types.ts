@@ -25,7 +25,14 @@ export interface DotCommand {
 
 export type DotCommands = ReadonlyMap<string, DotCommand>
 
+/** The flags and the environment with which the command line reaches the shell's cluster. */
+export interface ShellCluster {
+  readonly flags: readonly string[]
+  readonly env: Readonly<Record<string, string | undefined>>
+}
+
 export interface ShellOptions {
+  readonly cluster?: ShellCluster
   readonly client: ShellClient
   readonly input: NodeJS.ReadableStream & { readonly isTTY?: boolean }
   readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number }
@@ -77,6 +84,7 @@ export interface View {
   /** Prints a note for the user to stderr, apart from the result. */
   readonly remark: (line: string) => void
   readonly confirm: Confirm
+  readonly cluster?: ShellCluster | undefined
   /** Cancels the calls of the command. */
   readonly signal?: AbortSignal | undefined
 }

@@ -3,9 +3,11 @@
  * short timeout.
  */
 
+import { offersFor } from '../help/completion.ts'
 import type { DotCommand, ShellClient } from '../output/types.ts'
 import { decodeIfUtf8, unquote, wordFor } from '../output/words.ts'
 import { commandOf, nameOf, SHELL_COMMANDS } from './dispatch.ts'
+import { PASSED_COMMANDS } from './table.ts'
 
 /** The timeout for fetching keys. With a longer one the terminal would seem to hang. */
 const TIMEOUT_MS = 500
@@ -38,10 +40,12 @@ export async function complete(
     const dot = dotCommands.get(first.toLowerCase())
     if (dot !== undefined) return await dotArguments(dot, rest)
     if (commandOf(first)?.takesKey === true) return await keys(client, rest)
+    if (first.toLowerCase() === 'help') return commandNames(rest, dotCommands)
+    return passedWords([first, ...rest.split(/[ \t]+/)])
   } catch {
     // No leader, no answer in time, or a malformed line: nothing is offered.
+    return NOTHING
   }
-  return NOTHING
 }
 
 /** Completes a command name, in the letter case that the user began with. */
@@ -55,6 +59,15 @@ function commandNames(partial: string, dotCommands: ReadonlyMap<string, DotComma
   const all = [...names, ...dotCommands.keys()]
   const hits = all.filter((name) => name.toLowerCase().startsWith(partial.toLowerCase()))
   return { hits: hits.map((name) => `${partial}${name.slice(partial.length)} `), partial }
+}
+
+function passedWords(words: readonly string[]): Completion {
+  const [partial = '', lower] = [words.at(-1), words.map((one) => one.toLowerCase())]
+  if (!PASSED_COMMANDS.some(({ usage }) => usage.startsWith(`${lower[0]} `))) return NOTHING
+  const hits = offersFor(PASSED_COMMANDS, lower, () => []).map(
+    ([word]) => `${partial}${word.slice(partial.length)} `,
+  )
+  return { hits, partial }
 }
 
 async function dotArguments(command: DotCommand, rest: string): Promise<Completion> {

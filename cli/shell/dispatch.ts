@@ -5,6 +5,7 @@
  */
 import pc from 'picocolors'
 import { EXIT, UsageError } from '../../base/command-error.ts'
+import { nearestName } from '../../base/options/nearest.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { wrapped } from '../cluster/status-screen.ts'
 import type { ReadLine, ShellSpec } from '../declaration.ts'
@@ -12,6 +13,7 @@ import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, DotCommands, View, Work } from '../output/types.ts'
 import { LineReader } from '../output/words.ts'
 import { alone } from './arguments.ts'
+import { PASSED_SPECS, runPassed } from './passed.ts'
 import { CLIENT_COMMANDS } from './table.ts'
 
 /** The column at which HELP prints descriptions. A longer usage gets its own line. */
@@ -24,10 +26,13 @@ export type LineReaders = ReadonlyMap<ShellCommand, ReadLine>
 
 const OWN_COMMANDS: readonly ShellCommand[] = [
   {
-    usage: 'HELP',
+    usage: 'HELP [command]',
     aliases: ['?'],
-    help: 'this list',
-    load: async () => (line, dotCommands) => alone((_, view) => showHelp(view, dotCommands))(line),
+    help: 'this list, or the help of one command',
+    load: async () => (line, dotCommands) => {
+      const words = line.words().map(({ text }) => text.toLowerCase())
+      return (_, view) => showHelp(words, view, dotCommands)
+    },
   },
   {
     usage: 'CLEAR',
@@ -47,6 +52,7 @@ export const SHELL_COMMANDS: readonly ShellCommand[] = [
   ...CLIENT_COMMANDS.flatMap(({ shell, help }) =>
     shell === undefined ? [] : [{ help, ...shell }],
   ),
+  ...PASSED_SPECS,
   ...OWN_COMMANDS,
 ].flatMap((command, _, all) =>
   command.listedBefore === undefined
@@ -82,23 +88,47 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
     const words = line.words().map((word) => word.text)
     return { type: 'run', run: (_, view) => runDot(dot, words, view) }
   }
-  const hint = 'HELP lists the commands.'
+  if (
+    first === 'raft-p2p' &&
+    PASSED_SPECS.some((one) => one === commandOf(text.split(/\s+/, 2)[1] ?? ''))
+  )
+    return findCommand(line.rest(), readers, dotCommands)
   const command = commandOf(first)
   const read = command && readers.get(command)
-  if (command === undefined || read === undefined)
-    throw new UsageError(`there is no command ${escapeControls(first)}`, hint)
+  if (command === undefined || read === undefined) throw unknown(first, dotCommands)
   if (nameOf(command) === 'EXIT') {
     return { type: 'leave', ...(!line.atEnd && { remark: 'EXIT takes no arguments' }) }
   }
   if (command.takesKey) checkFirstWord(command, text.slice(first.length).trimStart())
   try {
     const run = read(line, dotCommands)
-    const isPadded = command.usage.includes(' value...') && /[ \t]$/.test(text)
-    return { type: 'run', run, ...(isPadded && { remark: PADDED }) }
+    const remark = command.usage.includes(' value...') ? remarkOnValue(command, text) : null
+    return { type: 'run', run, ...(remark && { remark }) }
   } catch (error) {
     if (!(error instanceof UsageError) || error.hint !== null) throw error
     throw new UsageError(error.message, `Usage: ${command.usage}`)
   }
+}
+
+/** A command that deletes is never suggested, because users run suggestions without checking. */
+function unknown(word: string, dotCommands: DotCommands): UsageError {
+  const meant = nearestName(word, [...dotCommands.keys(), ...SHELL_COMMANDS.map(nameOf)])
+  const suggestion = meant === undefined || meant === 'DEL' ? '' : `. Did you mean ${meant}?`
+  return new UsageError(
+    `there is no command ${escapeControls(word)}${suggestion}`,
+    'HELP lists the commands.',
+  )
+}
+
+/** A value is the rest of the line, even where that looks like a mistake. */
+function remarkOnValue(command: ShellCommand, text: string): string | null {
+  const [, rest = ''] = /^\S+\s+(?:--(?:ttl|lease)\s+\S+\s+)*(.*)/s.exec(text) ?? []
+  const [, flag, given = '...'] = /\s--(ttl|lease)(?:[ =](\S+)|\s|$)/.exec(rest) ?? []
+  if (flag === undefined) return /[ \t]$/.test(text) ? PADDED : null
+  const form = command.help.includes(`--${flag}`)
+    ? `. As a flag it comes before the key: ${nameOf(command)} --${flag} ${escapeControls(given)} key value`
+    : ''
+  return `--${flag} is stored as a part of the value, and sets no expiry${form}`
 }
 
 /**
@@ -143,11 +173,24 @@ async function runDot(command: DotCommand, words: readonly string[], view: View)
   return EXIT.ok
 }
 
-async function showHelp(view: View, dotCommands: DotCommands): Promise<number> {
+async function showHelp(
+  [word, ...more]: readonly string[],
+  view: View,
+  dotCommands: DotCommands,
+): Promise<number> {
+  const meant = commandOf(word ?? '')
+  if (meant && PASSED_SPECS.includes(meant))
+    return runPassed([nameOf(meant).toLowerCase(), ...more, '--help'], view)
   const rows = [
-    ...SHELL_COMMANDS.map(({ usage, help }) => ({ usage, help })),
-    ...[...dotCommands].map(([name, { usage, help }]) => ({ usage: usage ?? name, help })),
+    ...SHELL_COMMANDS.filter((one) => !word || one === meant).map(({ usage, help }) => ({
+      usage,
+      help,
+    })),
+    ...[...dotCommands]
+      .filter(([name]) => !word || name === word || name === `.${word}`)
+      .map(([name, { usage, help }]) => ({ usage: usage ?? name, help })),
   ]
+  if (rows.length === 0) throw unknown(word ?? '', dotCommands)
   if (view.json) await view.print(jsonLine(rows))
   else {
     const { bold, dim } = pc.createColors(view.color)
@@ -157,7 +200,7 @@ async function showHelp(view: View, dotCommands: DotCommands): Promise<number> {
       await view.print(`${bold(usage)}${fitsBefore ? text.slice(usage.length) : `\n${text}`}\n`)
     }
     const note = 'Upper and lower case are the same. Quote a key with spaces: PUT "a key" value'
-    await view.print(`${dim(note)}\n`)
+    if (!word) await view.print(`${dim(note)}\n`)
   }
   return EXIT.ok
 }

@@ -8,20 +8,31 @@ import { dataRoot } from '../../directory/directory.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import type { Io, Run } from '../command.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
-import type { DotCommand } from './shell.ts'
+import type { DotCommand, ShellCluster } from '../output/types.ts'
 
 export const repl: Run = async (invocation) => {
   const { io, json } = invocation
   const target = await findCluster(invocation)
   const client = await openClient({ ...target, role: 'admin', timeoutMs: timeoutOf(invocation) })
+  // The flags of a saved context have been added, and may not be given beside its name.
+  const { context, token, timeout } = invocation.flags
+  const given = context === undefined ? invocation.flags : { context, token, timeout }
+  const flags = Object.entries(given).flatMap(([name, value]) =>
+    typeof value === 'string' ? `--${name}=${value}` : [],
+  )
   try {
-    return await attachShell(io, client, { keepsHistory: true, json })
+    return await attachShell(io, client, {
+      keepsHistory: true,
+      json,
+      cluster: { flags, env: io.env },
+    })
   } finally {
     client.close()
   }
 }
 
 export interface Attachment {
+  readonly cluster: ShellCluster
   /**
    * The cluster's name in the prompt, which must never be a secret topic. Defaults to the masked
    * topic from the node's status.
@@ -38,6 +49,7 @@ export async function attachShell(io: Io, client: Client, how: Attachment): Prom
   const { runShell } = await import('./shell.ts')
   return runShell({
     client,
+    cluster: how.cluster,
     input: io.stdin,
     output: io.stdout,
     errorOutput: io.stderr,

@@ -30,6 +30,7 @@ export async function runShell(options: ShellOptions): Promise<number> {
     print: (text) => write(output, text),
     remark: (line: string) => void options.errorOutput.write(`${line}\n`),
     confirm: null,
+    cluster: options.cluster,
   }
   const session: Session = {
     client: options.client,

@@ -2,14 +2,33 @@
  * The commands that the shell can offer. Using cli/table.ts would be an import cycle, because
  * `join`, `demo` and `repl` open a shell.
  */
-import { BENCH, CLUSTER_COMMANDS } from '../cluster/commands.ts'
+import { ALERTS, BENCH, CLUSTER_COMMANDS } from '../cluster/commands.ts'
+import { D1_COMMANDS } from '../d1/commands.ts'
 import type { CommandSpec } from '../declaration.ts'
+import { DOMAIN } from '../domains/commands.ts'
+import { FUNCTION_COMMANDS } from '../functions/commands.ts'
 import { KEY_COMMANDS } from '../keys/commands.ts'
 import { LOCK_COMMANDS } from '../locks/commands.ts'
+import { BUCKET_COMMANDS, FILE_COMMANDS, LAYOUT } from '../objects/commands.ts'
+import { UNDO_COMMANDS } from '../undo/commands.ts'
+import { USER } from '../users/commands.ts'
 
 export const CLIENT_COMMANDS: readonly CommandSpec[] = [
   ...KEY_COMMANDS,
   ...LOCK_COMMANDS,
   ...CLUSTER_COMMANDS,
   BENCH,
+]
+
+/** These keep the syntax of the command line, which runs them (passed.ts). */
+export const PASSED_COMMANDS: readonly CommandSpec[] = [
+  ...BUCKET_COMMANDS,
+  ...FILE_COMMANDS,
+  LAYOUT,
+  USER,
+  ...FUNCTION_COMMANDS.filter(({ usage }) => !/^(dev|serve)\b/.test(usage)),
+  ...D1_COMMANDS,
+  ...UNDO_COMMANDS,
+  DOMAIN,
+  ALERTS,
 ]

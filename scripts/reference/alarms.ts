@@ -14,6 +14,7 @@ export const ALARMS: Readonly<Record<string, string>> = {
     'The number of voters is even, which tolerates no more failures than one voter fewer.',
   'expect-differs': 'Before the cluster forms: nodes were started with different `--expect`.',
   'founder-key': "This node has the key of one of the cluster's first members, but no data.",
+  'alerts-failing': 'This node could not deliver an alert to the webhook. It keeps trying.',
   'function-down': 'The host beside this node serves no version of some function.',
   'founders-differ': 'Before the cluster forms: nodes were started with different `--founders`.',
   'frame-too-large':

@@ -8,7 +8,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
     'The request is malformed, or is not valid for the present value or configuration.',
   bug: 'The node or its state machine threw an unexpected exception. The log has the stack trace.',
   build: 'The `build.command` of a wrangler file has failed.',
-  certificate: 'The files of `--tls-cert` and `--tls-key` cannot be read or used.',
+  certificate:
+    'The files of `--tls-cert` and `--tls-key` cannot be read or used, or a domain has got no certificate.',
   closing: 'The node is stopping.',
   'command-failed':
     'A function of your state machine threw, and changed nothing. From `lock` and `elect`: the command could not be started.',
@@ -46,7 +47,10 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'not-permitted': 'The data directory belongs to another user.',
   'not-ready': '`ready`: the node does not listen, knows no leader, or has not caught up.',
   overloaded: 'Too many requests or clients, or another configuration change is in progress.',
-  platform: 'A node does not run on this operating system.',
+  'not-transferred': 'Another member than the requested one has become the leader.',
+  platform: 'A node or a service does not run on this operating system.',
+  service: 'systemd has refused a step, or the service does not start.',
+  webhook: 'The webhook did not take the test message.',
   'port-in-use': 'The port of `--listen`, or of `dev --port`, is taken.',
   'preview-data': 'The data directory was written by the preview version, and must be imported.',
   quota: 'The write would grow the state beyond `max-state`.',

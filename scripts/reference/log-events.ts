@@ -36,6 +36,11 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
     'This node has pledged, and waits for the pledges of the named nodes.',
   'backup.made': 'A scheduled backup is whole.',
   'backup.failed': 'A scheduled backup has failed. It is tried again within 15 minutes.',
+  'https.listening': 'The node serves the domains on these ports.',
+  'domain.ordering': 'The leader begins or continues the order of a certificate.',
+  'domain.certified': 'A domain has a new certificate.',
+  'domain.failed': 'The order of a certificate has failed. It is repeated after a growing pause.',
+  'alert.sent': 'The webhook has taken a message about a finding.',
   's3.listening': 'The node serves the S3 API at `url`.',
   'objects.warning':
     'A chunk could not be read or written, or background work on objects has failed. Each `what` is logged at most once a minute.',

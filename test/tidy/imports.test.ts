@@ -109,6 +109,7 @@ imports('every package that the product imports is a dependency', () => {
     ...declared.peerDependencies,
     esbuild,
     // workerd itself supplies these modules to functions/workerd/inside/.
+    'cloudflare-internal:sockets': true,
     'workerd-d1': true,
     'workerd-workflows': true,
   }

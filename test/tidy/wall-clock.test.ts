@@ -16,7 +16,16 @@ const STAMP = /\bnew Date\(\)\.to\w*String\(/g
 const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/data/new-revisions.ts': [1, 'revisions after a restore must exceed those of a lost cluster'],
   'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
-  'cli/undo/when.ts': [1, 'a duration before now is compared with the times of points'],
+  'cli/output/moment.ts': [
+    1,
+    'a duration before now is compared with the times of points and logs',
+  ],
+  'cli/domains/choices.ts': [2, 'the dates of a certificate'],
+  'node/domains/certificates.ts': [
+    3,
+    'the dates of a certificate; a pause that outlasts the leader',
+  ],
+  'node/domains/node-domains.ts': [1, 'the dates of a certificate'],
   'client/coordination/clock.ts': [3, 'cron ticks; a lease also runs out during a suspend'],
   'client/coordination/ticks.ts': [1, 'whether a cron expression ever matches'],
   'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],

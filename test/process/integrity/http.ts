@@ -26,13 +26,15 @@ export class HttpClient {
   readonly #isTls: boolean
   readonly #headers: OutgoingHttpHeaders
   readonly #agent: Agent
+  readonly #servername: string
 
   /** Without a token, each request brings its own authorization. */
-  constructor(url: string, token?: string) {
+  constructor(url: string, token?: string, servername = '') {
+    this.#servername = servername
     this.#url = new URL(url)
     this.#isTls = this.#url.protocol === 'https:'
     this.#headers = { Host: this.host, ...(token && { Authorization: `Bearer ${token}` }) }
-    const options = { keepAlive: true, maxSockets: 4, ca: AUTHORITY, servername: '' }
+    const options = { keepAlive: true, maxSockets: 4, ca: AUTHORITY, servername }
     this.#agent = this.#isTls ? new TlsAgent(options) : new Agent(options)
   }
 
@@ -70,7 +72,9 @@ export class HttpClient {
    */
   async pipeline(requests: readonly (Request & { body?: Buffer })[]): Promise<Buffer[]> {
     const address = { host: '127.0.0.1', port: Number(this.#url.port) }
-    const socket = this.#isTls ? connectTls({ ...address, ca: AUTHORITY }) : connect(address)
+    const socket = this.#isTls
+      ? connectTls({ ...address, ca: AUTHORITY, servername: this.#servername })
+      : connect(address)
     await once(socket.setNoDelay(), this.#isTls ? 'secureConnect' : 'connect')
     for (const [at, { method, path, headers, body = Buffer.alloc(0) }] of requests.entries()) {
       const head = [

@@ -12,7 +12,11 @@ import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/node.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { GrpcClient } from '../../support/grpc.ts'
-import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
+import {
+  AUTHORITY,
+  LOCAL_CERTIFICATE,
+  NAMED_CERTIFICATES,
+} from '../../support/network/certificate.ts'
 import { patience } from '../../support/patience.ts'
 import {
   cleanUp,
@@ -43,11 +47,14 @@ const OBJECT_ROUNDS = [
   { role: 'follower', delivery: 'split', hasTls: false },
   { role: 'leader', delivery: 'slow', hasTls: false },
   { role: 'follower', delivery: 'slow', hasTls: true },
+  { role: 'follower', delivery: 'split', hasTls: true, isDomain: true },
 ] as const
 /** No request is retried, so the load must not cause an election. */
 const CALM = ['--heartbeat', '200ms', '--election', `${2 * patience()}s`]
 const NODES = rounds('nodes in each cluster', { short: 2, long: 3 })
 const HAND_OVERS = rounds('hand-overs', { short: 4, long: 12 })
+/** With TLS, the function is called through the port of `--https`. */
+const APP_DOMAIN = 'node.example'
 const SERVED = /served at (http:\S+)\/fn\//
 
 interface Cluster {
@@ -80,7 +87,7 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
     '127.0.0.1:0',
     '--s3-domain',
     'localhost',
-    ...(isTls ? tls : []),
+    ...(isTls ? [...tls, '--https', '127.0.0.1:0', '--http-port', '0'] : []),
   ]
   const nodes = startCluster(NODES, { runtime, args: ['--expect', `${NODES}`, ...args] })
   const urls = await Promise.all(nodes.map((node) => node.url()))
@@ -88,6 +95,26 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
   const env = nodes[0]?.options.env ?? {}
   const deployed = await raft(['deploy', 'bytes', fileWith('bytes.js', FUNCTION)], { env })
   assert.is(deployed.code, 0, deployed.stderr)
+  const domains = [
+    ['localhost', '--s3', LOCAL_CERTIFICATE],
+    [APP_DOMAIN, '--app=bytes', NAMED_CERTIFICATES[0]],
+  ] as const
+  for (const [name, target, { cert, key }] of isTls ? domains : []) {
+    const added = await raft(
+      [
+        'domain',
+        'add',
+        name,
+        target,
+        '--cert',
+        fileWith('cert', cert),
+        '--key',
+        fileWith('key', key),
+      ],
+      { env },
+    )
+    assert.is(added.code, 0, added.stderr)
+  }
   const token = (await raft(['token', '--role', 'write'], { env })).stdout.trim()
   const trust = isTls ? ['--tls-ca', fileWith('ca.pem', AUTHORITY)] : []
   const admin = await connect(urls, { topic: TOPIC, timeoutMs: DEADLINE_MS * patience() })
@@ -100,6 +127,10 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
 async function functionsUrl({ running }: NodeProcess): Promise<string> {
   const hasAddress = ({ text }: LogEvent) => SERVED.test(`${text}`)
   return SERVED.exec(`${(await running.waitForEvent('functions', hasAddress)).text}`)?.[1] as string
+}
+
+async function httpsUrl({ running }: NodeProcess): Promise<string> {
+  return `https://127.0.0.1:${(await running.waitForEvent('https.listening')).httpsPort}`
 }
 
 function nodeIn({ nodes, token }: Cluster, wanted: string): Promise<NodeProcess> {
@@ -123,7 +154,11 @@ async function withClients(
   // The relays draw at their own pace, so they must not share the dice of the values.
   const cuts = new Dice(dice.next())
   const port = await relayTo(await node.url(), delivery, cuts)
-  const functionsPort = await relayTo(await functionsUrl(node), delivery, cuts)
+  const functionsPort = await relayTo(
+    await (cluster.isTls ? httpsUrl : functionsUrl)(node),
+    delivery,
+    cuts,
+  )
   const common = { followLeader: false, timeoutMs: DEADLINE_MS * patience() }
   const target = ['--connect', port.url, '--token', token, ...trust]
   const clients = {
@@ -131,7 +166,7 @@ async function withClients(
     byTopic: await connect(port.url, { ...common, topic: TOPIC }),
     http: new HttpClient(port.url, token),
     grpc: new GrpcClient(port.url, { ca: AUTHORITY }),
-    functions: new HttpClient(functionsPort.url, token),
+    functions: new HttpClient(functionsPort.url, token, APP_DOMAIN),
   }
   clients.grpc.headers = { token }
   try {
@@ -204,9 +239,10 @@ async function checkRound(
 async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, round: number) {
   // Each runtime draws other sizes.
   const dice = new Dice(SEED * 100 + round + 20 * cluster.runtime.charCodeAt(0))
-  const endpoint = await endpointOf(await nodeIn(cluster, role))
+  const isDomain = 'isDomain' in (OBJECT_ROUNDS[round] ?? {})
+  const endpoint = await (isDomain ? httpsUrl : endpointOf)(await nodeIn(cluster, role))
   const port = await relayTo(endpoint, delivery, new Dice(dice.next()))
-  const http = new HttpClient(port.url)
+  const http = new HttpClient(port.url, undefined, isDomain ? 'localhost' : '')
   const client: S3Client = { http, credentials: cluster.credentials, dice: new Dice(dice.next()) }
   const [bucket, readers] = [`/round-${round}`, dice.shuffle(Object.entries(S3_READERS))]
   try {

@@ -1,0 +1,93 @@
+/** What the flags of `domain add` choose: where the domain leads, and whose certificate it has. */
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { askFiles } from '../../client/file-requests.ts'
+import type { Access } from '../../functions/host/access.ts'
+import { functionNames, recordAt } from '../../functions/store/versions.ts'
+import { readPair } from '../../node/gateway/certificate.ts'
+import { type Domain, validityOf } from '../../protocol/domains.ts'
+import { CommandError, type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
+
+type Target = Pick<Domain, 'kind' | 'to'>
+
+const ONE_TARGET = 'one of --app NAME, --bucket NAME and --s3'
+
+/** Without a flag, a domain keeps its target. */
+export async function targetOf(
+  invocation: Invocation,
+  access: Access,
+  name: string,
+  before: Target | null,
+): Promise<Target> {
+  const [app, bucket, isS3] = [
+    textFlag(invocation, 'app'),
+    textFlag(invocation, 'bucket'),
+    switchFlag(invocation, 's3'),
+  ]
+  if ([app !== null, bucket !== null, isS3].filter(Boolean).length > 1)
+    throw new UsageError(`a domain takes only ${ONE_TARGET}`)
+  if (isS3) return { kind: 's3', to: '' }
+  if (bucket !== null) {
+    const found = (await askFiles(access.client, 'buckets', {})).head.find(
+      (one) => one.name === bucket,
+    )
+    if (found === undefined) throw new CommandError('not-found', `there is no bucket ${bucket}`)
+    if (found.isPublic || found.publicPrefixes) return { kind: 'bucket', to: bucket }
+    throw new UsageError(
+      `a domain shows only public files, but ${bucket} has none`,
+      `raft-p2p bucket public ${bucket}`,
+    )
+  }
+  if (app === null && before !== null) return { kind: before.kind, to: before.to }
+  const apps = await functionNames(access)
+  if (app !== null && !apps.includes(app))
+    throw new CommandError('not-found', `there is no function ${app}`, 'Deploy it first')
+  const records = await Promise.all(apps.map((one) => recordAt(access, one)))
+  const to =
+    app ?? (apps.length === 1 ? apps[0] : records.find((one) => one?.hosts.includes(name))?.name)
+  if (to !== undefined) return { kind: 'app', to }
+  throw new UsageError(`${name} needs ${ONE_TARGET}, because the cluster has ${apps.length} apps`)
+}
+
+/** Returns only what the flags give. */
+export function sourceOf(
+  invocation: Invocation,
+  name: string,
+): Pick<Domain, 'acme' | 'email' | 'certificate'> {
+  const [acme = null, email = null, cert = null, key = null] = ['acme', 'email', 'cert', 'key'].map(
+    (flag) => textFlag(invocation, flag),
+  )
+  if (cert !== null || key !== null) {
+    if (cert === null || key === null)
+      throw new UsageError('--cert and --key must be given together')
+    if ((acme ?? email) !== null)
+      throw new UsageError('--acme and --email are for a domain without --cert')
+    return { certificate: ownCertificate({ cert, key }, name) }
+  }
+  if (acme !== null && !(/^https:\/\/.{1,2000}$/i.test(acme) && URL.canParse(acme)))
+    throw new UsageError(`--acme takes the https:// URL of a directory, not "${acme}"`)
+  if (email !== null && !/^[^\s@]{1,64}@[^\s@]{1,189}$/.test(email))
+    throw new UsageError(`--email takes an address, not "${email}"`)
+  return { ...(acme && { acme }), ...(email && { email }) }
+}
+
+function ownCertificate(
+  files: Readonly<Record<'cert' | 'key', string>>,
+  name: string,
+): Record<'cert' | 'key', string> {
+  const pair = readPair(files)
+  const [leaf, key] = [new X509Certificate(pair.cert), createPrivateKey(pair.key)]
+  if (!leaf.checkPrivateKey(key))
+    throw new UsageError(`${files.cert} and ${files.key} do not belong together`)
+  if (!leaf.checkHost(name))
+    throw new UsageError(
+      `the certificate must be for ${name}, but ${files.cert} is for ${leaf.subjectAltName ?? leaf.subject}`,
+    )
+  const { fromMs, toMs } = validityOf(pair.cert)
+  if (Date.now() < fromMs || Date.now() > toMs)
+    throw new UsageError(
+      `the certificate must be valid now, but ${files.cert} is from ${leaf.validFrom} to ${leaf.validTo}`,
+    )
+  const chain =
+    `${pair.cert}`.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
+  return { cert: `${chain.join('\n')}\n`, key: `${key.export({ type: 'pkcs8', format: 'pem' })}` }
+}

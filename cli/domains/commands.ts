@@ -1,0 +1,28 @@
+/** The command that serves host names over HTTPS. */
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT } from '../flags.ts'
+
+export const DOMAIN: CommandSpec = {
+  usage: 'domain [action] [name]',
+  help: 'serve an app, the S3 API or a bucket under a host name, with HTTPS',
+  forms: {
+    'domain list': 'list the domains with their certificates',
+    'domain add <name>': 'add or change one, and wait for its certificate',
+    'domain remove <name>': 'stop serving it, and delete its certificate',
+  },
+  flags: {
+    'app NAME': 'it leads to this app (default: the only one, or that with this --host)',
+    s3: 'it leads to the S3 API',
+    'bucket NAME': 'it leads to the public files of this bucket',
+    'email ADDRESS': 'the contact for the certificate authority',
+    'acme URL': "the authority's directory (default: that of the other domains, or Let's Encrypt)",
+    'cert FILE': 'your own certificate chain, PEM; no authority is asked',
+    'key FILE': 'its private key, PEM',
+    ...CLIENT,
+  },
+  notes: [
+    "The name's DNS records must lead to ports 80 and 443 of nodes that have --https.",
+    "Without --cert, `domain add` accepts the authority's terms of service.",
+  ],
+  load: async () => (await import('./domain.ts')).domain,
+}

@@ -1,0 +1,131 @@
+/** `raft-p2p domain`. It writes the domain's note, and the nodes do the rest (node/domains/). */
+import { isIP } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
+import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
+import { domainText } from '../../diagnosis/domains.ts'
+import { DOMAIN_NOTE, isDomain } from '../../protocol/domains.ts'
+import { noteValue } from '../../protocol/notes.ts'
+import type { DomainStatus } from '../../protocol/status.ts'
+import { CommandError, type Invocation, type Run, report, UsageError } from '../command.ts'
+import { changeNote, readNote } from '../connect/notes.ts'
+import { durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
+import { hostNameIn } from '../functions/addresses.ts'
+import { withAccess } from '../functions/functions.ts'
+import { sourceOf, targetOf } from './choices.ts'
+
+const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory'
+const ORDER_MS_MAX = 240_000
+const POLL_MS = 250
+
+export const domain: Run = async (invocation) => {
+  const [action = 'list', given] = invocation.args
+  if (action === 'list' && given === undefined) return list(invocation)
+  if ((action !== 'add' && action !== 'remove') || given === undefined)
+    throw new UsageError(
+      `domain takes list, add <name> or remove <name>, not "${invocation.args.join(' ')}"`,
+    )
+  const name = hostNameIn(given.trim().replace(/^https?:\/\/|\/$/gi, ''))
+  if (name === null || isIP(name) !== 0)
+    throw new UsageError(
+      `a domain must be a host name such as app.example.org, without a port, path or *, but is "${given}"`,
+    )
+  return action === 'add' ? add(invocation, name) : remove(invocation, name)
+}
+
+async function list(invocation: Invocation): Promise<number> {
+  const { domains = [] } = await withClient(
+    invocation,
+    'read',
+    (client) => client.status(),
+    OPERATOR,
+  )
+  const lines = domains.flatMap((one) => [
+    domainText(one),
+    ...(one.failure ? [`  ${one.failure}`] : []),
+  ])
+  return report(
+    invocation,
+    domains,
+    lines.map((line) => escapeControls(line)),
+  )
+}
+
+function add(invocation: Invocation, name: string): Promise<number> {
+  const source = sourceOf(invocation, name)
+  return withAccess(invocation, async (access) => {
+    const { client } = access
+    const { reports = [], domains = [] } = await client.status()
+    let authority: string | undefined
+    await changeNote(client, DOMAIN_NOTE + name, async (text) => {
+      if (!reports.some((one) => one.servesHttps))
+        throw new CommandError(
+          'bad-request',
+          'a domain needs a member with --https, but none that is up has it',
+          'Add --https to `join` or `service install` on the machines to which the DNS records lead',
+        )
+      const before = noteValue(text, isDomain)
+      const target = await targetOf(invocation, access, name, before)
+      if (source.certificate) return JSON.stringify({ ...target, ...source })
+      const acme =
+        source.acme ?? (before === null ? await usualAuthority(client, domains) : before.acme)
+      if (acme !== before?.acme) authority = acme
+      const kept = acme === before?.acme ? before : { certificate: before?.certificate }
+      return JSON.stringify({ ...kept, ...target, ...source, acme, failure: undefined })
+    })
+    if (authority)
+      invocation.io.stderr.write(
+        `Ordering a certificate from ${new URL(authority).host}, under its terms of service ...\n`,
+      )
+    const added = await untilCertified(
+      client,
+      name,
+      durationOf(invocation, 'timeout') ?? ORDER_MS_MAX,
+    )
+    return report(invocation, added, [domainText(added)])
+  })
+}
+
+async function usualAuthority(client: Client, domains: readonly DomainStatus[]): Promise<string> {
+  const other = domains.find(({ isAutomatic }) => isAutomatic)
+  return (
+    (other && noteValue(await readNote(client, DOMAIN_NOTE + other.name), isDomain)?.acme) ??
+    LETS_ENCRYPT
+  )
+}
+
+async function untilCertified(
+  client: Client,
+  name: string,
+  timeoutMs: number,
+): Promise<DomainStatus> {
+  for (
+    const endMs = performance.now() + timeoutMs;
+    performance.now() < endMs;
+    await pause(POLL_MS)
+  ) {
+    const found = (await client.status()).domains?.find((one) => one.name === name)
+    if (found?.failure !== undefined)
+      throw new CommandError(
+        'certificate',
+        `${name} has got no certificate: ${found.failure}`,
+        `The cluster keeps trying. To try at once: raft-p2p domain add ${name}`,
+      )
+    if (found?.isPending === false) return found
+  }
+  throw new CommandError(
+    'timeout',
+    `${name} has no certificate yet`,
+    'The order goes on. See: raft-p2p domain list',
+  )
+}
+
+function remove(invocation: Invocation, name: string): Promise<number> {
+  return withAccess(invocation, async ({ client }) => {
+    await changeNote(client, DOMAIN_NOTE + name, (text) => {
+      if (text === '') throw new CommandError('not-found', `there is no domain ${name}`)
+      return ''
+    })
+    return report(invocation, { name }, [`removed ${name}`])
+  })
+}

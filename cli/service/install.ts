@@ -1,0 +1,143 @@
+/** `service install` and `service uninstall`. Neither moves or deletes any data. */
+import { spawnSync } from 'node:child_process'
+import { chmodSync, chownSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { writeWhole } from '../../base/files/atomic-file.ts'
+import { escapeControls } from '../../base/text/escape.ts'
+import {
+  CommandError,
+  dataFlag,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  warn,
+} from '../command.ts'
+import { lowestPortOf, OWN_FLAGS, type Plan, planOf } from './plan.ts'
+import { Service } from './restart.ts'
+import { runProgram, Systemd, textAt, UNIT } from './systemd.ts'
+import { unitText } from './unit.ts'
+
+export const install: Run = async (invocation) => {
+  const systemd = new Systemd(invocation.io.env)
+  const plan = await planOf(invocation, systemd)
+  const [{ data, user }, unit] = [plan.unit, unitText(plan.unit)]
+  if (switchFlag(invocation, 'print')) {
+    invocation.io.stderr.write(`This unit reads the topic from ${systemd.topicPath}.\n`)
+    return report(invocation, { unit }, [unit.trimEnd()])
+  }
+  systemd.find()
+  systemd.refuseOther(data, plan.account.env)
+  if (systemd.isSystem) checkAccount(plan)
+  else prepareUser(invocation, plan)
+  const service = new Service(invocation, systemd, data)
+  const topic = `${plan.options.topic}\n`
+  const isSame =
+    systemd.pid() === (await service.node()).endpoint?.pid &&
+    textAt(systemd.unitPath) === unit &&
+    textAt(systemd.topicPath) === topic
+  if (isSame) systemd.control('enable', UNIT)
+  else {
+    await warnOfDroppedFlags(invocation, service, plan)
+    // A node without a leader serves nobody, and new flags may be what it needs.
+    const isServing = await service
+      .ask(async (client) => (await client.status()).leaderId !== null)
+      .catch(() => false)
+    if (isServing) await service.takeTurn()
+    writeFile(systemd.topicPath, topic, 0o600)
+    chownSync(systemd.topicPath, plan.account.uid, plan.account.gid)
+    writeFile(systemd.unitPath, unit, 0o644)
+    makeDataDirectory(plan)
+    systemd.control('daemon-reload')
+    systemd.control('enable', UNIT)
+    await service.restart()
+    if (isServing) await service.caughtUp()
+  }
+  const { name, clusterId } = await service.ask((client) => client.status())
+  return report(invocation, { name, unit: systemd.unitPath, data, user, changed: !isSame }, [
+    `${escapeControls(name)} ${isSame ? 'already runs' : 'runs'} as a service, under the user ${user}.`,
+    `  unit  ${systemd.unitPath}`,
+    `  data  ${data}`,
+    `  log   ${systemd.logCommand}`,
+    `${clusterId === null ? 'It looks for the other nodes. ' : ''}As ${user}, see: raft-p2p status`,
+  ])
+}
+
+export const uninstall: Run = async (invocation) => {
+  const systemd = new Systemd(invocation.io.env)
+  const { data, user } = systemd.require()
+  systemd.control('disable', '--now', UNIT)
+  rmSync(systemd.unitPath)
+  systemd.control('daemon-reload')
+  return report(invocation, { data }, [
+    'The service is removed. The node has stopped, and keeps its data and its membership.',
+    `To start it by hand as ${user}, add its flags to: raft-p2p join --topic-file ${systemd.topicPath} ${dataFlag(data)}`,
+  ])
+}
+
+function writeFile(path: string, text: string, mode: number): void {
+  if (mkdirSync(dirname(path), { recursive: true }) !== undefined) chmodSync(dirname(path), 0o755)
+  writeWhole(path, text)
+  chmodSync(path, mode)
+}
+
+/** The node creates its directory itself, unless only root may do that. */
+function makeDataDirectory({ unit: { data }, account: { uid, gid } }: Plan): void {
+  let parent = data
+  while (!existsSync(parent)) parent = dirname(parent)
+  if (parent === data || statSync(parent).uid === uid) return
+  mkdirSync(dirname(data), { recursive: true })
+  mkdirSync(data, { mode: 0o700 })
+  chownSync(data, uid, gid)
+}
+
+function checkAccount({ unit: { command, data }, account: { name, uid, gid } }: Plan): void {
+  if (existsSync(data) && statSync(data).uid !== uid)
+    throw new CommandError(
+      'not-permitted',
+      `${data} must belong to ${name}, but belongs to the user ${statSync(data).uid}`,
+      'Name its owner with --run-as, or change it with chown',
+    )
+  const [runtime = '', ...args] = command.slice(0, command.indexOf('join'))
+  if (spawnSync(runtime, [...args, '--version'], { uid, gid, cwd: '/' }).status === 0) return
+  throw new CommandError(
+    'not-permitted',
+    `${name} must be able to run ${runtime} ${args.join(' ')}, but is not`,
+    'Install Node and raft-p2p for all users',
+  )
+}
+
+function prepareUser({ io }: Invocation, { options, account }: Plan): void {
+  const port = lowestPortOf(options)
+  if (port < Number(textAt('/proc/sys/net/ipv4/ip_unprivileged_port_start') ?? 1024))
+    throw new CommandError(
+      'not-permitted',
+      `port ${port} needs a service of the system`,
+      'Run this with sudo',
+    )
+  try {
+    if (!existsSync(`/var/lib/systemd/linger/${account.name}`))
+      runProgram('loginctl', '--no-ask-password', 'enable-linger', account.name)
+  } catch {
+    warn(
+      io,
+      `the node runs only while you are logged in, until you run: sudo loginctl enable-linger ${account.name}`,
+    )
+  }
+}
+
+async function warnOfDroppedFlags(
+  { io }: Invocation,
+  service: Service,
+  { options }: Plan,
+): Promise<void> {
+  const flags = (await service.ask((client) => client.admin('flags')).catch(() => [])) as string[]
+  const dropped = flags.filter(
+    (one) => !options.explicit.has(one) && ![...OWN_FLAGS, 'name', 'log'].includes(one),
+  )
+  if (dropped.length > 0)
+    warn(
+      io,
+      `the node ran with --${dropped.join(', --')}, and the service does not. To keep a flag, run this again with it`,
+    )
+}

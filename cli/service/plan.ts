@@ -1,0 +1,187 @@
+/** Decides what `service install` sets up: whose node, with which data, topic and flags. */
+import { userInfo } from 'node:os'
+import { join, resolve } from 'node:path'
+import type { Owner } from '../../base/files/owner.ts'
+import { toHex } from '../../base/pure/hex.ts'
+import { dataRoot, holdsNode, readTopic, slotsFolder } from '../../directory/directory.ts'
+import { listNodes } from '../../directory/local-nodes.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { settleTopic } from '../../directory/settle-topic.ts'
+import { pathsOf } from '../../locate/find-cluster.ts'
+import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
+import { topicFrom } from '../../locate/named-topic.ts'
+import {
+  type GivenOptions,
+  JOIN_FLAGS,
+  type NodeOptions,
+  resolveOptions,
+} from '../../options/config.ts'
+import { refuseGuessable } from '../../options/guessable.ts'
+import { SWITCH } from '../../options/kinds.ts'
+import { deriveTopic, parseTopic } from '../../options/topic.ts'
+import { type Invocation, type Io, textFlag, UsageError } from '../command.ts'
+import { serveFlags } from '../node/serve-beside.ts'
+import { ownCommand } from '../own-command.ts'
+import { runProgram, type Systemd, textAt } from './systemd.ts'
+import { type Installed, installedIn, type Unit } from './unit.ts'
+
+export interface Account extends Owner {
+  readonly name: string
+  readonly env: Io['env']
+}
+
+export interface Plan {
+  readonly account: Account
+  readonly options: NodeOptions
+  readonly unit: Unit
+}
+
+/** The unit sets these itself, or has no use for them. */
+export const OWN_FLAGS = ['data', 'topic-file', 'default-topic-file', 'stay-left', 'repl']
+
+/** It changes nothing. Throws for flags that `join` would refuse. */
+export async function planOf(invocation: Invocation, systemd: Systemd): Promise<Plan> {
+  const { flags, io, config } = invocation
+  const before = installedIn(textAt(systemd.unitPath) ?? '')
+  const account = accountOf(invocation, systemd, before)
+  const root = dataRoot(account.env)
+  const given = givenOptions(invocation, flags)
+  const { data, topic } = await nodeOf(invocation, given, {
+    root,
+    before,
+    topicPath: systemd.topicPath,
+  })
+  const { isPhrase } = parseTopic(topic)
+  const options = resolveOptions(given, { topic, isPhrase, isTty: false })
+  if (isPhrase) refuseGuessable(options)
+  if (options.functions) serveFlags(options)
+  const command = [
+    ...program(),
+    ...['join', `--topic-file=${systemd.topicPath}`, `--data=${data}`, '--stay-left'],
+    ...(config ? [`--config=${resolve(config.path)}`] : []),
+    ...wordsOf(givenOptions({ flags, io }, flags)),
+  ]
+  const { NODE_EXTRA_CA_CERTS: authorities, PATH } = io.env
+  const env = {
+    RAFT_P2P_DATA_ROOT: root,
+    ...(authorities && { NODE_EXTRA_CA_CERTS: resolve(authorities) }),
+    ...(options.machineExec && PATH && { PATH }),
+  }
+  const workingDirectory = config || options.machineExec ? process.cwd() : null
+  const hasLowPort = lowestPortOf(options) < 1024
+  return {
+    account,
+    options,
+    unit: {
+      isSystem: systemd.isSystem,
+      user: account.name,
+      data,
+      command,
+      env,
+      workingDirectory,
+      hasLowPort,
+    },
+  }
+}
+
+export function lowestPortOf({ listen, s3, functions, https, httpPort }: NodeOptions): number {
+  const addresses = [
+    listen,
+    s3,
+    functions,
+    https === true ? { port: 443 } : https,
+    https && { port: httpPort },
+  ]
+  return Math.min(...addresses.flatMap((one) => (typeof one === 'object' && one?.port) || []))
+}
+
+/** The node keeps its user, so that its data need not move, and that user's commands find it. */
+function accountOf(
+  invocation: Invocation,
+  { isSystem }: Systemd,
+  before: Installed | null,
+): Account {
+  const [{ env }, own] = [invocation.io, userInfo()]
+  const wanted =
+    textFlag(invocation, 'run-as') ??
+    (isSystem ? (before?.user ?? env.SUDO_USER) : null) ??
+    own.username
+  if (wanted === own.username) return { ...own, name: wanted, env }
+  if (!isSystem) throw new UsageError('--run-as is for a service of the system: run this with sudo')
+  try {
+    const [name = '', , uid, gid, , HOME] = runProgram('getent', 'passwd', '--', wanted).split(':')
+    return { name, uid: Number(uid), gid: Number(gid), env: { ...env, HOME } }
+  } catch {
+    throw new UsageError(`--run-as takes a user of this machine, but there is no "${wanted}"`)
+  }
+}
+
+async function nodeOf(
+  invocation: Invocation,
+  given: GivenOptions,
+  {
+    root,
+    before,
+    topicPath,
+  }: Readonly<{ root: string; before: Installed | null; topicPath: string }>,
+): Promise<Record<'data' | 'topic', string>> {
+  const named = given.get('data')?.text ?? before?.data ?? null
+  const source =
+    topicOfFlags(invocation) ??
+    clusterOfSettings(invocation, given).topic ??
+    (before && ({ kind: 'file', value: topicPath } as const))
+  const wanted =
+    source && (await settleTopic(topicFrom(source), { data: named, dataRoot: root })).topic
+  const data = named === null ? await usualDirectory(root, wanted) : resolve(named)
+  const stored = data && readTopic(nodeDisk, data)
+  const topic = wanted ?? stored
+  if (data === null || topic === null)
+    throw new UsageError(
+      'a new node needs a topic: give it with --topic-file FILE',
+      'Make a random one with: raft-p2p topic',
+    )
+  if (before !== null && before.data !== data)
+    throw new UsageError(
+      `the service must keep its data in ${before.data}, but --data is ${data}`,
+      'To replace it, first run: raft-p2p service uninstall',
+    )
+  if (stored !== null && stored !== parseTopic(topic).text)
+    throw new UsageError(`the node in ${data} has another topic than the given one`)
+  return { data, topic }
+}
+
+/** Returns the directory of the user's only node, or else the one that `join` would take. */
+async function usualDirectory(root: string, topic: string | null): Promise<string | null> {
+  const key = topic === null ? undefined : toHex((await deriveTopic(topic)).discoveryKey)
+  const all = (await listNodes(nodeDisk, root, key)).filter(
+    ({ path, left }) => !left && holdsNode(nodeDisk, path),
+  )
+  const nodes = all.some(({ live }) => live) ? all.filter(({ live }) => live) : all
+  if (nodes.length > 1)
+    throw new UsageError(
+      `a service runs one node, but there are ${nodes.length}: choose with --data DIR\n  ${pathsOf(nodes)}`,
+    )
+  return nodes[0]?.path ?? (key === undefined ? null : join(slotsFolder(root, key), '1'))
+}
+
+/** The unit names the command as it was called, because an upgrade keeps that path. */
+function program(): string[] {
+  const [runtime, args] = ownCommand()
+  const script = resolve(process.argv[1] ?? '')
+  if (/\/(_npx|dlx|bunx-[^/]*)\//.test(script))
+    throw new UsageError(
+      `a service needs an installed raft-p2p, but this one is in a cache: ${script}`,
+      'Install it with npm install -g',
+    )
+  return [runtime, ...args.slice(0, -1), script]
+}
+
+function wordsOf(given: GivenOptions): string[] {
+  return JOIN_FLAGS.flatMap(({ flag, takes }) => {
+    const text = given.get(flag)?.text
+    if (text === undefined || OWN_FLAGS.includes(flag)) return []
+    if (takes === null || (takes.startsWith('[') && text === 'true'))
+      return SWITCH.read(text) ? `--${flag}` : []
+    return `--${flag}=${takes === 'FILE' || takes === 'DIR' ? resolve(text) : text}`
+  })
+}

@@ -1,0 +1,168 @@
+/** Restarts the service's node without an outage of its cluster. */
+import { setTimeout as pause } from 'node:timers/promises'
+import { escapeControls } from '../../base/text/escape.ts'
+import type { Client, NodeStatus } from '../../client/client.ts'
+import { diagnose } from '../../diagnosis/diagnosis.ts'
+import { directoryAt, type NodeDirectory } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { VERSION } from '../../options/version.ts'
+import { NOTE_SET_OPERATION, NOTES_LEVEL, RESTART_NOTE } from '../../protocol/notes.ts'
+import { CommandError, type Invocation, type Run, report, warn } from '../command.ts'
+import { readNote } from '../connect/notes.ts'
+import { durationOf, openNode } from '../connect/with-client.ts'
+import { stopNode } from '../node/own-node.ts'
+import { Systemd, UNIT } from './systemd.ts'
+
+const WAIT_MS = 600_000
+const LISTEN_MS_MAX = 60_000
+const ASK_MS = 5000
+const POLL_MS = 500
+/** A claim counts as abandoned when the cluster has been whole for this long under it. */
+const CLAIM_MS_MAX = 30_000
+
+export const restart: Run = async (invocation) => {
+  const systemd = new Systemd(invocation.io.env)
+  const service = new Service(invocation, systemd, systemd.require().data)
+  await service.takeTurn()
+  await service.restart()
+  const { name, version } = await service.caughtUp()
+  if (version !== VERSION)
+    warn(
+      invocation.io,
+      `the unit starts raft-p2p ${version}, but this is ${VERSION}: run \`service install\` again`,
+    )
+  return report(invocation, { name, version }, [
+    `${escapeControls(name)} runs raft-p2p ${version}, and has caught up`,
+  ])
+}
+
+/**
+ * Returns why the cluster needs this node now, or null. Fewer than three voters never spare one.
+ */
+export function whyNeeded(status: NodeStatus): string | null {
+  const { members, memberId, objects } = status
+  const voters = members.filter(({ role }) => role === 'voter')
+  const { toleratedFailures, nextFailure } = diagnose(status)
+  if (
+    voters.length >= 3 &&
+    toleratedFailures === 0 &&
+    voters.some((one) => one.memberId === memberId)
+  )
+    return nextFailure
+  const hasChunks = objects?.disks.some((one) => one.memberId === memberId && one.bytes > 0)
+  return objects && hasChunks && objects.fewestCopies < Math.min(2, objects.copiesWanted)
+    ? 'some files have no second copy within reach'
+    : null
+}
+
+export class Service {
+  readonly #invocation: Invocation
+  readonly #systemd: Systemd
+  readonly #data: string
+  readonly #endMs: number
+  #claim = ''
+
+  constructor(invocation: Invocation, systemd: Systemd, data: string) {
+    this.#invocation = invocation
+    this.#systemd = systemd
+    this.#data = data
+    this.#endMs = performance.now() + (durationOf(invocation, 'timeout') ?? WAIT_MS)
+  }
+
+  node(): Promise<NodeDirectory> {
+    return directoryAt(nodeDisk, this.#data, { discovery: '', slot: null })
+  }
+
+  async ask<T>(work: (client: Client) => Promise<T>): Promise<T> {
+    const client = await openNode(await this.node(), ASK_MS)
+    return work(client).finally(() => client.close())
+  }
+
+  /** Waits until the cluster can spare the node, and no other member restarts. */
+  async takeTurn(): Promise<void> {
+    if (!(await this.node()).live) return
+    let [seen, seenMs] = ['', 0]
+    await this.#until(
+      'the cluster cannot spare this node',
+      `Nothing was changed. To restart it anyway: ${this.#systemd.restartCommand}`,
+      async (client, { featureLevel, leaderId, members, name }) => {
+        const canClaim = featureLevel >= NOTES_LEVEL && leaderId !== null && members.length > 2
+        const ifText = canClaim ? await readNote(client, RESTART_NOTE) : ''
+        const reason = whyNeeded(await client.status())
+        if (ifText !== seen || reason !== null) [seen, seenMs] = [ifText, performance.now()]
+        if (reason !== null || !canClaim) return reason
+        if (ifText !== '' && performance.now() - seenMs < CLAIM_MS_MAX)
+          return 'another member restarts'
+        this.#claim = JSON.stringify({ name, id: crypto.randomUUID() })
+        return client
+          .admin(NOTE_SET_OPERATION, { name: RESTART_NOTE, text: this.#claim, ifText })
+          .then(
+            () => null,
+            () => 'another member restarts',
+          )
+      },
+    )
+  }
+
+  /** Also ends a node that was started by hand. Resolves when the service's node listens. */
+  async restart(): Promise<void> {
+    const systemd = this.#systemd
+    systemd.control('stop', UNIT)
+    const other = await this.node()
+    if (other.live) await stopNode(other)
+    systemd.control('start', UNIT)
+    const [pid, endMs] = [systemd.pid(), performance.now() + LISTEN_MS_MAX]
+    for (let node = await this.node(); node.endpoint === null; node = await this.node()) {
+      await pause(POLL_MS)
+      if (
+        pid === 0 ||
+        systemd.pid() !== pid ||
+        performance.now() > (node.live ? this.#endMs : endMs)
+      )
+        throw new CommandError(
+          'service',
+          `the service does not start:\n${systemd.lastLines().trim()}`,
+          `Its log: ${systemd.logCommand}`,
+        )
+    }
+  }
+
+  async caughtUp(): Promise<NodeStatus> {
+    let wanted: number | undefined
+    await this.#until(
+      'the node has not caught up',
+      'It runs. See: raft-p2p status',
+      async (client, { leaderId, reports, appliedIndex }) => {
+        wanted ??= reports?.find(({ memberId }) => memberId === leaderId)?.appliedIndex
+        if (leaderId === null || wanted === undefined) return 'it knows no leader'
+        if (appliedIndex < wanted) return 'it is behind the leader'
+        // A claim that stays only delays the next restart.
+        if (this.#claim !== '')
+          await client
+            .admin(NOTE_SET_OPERATION, { name: RESTART_NOTE, text: '', ifText: this.#claim })
+            .catch(() => {})
+        return null
+      },
+    )
+    return this.ask((client) => client.status())
+  }
+
+  /** Repeats `check` until it has no reason left to wait. A reason that lasts is printed once. */
+  async #until(
+    what: string,
+    hint: string,
+    check: (client: Client, status: NodeStatus) => Promise<string | null>,
+  ): Promise<void> {
+    for (let [polls, shown] = [0, '']; ; await pause(POLL_MS)) {
+      const reason = await this.ask(async (client) => check(client, await client.status())).catch(
+        ({ message }: Error) => message,
+      )
+      if (reason === null) return
+      if (performance.now() > this.#endMs)
+        throw new CommandError('timeout', `${what}: ${reason}`, hint)
+      if (++polls < 5 || reason === shown) continue
+      this.#invocation.io.stderr.write(`Waiting, because ${what}: ${escapeControls(reason)}\n`)
+      shown = reason
+    }
+  }
+}

@@ -1,0 +1,109 @@
+/** The service manager of the caller: the system's for root, and otherwise the user's own. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import { CommandError, type Io } from '../command.ts'
+import { type Installed, installedIn } from './unit.ts'
+
+export const UNIT = 'raft-p2p.service'
+const SYSTEM_UNIT = `/etc/systemd/system/${UNIT}`
+
+export function userUnitOf(env: Io['env']): string {
+  return join(configFolderOf(env), 'systemd/user', UNIT)
+}
+
+function configFolderOf({ XDG_CONFIG_HOME: folder, HOME }: Io['env']): string {
+  return folder?.startsWith('/') ? folder : join(HOME || homedir(), '.config')
+}
+
+export function textAt(path: string): string | null {
+  return existsSync(path) ? readFileSync(path, 'utf8') : null
+}
+
+/** Returns the program's output. Throws CommandError with its message. */
+export function runProgram(program: string, ...args: readonly string[]): string {
+  const env = { XDG_RUNTIME_DIR: `/run/user/${process.getuid?.()}`, ...process.env }
+  const { status, stdout, stderr, error } = spawnSync(program, args, { encoding: 'utf8', env })
+  if (status === 0) return stdout.trim()
+  throw new CommandError(
+    'service',
+    `${program} ${args.join(' ')} has failed: ${error?.message ?? stderr.trim()}`,
+  )
+}
+
+export class Systemd {
+  readonly isSystem = process.getuid?.() === 0
+  readonly unitPath: string
+  readonly topicPath: string
+  readonly #scope = this.isSystem ? [] : ['--user']
+  readonly #logs = [this.isSystem ? '--unit' : '--user-unit', 'raft-p2p']
+
+  constructor(env: Io['env']) {
+    this.unitPath = this.isSystem ? SYSTEM_UNIT : userUnitOf(env)
+    this.topicPath = join(this.isSystem ? '/etc' : configFolderOf(env), 'raft-p2p/topic')
+  }
+
+  get logCommand(): string {
+    return `${this.isSystem ? 'sudo ' : ''}journalctl ${this.#logs.join(' ')}`
+  }
+
+  get restartCommand(): string {
+    return `${this.isSystem ? 'sudo systemctl' : 'systemctl --user'} restart raft-p2p`
+  }
+
+  /** Returns null without a unit. Throws if the commands cannot work here. */
+  find(): Installed | null {
+    if (!existsSync('/run/systemd/system'))
+      throw new CommandError(
+        'platform',
+        'a service needs systemd, but it does not run on this machine',
+        'Let your own supervisor run: raft-p2p join',
+      )
+    const text = textAt(this.unitPath)
+    const installed = text === null ? null : installedIn(text)
+    if (text === null || installed !== null) return installed
+    throw new CommandError(
+      'service',
+      `${this.unitPath} was not written by \`service install\`, and is left alone`,
+      'To replace it, delete it, and run `service install` with its flags and --run-as its user',
+    )
+  }
+
+  require(): Installed {
+    const installed = this.find()
+    if (installed !== null) return installed
+    const hint = this.isSystem
+      ? 'For the service of your user, run this without sudo'
+      : "For the system's service, run this with sudo"
+    throw new CommandError('not-found', `there is no service ${this.unitPath}`, hint)
+  }
+
+  /** Refuses a second service for the same data. `env` is that of the node's user. */
+  refuseOther(data: string, env: Io['env']): void {
+    const path = this.isSystem ? userUnitOf(env) : SYSTEM_UNIT
+    if (installedIn(textAt(path) ?? '')?.data !== data) return
+    throw new CommandError(
+      'service',
+      `${path} already runs this node`,
+      `Remove that first: ${this.isSystem ? '' : 'sudo '}raft-p2p service uninstall`,
+    )
+  }
+
+  control(...args: readonly string[]): string {
+    return runProgram('systemctl', ...this.#scope, ...args)
+  }
+
+  /** The pid of the service's process, or 0. */
+  pid(): number {
+    return Number(this.control('show', '--property=MainPID', '--value', UNIT))
+  }
+
+  lastLines(): string {
+    return (
+      spawnSync('journalctl', [...this.#logs, '--lines=6', '--output=cat', '--quiet'], {
+        encoding: 'utf8',
+      }).stdout ?? ''
+    )
+  }
+}

@@ -2,20 +2,25 @@
  * The Buckets view: buckets, each member's share of the chunks, and missing copies. It never asks
  * for an object's content, which could be a hostile page.
  */
+
+import { useState } from 'preact/hooks'
 import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { CHECK_FILES, diskState, objectsOf, survivalText } from '../../diagnosis/objects.ts'
 import type { NodeStatus, ObjectsStatus } from '../../protocol/status.ts'
+import { BucketFiles } from './bucket-files.tsx'
 import { Card, Command, Figures, numberText, Problem, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 import { membersByName } from './statuses.ts'
 
 export function Buckets({ store, status }: { store: Store; status: NodeStatus }) {
   const objects = objectsOf(status)
+  const [chosen, choose] = useState<string | null>(null)
   return (
     <>
       {objects !== null && <Copies objects={objects} />}
-      <BucketList store={store} status={status} />
+      <BucketList {...{ store, status, chosen, choose }} />
+      {chosen !== null && <BucketFiles key={chosen} store={store} bucket={chosen} />}
       {objects !== null && <Disks status={status} objects={objects} />}
     </>
   )
@@ -46,13 +51,25 @@ function Copies({ objects }: { objects: ObjectsStatus }) {
   )
 }
 
-function BucketList({ store, status }: { store: Store; status: NodeStatus }) {
+function BucketList({
+  store,
+  status,
+  chosen,
+  choose,
+}: {
+  store: Store
+  status: NodeStatus
+  chosen: string | null
+  choose: (name: string) => void
+}) {
   const { value, problem } = useReading(store, async ({ signal }) => {
     const { head } = await askFiles(store.client, 'buckets', {}, { ...(signal && { signal }) })
     return head
   })
   const rows = value?.map(({ name, objects, bytes, isPublic, publicPrefixes, createdMs }) => [
-    <b key="name">{name}</b>,
+    <button key="name" type="button" aria-pressed={name === chosen} onClick={() => choose(name)}>
+      {name}
+    </button>,
     numberText(objects),
     bytes === null ? '–' : sizeText(bytes),
     isPublic || publicPrefixes ? (

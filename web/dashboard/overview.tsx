@@ -11,6 +11,7 @@ import { Card, Figures, numberText, Scroller, timeText } from './elements.tsx'
 import type { LiveCluster } from './live-cluster.ts'
 import { type Columns, MemberTable } from './members.tsx'
 import { leaderName, membersByName } from './statuses.ts'
+import { Apps, Upkeep } from './upkeep.tsx'
 
 const CHARTS: Readonly<Record<string, readonly Line[]>> = {
   'Requests a second': [
@@ -62,6 +63,8 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
           </Card>
         ))}
       </div>
+      <Apps status={status} />
+      <Upkeep status={status} />
     </>
   )
 }

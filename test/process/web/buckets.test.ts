@@ -45,6 +45,11 @@ buckets('it shows buckets, disks and missing copies, and serves no object', asyn
   await shows(page, 'Buckets', /photos23\.0 MiBprivate/)
   await shows(page, 'Copies', /survives the loss of 2 members.*Chunks2Missing copies0/)
   await shows(page, 'Disks', /(3\.0 MiB.*has room.*){3}/)
+  await raw(endpoints[0], credentials, { method: 'PUT', path: '/photos/2026/%3Cb%3E', body: 'a' })
+  await page.getByRole('button', { name: 'photos', exact: true }).click()
+  await shows(page, 'Files of photos', /index\.html.*public.*large3\.0 MiB/)
+  await page.getByRole('button', { name: '2026/' }).click()
+  await shows(page, 'Files of photos', 'Reads<b>1 B')
   assert.equal(await axeFindings(page), [])
   assert.equal(errors, [])
 

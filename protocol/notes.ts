@@ -3,7 +3,6 @@
  * backups, the domains with their private keys, and the webhook. No read or write token can see
  * them, they need no key-value store, and a member knows them without a quorum.
  */
-import { decodeJson } from '../base/json.ts'
 import type { Shape } from '../base/pure/shapes.ts'
 
 export const NOTES_LEVEL = 4
@@ -28,6 +27,10 @@ export interface NoteChange {
 
 /** Returns null for a note that is absent, or has another shape. */
 export function noteValue<T>(text: string, fits: Shape<T>): T | null {
-  const value = text && decodeJson(new TextEncoder().encode(text))
-  return fits(value) ? value : null
+  try {
+    const value: unknown = text && JSON.parse(text)
+    return fits(value) ? value : null
+  } catch {
+    return null
+  }
 }

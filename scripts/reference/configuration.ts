@@ -45,7 +45,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_ELECT_TOKEN: 'Set by `elect` for the command that it runs: the fencing token.',
   RAFT_P2P_DEMO_FOLDER: null,
   SUDO_USER: 'The default of `service install --run-as`.',
-  RAFT_P2P_IN_SHELL: 'Internal: the shell sets it for the commands that it runs.',
+  RAFT_P2P_IN_SHELL: null,
 }
 
 /** `env.NAME`, and `'RAFT_P2P_NAME'` as a whole string. */

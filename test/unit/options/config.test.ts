@@ -112,6 +112,7 @@ test('every flag is an environment variable and a key of the file', () => {
     'network-user': '10.0.0.0/8=app',
     'machine-timeout': '2s',
     s3: '127.0.0.1:7780',
+    https: '127.0.0.1:8443',
     'repair-rate': '1MiB',
     'scrub-interval': '1d',
     functions: '127.0.0.1:7790',

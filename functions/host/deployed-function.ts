@@ -73,6 +73,8 @@ const IDLE_MS_DEFAULT = 30_000
  * twenty deploys must not leave twenty processes.
  */
 const UNUSED_MS_MAX = 3000
+/** A stateful function is slower to start, and so waits this many times as long. */
+const SLEEP_FACTOR = 10
 const RESTART_MS_MIN = 500
 const RESTART_MS_MAX = 30_000
 const RECOVERY_MS_MAX = 2000
@@ -114,6 +116,8 @@ export class DeployedFunction {
    */
   #following: Promise<void> = Promise.resolve()
   #isOver = false
+  /** It is set while a stateful function sleeps, and aborts when a process starts. */
+  #sleep: AbortController | null = null
 
   /**
    * `isNew` means that the function was deployed while this host ran, and is started at once.
@@ -148,6 +152,7 @@ export class DeployedFunction {
         throw new Error(`the function ${stoppedText(name, stopped)}`)
       await pause(POLL_MS)
     }
+    while (this.running?.rest?.isQuiet) await this.running.rest.rouse()
     // Try twice, because a new version may supersede the start that this call waits for.
     for (let starts = 0; this.running === null; starts++) {
       if (this.#served !== null && starts < 2) {
@@ -191,6 +196,7 @@ export class DeployedFunction {
    */
   async end(): Promise<void> {
     this.#isOver = true
+    this.#sleep?.abort()
     this.#served = null
     this.#listen()
     this.#replace(null, REMOVED_MS_MAX)
@@ -225,7 +231,7 @@ export class DeployedFunction {
         this.#serve(version)
         this.#parts.changed()
       })
-      if (this.#served === null) this.#starting = this.#awaited(tried)
+      if (this.#served === null || this.#sleep !== null) this.#starting = this.#awaited(tried)
       await tried
       if (this.#served === version) return
       // A version that has run before usually waits for the end of an outage, and must be back soon
@@ -258,6 +264,7 @@ export class DeployedFunction {
    */
   async #start(version: Version): Promise<Running | null> {
     const { name, version: number } = version.record
+    this.#sleep?.abort()
     try {
       version.packed ??= await packedSourceOf(this.deployment.access.client, version.record)
       const { writeToken } = this.deployment.access
@@ -304,13 +311,17 @@ export class DeployedFunction {
     const { urls, tls, adopt, engine, trustedProxies = [], unconfined = false } = this.#parts
     if (engineOf(record) === 'workerd') {
       const isProxy = trustedProxies.length === 0 ? () => false : inNetworks(trustedProxies)
-      return new WorkerdProcess({
-        engine,
-        record,
-        source,
+      const process: Running = new WorkerdProcess({
+        ...{ engine, record, source, ...events },
         trust: { peerKey: randomUUID(), isProxy },
-        ...events,
+        sleepAfterMs: SLEEP_FACTOR * (this.#parts.idleMs ?? IDLE_MS_DEFAULT),
+        asleep: () => {
+          if (this.running !== process) return
+          this.running = null
+          this.#sleep = new AbortController()
+        },
       })
+      return process
     }
     const { name, bindings, settings, secrets } = record
     const token = this.deployment.access.writeToken
@@ -326,12 +337,17 @@ export class DeployedFunction {
   }
 
   /**
-   * A stateful function always runs, because its alarms, queues and workflows do not wait for a
-   * request.
+   * A stateful function runs unless it sleeps, because its alarms, queues and workflows do not wait
+   * for a request.
    */
   async #keepRunning(): Promise<void> {
     while (!this.#isOver) {
-      if (isStateful(this.#served?.record.bindings.workerd))
+      const sleep = this.#sleep
+      // If the alarms cannot be followed, the function wakes.
+      if (sleep !== null)
+        await this.#parts.engine.untilNeeded(this.record.name, sleep.signal).catch(() => {})
+      if (this.#sleep === sleep) this.#sleep = null
+      if (this.running === null && isStateful(this.#served?.record.bindings.workerd))
         await this.wake(() => {}).catch(() => {})
       await pause(RESTART_MS_MIN, null, { ref: false })
     }

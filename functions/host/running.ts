@@ -12,6 +12,8 @@ export interface Running {
    * longer needed.
    */
   readonly ended: Promise<string>
+  /** A stateful instance that is quiet must be roused before it gets work. */
+  readonly rest?: { readonly isQuiet: boolean; rouse(): Promise<void> } | undefined
   /** Proxies a request. `entry` is given if it comes from another function's binding. */
   request(incoming: IncomingMessage, outgoing: ServerResponse, entry?: string): void
   upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, entry?: string): void

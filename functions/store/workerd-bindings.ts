@@ -68,8 +68,7 @@ export interface WorkerdBindings {
 }
 
 /**
- * Whether the version keeps data in its bucket. Its instances then form a workerd cluster, and
- * always run.
+ * Whether the version keeps data in its bucket. Its instances then form a workerd cluster.
  */
 export function isStateful(bindings: WorkerdBindings | undefined): boolean {
   if (bindings === undefined) return false

@@ -14,6 +14,8 @@ import type { WorkerdChild } from './child.ts'
 import { serveBucket } from './cluster/bucket-proxy.ts'
 import { Membership } from './cluster/membership.ts'
 import { Peers } from './cluster/peers.ts'
+import { Registry } from './cluster/registry.ts'
+import { mustStayAwake, untilNeeded } from './cluster/sleep.ts'
 import { writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
 import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
@@ -73,6 +75,21 @@ export class WorkerdEngine {
     this.#folders.tend(record, child, output)
     await membership?.ready()
     return membership
+  }
+
+  mustStayAwake(name: string, child: WorkerdChild, withinMs: number): Promise<boolean> {
+    return mustStayAwake(
+      this.#link.admin(),
+      name,
+      join(child.folder.path, FOLDERS.objects),
+      withinMs,
+    )
+  }
+
+  /** Waits while a function may sleep. */
+  async untilNeeded(name: string, end: AbortSignal): Promise<void> {
+    const { admin } = this.#link
+    await untilNeeded(admin(), new Registry(admin, (await this.#link.ports()).sharedKey), name, end)
   }
 
   async reportProgress({ key, lease, done }: Progress): Promise<void> {

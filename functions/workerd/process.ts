@@ -18,6 +18,7 @@ import type { FunctionRecord } from '../store/record.ts'
 import type { Source, WorkerdSource } from '../store/source.ts'
 import { WorkerdChild } from './child.ts'
 import type { Membership } from './cluster/membership.ts'
+import type { Rest } from './cluster/rest.ts'
 import { RPC_HOST, SCHEME_HEADER, TARGET_HEADER } from './config/config.ts'
 import type { WorkerdEngine } from './engine.ts'
 import { Output } from './output.ts'
@@ -27,6 +28,10 @@ export interface WorkerdProcessParts extends RunningEvents {
   readonly record: FunctionRecord
   readonly source: Source
   readonly trust: Trust
+  /** A stateful function may sleep after this time without work. */
+  readonly sleepAfterMs: number
+  /** Called when the process is stopped for that. */
+  readonly asleep: () => void
 }
 
 /**
@@ -45,7 +50,11 @@ const RPC_GRACE_MS = 1000
 /** One statement or the commit of `raft-p2p d1` may block the process for this much longer. */
 const STATEMENT_MS_MAX = 60_000
 
+/** A quiet instance is examined this often, because its peers may wake its objects. */
+const QUIET_CHECK_MS = 10_000
+
 export class WorkerdProcess implements Running {
+  rest: Rest | undefined
   readonly ready: Promise<void>
   readonly ended: Promise<string>
   readonly #child = new WorkerdChild()
@@ -67,8 +76,19 @@ export class WorkerdProcess implements Running {
   #usedMs: number | null = null
   #reportedMs = -1
   #isRetired = false
+  readonly #sleepAfterMs: number
+  #examinedMs = 0
 
-  constructor({ engine, record, source, trust, printed, idle }: WorkerdProcessParts) {
+  constructor({
+    engine,
+    record,
+    source,
+    trust,
+    printed,
+    idle,
+    sleepAfterMs,
+    asleep,
+  }: WorkerdProcessParts) {
     this.#output = new Output(source, record.secrets, printed)
     this.#output.progressed = (progress) => {
       if (this.#reportedMs === this.#watchdog.nowMs) return
@@ -82,11 +102,19 @@ export class WorkerdProcess implements Running {
     this.#trust = trust
     this.#memoryMb = record.memoryMb ?? MEMORY_MB
     this.#idle = idle
+    this.#sleepAfterMs = Math.max(WAIT_UNTIL_MS, sleepAfterMs)
     this.ended = this.#child.ended
     this.ready = engine
       .start(this.#child, record, source.workerd as WorkerdSource, this.#output)
       .then((membership) => {
         this.#membership = membership
+        this.rest = membership?.restWith({
+          isBusy: () => engine.mustStayAwake(record.name, this.#child, this.#sleepAfterMs),
+          stop: () => {
+            asleep()
+            this.kill()
+          },
+        })
         this.#watchdog.watch(this, () => this.#check())
         this.#held = Promise.resolve(membership?.predecessorsLeft()).then(() => {
           this.#held = null
@@ -203,6 +231,25 @@ export class WorkerdProcess implements Running {
     return forwarder
   }
 
+  /** It is negative while there is work. */
+  get #idleMs(): number {
+    return this.#open.requests + this.#open.sockets > 0
+      ? -1
+      : this.#watchdog.nowMs - (this.#usedMs ?? 0)
+  }
+
+  #restIfIdle(rest: Rest): void {
+    const { nowMs } = this.#watchdog
+    const isIdle = (): boolean => !this.#isRetired && this.#idleMs >= this.#sleepAfterMs
+    if (
+      !isIdle() ||
+      nowMs - this.#examinedMs < (rest.isQuiet ? QUIET_CHECK_MS : this.#sleepAfterMs)
+    )
+      return
+    this.#examinedMs = nowMs
+    void rest.examine(isIdle)
+  }
+
   #check(): void {
     const ignore = (): void => {}
     this.#child.ask('/ping').then(
@@ -217,8 +264,9 @@ export class WorkerdProcess implements Running {
       if (sizeMb > this.#memoryMb) this.kill(`it took more than ${this.#memoryMb} MB of memory`)
     }, ignore)
     if (this.#membership?.isBlocked) this.kill('its loopback port is in use on another machine')
-    if (this.#membership !== null || this.#open.requests + this.#open.sockets > 0) return
-    const idleMs = this.#watchdog.nowMs - (this.#usedMs ?? 0)
+    if (this.rest !== undefined) return this.#restIfIdle(this.rest)
+    const idleMs = this.#idleMs
+    if (idleMs < 0) return
     if (!this.#isRetired) this.#idle(idleMs, this.#usedMs !== null)
     else if (this.#usedMs === null || idleMs >= WAIT_UNTIL_MS) this.kill()
   }

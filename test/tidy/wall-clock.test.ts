@@ -20,6 +20,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
     1,
     'a duration before now is compared with the times of points and logs',
   ],
+  'functions/workerd/cluster/sleep.ts': [2, 'alarms are set by the wall clock'],
   'cli/domains/choices.ts': [2, 'the dates of a certificate'],
   'node/domains/certificates.ts': [
     3,

@@ -16,6 +16,7 @@ import type { HostLease } from './lease.ts'
 import type { NodeRecord, NodeRecords } from './node-records.ts'
 import type { Peers } from './peers.ts'
 import { type Instance, STAGES } from './registry.ts'
+import { Rest, type RestParts } from './rest.ts'
 import { openTunnel, randomAddress, type Tunnel } from './tunnel.ts'
 
 const ADDRESS_TRIES_MAX = 100
@@ -39,6 +40,7 @@ export class Membership {
   #revision = 0
   #predecessors: readonly NodeRecord[] = []
   #tunnel: Tunnel | null = null
+  #follow = (): void => {}
 
   /** Each membership must `leave`, also if `join` fails. */
   constructor(peers: Peers, { name, version }: FunctionRecord, failed: AbortSignal) {
@@ -98,8 +100,13 @@ export class Membership {
       if (this.#tunnel === null) continue
       this.#instance = { ...this.#instance, address }
       if (await this.#announce(STAGES.starting)) {
-        // Once this host sees its own key, it has tunnels to all earlier instances.
-        await peers.until(() => this.#all.some((one) => one.address === address), HOLD_MS_MAX)
+        // Once this host sees its own key, it has tunnels to all earlier instances. Those that
+        // rest must wake or stop first (rest.ts).
+        await peers.until(
+          () =>
+            this.#all.some((one) => one.address === address) && !this.#all.some((one) => one.rest),
+          HOLD_MS_MAX,
+        )
         await peers.expireDead(name, address)
         if (this.#isSuccessor) this.#predecessors = await this.#records.live()
         return address
@@ -124,6 +131,18 @@ export class Membership {
       )
     if (this.#isSuccessor)
       await this.#peers.until(() => this.#older.every(hasSuccessor), OTHERS_START_MS_MAX)
+  }
+
+  /** Call it once, after `ready`. */
+  restWith(parts: Pick<RestParts, 'isBusy' | 'stop'>): Rest {
+    const rest = new Rest({
+      ...parts,
+      announce: (rest) => this.#announce(STAGES.ready, rest),
+      putAllToSleep: () => this.#peers.registry.putToSleep(this.#instance.name),
+    })
+    this.#follow = () => rest.follow(this.#all)
+    this.#peers.followers.add(this.#follow)
+    return rest
   }
 
   /** Resolves when the process may get its first request. */
@@ -177,6 +196,7 @@ export class Membership {
     // The port is freed last, so that no other instance of this host has the address while its key
     // is removed.
     this.#tunnel?.close()
+    this.#peers.followers.delete(this.#follow)
     this.#peers.leave(name)
   }
 
@@ -194,9 +214,9 @@ export class Membership {
     return this.#older.some(({ member }) => member === this.#instance.member)
   }
 
-  async #announce(stage: number): Promise<boolean> {
+  async #announce(stage: number, rest?: 'quiet'): Promise<boolean> {
     const revision = await this.#peers.registry.put(
-      { ...this.#instance, stage },
+      { ...this.#instance, stage, rest },
       this.lease.id,
       this.#revision,
     )

@@ -30,6 +30,8 @@ export class Peers {
   blocked: readonly string[] = []
   readonly lease: HostLease
   readonly registry: Registry
+  /** These are called after each reading of the registry. */
+  readonly followers = new Set<() => void>()
   readonly #link: NodeLink
   /** The functions that run here, each with the number of its instances. */
   readonly #functions = new Map<string, { readonly records: NodeRecords; count: number }>()
@@ -122,6 +124,7 @@ export class Peers {
         )
         await this.#updateTunnels(instances)
         this.#instances = instances
+        for (const follow of this.followers) follow()
         await Promise.race([
           this.registry.changed(revision, round.signal),
           SYSTEM_CLOCK.wait(suspect.size > 0 ? RETRY_MS : RECHECK_MS, round.signal),

@@ -19,6 +19,8 @@ export interface Instance {
   readonly member: number
   readonly address: string
   readonly stage: number
+  /** It is absent while the instance takes work (rest.ts). */
+  readonly rest?: 'quiet' | 'asleep' | undefined
   /** It is equal for hosts that share their loopback addresses. */
   readonly machine: string
 }
@@ -56,6 +58,27 @@ export class Registry {
       do: [['put', key, encrypt(instance, key, this.#sharedKey), { lease }]],
     })
     return outcome.succeeded ? outcome.revision : null
+  }
+
+  /** Marks a function's instances as asleep: all at once, and only if each is still quiet. */
+  async putToSleep(name: string): Promise<void> {
+    const { instances, revision: listed } = await this.list()
+    const steps = []
+    for (const instance of instances.filter((one) => one.name === name)) {
+      const key = PREFIX + instance.address
+      const { lease, revision = 0 } = (await this.#client().getItem(key)) ?? {}
+      if (instance.rest !== 'quiet' || !lease || revision > listed) return
+      steps.push({
+        key,
+        lease,
+        revision,
+        value: encrypt({ ...instance, rest: 'asleep' }, key, this.#sharedKey),
+      })
+    }
+    await this.#client().txn({
+      if: steps.map(({ key, revision }) => [key, 'revision', '=', revision]),
+      do: steps.map(({ key, value, lease }) => ['put', key, value, { lease }]),
+    })
   }
 
   /** Deletes the key, unless another host has taken the address meanwhile. */

@@ -1,0 +1,66 @@
+/**
+ * Stops the instances of an idle stateful function, without failing a call. An instance may own
+ * objects that the others use, so all stop together:
+ *
+ *   awake -> quiet    it has had no work for long, runs no object, and no alarm is near
+ *   quiet -> awake    work arrives, or another instance starts. Both wait for this step
+ *   quiet -> asleep   all are quiet. Each host then kills its instance
+ *
+ * Each step is a compare-and-swap of the instance's key, so only one of the last two can succeed.
+ */
+import { type Instance, STAGES } from './registry.ts'
+
+export interface RestParts {
+  /** Returns false if the instance's key has changed. */
+  readonly announce: (rest: 'quiet' | undefined) => Promise<boolean>
+  readonly putAllToSleep: () => Promise<void>
+  /** Whether the instance has work that the host does not see. */
+  readonly isBusy: () => Promise<boolean>
+  readonly stop: () => void
+}
+
+export class Rest {
+  /** While it is true, the instance must get no work. */
+  isQuiet = false
+  readonly #parts: RestParts
+  #last: Promise<void> = Promise.resolve()
+
+  constructor(parts: RestParts) {
+    this.#parts = parts
+  }
+
+  /** Becomes or stays quiet if that is right. `isIdle` tells whether the host has given no work. */
+  async examine(isIdle: () => boolean): Promise<void> {
+    if (await this.#parts.isBusy().catch(() => true)) return this.rouse()
+    return this.#inTurn(async () => {
+      if (this.isQuiet || !isIdle()) return
+      this.isQuiet = true
+      // After an unknown outcome it must count as quiet. `rouse` finds out.
+      await this.#parts.announce('quiet').catch(({ maybeApplied }) => {
+        this.isQuiet = maybeApplied !== false
+      })
+    })
+  }
+
+  /** Resolves when the instance is awake, or has been stopped. */
+  rouse(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (!this.isQuiet) return
+      if (await this.#parts.announce(undefined).catch(() => false)) this.isQuiet = false
+      else this.#parts.stop()
+    })
+  }
+
+  /** Call it with the function's instances whenever they may have changed. */
+  follow(all: readonly Instance[]): void {
+    if (!this.isQuiet) return
+    if (all.every(({ rest }) => rest === 'quiet')) this.#parts.putAllToSleep().catch(() => {})
+    else if (all.some(({ rest, stage }) => rest === 'asleep' || stage === STAGES.starting))
+      void this.rouse()
+  }
+
+  #inTurn(step: () => Promise<void>): Promise<void> {
+    this.#last = this.#last.then(step)
+    return this.#last
+  }
+}

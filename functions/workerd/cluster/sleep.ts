@@ -1,0 +1,87 @@
+/** When a stateful function may sleep, and when it must wake without a request. */
+import { readdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Client } from '../../../client/client.ts'
+import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
+import { askFiles } from '../../../client/file-requests.ts'
+import { linkedSignal } from '../../../client/signals.ts'
+import { bucketOf } from '../account.ts'
+import { type Registry, STAGES } from './registry.ts'
+
+/**
+ * After a sleep each database and alarm is written again, so with more the function stays awake.
+ */
+const DATABASE_BYTES_MAX = 8 * 2 ** 20
+const ALARMS_MAX = 100
+/** A new instance needs a few seconds to take over the alarms. */
+const LEAD_MS = 20_000
+/** The wall clock may jump, so it is read again after this time. */
+const CLOCK_MS = 5000
+
+/**
+ * Returns when an instance must run for the next alarm, queued message or step of a Workflow.
+ * workerd lists each as `v1/alarms/NODE/TIME/...`, where TIME is a letter for the length, and the
+ * milliseconds in hex. An entry may be early, but is never late. An unknown form counts as due.
+ */
+async function dueMsOf(client: Client, name: string): Promise<number> {
+  const { files } = (
+    await askFiles(client, 'list', {
+      bucket: bucketOf(name),
+      prefix: 'v1/alarms/',
+      delimiter: '',
+      after: '',
+    })
+  ).head
+  const times = files.map(({ key }) =>
+    Number.parseInt(/^v1\/alarms\/\w+\/[a-p]([\da-f]+)\//.exec(key)?.[1] ?? '0', 16),
+  )
+  return files.length > ALARMS_MAX ? 0 : Math.min(...times) - LEAD_MS
+}
+
+/** workerd deletes an object's WAL when it evicts the object, which a timer or socket prevents. */
+export async function mustStayAwake(
+  client: Client,
+  name: string,
+  objectsFolder: string,
+  withinMs: number,
+): Promise<boolean> {
+  let bytes = 0
+  for (const file of await readdir(objectsFolder, { recursive: true })) {
+    if (file.endsWith('.sqlite')) bytes += (await stat(join(objectsFolder, file))).size
+    if (bytes > DATABASE_BYTES_MAX || /[\da-f]{64}\.sqlite-wal$/.test(file)) return true
+  }
+  return (await dueMsOf(client, name)) < Date.now() + withinMs
+}
+
+/**
+ * Resolves shortly before an alarm, or when another host runs the function, so that this one can
+ * take over. Only an instance sets alarms, so they are read again only when the registry changes.
+ */
+export async function untilNeeded(
+  client: Client,
+  registry: Registry,
+  name: string,
+  end: AbortSignal,
+): Promise<void> {
+  while (!end.aborted) {
+    const { instances, revision } = await registry.list()
+    if (
+      instances.some(
+        (one) => one.name === name && one.stage === STAGES.ready && one.rest !== 'asleep',
+      )
+    )
+      return
+    const [dueMs, round] = [await dueMsOf(client, name), linkedSignal(end)]
+    const due = async (): Promise<boolean> => {
+      while (Date.now() < dueMs && !round.signal.aborted)
+        await SYSTEM_CLOCK.wait(CLOCK_MS, round.signal)
+      return true
+    }
+    if (
+      await Promise.race([due(), registry.changed(revision, round.signal)]).finally(() =>
+        round.abort(),
+      )
+    )
+      return
+  }
+}

@@ -70,9 +70,8 @@ async function small(): Promise<void> {
   await inTurns<Target>(sides, rounds, async (side) => ({
     '4 KiB GET/s': await rateOf(side, { seconds }, get),
   }))
-  // The larger size is above the limit of inline objects, and so shows what a small PUT costs once
-  // their share is full.
-  for (const kib of [4, 20]) {
+  // Only the first size is stored inline.
+  for (const kib of [4, 20, 256]) {
     await inTurns<Target>(sides, rounds, async (side) => ({
       [`${kib} KiB PUT/s`]: await rateOf(side, { seconds }, (send) =>
         send('PUT', `/bench/${kib}-${randomInt(20_000)}`, randomBytes(kib * 1024)),

@@ -26,7 +26,7 @@ export function backupFindings({ backup, points }: NodeStatus): Finding[] {
         : `The last whole one is ${durationText(backup.ageMs)} old.`
     const what = backup.failure
       ? `has failed: ${backup.failure}`
-      : 'is late: it still runs, or the member with its folder is down or was removed'
+      : 'is late: it still runs, or the member with its folder is down'
     const steps = [
       step('Fix the cause. A failed run is repeated by itself'),
       step(

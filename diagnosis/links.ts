@@ -161,7 +161,10 @@ function outOfReach(
   const time = forMs === 0 ? '' : ` for ${durationText(forMs)}`
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
   const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
-  const start = step(`On ${names}, start the node as before: same topic, flags and data`, JOIN)
+  const start = step(
+    `On ${names}, start the node as before: by \`raft-p2p service restart\`, or by hand with the same topic, flags and data`,
+    JOIN,
+  )
   if (dial === 'silent') {
     const steps = [
       step(`On ${names}, find the id of the process`, 'raft-p2p doctor'),

@@ -21,7 +21,11 @@ export function inputStream(io: Io, file: string): InputStream | null {
   }
   const found = statOf(file)
   if (found === undefined || found.isDirectory()) {
-    throw new CommandError('no-data', `there is no file ${file}`)
+    throw new CommandError(
+      'no-data',
+      `there is no file ${file}`,
+      found && `${file} is a folder: name one file`,
+    )
   }
   return found.isFile()
     ? null

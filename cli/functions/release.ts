@@ -58,7 +58,7 @@ export async function release(
   const notes = [
     ...Object.entries(draft.bindings.unavailable ?? {}).flatMap(([binding, product]) =>
       product === HYPERDRIVE && !(binding in hyperdrivesOf(draft))
-        ? missingStringText(binding)
+        ? missingStringText(binding, name)
         : [],
     ),
     ...(await checkSharedData(access, draft)),

@@ -11,7 +11,7 @@ import type { LocalNode } from '../../node/local-node.ts'
 import type { Log } from '../../options/log.ts'
 import { onEndingSignal } from '../signals.ts'
 
-function markIn(directory: string): string {
+export function markIn(directory: string): string {
   return resolve(directory, RETIRED_PREFIX + encodeURIComponent(hostname()))
 }
 

@@ -75,7 +75,9 @@ const removeFolder: Run = async (invocation) => {
       `--recursive takes BUCKET or BUCKET/FOLDER/, but ${pathText(path)} does not end with /`,
     )
   }
-  await confirmOnTerminal(invocation, [`All objects in ${pathText(path)} are removed for good.`])
+  await confirmOnTerminal(invocation, [
+    `All objects in ${pathText(path)} are removed. Only a restore point or a backup can bring them back.`,
+  ])
   let removed = 0
   await withFiles(invocation, 'write', (client, view) =>
     withProgress(invocation, { label: 'removing', unit: 'keys', total: null }, async (advance) => {

@@ -13,6 +13,7 @@ import {
   switchFlag,
   warn,
 } from '../command.ts'
+import { markIn } from '../node/stay-left.ts'
 import { lowestPortOf, OWN_FLAGS, type Plan, planOf } from './plan.ts'
 import { Service } from './restart.ts'
 import { runProgram, Systemd, textAt, UNIT } from './systemd.ts'
@@ -48,6 +49,8 @@ export const install: Run = async (invocation) => {
     chownSync(systemd.topicPath, plan.account.uid, plan.account.gid)
     writeFile(systemd.unitPath, unit, 0o644)
     makeDataDirectory(plan)
+    // A node that has left stays out at boot, but this command asks for a new member.
+    rmSync(markIn(data), { force: true })
     systemd.control('daemon-reload')
     systemd.control('enable', UNIT)
     await service.restart()
@@ -69,6 +72,8 @@ export const uninstall: Run = async (invocation) => {
   systemd.control('disable', '--now', UNIT)
   rmSync(systemd.unitPath)
   systemd.control('daemon-reload')
+  if (existsSync(markIn(data)))
+    return report(invocation, { data }, ['The service is removed. Its node had left the cluster.'])
   return report(invocation, { data }, [
     'The service is removed. The node has stopped, and keeps its data and its membership.',
     `To start it by hand as ${user}, add its flags to: raft-p2p join --topic-file ${systemd.topicPath} ${dataFlag(data)}`,

@@ -1,4 +1,6 @@
 /** Restarts the service's node without an outage of its cluster. */
+
+import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
@@ -11,6 +13,7 @@ import { CommandError, type Invocation, type Run, report, warn } from '../comman
 import { readNote } from '../connect/notes.ts'
 import { durationOf, openNode } from '../connect/with-client.ts'
 import { stopNode } from '../node/own-node.ts'
+import { markIn } from '../node/stay-left.ts'
 import { Systemd, UNIT } from './systemd.ts'
 
 const WAIT_MS = 600_000
@@ -22,7 +25,14 @@ const CLAIM_MS_MAX = 30_000
 
 export const restart: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
-  const service = new Service(invocation, systemd, systemd.require().data)
+  const { data } = systemd.require()
+  if (existsSync(markIn(data)))
+    throw new CommandError(
+      'service',
+      'the node has left its cluster, so the service only idles',
+      '`service install` joins as a new member, and `service uninstall` removes the service',
+    )
+  const service = new Service(invocation, systemd, data)
   await service.takeTurn()
   await service.restart()
   const { name, version } = await service.caughtUp()

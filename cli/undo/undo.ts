@@ -103,7 +103,9 @@ async function choosePoint(client: Client, { kind, to, when }: Wanted): Promise<
   throw new CommandError(
     'not-found',
     `there is no restore point${which}`,
-    'List them with: raft-p2p points',
+    meant === null
+      ? 'The first is taken an hour after they are turned on, or by: raft-p2p points take'
+      : 'List them with: raft-p2p points',
   )
 }
 

@@ -53,6 +53,6 @@ export function hyperdrivesOf({
   return Object.fromEntries(entries.filter(([, one]) => one !== null))
 }
 
-export function missingStringText(binding: string): string {
-  return `env.${binding} needs its connection string as a secret: raft-p2p functions secret <name> ${binding} < FILE`
+export function missingStringText(binding: string, name = '<name>'): string {
+  return `env.${binding} needs its connection string as a secret: raft-p2p functions secret ${name} ${binding} < FILE`
 }

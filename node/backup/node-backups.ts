@@ -36,6 +36,7 @@ type Outcome = Checked<typeof isOutcome>
 
 const INHERITED =
   'its schedule is from before a restore or recovery, and must be set again with --take-over'
+const ORPHANED = 'the member with that folder was removed, so the schedule must be set again'
 const HOUR_MS = 3_600_000
 /** A backup is late when it has not ended within its period, clamped to these bounds. */
 const LATE_MS = { min: 60_000, max: 6 * HOUR_MS }
@@ -84,8 +85,12 @@ export class NodeBackups {
     const ageMs = goodMs === undefined ? null : Math.abs(nowMs - goodMs)
     if (schedule === null) return ageMs === null ? {} : { backup: { ageMs } }
     const { nextMs, endedMs } = outcome
-    const failure =
-      schedule.clusterId === this.#parts.runtime.clusterId ? outcome.failure : INHERITED
+    const { clusterId, replica } = this.#parts.runtime
+    const owner = replica?.committed?.configuration.members.find(
+      (one) => one.memberId === schedule.member,
+    )
+    const ofOwner = schedule.s3 || owner ? outcome.failure : ORPHANED
+    const failure = schedule.clusterId === clusterId ? ofOwner : INHERITED
     const isLate = nowMs > nextMs + Math.min(LATE_MS.max, Math.max(LATE_MS.min, nextMs - endedMs))
     return {
       backup: {

@@ -43,6 +43,10 @@ export async function orderCertificate(
     .createAccount({ onlyReturnExisting: true, ...contact })
     .catch(() => client.createAccount({ termsOfServiceAgreed: true, ...contact }))
     .catch(({ message, code }: NodeJS.ErrnoException) => {
+      if (/SELF_SIGNED|UNABLE_TO_/.test(`${code}`))
+        throw new Error(
+          `the leader must trust the authority at ${directoryUrl}, but does not: start every node with NODE_EXTRA_CA_CERTS=FILE`,
+        )
       throw new Error(`the authority at ${directoryUrl} cannot be used: ${message || code}`)
     })
   const { url, key } = ordering.order ?? (await begin(client, ordering))

@@ -73,7 +73,7 @@ export function errorsPage(source: Source): Page {
       'A `SimulatedRequestError` has the code of a node, or:',
       meanings(simulated),
       '## Start errors',
-      '`createNode` rejects with these, and `join` prints them and exits. [Recovery](../operating/recover.md) has the remedies.',
+      '`createNode` rejects with these, and `join` prints them and exits. See also [Recovery](../operating/recover.md).',
       meanings(start),
       '## Errors that stop a node',
       'A running node logs the code in the event `node.failed`, and `join` exits with 1. The code is one of the start errors, such as `io` or `removed`, or:',

@@ -117,7 +117,7 @@ export function monitoringPage(source: Source): Page {
       '## Alarms',
       "An alarm stands in the node's status while its cause lasts, is logged as `alarm.raised`, and is the " +
         '[metric](../operating/metrics.md) `raft_p2p_server_alarm`. `raft-p2p status` prints what to do; ' +
-        'so does [Troubleshooting](../operating/troubleshooting.md).',
+        'see also [Troubleshooting](../operating/troubleshooting.md).',
       table(
         ['kind', 'meaning'],
         Object.entries(ALARMS).map(([kind, meaning]) => [code(kind), meaning]),

@@ -147,4 +147,20 @@ withSystemd('uninstall keeps the data, and a start that fails says why', async (
   )
 })
 
+withSystemd(
+  'a node that has left stays out until it is installed again, and its backups are missed at once',
+  async () => {
+    const [attic, cellar] = machines
+    const { memberId } = await statusOf(attic)
+    await attic.run('user', 'raft-p2p backup schedule backups --key-file key && raft-p2p leave')
+    assert.match(await cellar.run('user', 'raft-p2p status'), /backup-failed.*was\s+removed/s)
+    assert.match(
+      (await attic.attempt('sudo', 'raft-p2p service restart')).stderr,
+      'has left its cluster',
+    )
+    await attic.run('sudo', `${INSTALL} ${flags(0)}`)
+    await eventually('a new member', async () => (await statusOf(attic)).memberId > memberId)
+  },
+)
+
 test.run()

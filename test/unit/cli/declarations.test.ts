@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nameOf, SHELL_COMMANDS } from '../../../cli/shell/dispatch.ts'
+import { PASSED_COMMANDS } from '../../../cli/shell/table.ts'
 import { COMMANDS } from '../../../cli/table.ts'
 import { OPERATIONS, QUERIES } from '../../../protocol/kv/operation-table.ts'
 
@@ -20,7 +21,11 @@ declarations('the shell has each command that says so, under the name of the com
   const names = SHELL_COMMANDS.map(nameOf)
   for (const { usage, shell } of COMMANDS) {
     const name = usage.replace(/ .*/, '').toUpperCase()
-    assert.is(names.includes(name), shell !== undefined, usage)
+    assert.is(
+      names.includes(name),
+      shell !== undefined || PASSED_COMMANDS.some((one) => one.usage === usage),
+      usage,
+    )
   }
 })
 

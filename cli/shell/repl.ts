@@ -14,9 +14,13 @@ export const repl: Run = async (invocation) => {
   const { io, json } = invocation
   const target = await findCluster(invocation)
   const client = await openClient({ ...target, role: 'admin', timeoutMs: timeoutOf(invocation) })
-  // The flags of a saved context have been added, and may not be given beside its name.
+  // The flags of a saved context have been added, and may not be given beside its name. Its token
+  // must stay out of the process list.
   const { context, token, timeout } = invocation.flags
-  const given = context === undefined ? invocation.flags : { context, token, timeout }
+  const given =
+    context === undefined
+      ? invocation.flags
+      : { context, timeout, token: process.argv.some((one) => /^--token(=|$)/.test(one)) && token }
   const flags = Object.entries(given).flatMap(([name, value]) =>
     typeof value === 'string' ? `--${name}=${value}` : [],
   )

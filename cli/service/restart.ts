@@ -19,6 +19,7 @@ import { Systemd, UNIT } from './systemd.ts'
 const WAIT_MS = 600_000
 const LISTEN_MS_MAX = 60_000
 const ASK_MS = 5000
+const REPORT_MS = 2000
 const POLL_MS = 500
 /** A claim counts as abandoned when the cluster has been whole for this long under it. */
 const CLAIM_MS_MAX = 30_000
@@ -91,16 +92,19 @@ export class Service {
   /** Waits until the cluster can spare the node, and no other member restarts. */
   async takeTurn(): Promise<void> {
     if (!(await this.node()).live) return
-    let [seen, seenMs] = ['', 0]
+    let [seen, seenMs] = ['', performance.now()]
     await this.#until(
       'the cluster cannot spare this node',
       `Nothing was changed. To restart it anyway: ${this.#systemd.restartCommand}`,
-      async (client, { featureLevel, leaderId, members, name }) => {
+      async (client, { featureLevel, leaderId, members, name, electionMs = 0 }) => {
         const canClaim = featureLevel >= NOTES_LEVEL && leaderId !== null && members.length > 2
         const ifText = canClaim ? await readNote(client, RESTART_NOTE) : ''
         const reason = whyNeeded(await client.status())
         if (ifText !== seen || reason !== null) [seen, seenMs] = [ifText, performance.now()]
-        if (reason !== null || !canClaim) return reason
+        if (reason !== null) return reason
+        // A member that has just failed still counts as alive for a moment.
+        if (performance.now() - seenMs < REPORT_MS + electionMs) return ''
+        if (!canClaim) return null
         if (ifText !== '' && performance.now() - seenMs < CLAIM_MS_MAX)
           return 'another member restarts'
         this.#claim = JSON.stringify({ name, id: crypto.randomUUID() })
@@ -169,8 +173,8 @@ export class Service {
       )
       if (reason === null) return
       if (performance.now() > this.#endMs)
-        throw new CommandError('timeout', `${what}: ${reason}`, hint)
-      if (++polls < 5 || reason === shown) continue
+        throw new CommandError('timeout', `${what}: ${reason || 'it must first be stable'}`, hint)
+      if (++polls < 5 || reason === shown || reason === '') continue
       this.#invocation.io.stderr.write(`Waiting, because ${what}: ${escapeControls(reason)}\n`)
       shown = reason
     }

@@ -23,6 +23,7 @@ export class Rest {
   /** While it is true, the instance must get no work. */
   isQuiet = false
   readonly #parts: RestParts
+  #isStopped = false
   #last: Promise<void> = Promise.resolve()
 
   constructor(parts: RestParts) {
@@ -45,9 +46,10 @@ export class Rest {
   /** Resolves when the instance is awake, or has been stopped. */
   rouse(): Promise<void> {
     return this.#inTurn(async () => {
-      if (!this.isQuiet) return
-      if (await this.#parts.announce(undefined).catch(() => false)) this.isQuiet = false
-      else this.#parts.stop()
+      if (!this.isQuiet || this.#isStopped) return
+      this.#isStopped = !(await this.#parts.announce(undefined).catch(() => false))
+      if (this.#isStopped) this.#parts.stop()
+      else this.isQuiet = false
     })
   }
 

@@ -359,7 +359,7 @@ const OPTIONS = {
     flag: 'http-port',
     ...wholeNumber(0, 65_535),
     takes: 'PORT',
-    help: "with --https: the port for redirects and the certificate authority's challenges",
+    help: "the port for redirects to HTTPS, and for the certificate authority's challenges",
     default: '80',
   },
   objectsDir: {

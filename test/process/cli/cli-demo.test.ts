@@ -13,11 +13,15 @@ import { cleanUpDemos, DEMO_COMMAND, DemoProcess } from './demo-process.ts'
 const demo = suite('the end of a demo')
 demo.after(cleanUpDemos)
 
+/** Each node has a host of functions. */
+const runs = (started: DemoProcess, nodes: number) =>
+  eventually(`${nodes} nodes`, () => started.processes().length === 1 + 2 * nodes)
+
 demo('plain commands find it, its shell is an admin, and after SIGTERM nothing stays', async () => {
   const started = new DemoProcess()
   started.running.write('put a 1\n')
   await started.shows(/Success! Set "a" to: "1"/)
-  assert.is(started.processes().length, 4)
+  await runs(started, 3)
   const found = await raft(['get', 'a'], { env: { TMPDIR: started.directory } })
   assert.is(found.stdout, '1', found.stderr)
   started.running.write('MEMBERS ADD zoe\n')
@@ -41,7 +45,7 @@ demo('kill -9 of the demo: its nodes notice, a frozen one too', async () => {
   const started = new DemoProcess()
   started.running.write('put a 1\n.pause n1\n')
   await started.shows(/paused n1/)
-  assert.is(started.processes().length, 4)
+  await runs(started, 3)
   await started.running.kill()
   await started.leavesNothing()
 })
@@ -50,11 +54,11 @@ demo('.kill, .restart, .pause and .resume act on real processes', async () => {
   const started = new DemoProcess()
   started.running.write('put a 1\n.kill leader\n')
   await started.shows(/killed n[123]/)
-  assert.is(started.processes().length, 3)
+  await runs(started, 2)
   const [, killed = ''] = /killed (n[123])/.exec(started.running.stdout) ?? []
   started.running.write(`put b 2\n.restart ${killed}\n`)
   await started.shows(new RegExp(`restarted ${killed}`))
-  assert.is(started.processes().length, 4)
+  await runs(started, 3)
   // The shell is connected to the leader, and must notice its silence inside an encrypted link.
   started.running.write('get b\n.pause leader\n')
   await started.shows(/paused n[123]/)

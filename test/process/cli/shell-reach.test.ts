@@ -62,7 +62,7 @@ test("a script keeps its lines, its cluster and its token's limits", async () =>
     .map((one) => JSON.parse(one))
   assert.match(piped.message, 'reads standard input')
   assert.match(other.message, 'takes no --data')
-  assert.equal([code, user.name], [2, 'app'], stdout)
+  assert.equal([code, user.name], [1, 'app'], stdout)
   assert.not.match(JSON.stringify(files), '"a"')
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
   const token = (await raft(['token', '--role', 'read', ...here])).stdout.trim()

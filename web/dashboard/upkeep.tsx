@@ -40,7 +40,7 @@ export function Upkeep({ status }: { status: NodeStatus }) {
     ...zones.map((one) => ['Zone', zoneText(status, one)]),
     ['Undo', points && pointsText(points)],
     ['Backups', backup ? backupText(backup) : 'none'],
-    ['Alerts', alerts ? `to ${alerts}` : 'none'],
+    ['Alerts', alerts ? `to ${alerts}` : 'no webhook is set'],
     ...domains.map((one) => ['Domain', domainText(one)]),
   ]
   return (

@@ -113,6 +113,7 @@ test('every flag is an environment variable and a key of the file', () => {
     'machine-timeout': '2s',
     s3: '127.0.0.1:7780',
     https: '127.0.0.1:8443',
+    'http-port': '8080',
     'repair-rate': '1MiB',
     'scrub-interval': '1d',
     functions: '127.0.0.1:7790',

@@ -10,14 +10,14 @@ export async function* inChunks(
     throw new RangeError(
       `the size of a chunk must be an integer of at least 1, but is ${chunkBytes}`,
     )
-  // The pieces are copied at once, because keeping many tiny ones would waste memory. The buffer
-  // begins small, for short streams.
+  // The pieces are copied at once, because keeping many tiny ones would waste memory. The first
+  // buffer grows in steps, because V8 collects by the size of new buffers, used or not.
   let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, 64 * 1024))
   let length = 0
   for await (const piece of source) {
     for (let at = 0; at < piece.length; ) {
       if (length === chunk.length) {
-        const larger = Buffer.allocUnsafe(chunkBytes)
+        const larger = Buffer.allocUnsafe(Math.min(chunkBytes, 4 * length || chunkBytes))
         larger.set(chunk)
         chunk = larger
       }

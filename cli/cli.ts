@@ -19,10 +19,10 @@ import { unwritable } from './output/unwritable.ts'
 import { closeOutput, IN_SHELL, isHarmless, standardInput, standardOutput } from './stdio.ts'
 import { COMMANDS, type CommandSpec, GROUPS, HELP_SECTIONS, helpBelow } from './table.ts'
 
-// A larger thread pool keeps hung fsyncs from holding up name lookups. The pool's size is set at
-// the first asynchronous file operation. The executable is CommonJS, because the loader of ES
-// modules would do such an operation before this line runs.
-process.env.UV_THREADPOOL_SIZE ??= '16'
+// A larger thread pool lets more chunks be written at a time, and keeps hung fsyncs from holding up
+// name lookups. The pool's size is set at the first asynchronous file operation. The executable is
+// CommonJS, because the loader of ES modules would do such an operation before this line runs.
+process.env.UV_THREADPOOL_SIZE ??= '32'
 
 // A command that the shell runs must not outlive it.
 if (process.env[IN_SHELL]) process.once('disconnect', () => process.kill(process.pid, 'SIGINT'))

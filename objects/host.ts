@@ -38,8 +38,8 @@ export interface DiskSpace {
 export interface ChunkDisk {
   /** The folder, as an operator knows it. */
   readonly path: string
-  /** Whether the runtime has so few I/O threads that only one call may run at a time. */
-  readonly isSerial?: boolean
+  /** How many I/O threads the disk shares with the log. The default is four. */
+  readonly threads?: number
   /**
    * Resolves when the whole file would survive a power cut. The state of an app may use spare room
    * beyond `roomBytes`.

@@ -5,13 +5,13 @@
  */
 import { randomBytes } from 'node:crypto'
 import { lstat, mkdir, open, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
-import { availableParallelism } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { ChunkFiles, syncFolder } from '../../objects/chunks/chunk-files.ts'
 import type { ChunkDisk, DiskSpace } from '../../objects/host.ts'
 import type { DiskNotes } from './disk-notes.ts'
+import { countIoThreads } from './io-threads.ts'
 import { type LogReserve, spareBytesOf } from './log-reserve.ts'
 
 const MARKER = 'raft-p2p-disk-'
@@ -19,8 +19,7 @@ const FOREIGN = 'it has the marker of another node, or of a former data director
 
 export class MarkedDisk implements ChunkDisk {
   readonly path: string
-  /** Bun has one I/O thread for each core, and at least two. */
-  readonly isSerial = 'Bun' in globalThis && availableParallelism() < 4
+  readonly threads: number = countIoThreads()
   readonly #isDefault: boolean
   readonly #notes: DiskNotes
   readonly #reserve: LogReserve

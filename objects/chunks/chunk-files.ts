@@ -59,38 +59,40 @@ export class ChunkFiles {
 
   /** Replaces the file, and resolves when it is synced. */
   write(path: string, bytes: Uint8Array): Promise<void> {
-    return this.writeWithin(path, bytes, () => this.roomBytes())
+    return this.#writes.run(() => this.writeWithin(path, bytes, () => this.roomBytes()))
   }
 
   /**
-   * @internal Like `write`, for a caller with its own reserve. If `roomBytes` rejects, nothing is
-   * written.
+   * @internal Like `write`, for a caller with its own reserve and its own limit on concurrent
+   * writes. If `roomBytes` rejects, nothing is written.
    */
-  writeWithin(path: string, bytes: Uint8Array, roomBytes: () => Promise<number>): Promise<void> {
-    return this.#writes.run(async () => {
-      if (bytes.length > (await roomBytes()) - this.#writingBytes)
-        throw new Error('ENOSPC: the disk has no room for chunks; free some space')
-      const target = join(this.#root, path)
-      const temporary = join(dirname(target), `${this.#ownTemporary}${this.#writeCount++}`)
-      this.#writingBytes += bytes.length
-      try {
-        await this.#makeFolder(dirname(target))
-        const file = await open(temporary, 'wx', 0o600)
-        await file
-          .writeFile(bytes)
-          .then(() => file.sync())
-          .finally(() => file.close())
-        await rename(temporary, target)
-        await syncFolder(dirname(target))
-      } catch (error) {
-        // The cause may be that a folder was deleted.
-        this.#folders.clear()
-        await rm(temporary, { force: true }).catch(() => {})
-        throw error
-      } finally {
-        this.#writingBytes -= bytes.length
-      }
-    })
+  async writeWithin(
+    path: string,
+    bytes: Uint8Array,
+    roomBytes: () => Promise<number>,
+  ): Promise<void> {
+    if (bytes.length > (await roomBytes()) - this.#writingBytes)
+      throw new Error('ENOSPC: the disk has no room for chunks; free some space')
+    const target = join(this.#root, path)
+    const temporary = join(dirname(target), `${this.#ownTemporary}${this.#writeCount++}`)
+    this.#writingBytes += bytes.length
+    try {
+      await this.#makeFolder(dirname(target))
+      const file = await open(temporary, 'wx', 0o600)
+      await file
+        .writeFile(bytes)
+        .then(() => file.sync())
+        .finally(() => file.close())
+      await rename(temporary, target)
+      await syncFolder(dirname(target))
+    } catch (error) {
+      // The cause may be that a folder was deleted.
+      this.#folders.clear()
+      await rm(temporary, { force: true }).catch(() => {})
+      throw error
+    } finally {
+      this.#writingBytes -= bytes.length
+    }
   }
 
   /** Returns the content of the file, unchecked. */

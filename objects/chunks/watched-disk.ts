@@ -2,8 +2,12 @@
  * This node's disk for chunks, which may fail or hang while the node lives. A disk has *failed*
  * while a call hangs, or from a failed examination until one succeeds. A failed disk is only read.
  *
- * At most three calls run at a time, hanging ones included. That leaves the log one of Node's four
- * I/O threads.
+ * The calls that run at a time, hanging ones included, always leave the log an I/O thread:
+ *
+ *   threads     calls
+ *   under 4     one
+ *   4 to 31     a read and two writes
+ *   32 or more  a read and twelve writes, because name lookups may take half of the threads
  */
 import { mark } from '../../base/pure/marks.ts'
 import type { DiskSpace, Host } from '../host.ts'
@@ -17,6 +21,10 @@ import { Semaphore } from './semaphore.ts'
 const SLOW_TICKS = 2
 const HUNG_TICKS = 20
 const IDLE_CHECK_TICKS = 5
+/**
+ * Only two larger chunks are written at a time, because the log's syncs queue behind their bytes.
+ */
+const SMALL_BYTES_MAX = 256 * 1024
 const PROBE = new Uint8Array(1)
 /** The message with which an impatient read is refused. */
 export const SLOW_DISK = 'the disk is slow to answer'
@@ -37,6 +45,7 @@ export class WatchedDisk {
   generation = 0
   readonly #host: Host
   readonly #writes: Semaphore
+  readonly #largeWrites = new Semaphore(2)
   readonly #reads = new Semaphore(1)
   /** The calls whose callers still wait. */
   readonly #waiting = new Set<Call>()
@@ -49,7 +58,8 @@ export class WatchedDisk {
 
   constructor(host: Host) {
     this.#host = host
-    this.#writes = host.disk.isSerial ? this.#reads : new Semaphore(2)
+    const { threads = 4 } = host.disk
+    this.#writes = threads < 4 ? this.#reads : new Semaphore(threads < 32 ? 2 : 12)
   }
 
   /** Why the disk has failed, or null. */
@@ -59,7 +69,9 @@ export class WatchedDisk {
 
   async write(path: string, bytes: Uint8Array, isAppState = false): Promise<void> {
     if (this.space === null) await this.examine()
-    return this.#change(path, () => this.#host.disk.write(path, bytes, isAppState))
+    const write = (): Promise<void> =>
+      this.#change(path, () => this.#host.disk.write(path, bytes, isAppState))
+    return bytes.length > SMALL_BYTES_MAX ? this.#largeWrites.run(write) : write()
   }
 
   remove(path: string): Promise<void> {

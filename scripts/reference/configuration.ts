@@ -40,7 +40,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   NO_COLOR: 'Any value turns colours off.',
   TERM: '`dumb` turns progress bars off.',
   UV_THREADPOOL_SIZE:
-    "The size of Node's thread pool. `raft-p2p` sets it to 16 unless it is set. Under a module loader, such as `--import` or Yarn's Plug'n'Play, the pool may start before that: set it yourself.",
+    "The size of Node's thread pool. `raft-p2p` sets it to 32 unless it is set. Under a module loader, such as `--import` or Yarn's Plug'n'Play, the pool may start before that: set it yourself.",
   RAFT_P2P_LOCK_TOKEN: 'Set by `lock` for the command that it runs: the fencing token.',
   RAFT_P2P_ELECT_TOKEN: 'Set by `elect` for the command that it runs: the fencing token.',
   RAFT_P2P_DEMO_FOLDER: null,

@@ -78,18 +78,26 @@ test('downloads pass a read that hangs, and the node can be stopped', async () =
   await cluster.n(1).stop()
 })
 
-for (const runtime of ['node', 'bun', 'deno'] as const) {
-  onLoops(`the log does not wait for a frozen disk, on ${runtime}`, () =>
+for (const [name, options] of Object.entries({
+  node: {},
+  'node with four threads': { env: { UV_THREADPOOL_SIZE: '4' } },
+  'node whose pool starts before its size is set': {
+    env: {
+      NODE_OPTIONS: `--import="data:text/javascript,import { stat } from 'node:fs/promises'; await stat('.')"`,
+    },
+  },
+  bun: { runtime: 'bun' },
+  deno: { runtime: 'deno' },
+} as const)) {
+  onLoops(`the log does not wait for a frozen disk, on ${name}`, () =>
     withExt4(async (disk, data) => {
-      const cluster = await DiskCluster.of([
-        { data, runtime, env: runtime === 'node' ? { UV_THREADPOOL_SIZE: '4' } : {} },
-      ])
+      const cluster = await DiskCluster.of([{ data, ...options }])
       await cluster.putMany(1)
       const [path = ''] = chunkFilesOf(cluster.n(1))
       rmSync(path)
       execFileSync('mkfifo', [path])
       execFileSync('fsfreeze', ['--freeze', disk.path])
-      for (let at = 0; at < 8; at++)
+      for (let at = 0; at < 36; at++)
         Promise.all([cluster.put(`hangs${at}`, 20_000), cluster.readAll()]).catch(() => {})
       await cluster.shows(/objects-disk-failed: n1 .*has not answered/)
       await putUntilAcknowledged(await cluster.n(1).url(), 'key', 'value')

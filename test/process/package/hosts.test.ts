@@ -43,7 +43,7 @@ function testIf(isPossible: boolean, reason: string): typeof hosts.skip {
 const hasBusyBox = spawnSync('busybox').error === undefined && existsSync('/proc/self/task')
 
 testIf(hasBusyBox, 'BusyBox is not installed here')(
-  "BusyBox's env starts a node, which is one process with a pool of 16 threads",
+  "BusyBox's env starts a node, which is one process with a pool of 32 threads",
   async () => {
     // The kernel passes the rest of the first line as one argument.
     const [, argument = ''] = /^#!\/usr\/bin\/env (.*)/.exec(readFileSync(CLI, 'utf8')) ?? []
@@ -68,7 +68,7 @@ testIf(hasBusyBox, 'BusyBox is not installed here')(
       assert.equal(await running.stop(), { code: 0, signal: null })
       return length
     }
-    assert.is((await threads(undefined)) - (await threads('2')), 14)
+    assert.is((await threads(undefined)) - (await threads('2')), 30)
   },
 )
 

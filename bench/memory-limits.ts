@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { connect } from '../client/node.ts'
-import { keepSurvivors, thinOutHeap } from '../test/process/cli/v8-programs.ts'
+import { keepSurvivors } from '../test/process/cli/v8-programs.ts'
 import { sendOversizedBodies } from '../test/process/gateway/oversized-bodies.ts'
 import { floodWithReads } from '../test/process/gateway/unread-flood.ts'
 import {
@@ -89,8 +89,6 @@ process.env.RAFT_P2P_DHT = 'private'
 setFlagsFromString('--expose-gc')
 try {
   check('MiB of the young generation while objects survive', keepSurvivors().youngMib, 33)
-  const { fullMib, sparseMib } = thinOutHeap()
-  check('MiB of a heap that has become sparse', sparseMib, Math.round(fullMib) - 40)
   check('MB that a node takes for an unread page of 100 MB', await mbForUnreadPage(), 50)
   check('CPU ms of a node that refuses oversized bodies', await cpuMsWithOversizedBodies(), 10_000)
   const nodes = startCluster(3)

@@ -12,7 +12,6 @@ import {
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { DeadBuffers } from './dead-buffers.ts'
-import { lowerV8ThreadPriority } from './v8-threads.ts'
 
 /** The cap on each of the young generation's two semi-spaces. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
@@ -26,19 +25,18 @@ const HEAP_ROOM_BYTES = 36 * 1024 * 1024
 const SMALL_HEAP_BYTES_MAX = 64 * 1024 * 1024
 /** If full collections are further apart than this, heap growth is left to V8. */
 const GAP_MS_MIN = 30_000
-/** The old generation is compacted only while it has at least this much unused space. */
-const COMPACTED_BYTES_MIN = 16 * 1024 * 1024
 /**
  * V8 optimises a function once enough of its bytecode has run. A node takes short paths through
  * long functions in each event-loop turn, so they would stay unoptimised for a long time. These
- * flags lower the thresholds; their names changed in V8 12 (Node 22).
+ * flags lower the thresholds; their names changed in V8 12 (Node 22). A still lower one for
+ * TurboFan makes its threads crowd out the event loop whenever the load changes, as in a failover.
  */
 const EARLY_OPTIMISATION =
   Number(process.versions.v8.split('.')[0]) < 12
     ? ['--interrupt-budget=9000']
     : [
         '--invocation-count-for-maglev=100',
-        '--invocation-count-for-turbofan=120',
+        '--invocation-count-for-turbofan=1000',
         '--minimum-invocations-after-ic-update=100',
       ]
 
@@ -52,14 +50,10 @@ export function tuneV8ForServer(): V8Flags | null {
   return flags
 }
 
-/** Also adapts the garbage collector and V8's threads to a node's load. */
+/** Also adapts the garbage collector to a node's load. */
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
-  lowerV8ThreadPriority()
-  // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without
-  // this, that would be under load, after a snapshot.
-  new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({
     bufferBytes: () => getHeapStatistics().external_memory,
@@ -69,15 +63,13 @@ export function tuneV8(): void {
     },
     collectYoung() {
       collect ??= exposeCollector()
-      flags.collectYoung(collect)
+      collect({ type: 'minor' })
     },
   })
   let isMarking = false
   const observe = (entries: readonly PerformanceEntry[]): void => {
     if (entries.length === 0) return
-    const spaces = getHeapSpaceStatistics()
-    const young = spaces.find(({ space_name }) => space_name === 'new_space')
-    const old = spaces.find(({ space_name }) => space_name === 'old_space')
+    const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
     if (young !== undefined) flags.collected(young.space_used_size + young.space_available_size)
     for (const entry of entries) {
       const { kind } = (entry as { detail?: unknown }).detail as NodeGCPerformanceDetail
@@ -86,7 +78,6 @@ export function tuneV8(): void {
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
       isMarking = false
       flags.collectedFully(entry.startTime, getHeapStatistics().used_heap_size)
-      if (old !== undefined) flags.adaptCompaction(old.space_size - old.space_used_size)
       deadBuffers.wake()
     }
   }
@@ -109,7 +100,6 @@ export class V8Flags {
   readonly #given: string
   readonly #setFlag: (flag: string) => void
   #mayGrow = true
-  #mayCompact = true
   #percent = 0
   #collectedFullyMs = Number.NEGATIVE_INFINITY
 
@@ -159,28 +149,6 @@ export class V8Flags {
     if (percent === this.#percent) return
     this.#percent = percent
     this.#set('heap-growing', `--heap-growing-percent=${percent}`)
-  }
-
-  /**
-   * Called after each full collection, with the unused space of the old generation. Compaction is
-   * about half of the pause when V8 shrinks the heap of a quiet node, so it is allowed only while
-   * it can free much memory.
-   */
-  adaptCompaction(unusedBytes: number): void {
-    const mayCompact = unusedBytes >= COMPACTED_BYTES_MIN
-    if (mayCompact === this.#mayCompact) return
-    this.#mayCompact = mayCompact
-    this.#set('compact', mayCompact ? '--compact' : '--no-compact')
-  }
-
-  /**
-   * Runs a young collection on this thread alone. Few objects survive it, so helper threads would
-   * cost more CPU time than they save.
-   */
-  collectYoung(collect: Collect): void {
-    this.#set('parallel-scavenge', '--no-parallel-scavenge')
-    collect({ type: 'minor' })
-    this.#set('parallel-scavenge', '--parallel-scavenge')
   }
 
   #set(subject: string, flag: string): void {

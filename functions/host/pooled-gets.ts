@@ -1,6 +1,6 @@
 /**
  * Forwards plain GET requests to workerd over kept-alive Unix sockets, without an HTTP client
- * library: docs/internals/workerd.md gives the gain. Bun and Deno do not use it.
+ * library: docs/internals/decisions.md gives the gain. Bun and Deno do not use it.
  */
 import type { ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'

@@ -32,7 +32,6 @@ export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
   /^the frameworks (need a newer Node|cannot be installed here)$/,
-  /^the priority of V8's threads needs Linux and Node 24$/,
   /^this is no git checkout$/,
   /^no browser is installed here$/,
   /^another user: not permitted here$/,

@@ -5,7 +5,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { V8Flags } from '../../../cli/node/v8-flags.ts'
-import { keepSurvivors, MIB, run, thinOutHeap } from './v8-programs.ts'
+import { keepSurvivors, MIB, run } from './v8-programs.ts'
 
 function lab(given = '') {
   const set: string[] = []
@@ -17,7 +17,6 @@ function setAll(flags: V8Flags): void {
   flags.collected(16 * MIB)
   flags.collectedFully(0, 20 * MIB)
   flags.collectedFully(100, 20 * MIB)
-  flags.adaptCompaction(0)
 }
 
 test('the young generation stops growing at its bound, and may grow again after it has shrunk', () => {
@@ -33,12 +32,6 @@ test('the heap gets more room only while it is small and full collections are fr
   assert.equal(set, [])
   for (const atMs of [50_200, 70_000, 110_000]) flags.collectedFully(atMs, 20 * MIB)
   assert.equal(set, ['--heap-growing-percent=180', '--heap-growing-percent=0'])
-})
-
-test('compaction is allowed only while the old generation has much unused space', () => {
-  const { flags, set } = lab()
-  for (const mib of [40, 3, 15, 16, 100, 0]) flags.adaptCompaction(mib * MIB)
-  assert.equal(set, ['--no-compact', '--compact', '--no-compact'])
 })
 
 test('what an operator has set stays', () => {
@@ -63,52 +56,9 @@ test('this version of V8 knows every flag', () => {
   assert.equal({ status, stdout, stderr }, { status: 0, stdout: '', stderr: '' })
 })
 
-test('a buffer that shrinks later invalidates no optimised code', () => {
-  const { status, stdout } = run(`
-    import { setFlagsFromString } from 'node:v8'
-    tuneV8()
-    setFlagsFromString('--trace-protector-invalidation')
-    new ArrayBuffer(8, { maxByteLength: 8 }).resize(0)
-  `)
-  assert.is(status, 0)
-  assert.not.match(stdout, 'ArrayBufferDetaching')
-})
-
 test('objects that survive make a node stop the growth of the young generation', () => {
   const { flags } = keepSurvivors()
   assert.ok(flags.includes('--semi-space-growth-factor=1'), `${flags}`)
 })
-
-test('a heap that becomes sparse is compacted again', () => {
-  const { flags } = thinOutHeap()
-  assert.match(flags.join(' '), /--no-compact .*--compact/)
-})
-
-const namesThreads =
-  process.platform === 'linux' && Number.parseInt(process.versions.node, 10) >= 24
-if (!namesThreads) console.log("SKIP the priority of V8's threads needs Linux and Node 24")
-
-for (const [own, ofHelpers] of namesThreads
-  ? [
-      [12, 17],
-      [17, 19],
-    ]
-  : []) {
-  test(`at priority ${own}, V8's helper threads get ${ofHelpers}, and no other thread changes`, () => {
-    const { stdout, stderr } = run(`
-      import { readdirSync, readFileSync } from 'node:fs'
-      import { getPriority, setPriority } from 'node:os'
-      const threads = readdirSync('/proc/self/task').map(Number)
-      for (const id of threads) setPriority(id, ${own})
-      tuneV8()
-      const isHelper = (id) => readFileSync('/proc/self/task/' + id + '/comm', 'latin1').includes('V8')
-      console.log(JSON.stringify([threads.filter(isHelper), threads.filter((id) => !isHelper(id))].map(
-        (ids) => [...new Set(ids.map((id) => getPriority(id)))],
-      )))
-    `)
-    assert.is(stderr, '')
-    assert.equal(JSON.parse(stdout), [[ofHelpers], [own]])
-  })
-}
 
 test.run()

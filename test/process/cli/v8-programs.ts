@@ -12,7 +12,7 @@ export const MIB = 1024 * 1024
 
 export function run(program: string) {
   const module = pathToFileURL(join(ROOT, 'cli/node/v8-flags.ts')).href
-  const source = `import { exposeCollector, tuneV8, V8Flags } from '${module}'\n${program}`
+  const source = `import { tuneV8, V8Flags } from '${module}'\n${program}`
   const args = ['--import', TYPESCRIPT, '--input-type=module', '--eval', source]
   const env = { ...process.env, NODE_OPTIONS: '' }
   return spawnSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' })
@@ -55,26 +55,5 @@ export function keepSurvivors(): { youngMib: number; flags: string[] } {
       used = space.space_used_size
     }
     report({ youngMib: largest / ${MIB} })
-  `)
-}
-
-/** Fills the old generation with 100 MiB, drops 49 of every 50 objects, and reports both sizes. */
-export function thinOutHeap(): { fullMib: number; sparseMib: number; flags: string[] } {
-  return reportOf(`
-    import { getHeapSpaceStatistics } from 'node:v8'
-    const collect = exposeCollector()
-    const mibAfterCollections = async () => {
-      for (let count = 0; count < 12; count++) {
-        collect()
-        await new Promise((resolve) => setTimeout(resolve, 10))
-      }
-      return getHeapSpaceStatistics().find((one) => one.space_name === 'old_space').space_size / ${MIB}
-    }
-    tuneV8()
-    await mibAfterCollections()
-    let kept = Array.from({ length: 200_000 }, () => Array(64).fill(0))
-    const fullMib = await mibAfterCollections()
-    kept = kept.filter((_, at) => at % 50 === 0)
-    report({ fullMib, sparseMib: await mibAfterCollections(), kept: kept.length })
   `)
 }

@@ -105,3 +105,11 @@ export function medianFigures(rounds: readonly Figures[]): Figures {
     othersShare: of('othersShare'),
   }
 }
+
+/** Prints the median, and the range if there are several values: `1.20 (0.95 to 1.31)`. */
+export function withRange(values: readonly number[], digits = 2): string {
+  const [middle, low, high] = [median(values), Math.min(...values), Math.max(...values)].map(
+    (one) => one.toFixed(digits),
+  )
+  return values.length > 1 ? `${middle} (${low} to ${high})` : `${middle}`
+}

@@ -16,7 +16,7 @@ import { AppNode, projectOf } from '../test/process/functions/workerd/app-cluste
 import { freePort } from '../test/support/free-port.ts'
 import { cleanUp, eventually, Running } from '../test/support/process/harness.ts'
 import { startWorkerd } from '../test/support/workerd.ts'
-import { median } from './figures.ts'
+import { median, withRange } from './figures.ts'
 import { cpuMs, memoryMb } from './machine.ts'
 
 process.env.RAFT_P2P_DHT = 'private'
@@ -89,12 +89,12 @@ async function compare(title: string, contenders: readonly Contender[]): Promise
   console.log(`${title}: requests/s, ratio to workerd, CPU time of a request`)
   for (const [at, { name }] of contenders.entries()) {
     const rate = median(all.map((turns) => turns[at]?.perSecond ?? 0))
-    const ratio = median(
+    const ratio = withRange(
       all.map((turns) => (turns[at]?.perSecond ?? 0) / (turns[0]?.perSecond ?? 0)),
     )
     const cpuUs = median(all.map((turns) => turns[at]?.cpuUs ?? 0))
     console.log(
-      `  ${name.padEnd(12)} ${rate.toFixed(0).padStart(6)}  ${ratio.toFixed(2)}  ${cpuUs.toFixed(0)} µs`,
+      `  ${name.padEnd(12)} ${rate.toFixed(0).padStart(6)}  ${ratio}  ${cpuUs.toFixed(0)} µs`,
     )
   }
 }

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describeCase, isHttp, readCase } from './cases.ts'
 import type { ContenderName } from './contenders.ts'
-import { type Figures, median, medianFigures } from './figures.ts'
+import { type Figures, medianFigures, withRange } from './figures.ts'
 import { byCase, describeSetup, type Run } from './report.ts'
 
 const PAGE = 'docs/reference/benchmarks.md'
@@ -63,13 +63,16 @@ class Series {
     return all.length === 0 ? undefined : medianFigures(all)
   }
 
-  /** The median of each run's own ratio, because the speed of the machine differs between runs. */
+  /**
+   * The median and range of the runs' own ratios, because the speed of the machine differs between
+   * runs.
+   */
   ratio(name: string, own: ContenderName, other: ContenderName): string {
     const ratios = this.#runs.flatMap((run) => {
       const [above, below] = [run.get(name)?.get(own), run.get(name)?.get(other)]
       return above && below ? above.perSecond / below.perSecond : []
     })
-    return ratios.length === 0 ? '' : median(ratios).toFixed(2)
+    return ratios.length === 0 ? '' : withRange(ratios)
   }
 }
 

@@ -1,5 +1,4 @@
-/** The results of a run as lines of text and as a chart. */
-import { describeCase } from './cases.ts'
+/** The results of a run as lines of text. */
 import type { ContenderName } from './contenders.ts'
 import type { Figures } from './figures.ts'
 import type { describeMachine } from './machine.ts'
@@ -77,68 +76,4 @@ export function byCase(results: readonly CaseResult[]): Map<string, Map<Contende
     cases.set(name, (cases.get(name) ?? new Map()).set(contender, figures))
   }
   return cases
-}
-
-const COLOURS: Readonly<Record<ContenderName, string>> = {
-  'raft-p2p': '#2f6f9f',
-  base: '#7fb2d6',
-  grpc: '#3f8f7f',
-  etcd: '#c98a2b',
-  baseline: '#9aa5ad',
-  bare: '#9aa5ad',
-  bun: '#a86f9f',
-  deno: '#6f6fb0',
-}
-const WIDTH = 820
-const BAR_X = 230
-const BAR_WIDTH_MAX = 400
-const BAR_HEIGHT = 16
-const GAP = 14
-
-export interface BarGroup {
-  readonly title: string
-  readonly bars: readonly {
-    readonly label: string
-    readonly contender: ContenderName
-    readonly perSecond: number
-  }[]
-}
-
-/** Bars of the rates. In each case the fastest contender has the full width. */
-export function chart(results: readonly CaseResult[], caption: string): string {
-  const groups = [...byCase(results)].map(([name, of]) => ({
-    title: describeCase(name),
-    bars: [...of].map(([contender, { perSecond }]) => ({ label: contender, contender, perSecond })),
-  }))
-  return barChart(groups, caption)
-}
-
-/** The longest bar of each group has the full width. */
-export function barChart(groups: readonly BarGroup[], caption: string): string {
-  const parts: string[] = []
-  const text = (x: number, y: number, content: string) =>
-    parts.push(`<text x="${x}" y="${y}">${content}</text>`)
-  text(10, 22, caption)
-  let y = 40
-  for (const { title, bars } of groups) {
-    const most = Math.max(...bars.map(({ perSecond }) => perSecond))
-    text(10, y + 12, title)
-    for (const { label, contender, perSecond } of bars) {
-      const width = Math.max(1, Math.round((perSecond / most) * BAR_WIDTH_MAX))
-      const size = `width="${width}" height="${BAR_HEIGHT - 2}"`
-      parts.push(`<rect x="${BAR_X}" y="${y}" ${size} fill="${COLOURS[contender]}"/>`)
-      text(BAR_X + width + 6, y + 12, `${label} ${Math.round(perSecond)}/s`)
-      y += BAR_HEIGHT
-    }
-    y += GAP
-  }
-  const style = 'font-family="sans-serif" font-size="12" fill="#333"'
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${y}" ${style}>`,
-    '<title>Operations a second</title>',
-    `<rect width="${WIDTH}" height="${y}" fill="#fff"/>`,
-    ...parts,
-    '</svg>',
-    '',
-  ].join('\n')
 }

@@ -15,7 +15,7 @@ import type { LoadCase } from './load.ts'
 import { describeMachine, PROCESSORS, quiet, sample } from './machine.ts'
 import { summariseFile } from './profile.ts'
 import { publish, warningAbout, whyNotPublished } from './publish.ts'
-import { type CaseResult, chart, describeSetup, lineOf, type Run, TITLES } from './report.ts'
+import { type CaseResult, describeSetup, lineOf, type Run, TITLES } from './report.ts'
 import { wrkVersion } from './wrk.ts'
 
 const HELP = `npm run bench -- [flags]: puts and gets a second, and what each costs
@@ -36,7 +36,7 @@ const HELP = `npm run bench -- [flags]: puts and gets a second, and what each co
   --wait N              seconds to wait for a quiet machine (default: 60)
   --json                one object instead of the table
   --profile DIR         profiles leader, a follower and client in each case, and prints where their time goes
-  --out DIR             writes throughput.json and throughput.svg there
+  --out DIR             writes throughput.json there
   --publish DIR,...     measures nothing: writes the medians of the runs that --out saved there into the pages
 
 A run with no flag but --etcd writes its tables into docs/reference/benchmarks.md and its headline figures into
@@ -196,7 +196,6 @@ async function measureCase(
 function save(run: Run, folder: string): void {
   mkdirSync(folder, { recursive: true })
   writeFileSync(join(folder, 'throughput.json'), `${JSON.stringify(run, null, 2)}\n`)
-  writeFileSync(join(folder, 'throughput.svg'), chart(run.results, describeSetup(run)))
 }
 
 function saved(folder: string): Run {

@@ -27,7 +27,7 @@ import {
   temporaryDirectory,
 } from '../test/support/process/harness.ts'
 import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
-import { median } from './figures.ts'
+import { median, withRange } from './figures.ts'
 
 process.env.RAFT_P2P_DHT = 'private'
 const rounds = Number(process.argv[2] ?? 5)
@@ -133,9 +133,9 @@ async function writes(apps: readonly AppNode[]): Promise<void> {
       }
     }
     for (const [at, own] of rates.entries()) {
-      const ratio = median(own.map((rate, round) => rate / (rates[0]?.[round] ?? 0)))
+      const ratio = withRange(own.map((rate, round) => rate / (rates[0]?.[round] ?? 0)))
       console.log(
-        `writes of ${callers}, ${contenders[at]?.name}: ${median(own).toFixed(0)}/s, ratio ${ratio.toFixed(2)}`,
+        `writes of ${callers}, ${contenders[at]?.name}: ${median(own).toFixed(0)}/s, ratio ${ratio}`,
       )
     }
   }

@@ -1,5 +1,5 @@
 /** Measures two sides in turns, so that a noisy machine affects both alike. */
-import { median } from '../figures.ts'
+import { median, withRange } from '../figures.ts'
 import { quiet } from '../machine.ts'
 
 /** Each turn waits this long at most for the background work of the turn before. */
@@ -27,11 +27,8 @@ export async function inTurns<T>(
       rounds.map((figures) => figures[name] as number),
     )
     const ratios = first.map((figure, at) => figure / (second[at] as number))
-    const [middle, low, high] = [median(ratios), Math.min(...ratios), Math.max(...ratios)].map(
-      (ratio) => ratio.toFixed(2),
-    )
     console.log(
-      `${name}: ${median(first).toFixed(0)} against ${median(second).toFixed(0)}, ratio ${middle} (${low} to ${high})`,
+      `${name}: ${median(first).toFixed(0)} against ${median(second).toFixed(0)}, ratio ${withRange(ratios)}`,
     )
   }
 }

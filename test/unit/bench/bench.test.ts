@@ -21,7 +21,7 @@ import {
 } from '../../../bench/figures.ts'
 import { summarise } from '../../../bench/profile.ts'
 import { publish, warningAbout } from '../../../bench/publish.ts'
-import { chart, type Run } from '../../../bench/report.ts'
+import type { Run } from '../../../bench/report.ts'
 
 const arithmetic = suite('arithmetic')
 
@@ -94,14 +94,6 @@ const results = [
   { case: 'put:1000/100', contender: 'etcd', figures: figures(10_000, 1.26) },
   { case: 'stale:1/1', contender: 'raft-p2p', figures: figures(7, 1) },
 ] as const
-
-arithmetic('the fastest contender of a case has the longest bar', () => {
-  const bars = [...chart(results, '').matchAll(/<rect x="230" .*? width="(\d+)"/g)]
-  assert.equal(
-    bars.map(([, width]) => width),
-    ['400', '80', '400'],
-  )
-})
 
 arithmetic('a case is read as it is written', () => {
   const sizes = { clients: 64, connections: 8, valueBytes: 256, keys: 100_000 }
@@ -188,7 +180,7 @@ publishing('several runs give medians of their own ratios, and another Node a co
   const [page = ''] = pages()
   assert.match(page, 'medians of 3 runs')
   assert.match(page, '| ratio | ratio on Node 20.0.0 |')
-  assert.match(page, '| HTTP get, 64 clients | 20/s | 50/s | 0.60 | 0.25 | 1 / 2 |')
+  assert.match(page, '| HTTP get, 64 clients | 20/s | 50/s | 0.60 (0.10 to 0.80) | 0.25 | 1 / 2 |')
   assert.throws(() => publish([run, { ...run, nodes: 5 }], root), /the runs differ/)
   assert.throws(() => publish([{ ...run, versions: { etcd: '3.5.16' } }], root), /HTTP cases/)
 })

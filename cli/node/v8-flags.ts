@@ -54,6 +54,9 @@ export function tuneV8ForServer(): V8Flags | null {
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
+  // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without
+  // this, that would be under load, after a snapshot.
+  new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({
     bufferBytes: () => getHeapStatistics().external_memory,

@@ -21,6 +21,7 @@ export class SimChunkDisk implements ChunkDisk {
   isFull = false
   readonly path = '/chunks'
   sizeBytes = 2 ** 40
+  threads = 4
   /** A replaced disk is unmounted until it is accepted. */
   fault: 'dead' | 'read-only' | 'unmounted' | 'replaced' | 'hung' | null = null
   /** The longest duration of an operation. */

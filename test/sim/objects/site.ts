@@ -111,6 +111,7 @@ export class Site {
     })
     this.oracle.disks.set(name, disk)
     disk.sizeBytes = dice.pick([4, 4, 12]) * 2 ** 40
+    disk.threads = index % 2 === 0 ? 32 : 4
     const zone = this.#zones[index % 5] ?? null
     this.#all.push({
       name,

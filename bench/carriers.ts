@@ -21,7 +21,7 @@ import {
   type NatHost,
   natLabAllowed,
 } from '../test/support/process/nat-lab.ts'
-import { median } from './figures.ts'
+import { median, withRange } from './figures.ts'
 
 const MEASUREMENTS = ['stream, MB/s', 'round trip, ms', 'puts/s', 'put, ms']
 
@@ -63,7 +63,7 @@ try {
   const clusters = await Promise.all(
     CARRIERS.map((carrier, i) => startCluster(carrier, lab.hosts.slice(3 * i), lab.bootstrap)),
   )
-  console.log(['', ...CARRIERS].map((word) => word.padEnd(18)).join(''))
+  console.log(['', ...CARRIERS].map((word) => word.padEnd(22)).join(''))
   for (const name of MEASUREMENTS) {
     const rounds: number[][] = []
     while (rounds.length < Number(flags.rounds)) {
@@ -73,10 +73,10 @@ try {
     }
     const cells = CARRIERS.map((_, i) => {
       const figure = median(rounds.map((round) => Number(round[i])))
-      const ratio = median(rounds.map((round) => Number(round[i]) / Number(round[0])))
-      return `${Number(figure.toPrecision(3))}${i === 0 ? '' : ` (${ratio.toFixed(2)}x)`}`
+      const ratio = withRange(rounds.map((round) => Number(round[i]) / Number(round[0])))
+      return i === 0 ? `${Number(figure.toPrecision(3))}` : ratio
     })
-    console.log([name, ...cells].map((cell) => cell.padEnd(18)).join(''))
+    console.log([name, ...cells].map((cell) => cell.padEnd(22)).join(''))
   }
   for (const [i, far] of clusters.entries()) {
     if ((await ask(far, 'carrier')) !== CARRIERS[i])

@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ROOT } from '../../../runner/options.ts'
-import { TYPESCRIPT } from '../../../runner/run-file.ts'
+import { ROOT } from '../../runner/options.ts'
+import { TYPESCRIPT } from '../../runner/run-file.ts'
 
 const PROGRAM = `
   import { stat } from 'node:fs/promises'

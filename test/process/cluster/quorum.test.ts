@@ -105,7 +105,9 @@ lost('the survivor says who is missing, and answers everything at once', async (
 
   // Many elections have failed since, and the log tells of none.
   const { events } = survivor.running
-  const from = events.findIndex((one) => one.event === 'alarm.raised')
+  // The alarm and the resignation have timers of their own, so either may come first.
+  const kinds = events.map((one) => one.event)
+  const from = Math.max(kinds.indexOf('alarm.raised'), kinds.lastIndexOf('leader.resigned'))
   const told = events.slice(from + 1).filter((one) => one.event !== 'link.refused')
   assert.equal(
     told.map((one) => one.event),

@@ -29,6 +29,8 @@ interface Database {
   readonly identity: string
   /** When its WAL was last created or deleted. */
   walMs: number
+  /** The identity of its WAL at that time, if it had one. */
+  wal: string | undefined
 }
 
 export class FileGuard {
@@ -97,11 +99,12 @@ export class FileGuard {
   /** Notes which file workerd has just opened, closed or reset. */
   #note(id: string, path: string): void {
     const [known, file, walMs] = [this.#databases.get(id), fileAt(path), performance.now()]
-    if (known !== undefined) known.walMs = walMs
+    const wal = fileAt(`${path}-wal`)?.identity
+    if (known !== undefined) Object.assign(known, { walMs, wal })
     if (file === null || file.identity === known?.identity) return
     // After `deleteAll()` there is no WAL until the next access, and nothing to lose.
-    if (file.size <= EMPTY_BYTES_MAX && !existsSync(`${path}-wal`)) this.#databases.delete(id)
-    else this.#databases.set(id, { path, identity: file.identity, walMs })
+    if (file.size <= EMPTY_BYTES_MAX && wal === undefined) this.#databases.delete(id)
+    else this.#databases.set(id, { path, identity: file.identity, walMs, wal })
   }
 
   #databaseChanged(id: string): void {
@@ -109,9 +112,13 @@ export class FileGuard {
     if (known === undefined) return
     const file = fileAt(known.path)
     if (file?.identity === known.identity) return
-    if (performance.now() - known.walMs > RESET_MS_MAX) this.#lost(known.path)
-    else if (file === null) void this.confirm(id)
-    else this.#note(id, known.path)
+    // Deno reports the last writes to a deleted file as its deletion, ahead of the WAL's event.
+    if (known.wal !== undefined && known.wal !== fileAt(`${known.path}-wal`)?.identity)
+      Object.assign(known, { walMs: performance.now(), wal: undefined })
+    if (performance.now() - known.walMs > RESET_MS_MAX) return this.#lost(known.path)
+    if (file !== null) return this.#note(id, known.path)
+    // Bun reports no creation that follows a deletion at once.
+    setTimeout(() => this.#databaseChanged(id), POLL_MS)
   }
 }
 

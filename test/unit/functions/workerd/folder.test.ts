@@ -2,9 +2,11 @@
  * The guard of working files and the sweep of the cache, on files that the test writes as workerd
  * does.
  */
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import fs, { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { sweepCache } from '../../../../functions/workerd/folder/cache-sweep.ts'
@@ -49,6 +51,59 @@ test('a takeover and deleteAll() lose nothing', async () => {
     renameSync(`${database}.new`, database)
   }
   assert.equal([await isLostAfter(takeOver), await isLostAfter(reset)], [false, false])
+})
+
+/** Like `isLostAfter`, but the guard gets only the events that `act` reports. */
+function isLostAfterEvents(act: (database: string, report: (end: string) => void) => unknown) {
+  const { watch } = fs
+  let report: (end: string) => void
+  fs.watch = ((folder: string, listener: fs.WatchListener<string>) => {
+    if (folder.endsWith('class-A')) report = (end) => listener('rename', `${ID}.sqlite${end}`)
+    return watch(folder)
+  }) as typeof watch
+  syncBuiltinESMExports()
+  return isLostAfter(async (database) => {
+    fs.watch = watch
+    syncBuiltinESMExports()
+    await act(database, report)
+  })
+}
+
+/** The last change of the WAL is then too old to be a step of `deleteAll()`. */
+const untilSettled = () => sleep(1100)
+
+test('deleteAll() loses nothing if the new database has no event, as on Bun', async () => {
+  const isLost = await isLostAfterEvents(async (database, report) => {
+    await untilSettled()
+    removeBoth(database)
+    for (const end of ['-wal', '']) report(end)
+    writeFileSync(database, '')
+  })
+  assert.not(isLost)
+})
+
+test('deleteAll() loses nothing if the database is reported before its WAL, as on Deno', async () => {
+  const resetTo = (ends: string[]) =>
+    isLostAfterEvents(async (database, report) => {
+      await untilSettled()
+      removeBoth(database)
+      for (const end of ends) writeFileSync(database + end, '')
+      for (const end of ['', '-wal', '', ...ends]) report(end)
+    })
+  assert.equal(await Promise.all([[''], ['', '-wal']].map(resetTo)), [false, false])
+})
+
+test('a deleted database is lost even if a new one is there before the event', async () => {
+  const replace = (isClosed: boolean) =>
+    isLostAfterEvents(async (database, report) => {
+      if (isClosed) rmSync(`${database}-wal`)
+      report('-wal')
+      await untilSettled()
+      rmSync(database)
+      for (const end of ['', '-wal']) writeFileSync(database + end, '')
+      for (const end of ['', '', '-wal']) report(end)
+    })
+  assert.equal(await Promise.all([false, true].map(replace)), [true, true])
 })
 
 test('beyond its limit, the cache loses the entries that expire first', async () => {

@@ -41,7 +41,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'born >= horizon',
     breaks,
     objectTroubles: ['backups'],
-    seed: 9,
+    seed: 11,
   },
   {
     name: 'objects: the blobs of a point are released while it exists',
@@ -167,7 +167,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'if (majority > 0) return majority',
     breaks,
     objectTroubles: ['uploads of an app', 'slow disk'],
-    seed: 1,
+    seed: 7,
   },
   {
     name: 'objects: one copy is enough for a PUT',

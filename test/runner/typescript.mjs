@@ -17,7 +17,15 @@ const CACHE = fileURLToPath(new URL('../../node_modules/.cache/typescript', impo
 // bundle needs no such thread.
 if (isMainThread) {
   process.setSourceMapsEnabled(true)
-  if (!process.argv[1]?.endsWith('.mjs')) register(import.meta.url)
+  if (!process.argv[1]?.endsWith('.mjs')) registerQuietly()
+}
+
+/** Node 26 warns of `register` on stderr, which tests compare. Node 20 lacks its successor. */
+function registerQuietly() {
+  if (process.noDeprecation) return register(import.meta.url)
+  process.noDeprecation = true
+  register(import.meta.url)
+  process.noDeprecation = false
 }
 
 /** Node calls it for every module that is imported. */

@@ -1,5 +1,7 @@
 /** The count of I/O threads is that of the running pool, whatever the environment says later. */
 import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ROOT } from '../../runner/options.ts'
@@ -7,7 +9,7 @@ import { TYPESCRIPT } from '../../runner/run-file.ts'
 
 const PROGRAM = `
   import { stat } from 'node:fs/promises'
-  import { countIoThreads } from './node/objects/io-threads.ts'
+  import { countIoThreads } from '${pathToFileURL(join(ROOT, 'node/objects/io-threads.ts'))}'
   await stat('.')
   process.env.UV_THREADPOOL_SIZE = '64'
   process.stdout.write(String(countIoThreads()))

@@ -34,7 +34,8 @@ export class HttpClient {
     this.#url = new URL(url)
     this.#isTls = this.#url.protocol === 'https:'
     this.#headers = { Host: this.host, ...(token && { Authorization: `Bearer ${token}` }) }
-    const options = { keepAlive: true, maxSockets: 4, ca: AUTHORITY, servername }
+    // Without a timeout, the agent would reuse an idle connection just as the server closes it.
+    const options = { keepAlive: true, timeout: 20_000, maxSockets: 4, ca: AUTHORITY, servername }
     this.#agent = this.#isTls ? new TlsAgent(options) : new Agent(options)
   }
 

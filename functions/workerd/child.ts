@@ -119,7 +119,7 @@ export class WorkerdChild {
     return name === undefined ? null : join(this.folder.shortPath, name)
   }
 
-  /** Sends a request to inside/control.ts. Rejects with the text of its error. */
+  /** Sends a request to inside/control.ts. Rejects with the text and `status` of its error. */
   ask(path: string, body: string | Uint8Array = ''): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       request(
@@ -130,10 +130,11 @@ export class WorkerdChild {
           agent: false,
         },
         (answer) => {
-          buffer(answer).then(
-            (bytes) => (answer.statusCode === 200 ? resolve(bytes) : reject(new Error(`${bytes}`))),
-            reject,
-          )
+          const status = answer.statusCode
+          buffer(answer).then((bytes) => {
+            if (status === 200) resolve(bytes)
+            else reject(Object.assign(new Error(`${bytes}`), { status }))
+          }, reject)
         },
       )
         .on('error', reject)

@@ -159,10 +159,12 @@ export async function answerRequest(
     const request = await getFile(own, path)
     if (hash('sha256', request) !== asked.digest)
       throw new Error(`${path.bucket}/${path.key} was changed by another client`)
-    const answer = await owner?.wake((process) => process.askDatabase?.(asked.database, request))
+    const answer = await owner?.wake((process) =>
+      process.askDatabase?.(asked.database, request).catch(failInDoubt),
+    )
     if (answer === undefined)
       throw new Error(`${asked.name} has stopped on this node, and nothing was changed: try again`)
-    await putFile(own, path, answer)
+    await putFile(own, path, answer).catch(failInDoubt)
     return { type: 'answered' }
   }
   const outcome = await connect()
@@ -172,6 +174,17 @@ export async function answerRequest(
   await client
     .put(key, sealed(outcome), { lease: asked.lease })
     .catch(() => Promise.all([client.delete(key), remove(client, path)]))
+}
+
+/**
+ * Only an SQL error, with the status 400, is known to change nothing. workerd fails a transaction
+ * that has run for too long, and may still store it.
+ */
+function failInDoubt(error: Error & { readonly status?: number }): never {
+  if (error.status === 400) throw error
+  throw new Error(
+    `the request may have been applied, so check the database before you repeat it: ${error.message}`,
+  )
 }
 
 function stepIn({ key, value }: WatchEvent, adminToken: string): Step | undefined {

@@ -86,8 +86,19 @@ test('the line of a typo is named', async () => {
       'VALUS',
       '(1);',
     ]
-    assert.match((await load('typo', lines.join(end))).stderr, /line 300: near "VALUS"/)
+    const { stderr } = await load('typo', lines.join(end))
+    assert.match(stderr, /line 300: near "VALUS"/)
+    assert.not.match(stderr, 'may have been applied')
   }
+})
+
+test('a failure that is no SQL error says that the file may have been applied', async () => {
+  const endless =
+    'WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x FROM c) SELECT max(x) FROM c'
+  const { code, stderr } = await load('typo', endless)
+  assert.is(code, 1)
+  assert.match(stderr, 'the request may have been applied, so check the database')
+  await app.until('', undefined, 'shop')
 })
 
 test('migrations_pattern is applied by the commands that the error before a deploy gives', async () => {

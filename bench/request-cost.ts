@@ -1,7 +1,8 @@
 /**
  * `npx tsx bench/request-cost.ts [WORD]` after `npm run build` sends a node's S3 and function ports
  * costly requests, at a tenth of their size and whole. It prints the CPU time of each size, and the
- * longest wait of another caller. It exits with 1 if a cost grows much faster than its input.
+ * longest wait of another caller. It exits with 1 if a cost grows much faster than its input,
+ * or if a process ends.
  */
 import { childrenOf } from '../test/process/functions/function-node.ts'
 import {
@@ -42,7 +43,7 @@ function filled(place: string, method: string, path: string, bytes: number): Raw
 
 try {
   const [app] = (await startApps([
-    { args: ['--s3', '127.0.0.1:0', '--s3-domain', 's3.test'] },
+    { args: ['--s3', '127.0.0.1:0', '--s3-domain', 's3.test', '--functions-idle', '0'] },
   ])) as [AppNode]
   const endpoint = await endpointOf(app.node)
   const keys = await asAdmin(app.node, (admin) =>
@@ -83,10 +84,12 @@ try {
   ): Promise<void> => {
     if (!name.includes(process.argv[2] ?? '')) return
     const costs: number[] = []
+    const pids = new Set<number>()
     let waitMs = 0
     for (const scale of [0.1, 1]) {
       const [requests, fromMs] = [requestsAt(scale), usedMs()]
       for (const request of requests) {
+        for (const pid of treeOf(app.node.pid)) pids.add(pid)
         const sent = raw(url, isSigned ? keys : null, request).then(
           () => true,
           () => true,
@@ -99,6 +102,9 @@ try {
       }
       costs.push(usedMs() - fromMs)
     }
+    const alive = treeOf(app.node.pid)
+    if ([...pids].some((pid) => !alive.includes(pid)))
+      throw new Error(`${name}: a process has ended\n${app.log.slice(-500)}`)
     const [small = 0, large = 0] = costs
     const isSteep = large > GROWTH_MAX * Math.max(FLOOR_MS, small)
     console.log(

@@ -14,7 +14,7 @@ import type { Running, RunningEvents } from '../host/running.ts'
 import { Watchdog } from '../host/watchdog.ts'
 import { refuseOn } from '../http-server.ts'
 import type { FunctionEvent } from '../messages.ts'
-import type { FunctionRecord } from '../store/record.ts'
+import type { Assets, FunctionRecord } from '../store/record.ts'
 import type { Source, WorkerdSource } from '../store/source.ts'
 import { WorkerdChild } from './child.ts'
 import type { Membership } from './cluster/membership.ts'
@@ -22,6 +22,7 @@ import type { Rest } from './cluster/rest.ts'
 import { RPC_HOST, SCHEME_HEADER, TARGET_HEADER } from './config/config.ts'
 import type { WorkerdEngine } from './engine.ts'
 import { Output } from './output.ts'
+import { refusalOf } from './refusals.ts'
 
 export interface WorkerdProcessParts extends RunningEvents {
   readonly engine: WorkerdEngine
@@ -61,6 +62,7 @@ export class WorkerdProcess implements Running {
   readonly #watchdog = new Watchdog()
   readonly #output: Output
   readonly #trust: Trust
+  readonly #assets: Assets | null
   readonly #memoryMb: number
   readonly #idle: RunningEvents['idle']
   readonly #forwarders = new Map<string, Forwarder>()
@@ -100,6 +102,7 @@ export class WorkerdProcess implements Running {
       )
     }
     this.#trust = trust
+    this.#assets = record.bindings.assets
     this.#memoryMb = record.memoryMb ?? MEMORY_MB
     this.#idle = idle
     this.#sleepAfterMs = Math.max(WAIT_UNTIL_MS, sleepAfterMs)
@@ -124,6 +127,8 @@ export class WorkerdProcess implements Running {
   }
 
   request(incoming: IncomingMessage, outgoing: ServerResponse, entry?: string): void {
+    const refusal = refusalOf(incoming, this.#assets)
+    if (refusal !== null) return refuse(outgoing, ...refusal)
     const forwarder = this.#forwarderFor(incoming, entry)
     if (forwarder === null) return refuse(outgoing, 502, missing(entry))
     this.#work('requests', (done) =>
@@ -132,6 +137,8 @@ export class WorkerdProcess implements Running {
   }
 
   upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, entry?: string): void {
+    const refusal = refusalOf(incoming, this.#assets)
+    if (refusal !== null) return refuseOn(socket, ...refusal)
     const forwarder = this.#forwarderFor(incoming, entry)
     if (forwarder === null) return refuseOn(socket, 502, missing(entry))
     this.#work('sockets', (done) =>

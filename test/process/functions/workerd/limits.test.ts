@@ -1,6 +1,11 @@
 // timeout: 240 s
 // long
-/** An instance that hangs or grows is replaced, and its neighbour keeps running. */
+/**
+ * An instance that hangs or grows is replaced, and its neighbour keeps running. A caller's URL ends
+ * no instance.
+ */
+import { once } from 'node:events'
+import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
@@ -55,6 +60,67 @@ test('an answer that comes before the end of an upload arrives, and so does the 
       assert.is(status, 200, `${size} bytes: ${text}`)
     }
   }
+})
+
+/** Sends the bytes as they are, and returns the status. */
+async function statusOf(target: string, headers: readonly string[]): Promise<number> {
+  const socket = connect(Number(new URL(app.url).port), '127.0.0.1')
+  socket.write([`GET ${target} HTTP/1.1`, ...headers, '', ''].join('\r\n'))
+  const [answer] = await once(socket, 'data')
+  socket.destroy()
+  return Number(`${answer}`.split(' ')[1])
+}
+
+const UPGRADE = ['Connection: Upgrade', 'Upgrade: websocket', 'Sec-WebSocket-Version: 13']
+
+/** Deploys a stateful function with assets, and returns the id of its instance. */
+async function deploySite(name: string, not_found_handling: string): Promise<string> {
+  const config = {
+    assets: { directory: 'site', not_found_handling },
+    d1_databases: [{ binding: 'DB', database_name: 'db' }],
+  }
+  await app.raft('deploy', projectOf(name, CODE, config, { 'site/404.html': '' }))
+  return app.ask('', name)
+}
+
+for (const [handling, depth] of [
+  ['404-page', 128],
+  ['none', 1024],
+] as const) {
+  test(`assets with ${handling} refuse a path of more than ${depth} segments`, async () => {
+    const name = `deep-${depth}`
+    const id = await deploySite(name, handling)
+    const get = (rest: string, ...more: string[]) =>
+      statusOf(`/fn/${name}${rest}`, ['Host: a', ...more])
+    for (const segment of ['/a', '\\a', '%2Fa', '%2fa', '//a']) {
+      assert.is(await get(`/a${segment.repeat(depth - 3)}`), 200, segment)
+      assert.is(await get(`/a${segment.repeat(depth - 2)}`), 414, segment)
+    }
+    assert.is(await get('/a'.repeat(30_000), ...UPGRADE), 414)
+    for (const flat of [`?${'/a'.repeat(30_000)}`, `/${'%252Fa%5Ca'.repeat(6000)}`])
+      assert.is(await get(flat), 200)
+    assert.is(await app.ask('', name), id)
+  })
+}
+
+test('a function without assets takes a path of any depth', async () => {
+  assert.is(await statusOf(`/fn/quiet${'/a'.repeat(30_000)}`, ['Host: a']), 200)
+})
+
+test('a Host header can neither change the path nor pass for a file error', async () => {
+  const id = await deploySite('site', '404-page')
+  const error = 'No space left on device'
+  const statuses = []
+  for (const host of [error, 'a/b', 'a\\b', 'a?', 'a#', `a\r\nhOST: ${error}`]) {
+    for (const more of [[], UPGRADE])
+      statuses.push(await statusOf('/fn/site', [`Host: ${host}`, ...more]))
+  }
+  assert.equal(statuses, Array(12).fill(400), app.log)
+  const others = 'x-forwarded-proto x-forwarded-host x-raft-p2p-scheme range if-none-match upgrade'
+  const quoting = others.split(' ').map((name) => `${name}: ${error}`)
+  for (const host of ['a', 'A_b.example.:80', '[::1]:7790', '127.0.0.1'])
+    assert.is(await statusOf('/fn/site', [`Host: ${host}`, ...quoting]), 200, host)
+  assert.is(await app.ask('', 'site'), id)
 })
 
 test.run()

@@ -1,0 +1,35 @@
+/** The requests that would harm an instance of workerd, and that the host therefore refuses. */
+import type { IncomingMessage } from 'node:http'
+import type { Assets } from '../store/record.ts'
+
+type Refusal = readonly [status: number, text: string]
+
+/**
+ * workerd joins `Host` and the target to a URL without checking them. A delimiter would change the
+ * path, and words would be quoted in an error that output.ts may take for a file error.
+ */
+const NOT_IN_HOST = /[/\\?# \t]/
+/**
+ * workerd's search for an asset blocks the instance for a time that is quadratic in the depth of
+ * the path, and cubic if it also searches each folder for a 404 page.
+ */
+const SEGMENTS_MAX = { none: 1024, 'single-page-application': 1024, '404-page': 128 }
+const SEPARATORS = /(?:[/\\]|%2f)+/gi
+
+export function refusalOf(
+  { rawHeaders, url = '' }: IncomingMessage,
+  assets: Assets | null,
+): Refusal | null {
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    if (rawHeaders[at]?.toLowerCase() !== 'host') continue
+    const found = NOT_IN_HOST.exec(rawHeaders[at + 1] as string)
+    if (found !== null)
+      return [400, `Host must be a name or an address, but contains ${JSON.stringify(found[0])}`]
+  }
+  if (assets === null) return null
+  const segments = url.split('?', 1)[0]?.match(SEPARATORS)?.length ?? 0
+  const limit = SEGMENTS_MAX[assets.notFoundHandling]
+  return segments > limit
+    ? [414, `the path may have at most ${limit} segments, but has ${segments}`]
+    : null
+}

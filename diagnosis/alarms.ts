@@ -2,22 +2,16 @@
 import type { Alarm, NodeStatus } from '../protocol/status.ts'
 import { type Finding, finding, listed, memberOf, REJOIN, type Step, step } from './finding.ts'
 import { DISK_ALARMS } from './hosts.ts'
+import { type AlarmKind, specOf } from './kinds.ts'
 import { isUnlinked, leaderElsewhere } from './links.ts'
 import { absenceText, recoverSteps } from './lost-disks.ts'
 import { overdueOf, reachSteps, unreachedOf, unreachedProblem } from './reach.ts'
 
-/** The alarm kinds that several members raise for a single cause. Each yields only one finding. */
-const OF_CLUSTER: readonly string[] = [
-  ...['clone', 'second-cluster', 'version', 'not-invited', 'quota', 'restored-copy'],
-  ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader', 'unreachable'],
-  ...['limit-state', 'limit-leases', 'limit-sessions', 'limit-idempotency-keys', 'limit-members'],
-]
 /**
  * The alarm kinds that are left out when members' reports are available, because links.ts then
  * makes better findings.
  */
 const OF_LINKS: readonly string[] = ['voter-lost', 'voter-unreachable']
-export const OUTAGE_ALARMS: readonly string[] = ['no-quorum', 'no-leader']
 
 interface Raised extends Alarm {
   /** The name of the member that raised the alarm. */
@@ -31,13 +25,15 @@ export function alarmFindings(status: NodeStatus): Finding[] {
   const elsewhere = reports.flatMap((report) => {
     const name = memberOf(status, report.memberId)?.name
     if (name === undefined || report.memberId === memberId) return []
-    const shown = report.alarms.filter(({ kind }) => !OUTAGE_ALARMS.includes(kind))
+    const shown = report.alarms.filter(({ kind }) => !specOf(kind).isOutage)
     return shown.map((alarm) => ({ ...alarm, name }))
   })
   const all = [...status.alarms.map((alarm) => ({ ...alarm, name: status.name })), ...elsewhere]
   return all
     .filter(({ kind }) => !explained.includes(kind))
-    .filter((alarm) => !OF_CLUSTER.includes(alarm.kind) || alarm === clearest(all, alarm.kind))
+    .filter(
+      (alarm) => specOf(alarm.kind).alarm !== 'cluster' || alarm === clearest(all, alarm.kind),
+    )
     .map((alarm) => findingOf(status, alarm))
 }
 
@@ -51,11 +47,13 @@ function clearest(all: readonly Raised[], kind: string): Raised | undefined {
 }
 
 function findingOf(status: NodeStatus, alarm: Raised): Finding {
-  const { kind, name, since } = alarm
+  const { name, since } = alarm
+  const kind = alarm.kind as AlarmKind
   const detail = /[.>]$/.test(alarm.detail) ? alarm.detail : `${alarm.detail}.`
-  const plain = OF_CLUSTER.includes(kind)
-    ? { problem: detail }
-    : { problem: `On ${name}: ${detail}`, members: [name] }
+  const plain =
+    specOf(kind).alarm === 'cluster'
+      ? { problem: detail }
+      : { problem: `On ${name}: ${detail}`, members: [name] }
   return finding(kind, { since, ...plain, ...ADVICE.get(kind)?.(status, { ...alarm, detail }) })
 }
 
@@ -64,27 +62,26 @@ export const ADD_VOTER: readonly Step[] = [
   step('On each new machine', 'raft-p2p join <invitation>'),
 ]
 
-type Advice = (status: NodeStatus, alarm: Raised) => Partial<Finding>
+type Advised = Partial<Pick<Finding, 'members' | 'problem' | 'steps'>>
+type Advice = (status: NodeStatus, alarm: Raised) => Advised
 
+/** The remedies. An alarm that has none here gives its remedy in its own text. */
 const ADVICE: ReadonlyMap<string, Advice> = new Map(
   Object.entries<Advice>({
     'no-quorum': (status) => cutOff(status) ?? quorumLost(status),
     'no-leader': (status) =>
       cutOff(status) ?? {
-        severity: 'critical',
         steps: [step('Fix the other findings first. Then check each voter', 'raft-p2p doctor')],
       },
     unreachable,
     clone: copied,
     'refused-copy': (_, { name }) => ({
-      severity: 'critical',
       problem:
         `The members refuse this process of ${name}: another one has taken part with its identity ` +
         'since this data directory was copied. This directory may lack acknowledged writes.',
       steps: [RETIRE_COPY, NAME_COPY],
     }),
     'second-cluster': (_, { name, detail }) => ({
-      severity: 'critical',
       problem:
         `Two clusters run on this topic. ${name} reports: ${detail} ` +
         'They never merge, and a client may write to either.',
@@ -123,11 +120,9 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
       ],
     }),
     'restored-copy': () => ({
-      severity: 'critical',
       steps: [step('On that member, archive the data, and start the node as before', REJOIN)],
     }),
     divergence: () => ({
-      severity: 'critical',
       steps: [
         step(
           'On the member whose state differs, archive the data, and start the node as before',
@@ -136,18 +131,16 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
       ],
     }),
     quota: () => ({
-      severity: 'critical',
       steps: [step('Delete keys, or raise the limit', 'raft-p2p config set max-state=<size>')],
     }),
-    'even-voters': () => ({ severity: 'notice', steps: ADD_VOTER }),
+    'even-voters': () => ({ steps: ADD_VOTER }),
     'applicants-waiting': () => ({
-      severity: 'notice',
       steps: [
         step('On the machine that you want to admit, print its key', 'raft-p2p key'),
         step('On a member', 'raft-p2p members add <whole key>'),
       ],
     }),
-  }),
+  } satisfies Partial<Record<AlarmKind, Advice>>),
 )
 
 const RETIRE_COPY = step(
@@ -160,12 +153,11 @@ const NAME_COPY = step(
   'To make that machine a member, start its node again with a --name of its own',
 )
 
-function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
+function copied(status: NodeStatus, { name, detail }: Raised): Advised {
   // The original and the copy both raise this alarm. The members refuse the copy, so if this node
   // has no direct link, it may be the copy.
   if (!status.members.some(({ link }) => link === 'direct')) {
     return {
-      severity: 'critical',
       problem: `The data directory of ${name} was copied, and this process may be the copy.`,
       steps: [
         step('Another member tells which process it refuses. Ask there', 'raft-p2p status'),
@@ -174,7 +166,6 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
     }
   }
   return {
-    severity: 'critical',
     problem:
       `A node was started from a copy of a data directory. ${name} reports: ${detail} ` +
       'The members refuse that copy. This finding ends a minute after the copy has stopped.',
@@ -186,7 +177,7 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
  * Returns the advice for the alarm `unreachable`, if this node raised it. Another member's alarm
  * already has the remedy in its text.
  */
-function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
+function unreachable(status: NodeStatus, alarm: Raised): Advised {
   const { name, network } = status
   const others = overdueOf(status)
   if (alarm.name !== name || network === undefined || others.length === 0) return {}
@@ -200,40 +191,39 @@ function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
  * Returns the advice for a node that is cut off from a leader which others still follow, and null
  * otherwise.
  */
-function cutOff(status: NodeStatus): Partial<Finding> | null {
+function cutOff(status: NodeStatus): Advised | null {
   const leader = memberOf(status, leaderElsewhere(status))
   if (leader === undefined) return null
   return {
-    severity: 'critical',
     members: [status.name],
     problem: `${leader.name} leads, but ${status.name} does not hear it, and takes no writes.`,
     steps: [step(`Look at the cluster on ${leader.name}`, 'raft-p2p status')],
   }
 }
 
-function quorumLost(status: NodeStatus): Partial<Finding> {
+function quorumLost(status: NodeStatus): Advised {
   const { name, members, alarms, lostQuorum: lost } = status
   if (isUnlinked(status)) {
-    return { severity: 'critical', problem: `${name} has no links, and takes no writes.` }
+    return { problem: `${name} has no links, and takes no writes.` }
   }
   if (lost?.isFinal === true) {
     const problem = `The quorum is lost, and no node can be admitted. ${absenceText(lost)}`
-    return { severity: 'critical', members: lost.lostDisks, problem, steps: recoverSteps(lost) }
+    return { members: lost.lostDisks, problem, steps: recoverSteps(lost) }
   }
   const missing = members.filter(({ role, link }) => role === 'voter' && link === 'down')
   const names = listed(lost?.missing ?? missing.map((member) => member.name))
-  if (names === '') return { severity: 'critical' }
+  if (names === '') return {}
   const absence = lost === undefined ? `Missing: ${names}.` : absenceText(lost)
   const problem = `The quorum is lost: ${name} reaches too few voters to write. ${absence}`
   const ask = step(`If they run, ${name} is cut off. Ask on another machine`, 'raft-p2p status')
   // These alarms suggest that the missing voters are running but refuse this node. `recover` is not
   // advised, because it would split the cluster.
   if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
-    return { severity: 'critical', problem, steps: [ask] }
+    return { problem, steps: [ask] }
   }
   if (missing.some((member) => unreachedOf(status, member)?.isRunning)) {
     const link = step('Restore the links (see below). Then writes work again, and none is lost')
-    return { severity: 'critical', problem, steps: [link, ask] }
+    return { problem, steps: [link, ask] }
   }
   const recover = step(
     'Only if the missing machines are destroyed: stop all nodes, and make a new cluster from ' +
@@ -241,5 +231,5 @@ function quorumLost(status: NodeStatus): Partial<Finding> {
     'raft-p2p recover',
   )
   const back = step(`Bring ${names} back. Then writes work again, and none is lost`)
-  return { severity: 'critical', problem, steps: [back, ask, recover] }
+  return { problem, steps: [back, ask, recover] }
 }

@@ -5,32 +5,27 @@
  */
 
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
-import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './alarms.ts'
+import { ADD_VOTER, alarmFindings } from './alarms.ts'
 import { backupFindings } from './backups.ts'
 import { backlogOf } from './catch-up.ts'
 import { domainFindings } from './domains.ts'
-import {
-  admitCommand,
-  type Finding,
-  finding,
-  JOIN,
-  listed,
-  type Severity,
-  step,
-} from './finding.ts'
+import { admitCommand, type Finding, finding, JOIN, listed, step } from './finding.ts'
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
+import { type Severity, specOf } from './kinds.ts'
 import { linkFindings, missingLink } from './links.ts'
 import { filesCaveat, objectFindings } from './objects.ts'
 import { overdueOf, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
 import { zoneFindings } from './zones.ts'
 
-export type { Finding, Severity, Step } from './finding.ts'
+export type { Finding, Step } from './finding.ts'
 export { admitCommand, durationText, shellWord, sizeText, step } from './finding.ts'
 export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 
+/** What `diagnose` makes of a status. */
 export interface Diagnosis {
   /**
+   * The verdict. `degraded` means that the cluster works despite a finding that is no notice.
    * `waiting` means waiting for founders, for admission or for an election. `down` means that
    * writes fail on this node.
    */
@@ -42,7 +37,7 @@ export interface Diagnosis {
   readonly nextFailure: string
   /** How many more voters may fail, whichever they are, while writes go on. */
   readonly toleratedFailures: number
-  /** The most severe first. */
+  /** What is wrong, the most severe first. */
   readonly findings: readonly Finding[]
 }
 
@@ -80,7 +75,7 @@ export function needsInvitationText({ name }: NodeStatus): string {
 }
 
 function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {
-  if (findings.some(({ kind }) => OUTAGE_ALARMS.includes(kind))) return 'down'
+  if (findings.some(({ kind }) => specOf(kind).isOutage)) return 'down'
   if (hasAlarm(status, 'refused-copy')) return 'down'
   if (status.leaderId === null) return 'waiting'
   // A known leader does not prove that writes work: it keeps its leadership while its followers
@@ -160,16 +155,16 @@ function startFindings(status: NodeStatus): Finding[] {
           'raft-p2p join <invitation>',
         ),
       ]
-      return [finding('awaits-admission', { members: [name], problem, steps })]
+      return [finding('awaits-admission', { severity: 'warning', members: [name], problem, steps })]
     }
     const text = 'The leader admits it by itself. With --admit approve, run on a member'
     const steps = [step(text, admitCommand(nodeId))]
     const problem = `${name} waits for admission.`
-    return [finding('awaits-admission', { severity: 'notice', members: [name], problem, steps })]
+    return [finding('awaits-admission', { members: [name], problem, steps })]
   }
   if (members.filter(({ role }) => role === 'voter').length !== 1) return []
   const problem = 'One machine has the only vote. Three machines survive the loss of one.'
-  return [finding('single-voter', { severity: 'notice', problem, steps: ADD_VOTER })]
+  return [finding('single-voter', { problem, steps: ADD_VOTER })]
 }
 
 function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['founding']>): Finding {
@@ -177,19 +172,20 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
   const names = missing.length === 0 ? '' : ` Missing: ${listed(missing)}.`
   const problem = `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`
   if (unlinked !== undefined) {
-    return finding('not-founded', { problem: `${problem} ${unlinkedText(unlinked)}` })
+    return finding('not-founded', {
+      severity: 'warning',
+      problem: `${problem} ${unlinkedText(unlinked)}`,
+    })
   }
   const announced = status.network?.unreached.length ?? 0
   if (have + announced >= need) {
     const state = overdueOf(status).length > 0 ? 'cannot be reached' : 'being dialled'
     const more = `${announced} more ${announced === 1 ? 'is' : 'are'} announced, and ${state}.`
     return finding('not-founded', {
-      severity: 'notice',
       problem: announced === 0 ? problem : `${problem} ${more}`,
     })
   }
   return finding('not-founded', {
-    severity: 'notice',
     problem,
     steps: [
       step(

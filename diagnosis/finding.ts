@@ -1,33 +1,47 @@
 /** What a finding is, and the words and steps that several findings share. */
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
-
-/** `critical`: writes fail, or data is in danger. `warning`: act soon. `notice`: no fault. */
-export type Severity = 'critical' | 'warning' | 'notice'
+import { type FindingKind, type KINDS, type Severity, specOf } from './kinds.ts'
 
 export interface Step {
   /** What to do and where, as a sentence without its final punctuation. */
   readonly text: string
+  /** The command to run there, if there is one. */
   readonly command: string | null
 }
 
 export interface Finding {
   /** A stable name, such as `disk-full`. Several findings may have the same kind. */
-  readonly kind: string
+  readonly kind: FindingKind
+  /** How urgent it is. */
   readonly severity: Severity
   /** The names of the members at fault; empty when it is the whole cluster. */
   readonly members: readonly string[]
   /** What else tells it from other findings of its kind, such as a domain. */
   readonly subject?: string
+  /** What is wrong, in whole sentences. */
   readonly problem: string
-  /** In the order in which to try them. */
+  /** The remedy: its steps, in the order in which to try them. */
   readonly steps: readonly Step[]
-  /** ISO 8601, UTC; null when it is unknown. */
+  /** When it began, in ISO 8601 and UTC; null when it is unknown. */
   readonly since: string | null
 }
 
-/** Builds a finding. It is a warning about the whole cluster, unless `parts` say otherwise. */
-export function finding(kind: string, parts: Pick<Finding, 'problem'> & Partial<Finding>): Finding {
-  return { kind, severity: 'warning', members: [], steps: [], since: null, ...parts }
+/** Builds a finding. By default it is about the whole cluster, with the kind's usual severity. */
+export function finding<Kind extends FindingKind>(
+  kind: Kind,
+  parts: Pick<Finding, 'problem'> &
+    Partial<Omit<Finding, 'kind' | 'severity'>> & {
+      readonly severity?: (typeof KINDS)[Kind]['severities'][number]
+    },
+): Finding {
+  return {
+    kind,
+    severity: specOf(kind).severities[0],
+    members: [],
+    steps: [],
+    since: null,
+    ...parts,
+  }
 }
 
 export function step(text: string, command: string | null = null): Step {

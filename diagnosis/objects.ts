@@ -188,7 +188,7 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
       ? [step('Lost chunks that no object uses go with their restore points', 'raft-p2p points')]
       : []),
   ]
-  return [finding('objects-unreadable', { severity: 'critical', problem, steps })]
+  return [finding('objects-unreadable', { problem, steps })]
 }
 
 function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {

@@ -34,7 +34,6 @@ export function zoneFindings(status: NodeStatus): Finding[] {
   )
   const names = unzoned.map(({ name }) => name)
   const missing = finding('zone-missing', {
-    severity: 'notice',
     members: names,
     problem: `No zone is set for ${listed(names)}, so copies and votes there do not count as being in another zone.`,
     steps: [step('Set the zone', setCommand(status, unzoned, '<zone>'))],

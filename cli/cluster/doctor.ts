@@ -3,6 +3,7 @@ import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { NodeStatus } from '../../client/client.ts'
 import { diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
+import { specOf } from '../../diagnosis/kinds.ts'
 import { dataRoot, holdsNode, type NodeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { findCluster, localNodes, namesAddresses, wantedTopic } from '../../locate/find-cluster.ts'
@@ -31,20 +32,6 @@ const MARKS = {
   failed: { sign: '✗', tone: 'red' },
   skipped: { sign: '-', tone: 'dim' },
 } as const
-
-/**
- * Maps the kind of a finding to the check that reports it. The `cluster` check reports all other
- * kinds.
- */
-const CHECK_OF: ReadonlyMap<string, string> = new Map([
-  ['clock-wrong', 'clocks'],
-  ['unreachable', 'links'],
-  ['timeouts-short', 'timeouts'],
-  ...['second-cluster', 'two-clusters', 'other-cluster'].map((kind) => [kind, 'topic'] as const),
-  ...['not-founded', 'expect-differs', 'founders-differ', 'founder-key'].map(
-    (kind) => [kind, 'founders'] as const,
-  ),
-])
 
 /** The result of asking a node for its status. `status` is null if the node gave none. */
 interface Asked {
@@ -190,7 +177,7 @@ export function clusterChecks(status: NodeStatus): Check[] {
     check('cluster', status.leaderId === null ? 'skipped' : 'ok', nextFailure),
   ]
   return passing.flatMap((passed) => {
-    const found = findings.filter(({ kind }) => (CHECK_OF.get(kind) ?? 'cluster') === passed.name)
+    const found = findings.filter(({ kind }) => (specOf(kind).check ?? 'cluster') === passed.name)
     return found.length === 0 ? passed : found.map((one) => checkOfFinding(passed.name, one))
   })
 }

@@ -18,6 +18,7 @@ import {
 import { durationOf, openClient, timeoutOf, viewOf } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'
+import { statusJson } from './status.ts'
 import { type Look, paintOf, statusScreen, topScreen, wrapped } from './status-screen.ts'
 
 const INTERVAL_MS = { usual: 1000, min: 100, max: 3_600_000 }
@@ -55,7 +56,7 @@ async function repeat(
   const source = new StatusSource(invocation)
   const ask = async (): Promise<string> => {
     const status = await source.status()
-    return view.json ? `${JSON.stringify(status)}\n` : `${screenOf(status, view)}\n`
+    return view.json ? statusJson(status) : `${screenOf(status, view)}\n`
   }
   const failed = (error: unknown): string => {
     const { exitCode: _, ...failure } = failureOf(error)

@@ -27,12 +27,17 @@ export async function showStatus(
   isCheck = false,
 ): Promise<number> {
   const status = await client.status({ signal: view.signal })
-  await view.print(view.json ? jsonLine(status) : statusScreen(status, view))
+  await view.print(view.json ? statusJson(status) : statusScreen(status, view))
   const { health } = diagnose(status)
   if (health === 'down') return EXIT.unavailable
   // A lost link becomes a finding only after a moment.
   const isWhole = health === 'healthy' && status.members.every(({ link }) => link !== 'down')
   return isCheck && !isWhole ? EXIT.error : EXIT.ok
+}
+
+/** Returns the line of `status --json`: the node's status, and its diagnosis in further fields. */
+export function statusJson(status: NodeStatus): string {
+  return jsonLine({ ...status, ...diagnose(status) })
 }
 
 export async function showMembers(client: ShellClient, view: View): Promise<number> {

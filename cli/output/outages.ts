@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { failureOf } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { specOf } from '../../diagnosis/kinds.ts'
 import type { ShellClient, View } from './types.ts'
 
 const PAUSE_MS = 1000
@@ -52,7 +53,7 @@ async function monitorNode(
 async function outageOf(client: ShellClient, signal: AbortSignal): Promise<string | null> {
   try {
     const { name, alarms } = await client.status({ signal, timeoutMs: ANSWER_MS_MAX })
-    const isCutOff = alarms.some(({ kind }) => kind === 'no-quorum' || kind === 'no-leader')
+    const isCutOff = alarms.some(({ kind }) => specOf(kind).isOutage)
     return isCutOff ? `${name} has no leader, and learns of no changes` : null
   } catch (error) {
     const { code, message } = failureOf(error)

@@ -26,13 +26,13 @@ groups:
           summary: 'One more failure stops all writes.'
           description: 'Start the missing voter, or run `raft-p2p join` on another machine.'
 
-      - alert: RaftP2pAlarm
-        expr: raft_p2p_server_alarm == 1
-        for: 1m
-        labels: { severity: critical }
+      # Each node reports the findings of the whole cluster, so this rule joins them.
+      - alert: RaftP2pFinding
+        expr: max by (job, kind, severity) (raft_p2p_finding{severity!="notice"})
+        for: 2m
         annotations:
-          summary: '{{ $labels.instance }} has the alarm {{ $labels.kind }}.'
-          description: '`raft-p2p status` says what to do.'
+          summary: 'The cluster {{ $labels.job }} has the finding {{ $labels.kind }}.'
+          description: '`raft-p2p status` names the members, and says what to do.'
 
       - alert: RaftP2pBehind
         expr: raft_p2p_server_is_ready == 0 and raft_p2p_server_has_leader == 1
@@ -90,22 +90,6 @@ groups:
           summary: 'The event loop of {{ $labels.instance }} stalls for more than 250 ms.'
           description: 'Give the node a CPU core of its own, and no swap.'
 
-      - alert: RaftP2pStateNearlyFull
-        expr: raft_p2p_state_size_bytes / raft_p2p_state_quota_bytes > 0.8
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: 'The state has filled 80 % of its room on {{ $labels.instance }}.'
-          description: 'Delete keys, or run `raft-p2p config set max-state=SIZE`.'
-
-      - alert: RaftP2pObjectsUnreadable
-        expr: raft_p2p_objects_unreadable_chunks > 0 and raft_p2p_server_is_leader == 1
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: 'Some chunks of objects have no reachable copy.'
-          description: 'Start the members that are down. `raft-p2p files check` lists the objects.'
-
       - alert: RaftP2pCopiesMissing
         expr: raft_p2p_objects_missing_copies > 0 and raft_p2p_server_is_leader == 1
         for: 1h
@@ -113,27 +97,3 @@ groups:
         annotations:
           summary: 'Copies of objects have been missing for an hour.'
           description: '`raft-p2p status` says what repair waits for.'
-
-      - alert: RaftP2pObjectsDiskFailed
-        expr: raft_p2p_objects_disk_failed == 1
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: '{{ $labels.instance }} cannot use its disk for objects.'
-          description: '`raft-p2p status` names the folder and the cause.'
-
-      - alert: RaftP2pObjectsDiskFull
-        expr: raft_p2p_objects_disk_full == 1
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: '{{ $labels.instance }} has no room for more objects.'
-          description: 'Enlarge its disk, delete objects, or add a machine.'
-
-      - alert: RaftP2pBackupFailing
-        expr: raft_p2p_backup_failing == 1 and raft_p2p_server_is_leader == 1
-        for: 30m
-        labels: { severity: warning }
-        annotations:
-          summary: 'The scheduled backup is late or has failed.'
-          description: '`raft-p2p status` names the target and the cause.'

@@ -4,8 +4,8 @@
  * that the finding's begin was reported, and its end was not.
  */
 import { type Checked, integer, listOf, objectOf, text } from '../../base/pure/shapes.ts'
-import { OUTAGE_ALARMS } from '../../diagnosis/alarms.ts'
 import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
+import { specOf } from '../../diagnosis/kinds.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import type { Alert } from '../../protocol/webhook.ts'
 
@@ -72,7 +72,7 @@ export class Ledger {
     })
     const present = new Map<string, Due | null>()
     for (const finding of findings) {
-      const isOutage = OUTAGE_ALARMS.includes(finding.kind)
+      const { isOutage } = specOf(finding.kind)
       if (
         finding.severity === 'notice' ||
         finding.kind === 'alerts-failing' ||

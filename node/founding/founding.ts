@@ -12,9 +12,9 @@ import { Knowledge, type Mode, type ModeOptions, type PeerHello } from './knowle
 import {
   blankConditions,
   type Condition,
+  type LogLevel,
   type Notice,
   NoticeBoard,
-  type NoticeLevel,
   pledgeConditions,
   presentFounders,
   unlinkedFounders,
@@ -212,7 +212,8 @@ export class Founding {
 
   linkUp(nodeKey: string, hello: PeerHello): void {
     if (nodeKey === this.#mode.self.nodeKey) {
-      this.#notify('alarm', 'clone', 'A node with the key of this one is running: one is a copy.')
+      const text = 'A node with the key of this one is running: one is a copy.'
+      this.#notices.push({ level: 'alarm', kind: 'clone', text })
       return
     }
     this.#knowledge.linkUp(nodeKey, hello)
@@ -441,7 +442,7 @@ export class Founding {
     this.#stableMs = 0
   }
 
-  #notify(level: NoticeLevel, kind: string, text: string): void {
+  #notify(level: LogLevel, kind: string, text: string): void {
     this.#notices.push({ level, kind, text })
   }
 

@@ -2,6 +2,7 @@
  * What a node that is not bound yet tells its operator. Pure. A notice is repeated only when its
  * content changes, so that a node can wait for a week without filling the log.
  */
+import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import { firstClique, unlinkedPairs } from './candidates.ts'
 import type { Knowledge, Mode } from './knowledge.ts'
@@ -116,7 +117,7 @@ function disagreements({ mode, knowledge, settings }: BlankFacts): readonly Cond
   const foreign = others.filter((other) => !alike.includes(other)).map(({ self }) => label(self))
   if (foreign.length > 0) {
     const text = `--founders is not the same here and on ${list(foreign)}. They will never found together.`
-    conditions.push(condition('alarm', 'founders-differ', text))
+    conditions.push(alarm('founders-differ', text))
   }
   const otherSize = alike
     .filter(({ expect }) => mode.foundersHash === null && expect !== mode.expect)
@@ -125,7 +126,7 @@ function disagreements({ mode, knowledge, settings }: BlankFacts): readonly Cond
     const text =
       `This node was started with --expect ${mode.expect}, but ${otherSize.join('; ')}. ` +
       'They will never found together: restart with one value.'
-    conditions.push(condition('alarm', 'expect-differs', text))
+    conditions.push(alarm('expect-differs', text))
   }
   const own = settingsText(settings)
   const otherSettings = others
@@ -148,13 +149,13 @@ function clusterConditions(view: View): Condition[] {
   switch (target.waits) {
     case 'two-clusters': {
       const text = `More than one cluster is on this topic: ${seen}. Join one by its invitation (raft-p2p invite).`
-      return [condition('alarm', 'two-clusters', text)]
+      return [alarm('two-clusters', text)]
     }
     case 'my-key': {
       const text =
         `The key of this node is among the founders of ${seen}, but its data directory is blank. ` +
         'Restore the directory, or start with a new one and a new key.'
-      return [condition('alarm', 'founder-key', text)]
+      return [alarm('founder-key', text)]
     }
     case 'no-record': {
       const text = `Cluster ${seen} is on this topic; waiting for an answer of its members.`
@@ -162,7 +163,7 @@ function clusterConditions(view: View): Condition[] {
     }
     case 'none': {
       const text = `Cluster ${seen} is on this topic, but the invitation is for another cluster.`
-      return [condition('alarm', 'other-cluster', text)]
+      return [alarm('other-cluster', text)]
     }
   }
 }
@@ -172,23 +173,20 @@ function settingsText(settings: Settings): string {
   return JSON.stringify(names.map((name) => [name, settings[name]]))
 }
 
-export type NoticeLevel = 'info' | 'warn' | 'alarm'
+export type LogLevel = 'info' | 'warn'
 
-export interface Notice {
-  /** Stable name for logs and tests, such as `waiting-for-founder`. */
-  readonly kind: string
-  readonly level: NoticeLevel
-  readonly text: string
-}
+/** A log event, whose kind is a stable name such as `waiting-for-founder`, or an alarm. */
+export type Notice = { readonly text: string } & (
+  | { readonly level: LogLevel; readonly kind: string }
+  | { readonly level: 'alarm'; readonly kind: AlarmKind }
+)
 
 /**
  * A notice that applies for as long as some state lasts. Its field `topic` is a deduplication key,
  * not the cluster's secret. It is compared instead of the text, because the text may hold something
  * that changes by itself, such as an age.
  */
-export interface Condition extends Notice {
-  readonly topic: string
-}
+export type Condition = Notice & { readonly topic: string }
 
 /** Emits a condition when it begins or changes, and again if it returns after it has ended. */
 export class NoticeBoard {
@@ -197,7 +195,7 @@ export class NoticeBoard {
   review(conditions: readonly Condition[]): readonly Notice[] {
     const fresh = conditions.filter(({ kind, topic }) => this.#shown.get(kind) !== topic)
     this.#shown = new Map(conditions.map(({ kind, topic }) => [kind, topic]))
-    return fresh.map(({ kind, level, text }) => ({ kind, level, text }))
+    return fresh.map(({ topic: _, ...notice }) => notice)
   }
 }
 
@@ -225,7 +223,11 @@ function list(names: readonly string[]): string {
   return `${names.slice(0, -1).join(', ')} and ${names[names.length - 1] as string}`
 }
 
-function condition(level: NoticeLevel, kind: string, text: string): Condition {
+function alarm(kind: AlarmKind, text: string): Condition {
+  return { kind, level: 'alarm', text, topic: text }
+}
+
+function condition(level: LogLevel, kind: string, text: string): Condition {
   return { kind, level, text, topic: text }
 }
 

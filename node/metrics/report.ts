@@ -2,6 +2,7 @@
  * The answer to `GET /metrics` (docs/operating/metrics.md). A metric that etcd has too keeps its
  * name, with `raft_p2p_` in place of `etcd_`. No key, value, topic or token may appear here.
  */
+import { diagnose } from '../../diagnosis/diagnosis.ts'
 import { CARRIERS, type Carrier } from '../../protocol/carriers.ts'
 import type { HostReport } from '../../protocol/host-ports.ts'
 import type { MemberStatus, NodeStatus } from '../service.ts'
@@ -30,7 +31,15 @@ type NodeReadings = Readings & {
 
 export function reportMetrics(meter: Meter, readings: NodeReadings, etcdVersion: string): string {
   const out = new Exposition('raft_p2p_')
-  for (const add of [addHealth, addRequests, addStorage, addObjects, addApps, addNetwork])
+  for (const add of [
+    addHealth,
+    addFindings,
+    addRequests,
+    addStorage,
+    addObjects,
+    addApps,
+    addNetwork,
+  ])
     add(out, meter, readings)
   meter.s3.addTo(out)
   return out.text + reportAsEtcd(meter, readings, etcdVersion) + reportProcess()
@@ -61,6 +70,21 @@ function addHealth(out: Exposition, meter: Meter, { status, isReady }: NodeReadi
     'event_loop_lag_seconds',
     'Event-loop lag: how late each timer tick ran.',
     meter.eventLoopLag,
+  )
+}
+
+function addFindings(out: Exposition, _: Meter, { status }: NodeReadings): void {
+  // Several members can have the same finding, and a series must not repeat.
+  const series = new Map(
+    diagnose(status).findings.map(({ kind, severity }) => [
+      `${kind} ${severity}`,
+      { kind, severity },
+    ]),
+  )
+  out.gauge(
+    'finding',
+    '1 for each kind and severity among the findings of this node about its cluster.',
+    Array.from(series.values(), (labels) => [labels, 1]),
   )
 }
 

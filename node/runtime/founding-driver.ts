@@ -5,6 +5,7 @@
  */
 
 import { decodeJson } from '../../base/json.ts'
+import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import type { StorageError } from '../../directory/storage-error.ts'
 import { Founding, type FoundingDrain, type FoundingOptions } from '../founding/founding.ts'
 import {
@@ -69,7 +70,7 @@ export class FoundingDriver {
   #lastSent: KnownMessage | null = null
   readonly #lastReceived = new Map<string, KnownMessage>()
   /** The kinds of the alarms that founding has raised. They end when the node is bound. */
-  readonly #alarmKinds = new Set<string>()
+  readonly #alarmKinds = new Set<AlarmKind>()
   #shownWaiting = ''
   /** Whether something has changed that may require logging `cluster.waiting` again. */
   #hasNews = true

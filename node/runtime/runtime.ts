@@ -755,9 +755,7 @@ export class Runtime implements Service, TransportEvents {
   #noteLeaderView(view: LeaderView | null): void {
     if (view === this.#leaderView) return
     this.#leaderView = view
-    const alarms = view?.alarms ?? []
-    const known = AUTOPILOT_ALARMS.flatMap((kind) => alarms.filter((one) => one.kind === kind))
-    this.#leaderAlarms.replace(AUTOPILOT_ALARMS, known)
+    this.#leaderAlarms.replace(AUTOPILOT_ALARMS, view?.alarms ?? [])
   }
 
   #wakeReplica(replica: Replica, delayMs: number): void {

@@ -6,6 +6,7 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
+import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import type { LIMITS } from '../../options/limits.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
@@ -40,8 +41,8 @@ export interface SnapshotDriverParts {
   readonly freeBytes: () => number | null
   readonly restorer: (use: RestorerUse) => StateRestorer
   readonly alarms: {
-    raise(kind: string, detail: string): void
-    clear(kind: string): void
+    raise(kind: AlarmKind, detail: string): void
+    clear(kind: AlarmKind): void
   }
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
   /**

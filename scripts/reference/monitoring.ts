@@ -1,9 +1,8 @@
-/** docs/reference/monitoring.md: alarms, log events and the fields of the status. */
+/** docs/reference/monitoring.md: findings, log events and the fields of the status. */
 import * as ts from 'typescript/unstable/ast'
+import { KINDS, specOf } from '../../diagnosis/kinds.ts'
 import type { RaftEvent } from '../../node/raft/ready.ts'
 import { replicaEventOf } from '../../node/replica/replica-effects.ts'
-import { KIND_OF } from '../../node/runtime/monitors/alarms.ts'
-import { ALARMS } from './alarms.ts'
 import { declared } from './declarations.ts'
 import { LOG_EVENTS } from './log-events.ts'
 import { code, mismatches, type Page, prose, table } from './markdown.ts'
@@ -74,18 +73,30 @@ function logEvents(source: Source): Logged[] {
   ]
 }
 
-function alarmKinds(source: Source): string[] {
+function findingBlocks(): string[] {
+  const rows = Object.keys(KINDS).map((kind) => {
+    const { severities, alarm, meaning } = specOf(kind)
+    return [code(kind), severities.join(', '), alarm === undefined ? '' : 'yes', meaning]
+  })
   return [
-    ...source.callsOf(/\braise$|\.show$/).flatMap(([kind]) => source.stringsOf(kind)),
-    ...foundingNotices(source).flatMap(({ level, event }) => (level === 'alarm' ? [event] : [])),
-    ...Object.values(KIND_OF),
+    '## Findings',
+    'A finding lasts as long as its cause. `raft-p2p status` and the dashboard show it with its remedy. It is also in ' +
+      '`status --json`, and in the [metric](../operating/metrics.md) `raft_p2p_finding`. ' +
+      '[Troubleshooting](../operating/troubleshooting.md) has the background.',
+    '`critical` means that writes fail or data is in danger, and `warning` that you should act soon. Both make the cluster ' +
+      'degraded, and go to the [webhook](../guide/production.md#4-alerts). A `notice` is no fault. The usual severity stands first.',
+    table(['kind', 'severity', 'alarm', 'meaning'], rows),
+    '## Alarms',
+    'The kinds that are marked as alarms are raised by a node itself. They also stand in the field `alarms` of its status, ' +
+      'are logged as `alarm.raised`, and are the metric `raft_p2p_server_alarm`. The other kinds are derived from the status.',
   ]
 }
 
-/** `NodeStatus` and the types in it. */
+/** `NodeStatus`, `Diagnosis` and the types in them. */
 function statusBlocks(source: Source): string[] {
   const types = new Set([
     present(source.exportsOf('protocol/status.ts').get('NodeStatus'), 'NodeStatus'),
+    present(source.exportsOf('diagnosis/diagnosis.ts').get('Diagnosis'), 'Diagnosis'),
   ])
   const blocks: string[] = []
   // The loop also visits what it adds.
@@ -112,16 +123,9 @@ export function monitoringPage(source: Source): Page {
   const levelsOf = (name: string): string[] =>
     LEVELS.filter((one) => logged.some(({ level, event }) => level === one && event === name))
   return {
-    title: 'Alarms, log events and status',
+    title: 'Findings, log events and status',
     blocks: [
-      '## Alarms',
-      "An alarm stands in the node's status while its cause lasts, is logged as `alarm.raised`, and is the " +
-        '[metric](../operating/metrics.md) `raft_p2p_server_alarm`. `raft-p2p status` prints what to do; ' +
-        'see also [Troubleshooting](../operating/troubleshooting.md).',
-      table(
-        ['kind', 'meaning'],
-        Object.entries(ALARMS).map(([kind, meaning]) => [code(kind), meaning]),
-      ),
+      ...findingBlocks(),
       '## Log events',
       'A node logs to stderr. With `--log json` each line is an object with `time`, `level`, `event`, `node`, `clusterId` and `term`, ' +
         "followed by the event's own fields. The names of events and fields are stable.",
@@ -134,16 +138,14 @@ export function monitoringPage(source: Source): Page {
         ]),
       ),
       '## Status fields',
-      '`GET /v1/status`, `raft-p2p status --json` and the method `status` of a client or a node give a `NodeStatus`.',
+      '`GET /v1/status` and the method `status` of a client or a node give a `NodeStatus`. ' +
+        '`raft-p2p status --json` prints one object with its fields and those of a `Diagnosis`.',
       ...statusBlocks(source),
     ],
-    problems: [
-      ...mismatches(alarmKinds(source), ALARMS, 'scripts/reference/alarms.ts'),
-      ...mismatches(
-        logged.map(({ event }) => event),
-        LOG_EVENTS,
-        'scripts/reference/log-events.ts',
-      ),
-    ],
+    problems: mismatches(
+      logged.map(({ event }) => event),
+      LOG_EVENTS,
+      'scripts/reference/log-events.ts',
+    ),
   }
 }

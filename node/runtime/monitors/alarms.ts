@@ -1,5 +1,6 @@
 /** The alarms of a node. `status` lists them, and the log announces each one once. */
 
+import type { AlarmKind } from '../../../diagnosis/kinds.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Alarm } from '../../service.ts'
 import type { Identity } from '../../storage/identity.ts'
@@ -54,7 +55,7 @@ export class Alarms {
     this.show('function-down', parts.functionsProblem?.() ?? null)
     this.show('start-pending', parts.identity?.isStartPending === true ? START_PENDING : null)
     this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)
-    const stands = (kind: string) => this.#raised.has(kind)
+    const stands = (kind: AlarmKind) => this.#raised.has(kind)
     for (const [kind, detail] of limitAlarms(replica, parts.clientsShare?.() ?? 0, stands)) {
       this.show(kind, detail)
     }
@@ -90,7 +91,7 @@ export class Alarms {
   }
 
   /** Announces an alarm once: raising it again with the same detail changes nothing. */
-  raise(kind: string, detail: string, since: Date = this.#now()): void {
+  raise(kind: AlarmKind, detail: string, since: Date = this.#now()): void {
     if (this.#raised.get(kind)?.detail === detail) return
     const alarm = { kind, detail, since: since.toISOString() }
     this.#raised.set(kind, alarm)
@@ -100,26 +101,24 @@ export class Alarms {
   /**
    * Changes the detail of an alarm that is raised. Its time stays, and it is not announced again.
    */
-  restate(kind: string, detail: string): void {
+  restate(kind: AlarmKind, detail: string): void {
     const alarm = this.#raised.get(kind)
     if (alarm !== undefined) this.#raised.set(kind, { ...alarm, detail })
   }
 
-  /** Raises `alarms`, and clears every other alarm of the given kinds. */
-  replace(kinds: readonly string[], alarms: readonly Omit<Alarm, 'since'>[]): void {
-    for (const kind of kinds) {
-      if (!alarms.some((alarm) => alarm.kind === kind)) this.clear(kind)
-    }
-    for (const { kind, detail } of alarms) this.raise(kind, detail)
+  /** Raises those of the given kinds that are among `alarms`, and clears the others. */
+  replace(kinds: readonly AlarmKind[], alarms: readonly Omit<Alarm, 'since'>[]): void {
+    for (const kind of kinds)
+      this.show(kind, alarms.find((one) => one.kind === kind)?.detail ?? null)
   }
 
   /** Raises the alarm with this detail, or clears it when `detail` is null. */
-  show(kind: string, detail: string | null): void {
+  show(kind: AlarmKind, detail: string | null): void {
     if (detail === null) this.clear(kind)
     else this.raise(kind, detail)
   }
 
-  clear(kind: string): void {
+  clear(kind: AlarmKind): void {
     this.#raised.delete(kind)
   }
 }
@@ -138,7 +137,7 @@ function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): stri
  * of a refusal to the kind of its alarm. A refused peer tries again every few seconds. When it
  * stops, the cause is gone and the alarm ends.
  */
-export const KIND_OF: Readonly<Record<string, string>> = {
+export const KIND_OF: Readonly<Record<string, AlarmKind>> = {
   'wrong-cluster': 'second-cluster',
   clone: 'clone',
   version: 'version',
@@ -155,7 +154,7 @@ const QUIET_MS = 60_000
 const PEERS_MAX = 64
 
 interface Refusal {
-  readonly kind: string
+  readonly kind: AlarmKind
   /** Empty when the peer was refused before it showed its key. */
   readonly nodeKey: string
   readonly detail: string
@@ -224,7 +223,7 @@ export class RefusalAlarms {
     }
   }
 
-  #show(kind: string): void {
+  #show(kind: AlarmKind): void {
     const first = this.#refused.find((one) => one.kind === kind)
     if (first !== undefined) this.#alarms.raise(kind, first.detail)
   }

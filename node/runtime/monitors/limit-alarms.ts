@@ -2,6 +2,7 @@
  * The alarms that warn before a limit is reached. Their texts do not name the current usage, so
  * that the log announces each one once. Pure.
  */
+import type { AlarmKind } from '../../../diagnosis/kinds.ts'
 import { MEMBERS_MAX } from '../../raft/configuration.ts'
 import type { Replica } from '../../replica/replica.ts'
 
@@ -34,7 +35,7 @@ type LimitAlarm = keyof typeof DETAILS
 export function limitAlarms(
   replica: Replica | null,
   clientsShare: number,
-  stands: (kind: string) => boolean,
+  stands: (kind: AlarmKind) => boolean,
 ): [kind: LimitAlarm, detail: string | null][] {
   const { state = 0, leases = 0, sessions = 0, idempotencyKeys = 0 } = replica?.usedShares ?? {}
   const shares: Record<LimitAlarm, number> = {

@@ -1,12 +1,12 @@
 /**
  * Each member reports its health to the others: its alarms, links, disk, load and wall clock. So
- * the status of any node shows the faults of all. Reports are for display only. They must never
- * decide anything: a member may be wrong about itself.
+ * the status of any node shows the faults of all. Its findings decide which alerts are sent, and
+ * whether `service restart` may go on. No rule of consensus may depend on a report: it can be
+ * stale, and a member may be wrong about itself.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import {
-  type Checked,
   flag,
   integer,
   listOf,
@@ -18,7 +18,13 @@ import {
   text,
 } from '../../../base/pure/shapes.ts'
 import { REPORTED_FUNCTIONS_MAX } from '../../../protocol/host-ports.ts'
-import type { Load } from '../../../protocol/status.ts'
+import type {
+  Alarm,
+  Durations,
+  FunctionLoad,
+  MemberBehind,
+  MissingLink,
+} from '../../../protocol/status.ts'
 import type { PeerFrame } from '../../frames.ts'
 import { AUTOPILOT_ALARMS } from '../../members/autopilot.ts'
 import { MEMBERS_MAX } from '../../raft/configuration.ts'
@@ -45,29 +51,39 @@ const REPORT_BYTES_MAX = 64 * 1024
 
 const amount: Shape<number> = (value): value is number =>
   typeof value === 'number' && value >= 0 && value <= Number.MAX_SAFE_INTEGER
-const isDurations = objectOf({ count: integer(1), meanMs: amount, p99Ms: amount })
-const isAlarm = objectOf({ kind: text(64), detail: text(TEXT_CHARS_MAX), since: text(32) })
-const isMissingLink = objectOf({
+const isDurations = objectOf<Durations>({ count: integer(1), meanMs: amount, p99Ms: amount })
+const isAlarm = objectOf<Alarm>({ kind: text(64), detail: text(TEXT_CHARS_MAX), since: text(32) })
+const isMissingLink = objectOf<MissingLink>({
   memberId: integer(1),
   forMs: integer(0),
   dial: orNull(oneOf<DialFailure>(['refused', 'silent', 'unreachable'])),
 })
 const isEntryId = objectOf({ term: integer(0), index: integer(0) })
-const isBehind = objectOf({
+const isBehind = objectOf<MemberBehind>({
   memberId: integer(1),
   bytes: amount,
   bytesPerSecond: amount,
   isLineBusy: flag,
 })
-const isFunctionLoad = objectOf({
+const isFunctionLoad = objectOf<FunctionLoad>({
   name: text(64),
   requests: amount,
   errors: amount,
   sumMs: amount,
   restarts: amount,
 })
-const isSentReport = objectOf({
+
+/** The receiver adds `memberId` and `clockOffsetMs`. */
+export interface SentReport extends Omit<MemberReport, 'memberId' | 'clockOffsetMs'> {
   /** The sender's wall clock, in ms since the Unix epoch. */
+  readonly timeMs: number
+}
+
+/**
+ * The compiler demands a guard for each field of `MemberReport`, because peers drop the others. A
+ * new field must be optional, or the reports of older members would be refused.
+ */
+const isSentReport = objectOf<SentReport>({
   timeMs: integer(0),
   leaderId: orNull(integer(1)),
   appliedIndex: integer(0),
@@ -89,7 +105,6 @@ const isSentReport = objectOf({
   fsync: orNull(isDurations),
   commit: orNull(isDurations),
 })
-export type SentReport = Checked<typeof isSentReport>
 
 /**
  * Returns null when the report is malformed or too large. Drops unknown fields: the status passes
@@ -110,20 +125,24 @@ export function decodeReport(body: Uint8Array): SentReport | null {
   }
 }
 
+/** The fields of a report that come from the host and the features, and not from consensus. */
+export type Gauged = Omit<
+  SentReport,
+  | 'timeMs'
+  | 'leaderId'
+  | 'appliedIndex'
+  | 'stalledMs'
+  | 'lastEntry'
+  | 'isLogFull'
+  | 'behind'
+  | 'missingLinks'
+  | 'alarms'
+>
+
 /** The measurements that only a node on a real host can take. */
 export interface Gauges {
   /** Called once for each report. */
-  readonly sample: () => Load &
-    Pick<
-      MemberReport,
-      | 'directory'
-      | 'freeBytes'
-      | 'routerAddress'
-      | 'chunkRoomBytes'
-      | 'clients'
-      | 'servesHttps'
-      | 'functions'
-    >
+  readonly sample: () => Gauged
   readonly dialFailure: (url: string, withinMs: number) => DialFailure | null
 }
 
@@ -227,13 +246,9 @@ export class MemberReports {
   #ownReport(replica: Replica, others: readonly Member[], nowMs: number): SentReport {
     const { gauges, peers, alarms, wallClock } = this.#parts
     const { leader, log } = replica.raft
-    const { routerAddress, chunkRoomBytes, servesHttps, functions, ...sample } = gauges.sample()
+    const sample = gauges.sample()
     return {
       ...sample,
-      ...(routerAddress !== undefined && { routerAddress }),
-      ...(chunkRoomBytes !== undefined && { chunkRoomBytes }),
-      ...(servesHttps && { servesHttps }),
-      ...(functions && { functions }),
       directory: sample.directory.slice(0, TEXT_CHARS_MAX),
       timeMs: wallClock().getTime(),
       leaderId: leader === null ? null : (replica.memberOf(leader)?.memberId ?? null),

@@ -3,10 +3,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clusterChecks } from '../../../cli/cluster/doctor.ts'
 import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
-import { printLeader, showMembers } from '../../../cli/cluster/status.ts'
+import { printLeader, showMembers, statusJson } from '../../../cli/cluster/status.ts'
 import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
 import type { ShellClient, View } from '../../../cli/output/types.ts'
 import { diagnose } from '../../../diagnosis/diagnosis.ts'
+import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
+import { Meter } from '../../../node/metrics/meter.ts'
+import { reportMetrics } from '../../../node/metrics/report.ts'
 import type {
   DialFailure,
   MemberReport,
@@ -88,6 +91,17 @@ function stores(
 }
 const ONE_SHORT = { fewestCopies: 2, missingCopies: 10 }
 const ONE_LOST = { fewestCopies: 0, missingCopies: 3, unreadableChunks: 1 }
+const DISK = { memberId: 1, bytes: 2e7, isFull: false }
+const BACKUP = { ageMs: 9000, cron: '0 3 * * *', target: '/backups' }
+const HTTPS: Member = { servesHttps: true }
+const DOMAIN = {
+  ...({ name: 'a.test', kind: 'app', to: 'a' } as const),
+  ...{ isAutomatic: true, isPending: false, validForMs: 86_400_000 },
+}
+const HOME = {
+  ...{ name: 'home', memberIds: [1, 2], quorumSurvives: false, dataSurvives: true },
+  ...{ waitingBytes: 0, waitingEntries: 0 },
+}
 
 /** Situation; health, votes alive and findings; a command that must be named. */
 // biome-ignore format: a table
@@ -177,6 +191,31 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a very long one': [{ electionMs: 200, n1: { rttMs: 150 } }, 'degraded 3 timeouts-short()'],
   'an older node does not tell its timeout': [{ n3: { rttMs: 900 } }, 'healthy 3'],
   'not admitted': [OUTSIDE, 'waiting - awaits-admission(n2)'],
+  'one voter':
+    [{ n1: { role: 'learner' }, n3: { role: 'learner' }, leaderId: 2, quorum: { needed: 1, alive: 1 } },
+    'healthy 1 single-voter()', 'invite'],
+  'a failed backup':
+    [{ backup: { ...BACKUP, failure: 'no room' } }, 'degraded 3 backup-failed()', '--key-file <file>'],
+  'a late backup': [{ backup: { ...BACKUP, isLate: true } }, 'degraded 3 backup-late()'],
+  'a point was evicted': [
+    { points: { schedule: 'on', count: 1, bytes: 9, newestAgeMs: 9, evictedMsAgo: 9 } },
+    'degraded 3 points-evicted()', 'points'],
+  'a domain is served': [{ domains: [DOMAIN], n3: HTTPS }, 'healthy 3'],
+  'nobody serves a domain': [{ domains: [DOMAIN] }, 'degraded 3 https-down()'],
+  'a failed order':
+    [{ domains: [{ ...DOMAIN, failure: 'no DNS' }], n3: HTTPS }, 'degraded 3 domain-failed()', 'add a.test'],
+  'an own certificate ends soon':
+    [{ domains: [{ ...DOMAIN, isAutomatic: false }], n3: HTTPS }, 'degraded 3 domain-expires()'],
+  'a failed disk for chunks': [
+    stores({ disks: [DISK, { ...DISK, memberId: 2 }, { ...DISK, memberId: 3, fault: '/d: EIO' }] }),
+    'degraded 3 objects-disk-failed(n3)', 'accept-disk n3'],
+  'no room for metadata': [
+    stores({ room: { bytes: 0, limit: 'max-state', memberIds: [], metadataBytes: 0 } }),
+    'degraded 3 objects-state-full()'],
+  'a member without a zone': [{ zones: [HOME] }, 'healthy 3 zone-missing(n3)', 'set n3 --zone <zone>'],
+  'a zone without room': [
+    { ...stores(), zones: [{ ...HOME, waitingBytes: 9 }, { ...HOME, name: 'away', memberIds: [3] }] },
+    'degraded 3 zone-copies-missing()', 'layout'],
 }
 
 function commandsOf(situation: Situation): string[] {
@@ -194,6 +233,47 @@ for (const [name, [situation, expected, command]] of Object.entries(TABLE)) {
     if (command !== undefined) assert.match(`${commandsOf(situation).join('\n')}\n`, `${command}\n`)
   })
 }
+
+/** The situations of the table, and each alarm on a node that has no reports yet. */
+const ALL_SITUATIONS = [
+  ...Object.values(TABLE).map(([situation]) => situation),
+  ...Object.keys(KINDS)
+    .filter((kind) => specOf(kind).alarm)
+    .map((kind) => ({ n2: raises(kind), reports: [] })),
+]
+
+diagnosis('each declared kind arises in some situation, with a declared severity', () => {
+  const found = ALL_SITUATIONS.flatMap((one) => diagnose(statusOf(one)).findings)
+  const absent = Object.keys(KINDS).filter((kind) => !found.some((one) => one.kind === kind))
+  assert.equal(absent, [], 'a kind needs a finder in diagnosis.ts, and a situation in TABLE')
+  for (const { kind, severity } of found)
+    assert.ok(specOf(kind).severities.includes(severity), `${kind} ${severity}`)
+})
+
+diagnosis('each alarm of another member keeps the leader from saying healthy', () => {
+  const quiet = Object.keys(KINDS)
+    .filter((kind) => specOf(kind).alarm)
+    .filter((kind) => diagnose(statusOf({ leaderId: 2, n3: raises(kind) })).health === 'healthy')
+  // These are notices, outages of n3 alone, and the leader's own alarms about absent voters.
+  assert.equal(quiet, [
+    ...['applicants-waiting', 'even-voters', 'no-leader', 'no-quorum'],
+    ...['voter-lost', 'voter-unreachable'],
+  ])
+})
+
+diagnosis('status --json and the metrics have each finding, and the metrics have it once', () => {
+  const counts = { pendingWrites: 0, watchers: 0, clients: 0, revision: null, counts: null }
+  const readings = { ...counts, isReady: true, links: [], relaying: undefined }
+  for (const status of ALL_SITUATIONS.map(statusOf)) {
+    const made = diagnose(status)
+    assert.equal(JSON.parse(statusJson(status)), JSON.parse(JSON.stringify({ ...status, ...made })))
+    const text = reportMetrics(new Meter(() => 0), { ...readings, status }, '3.5.0')
+    const series = made.findings.map(
+      ({ kind, severity }) => `raft_p2p_finding{kind="${kind}",severity="${severity}"} 1`,
+    )
+    assert.equal(text.match(/^raft_p2p_finding.*/gm) ?? [], [...new Set(series)])
+  }
+})
 
 diagnosis('says what the next failure does', () => {
   assert.equal(

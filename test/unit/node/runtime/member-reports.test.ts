@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decodeAsciiJson, encodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
+import { type AlarmKind, KINDS } from '../../../../diagnosis/kinds.ts'
 import { Meter } from '../../../../node/metrics/meter.ts'
 import { RecentLoad } from '../../../../node/metrics/recent-load.ts'
 import { type Member, peerIdOf } from '../../../../node/raft/types.ts'
@@ -86,7 +87,7 @@ reports('a stranger is not heard, and a member speaks only for itself', () => {
 
 reports('many long alarms are cut, so that the report is accepted', () => {
   const { alarms, pass, hear } = lab()
-  for (let at = 0; at < 20; at++) alarms.raise(`kind-${at}`, 'ü'.repeat(5000))
+  for (const kind of Object.keys(KINDS)) alarms.raise(kind as AlarmKind, 'ü'.repeat(5000))
   pass(1)
   assert.is(hear({})?.alarms.length, 8)
 })

@@ -38,6 +38,7 @@ import { NodeAlerts } from './alerts/node-alerts.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { keysFingerprint } from './backup/user-keys.ts'
 import { NodeDomains } from './domains/node-domains.ts'
+import { Features } from './features.ts'
 import { NodeFunctions } from './functions/node-functions.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
@@ -164,12 +165,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #streams: MemberStreams
   readonly #runtime: Runtime
   readonly #gateway: Gateway
+  readonly #features = new Features()
   /** Null when the state machine is not the key-value store. */
-  readonly #objects: NodeObjects | null
   readonly #functions: NodeFunctions | null
-  readonly #domains: NodeDomains | null
-  readonly #backups: NodeBackups
-  readonly #alerts: NodeAlerts
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
   readonly #guard = guardWith((error) => this.#halt(error))
@@ -243,39 +241,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       term: this.#runtime.term,
     }))
     this.#certificate = Certificate.of(options)
-    const view = () => clusterViewOf(this.#runtime, record, this.#transport.links)
-    this.#backups = new NodeBackups({
-      runtime: this.#runtime,
-      memberId: () => view().self,
-      openClient: () => this.client(),
-      log,
-    })
-    this.#objects =
-      machine === null
-        ? new NodeObjects({
-            runtime: this.#runtime,
-            node: this,
-            options,
-            directory: directory.path,
-            topicKey: derived.s3Key,
-            meter: this.#meter.s3,
-            view,
-            keysFingerprint: () =>
-              this.client().then((client) => keysFingerprint(client).finally(() => client.close())),
-            log,
-          })
-        : null
-    this.#functions = this.#objects && this.#makeFunctions(this.#objects)
-    const common = { runtime: this.#runtime, node: this, log }
-    this.#domains =
-      this.#objects &&
-      new NodeDomains({
-        ...common,
-        options,
-        objects: this.#objects,
-        entrance: () => this.#functions?.report?.entrance,
-      })
-    this.#alerts = new NodeAlerts({ ...common, directory: directory.path })
+    const store = machine === null ? this.#addStoreFeatures() : null
+    this.#functions = store?.functions ?? null
+    this.#addCommonFeatures()
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
@@ -285,7 +253,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       limits: gatewayLimits(options),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
-      openFiles: this.#objects?.openFiles,
+      openFiles: store?.objects.openFiles,
       etcdVersion: options.etcdVersion,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
@@ -385,11 +353,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   async start(): Promise<void> {
     this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
     try {
-      await this.#objects?.listen(this.#certificate?.pair ?? null)
-      await this.#domains?.listen()
+      await this.#features.listen(this.#certificate?.pair ?? null)
     } catch (error) {
-      this.#domains?.close()
-      await Promise.all([this.#gateway.close(), this.#objects?.close()])
+      await Promise.all([this.#gateway.close(), this.#features.close()])
       throw error
     }
     const { url } = this
@@ -426,11 +392,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
     const discovery = this.#discovery?.close(links)
     this.#gateway.drain()
-    this.#backups.close()
+    this.#features.drain()
     await this.beforeStop()
-    this.#domains?.close()
-    const objects = this.#objects?.close()
-    this.#functions?.ports.close()
+    const features = this.#features.close()
     this.#streams.close()
     await handOver(this.#runtime)
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
@@ -443,7 +407,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       this.#gateway.close(),
       this.#transport.close().then(linksClosed),
       discovery,
-      objects,
+      features,
     ])
     await this.#directory.lock.release()
     clearTimeout(deadline)
@@ -509,18 +473,60 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  #makeFunctions(objects: NodeObjects): NodeFunctions {
-    return new NodeFunctions({
-      runtime: this.#runtime,
-      topic: this.#derived,
-      directory: this.directory,
-      openClient: () => this.client(),
-      log: this.#log,
-      node: this,
-      electionMs: this.#options.electionMs,
-      adminToken: () => this.#tokens().tokens.admin,
-      listenForS3: (secret) => objects.listenOnLoopback(secret),
-      acceptUser: (socket, user) => this.#gateway.acceptTrusted(socket, user),
+  #view(): ReturnType<typeof clusterViewOf> {
+    return clusterViewOf(this.#runtime, this.#identity.record, this.#transport.links)
+  }
+
+  /** Adds the features that need the key-value store. */
+  #addStoreFeatures(): { objects: NodeObjects; functions: NodeFunctions } {
+    const [features, options, { directory }] = [this.#features, this.#options, this]
+    const common = { runtime: this.#runtime, node: this, log: this.#log }
+    const objects = features.add(
+      new NodeObjects({
+        ...common,
+        options,
+        directory,
+        topicKey: this.#derived.s3Key,
+        meter: this.#meter.s3,
+        view: () => this.#view(),
+        keysFingerprint: () =>
+          this.client().then((client) => keysFingerprint(client).finally(() => client.close())),
+      }),
+    )
+    const functions = features.add(
+      new NodeFunctions({
+        ...common,
+        topic: this.#derived,
+        directory,
+        openClient: () => this.client(),
+        electionMs: options.electionMs,
+        adminToken: () => this.#tokens().tokens.admin,
+        listenForS3: (secret) => objects.listenOnLoopback(secret),
+        acceptUser: (socket, user) => this.#gateway.acceptTrusted(socket, user),
+      }),
+    )
+    features.add(
+      new NodeDomains({ ...common, options, objects, entrance: () => functions.host?.entrance }),
+    )
+    return { objects, functions }
+  }
+
+  /** Adds the features that work with any state machine. */
+  #addCommonFeatures(): void {
+    const [features, runtime, log] = [this.#features, this.#runtime, this.#log]
+    features.add(
+      new NodeBackups({
+        runtime,
+        memberId: () => this.#view().self,
+        openClient: () => this.client(),
+        log,
+      }),
+    )
+    features.add(new NodeAlerts({ runtime, node: this, log, directory: this.directory }))
+    features.add({ admin: (name, args) => runNoteOperation(runtime, name, args) })
+    features.add({
+      showAlarms: (alarms) =>
+        alarms.show('certificate', this.#certificate?.problemAt(Date.now()) ?? null),
     })
   }
 
@@ -551,7 +557,6 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       wallClock: () => new Date(),
       freeBytes: () => this.#freeBytes(),
       clientsShare: () => this.#gateway.clientsShare,
-      certificateProblem: () => this.#certificate?.problemAt(Date.now()) ?? null,
       log: (level, event, fields) => {
         this.#meter.logged(event, { ...fields })
         this.#log(level, event, { ...fields })
@@ -560,22 +565,13 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) =>
-        this.#functions?.admin(name, args) ??
-        this.#backups.admin(name, args) ??
-        runNoteOperation(this.#runtime, name, args) ??
+        this.#features.admin(name, args) ??
         runNodeOperation(
           { flags: options.explicit, tokens: () => this.#tokens(), stop: () => this.stop() },
           name,
           args,
         ),
-      moreStatus: () => ({
-        ...this.#backups.status(),
-        ...this.#domains?.status(),
-        ...this.#alerts.status(),
-      }),
-      alertsProblem: () => this.#alerts.problem,
-      objects: () => this.#objects,
-      functionsProblem: () => this.#functions?.problem ?? null,
+      features: this.#features,
       rekey: async () => this.#functions?.rekeying.run(),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),
@@ -593,7 +589,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
           {
             ...readings,
             clients: this.#gateway.clientCount,
-            functions: this.#functions?.report?.functions,
+            functions: this.#functions?.host?.functions,
           },
           options.etcdVersion,
         ),
@@ -605,12 +601,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return {
       sample: () => ({
         ...load.sample(performance.now()),
+        ...this.#features.report(),
         directory: this.directory,
         freeBytes: this.#freeBytes(),
         routerAddress: routerOf(this.#discovery?.view().nat ?? UNKNOWN_NAT),
-        servesHttps: Boolean(this.#options.https),
-        functions: this.#functions?.loads,
-        chunkRoomBytes: this.#objects?.roomBytes,
         clients: this.#gateway.clientCount,
       }),
       dialFailure: (url, withinMs) => this.#transport.dialFailure(url, withinMs),
@@ -702,13 +696,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     let eager = true
     let compared = false
     const pace = setInterval(() => {
-      this.#objects?.tick()
-      if (this.#stopping === null) {
-        this.#backups.tick()
-        this.#domains?.tick()
-        void this.#alerts.tick()
-      }
-      this.#functions?.rekeying.tick()
+      if (this.#stopping === null) this.#features.tick()
       if (!compared) compared = this.#warnOfOverruled()
       const wanted = !this.#runtime.meshed
       if (wanted !== eager) this.#discovery?.eager(wanted)
@@ -719,7 +707,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     if (certificate === null) return
     const renewed = (): void => {
       this.#gateway.renewCertificate(certificate.pair)
-      this.#objects?.renewCertificate(certificate.pair)
+      this.#features.renewCertificate(certificate.pair)
       this.#writeEndpoint()
     }
     this.#timers.push(certificate.watch(this.#log, renewed))

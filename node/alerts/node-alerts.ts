@@ -8,6 +8,8 @@ import type { Log } from '../../options/log.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { isWebhook, sendAlert, WEBHOOK_NOTE, type Webhook } from '../../protocol/webhook.ts'
+import type { Feature } from '../features.ts'
+import type { Alarms } from '../runtime/monitors/alarms.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { isSender, Ledger } from './ledger.ts'
 
@@ -25,9 +27,9 @@ const SHARE_MS_MAX = 2000
 const LOOK_MS_MAX = 10_000
 const RETRY_MS_MAX = 300_000
 
-export class NodeAlerts {
+export class NodeAlerts implements Feature {
   /** Why a due alert was not delivered, or null. */
-  problem: string | null = null
+  #problem: string | null = null
   readonly #parts: NodeAlertsParts
   readonly #ledger = new Ledger()
   readonly #calls: MemberCalls
@@ -50,20 +52,23 @@ export class NodeAlerts {
     return webhook === null ? {} : { alerts: new URL(webhook.url).host }
   }
 
-  /** Call it about once a second. It never rejects. */
+  showAlarms(alarms: Pick<Alarms, 'show'>): void {
+    alarms.show('alerts-failing', this.#problem)
+  }
+
   async tick(): Promise<void> {
     const webhook = this.#webhook
-    if (webhook === null) this.problem = null
+    if (webhook === null) this.#problem = null
     if (webhook === null || performance.now() < this.#dueMs) return
     this.#dueMs = Number.POSITIVE_INFINITY
-    this.problem = await this.#send(webhook).then(
+    this.#problem = await this.#send(webhook).then(
       () => null,
       ({ message }: Error) => `An alert was not delivered: ${message}.`,
     )
-    this.#failures = this.problem === null ? 0 : this.#failures + 1
+    this.#failures = this.#problem === null ? 0 : this.#failures + 1
     this.#dueMs =
       performance.now() +
-      (this.problem === null
+      (this.#problem === null
         ? Math.min(LOOK_MS_MAX, webhook.afterMs / 10)
         : Math.min(RETRY_MS_MAX, 1000 * 2 ** this.#failures))
   }

@@ -20,6 +20,7 @@ import {
   POINTS_LEVEL,
 } from '../../protocol/points.ts'
 import type { BackupStatus } from '../../protocol/status.ts'
+import type { Feature } from '../features.ts'
 import { refused } from '../local/note-admin.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -49,7 +50,7 @@ interface NodeBackupsParts {
   readonly log: Log
 }
 
-export class NodeBackups {
+export class NodeBackups implements Feature {
   readonly #parts: NodeBackupsParts
   #running: { readonly sinceMs: number; readonly stop: AbortController } | null = null
 
@@ -57,7 +58,6 @@ export class NodeBackups {
     this.#parts = parts
   }
 
-  /** Runs an admin operation. Returns null for one that is not about backups. */
   admin(name: string, args: unknown): Promise<unknown> | null {
     if (name !== BACKUP_SCHEDULE_OPERATION && name !== BACKUP_DONE_OPERATION) return null
     const { runtime } = this.#parts
@@ -103,7 +103,6 @@ export class NodeBackups {
     }
   }
 
-  /** Call it about once a second. */
   tick(): void {
     const [{ runtime, memberId }, { schedule, outcome }, nowMs] = [
       this.#parts,
@@ -128,7 +127,7 @@ export class NodeBackups {
       })
   }
 
-  close(): void {
+  drain(): void {
     this.#running?.stop.abort()
   }
 

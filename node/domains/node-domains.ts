@@ -9,7 +9,8 @@ import { splice } from '../../base/streams.ts'
 import { hostNameOf } from '../../objects/s3/host-style.ts'
 import type { NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
-import type { DomainStatus, NodeStatus } from '../../protocol/status.ts'
+import type { DomainStatus, MemberReport, NodeStatus } from '../../protocol/status.ts'
+import type { Feature } from '../features.ts'
 import { descriptorLimit, httpsSlots } from '../gateway/descriptors.ts'
 import { listenOnFirst } from '../local/listen.ts'
 import type { NodeObjects } from '../objects/node-objects.ts'
@@ -31,7 +32,7 @@ const NO_APP =
   'HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\n\r\nno machine can serve this app at the moment\n'
 const LINGER_MS = 5000
 
-export class NodeDomains {
+export class NodeDomains implements Feature {
   readonly #parts: NodeDomainsParts
   readonly #table: DomainTable
   readonly #certificates: Certificates
@@ -72,7 +73,6 @@ export class NodeDomains {
     log('info', 'https.listening', { httpsPort, httpPort })
   }
 
-  /** Call it about once a second. */
   tick(): void {
     this.#certificates.tick()
     const { all } = this.#table
@@ -87,6 +87,10 @@ export class NodeDomains {
   status(): Pick<NodeStatus, 'domains'> {
     const domains = Array.from(this.#table.all.values(), (one) => statusOf(one, Date.now()))
     return domains.length === 0 ? {} : { domains }
+  }
+
+  report(): Pick<MemberReport, 'servesHttps'> {
+    return this.#parts.options.https ? { servesHttps: true } : {}
   }
 
   close(): void {

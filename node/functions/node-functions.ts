@@ -7,7 +7,9 @@ import {
   type HostReport,
   isHostReport,
 } from '../../protocol/host-ports.ts'
-import type { FunctionLoad } from '../../protocol/status.ts'
+import type { MemberReport } from '../../protocol/status.ts'
+import type { Feature } from '../features.ts'
+import type { Alarms } from '../runtime/monitors/alarms.ts'
 import { LoopbackPorts, type LoopbackPortsParts } from './loopback-ports.ts'
 import { Rekeying, type RekeyingParts } from './rekeying.ts'
 
@@ -15,41 +17,51 @@ import { Rekeying, type RekeyingParts } from './rekeying.ts'
 const REPORT_MS_MAX = 10_000
 const PROBLEM_CHARS_MAX = 600
 
-export class NodeFunctions {
-  readonly ports: LoopbackPorts
+export class NodeFunctions implements Feature {
+  readonly #ports: LoopbackPorts
   readonly rekeying: Rekeying
   #report: HostReport | null = null
   #reportedMs = 0
 
   constructor(parts: LoopbackPortsParts & RekeyingParts) {
-    this.ports = new LoopbackPorts(parts)
+    this.#ports = new LoopbackPorts(parts)
     this.rekeying = new Rekeying(parts)
   }
 
-  get report(): HostReport | null {
+  /** The last report of the host, or null if there is no recent one. */
+  get host(): HostReport | null {
     return performance.now() - this.#reportedMs < REPORT_MS_MAX ? this.#report : null
   }
 
-  /** Why the host does not run some functions, or null. */
-  get problem(): string | null {
-    return this.report?.problem?.slice(0, PROBLEM_CHARS_MAX) ?? null
+  tick(): void {
+    this.rekeying.tick()
   }
 
-  get loads(): FunctionLoad[] | undefined {
-    return this.report?.functions?.map(({ name, restarts, work: { counts, sumMs, errors } }) => ({
-      ...{ name, restarts, errors },
-      requests: counts.reduce((sum, count) => sum + count, 0),
-      sumMs: Math.round(sumMs),
-    }))
+  showAlarms(alarms: Pick<Alarms, 'show'>): void {
+    alarms.show('function-down', this.host?.problem?.slice(0, PROBLEM_CHARS_MAX) ?? null)
   }
 
-  /** Runs an admin operation. Returns null for one that is not about functions. */
+  report(): Pick<MemberReport, 'functions'> {
+    const functions = this.host?.functions?.map(
+      ({ name, restarts, work: { counts, sumMs, errors } }) => ({
+        ...{ name, restarts, errors },
+        requests: counts.reduce((sum, count) => sum + count, 0),
+        sumMs: Math.round(sumMs),
+      }),
+    )
+    return { functions }
+  }
+
   admin(name: string, args: unknown): Promise<unknown> | null {
-    if (name === HOST_PORTS_OPERATION) return this.ports.open()
+    if (name === HOST_PORTS_OPERATION) return this.#ports.open()
     if (name === EARLIER_TOKENS_OPERATION) return this.rekeying.earlierTokens()
     if (name !== HOST_REPORT_OPERATION) return null
     this.#report = isHostReport(args) ? args : null
     this.#reportedMs = performance.now()
-    return Promise.resolve({ folder: this.ports.folder })
+    return Promise.resolve({ folder: this.#ports.folder })
+  }
+
+  close(): void {
+    this.#ports.close()
   }
 }

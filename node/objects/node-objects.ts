@@ -21,13 +21,14 @@ import { runUpkeep } from '../../objects/upkeep/upkeep.ts'
 import { S3_PORT } from '../../options/config.ts'
 import type { FileRequests } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
+import type { Feature } from '../features.ts'
 import { descriptorLimit, s3Slots } from '../gateway/descriptors.ts'
 import type { PortTls } from '../gateway/port.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
 import { listenOnFirst } from '../local/listen.ts'
 import { pick } from '../members/membership.ts'
 import type { S3Meter } from '../metrics/s3-meter.ts'
-import type { NodeStatus } from '../service.ts'
+import type { MemberReport, NodeStatus } from '../service.ts'
 import { AccessKeys, callerOf } from './access-keys.ts'
 import { DiskNotes } from './disk-notes.ts'
 import { LogReserve } from './log-reserve.ts'
@@ -48,7 +49,7 @@ interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls' | 'notes
   readonly topicKey: Uint8Array
 }
 
-export class NodeObjects {
+export class NodeObjects implements Feature {
   readonly #parts: NodeObjectsParts
   readonly #calls: MemberCalls
   readonly #host: NodeHost
@@ -155,7 +156,7 @@ export class NodeObjects {
     this.#port?.renewCertificate(tls)
   }
 
-  /** Call it about once a second. It starts the background work once there is some. */
+  /** Starts the background work once there is some. */
   tick(): void {
     const { zone, capacity, objectsDir } = this.#parts.options
     void this.#schedule.run()
@@ -178,9 +179,8 @@ export class NodeObjects {
     }
   }
 
-  /** What chunks may still take of their disk, once that is known. */
-  get roomBytes(): number | undefined {
-    return this.#store.copies.own.disk.space?.roomBytes
+  report(): Pick<MemberReport, 'chunkRoomBytes'> {
+    return { chunkRoomBytes: this.#store.copies.own.disk.space?.roomBytes }
   }
 
   status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 'points' | 's3Url'> {

@@ -4,7 +4,7 @@
  */
 
 import type { LIMITS } from '../../options/config.ts'
-import type { NodeStatus } from '../../protocol/status.ts'
+import type { Features } from '../features.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
 import type { Meter } from '../metrics/meter.ts'
 import type { Readings } from '../metrics/report.ts'
@@ -66,12 +66,6 @@ export interface RuntimeParts {
   /** Reads the monotonic clock, in ms. No rule of consensus depends on it. */
   readonly nowMs: () => number
   readonly wallClock: () => Date
-  /** The alarm text about this node's certificate; null when it is valid. Absent without TLS. */
-  readonly certificateProblem?: () => string | null
-  /** Returns why the host beside this node does not run some functions, or null. */
-  readonly functionsProblem?: () => string | null
-  /** Returns why this node's last alert was not delivered, or null. */
-  readonly alertsProblem?: () => string | null
   /** Gives the functions their new keys after a rotation. It never rejects. */
   readonly rekey?: () => Promise<void>
   /** How much of its limit of clients the node uses, from 0 to 1. */
@@ -84,15 +78,8 @@ export interface RuntimeParts {
   /** Called when `Runtime.clientAccess` has changed. */
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
-  /**
-   * Returns the node's object store, which adds to the status and may refuse the removal of a
-   * member.
-   */
-  readonly objects?: () => {
-    status(rest: NodeStatus): object
-    guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
-  } | null
-  readonly moreStatus?: () => Pick<NodeStatus, 'backup' | 'domains' | 'alerts'>
+  /** The node's features, which add to its status and alarms. Absent in the simulator. */
+  readonly features?: Pick<Features, 'status' | 'showAlarms' | 'guard'>
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
   /**
    * `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which

@@ -278,6 +278,7 @@ export class Runtime implements Service, TransportEvents {
     this.#copy.tick(this.#replica)
     this.sideFiles.tick()
     this.#showDiskFull()
+    this.#parts.features?.showAlarms(this.#alarms)
     this.#alarms.tick(this.#parts, this.#replica)
     this.#reach?.tick(this.#replica?.committed?.configuration.members ?? [])
     const cause = this.#alarms.whyUnlinked
@@ -575,11 +576,7 @@ export class Runtime implements Service, TransportEvents {
     const { networkUsers = [] } = this.#parts
     if (networkUsers.length > 0) Object.assign(status, { networkUsers })
     if (this.#reports !== null) Object.assign(status, { reports: this.#reports.list })
-    return Object.assign(
-      status,
-      this.#parts.objects?.()?.status(status),
-      this.#parts.moreStatus?.(),
-    )
+    return Object.assign(status, this.#parts.features?.status(status))
   }
 
   metrics(): string {
@@ -636,7 +633,7 @@ export class Runtime implements Service, TransportEvents {
     if (name === 'token')
       return this.#memberAdmin.untilRenewed().then(() => this.#parts.admin(name, args))
     const run = () => this.#memberAdmin.run(name, args) ?? this.#parts.admin(name, args)
-    return this.#parts.objects?.()?.guard(name, args, run) ?? run()
+    return this.#parts.features?.guard(name, args, run) ?? run()
   }
 
   /** The committed notes (protocol/notes.ts). */

@@ -38,9 +38,6 @@ export class Alarms {
     parts: {
       readonly nowMs: () => number
       readonly identity?: Pick<Identity, 'isStartPending'>
-      readonly certificateProblem?: () => string | null
-      readonly functionsProblem?: () => string | null
-      readonly alertsProblem?: () => string | null
       readonly clientsShare?: () => number
     },
     replica: Replica | null,
@@ -50,9 +47,6 @@ export class Alarms {
       (key) =>
         replica?.committed?.configuration.members.some(({ nodeKey }) => nodeKey === key) === true,
     )
-    this.show('certificate', parts.certificateProblem?.() ?? null)
-    this.show('alerts-failing', parts.alertsProblem?.() ?? null)
-    this.show('function-down', parts.functionsProblem?.() ?? null)
     this.show('start-pending', parts.identity?.isStartPending === true ? START_PENDING : null)
     this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)
     const stands = (kind: AlarmKind) => this.#raised.has(kind)

@@ -1,0 +1,92 @@
+/**
+ * The parts of a node beyond consensus and the client port, such as files, functions and backups.
+ * local-node.ts builds each and adds it here. `Features` then calls the hooks that it has.
+ */
+import type { CertificatePair } from './gateway/certificate.ts'
+import type { Alarms } from './runtime/monitors/alarms.ts'
+import type { Gauged } from './runtime/monitors/member-reports.ts'
+import type { NodeStatus } from './service.ts'
+
+export interface Feature {
+  /** Opens its ports. If that fails, all features are closed and the node does not start. */
+  listen?(tls: CertificatePair | null): Promise<void>
+  /** Runs about once a second, until the node begins to stop. It must not throw or reject. */
+  tick?(): void
+  /** Returns its fields of this node's status. `rest` has the fields of consensus. */
+  status?(rest: NodeStatus): Partial<NodeStatus>
+  /** Returns its fields of the report that this node sends to all members. */
+  report?(): Partial<Gauged>
+  /** Raises or clears its alarms. This runs at each tick of consensus, so it must be cheap. */
+  showAlarms?(alarms: Pick<Alarms, 'show'>): void
+  /** Runs an admin operation. Returns null for an operation that is not its own. */
+  admin?(name: string, args: unknown): Promise<unknown> | null
+  /** Wraps every admin operation, which it may refuse by not calling `run`. */
+  guard?(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
+  /** Takes the node's renewed certificate. */
+  renewCertificate?(tls: CertificatePair): void
+  /** Ends its background work, as the first step of stopping. Requests are still served. */
+  drain?(): void
+  /**
+   * Closes its ports at once. The node awaits the result only after consensus has stopped, so the
+   * rest of the work may depend on that.
+   */
+  close?(): void | Promise<void>
+}
+
+export class Features implements Required<Feature> {
+  readonly #all: Feature[] = []
+
+  /** A feature may use those that were added before it: they listen first, and close last. */
+  add<Added extends Feature>(feature: Added): Added {
+    this.#all.push(feature)
+    return feature
+  }
+
+  async listen(tls: CertificatePair | null): Promise<void> {
+    for (const one of this.#all) await one.listen?.(tls)
+  }
+
+  tick(): void {
+    for (const one of this.#all) one.tick?.()
+  }
+
+  status(rest: NodeStatus): Partial<NodeStatus> {
+    return Object.assign({}, ...this.#all.map((one) => one.status?.(rest)))
+  }
+
+  report(): Partial<Gauged> {
+    return Object.assign({}, ...this.#all.map((one) => one.report?.()))
+  }
+
+  showAlarms(alarms: Pick<Alarms, 'show'>): void {
+    for (const one of this.#all) one.showAlarms?.(alarms)
+  }
+
+  admin(name: string, args: unknown): Promise<unknown> | null {
+    for (const one of this.#all) {
+      const result = one.admin?.(name, args)
+      if (result) return result
+    }
+    return null
+  }
+
+  guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown> {
+    const wrap =
+      (inner: typeof run, one: Feature): typeof run =>
+      () =>
+        one.guard?.(name, args, inner) ?? inner()
+    return this.#all.reduceRight(wrap, run)()
+  }
+
+  renewCertificate(tls: CertificatePair): void {
+    for (const one of this.#all) one.renewCertificate?.(tls)
+  }
+
+  drain(): void {
+    for (const one of this.#all.toReversed()) one.drain?.()
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#all.toReversed().map((one) => one.close?.()))
+  }
+}

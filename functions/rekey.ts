@@ -34,7 +34,10 @@ export async function signAgain(
   }
 }
 
-/** Ends the S3 keys that a member's disk reveals. Instances have others (`loopbackKeysOf`). */
+/**
+ * Gives each function's user a new token, which ends the S3 keys that a removed member's disk
+ * reveals. Running workerd instances keep working, because they use the keys of `loopbackKeysOf`.
+ */
 export async function replaceUserTokens(client: Client): Promise<void> {
   for (const { name, isRevoked } of (await usersOf(client)).filter(isFunctionUser)) {
     if (!isRevoked) await client.admin('users.token', { name })

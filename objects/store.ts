@@ -2,6 +2,8 @@
  * The object store as its front ends see it. Every read and write is linearizable and checked
  * against the caller's grants. It knows no HTTP.
  */
+
+import { Semaphore } from '../base/semaphore.ts'
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
 import { admitChange } from './admission.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
@@ -31,7 +33,6 @@ import {
   type ObjectSummary,
 } from './catalog/records.ts'
 import { type ByteRange, Copies } from './chunks/copies.ts'
-import { Semaphore } from './chunks/semaphore.ts'
 import { type Share, shareOf } from './chunks/shares.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'

@@ -29,15 +29,19 @@ export interface PointRequests {
   takePoint: [{ readonly reason: string }, PointInfo]
   removePoint: [{ readonly blob: string }, null]
   /**
-   * A backup begins a point without a snapshot under a random id, and says when it has `taken` its
-   * own. Any user of a point renews it.
+   * Keeps chunks from being collected. A backup sends `begin` with a random id, which makes a point
+   * that stores no snapshot, and `taken` once it has read a snapshot of its own. A backup or an
+   * undo sends `renew` while it uses a point, so that the point does not expire.
    */
   holdPoint: [{ readonly blob: string; readonly step: 'begin' | 'taken' | 'renew' }, null]
-  /** The body of the answer is the whole chunk. */
+  /** Reads a whole chunk, which is the body of the answer. */
   readChunk: [{ readonly chunk: string }, null]
-  /** Creates a bucket, unless it exists. The body is its row in a point. */
+  /** Creates a bucket unless it exists. The request's body is the bucket's row in a point. */
   reviveBucket: [{ readonly bucket: string }, null]
-  /** The body has the row in a point for each key, after its length as u32. */
+  /**
+   * Restores objects from a point. For each key, the request's body has the length of the object's
+   * row in that point as u32, and then the row.
+   */
   reviveFiles: [
     {
       readonly bucket: string

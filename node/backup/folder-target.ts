@@ -4,8 +4,8 @@ import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promis
 import { dirname, join } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
 import { nullIfAbsent } from '../../base/files/absent.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
-import { Semaphore } from '../../objects/chunks/semaphore.ts'
 import { CONFIG_FILE, type Target } from './target.ts'
 
 export class FolderTarget implements Target {

@@ -7,9 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../../base/command-error.ts'
 import { inChunks } from '../../base/in-chunks.ts'
 import { encodeJson } from '../../base/json.ts'
+import { RateLimit } from '../../base/pure/rate-limit.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { earlierTokensOf } from '../../functions/host/access.ts'
 import {
   CHUNK_BYTES,
   chunksOfExtent,
@@ -17,6 +17,7 @@ import {
   encodeExtents,
   ID_DIGITS,
 } from '../../objects/catalog/records.ts'
+import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/host-ports.ts'
 import { POINTS_LEVEL } from '../../protocol/points.ts'
 import { holdPoint, inParallel, persistently, readChunk, whileRenewing } from './cluster-calls.ts'
 import { type Manifest, PATHS, type Repository, type StoredBackup } from './repository.ts'
@@ -101,7 +102,7 @@ export class BackupRun {
   readonly #repository: Repository
   readonly #options: RunOptions
   readonly #stage: NonNullable<RunOptions['stage']>
-  #freeAtMs = 0
+  readonly #limit = new RateLimit()
 
   constructor(client: Client, repository: Repository, options: RunOptions) {
     this.#client = client
@@ -116,7 +117,7 @@ export class BackupRun {
     if ((await currentStatus(client)).machine !== null) return this.#copy(async () => [])
     const blob = randomBytes(ID_DIGITS / 2).toString('hex')
     const tokens = async (): Promise<readonly string[]> =>
-      (await persistently(() => earlierTokensOf({ client }))).trusted
+      ((await persistently(() => client.admin(EARLIER_TOKENS_OPERATION))) as EarlierTokens).trusted
     const before = await tokens()
     await holdPoint(client, blob, 'begin')
     const taken = (): Promise<string[]> =>
@@ -218,9 +219,8 @@ export class BackupRun {
   async #send(path: string, bytes: Uint8Array): Promise<void> {
     const { bytesPerSecond, signal } = this.#options
     if (bytesPerSecond !== undefined) {
-      const startMs = Math.max(performance.now(), this.#freeAtMs)
-      this.#freeAtMs = startMs + (1000 * bytes.length) / bytesPerSecond
-      await sleep(Math.max(0, startMs - performance.now()), null, { signal })
+      const waitMs = this.#limit.book(bytes.length, { bytesPerSecond, nowMs: performance.now() })
+      await sleep(waitMs, null, { signal })
     }
     signal.throwIfAborted()
     await this.#repository.write(path, bytes)

@@ -5,8 +5,8 @@
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { splice, takeHead } from '../../base/streams.ts'
-import type { StreamingNode } from '../../objects/chunks/member-calls.ts'
 import { type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
+import type { StreamingNode } from '../../protocol/member-calls.ts'
 import type { MemberStatus } from '../../protocol/status.ts'
 import { VISITOR_PROTOCOL } from '../transport/member-streams.ts'
 

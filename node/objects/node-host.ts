@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { ID_DIGITS } from '../../objects/catalog/records.ts'
-import type { MemberCalls } from '../../objects/chunks/member-calls.ts'
 import { clusterError } from '../../objects/errors.ts'
 import type {
   ChunkDisk,
@@ -14,6 +13,7 @@ import type {
 } from '../../objects/host.ts'
 import { LIMITS, type NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
+import type { MemberCalls } from '../../protocol/member-calls.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { SessionWriter } from '../gateway/requests/session-writer.ts'
 import { featureLevelOf } from '../members/feature-level.ts'

@@ -1,15 +1,7 @@
 /**
  * Applies the changes of restore points. A point is a snapshot of the state, which is stored as a
- * blob, and keeps the blobs that it names from becoming garbage. Pure.
- *
- * The catalog does not list those blobs. It counts *eras*, and keeps a blob whose life overlaps the
- * eras of a point:
- *
- *   era  event
- *   0    blob A is committed
- *   1    `beginPoint`; the snapshot is taken
- *   2    `renewPoint` with `isTaken`: the point has the eras 1 to 1
- *   2    blob B is committed. Both are deleted: A (0 to 2) is kept, and B (2 to 2) is garbage
+ * blob, and keeps the blobs that it names from becoming garbage. Pure. `Point` in records.ts
+ * explains the eras by an example.
  */
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage } from '../../protocol/objects.ts'

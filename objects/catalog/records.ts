@@ -59,10 +59,12 @@ export const KEYS = {
   /** The remaining rows are Counters too. Those from `versions` on only rise. */
   buckets: 'k',
   inline: 'i',
+  /** Counts the deleted blobs that points keep, and their bytes. */
   keptUsage: 'f',
-  /** The highest `to` of all points. */
+  /** The last era of the newest point, or 0 without points. `Point` has an example. */
   horizon: 'z',
   versions: 'v',
+  /** The present era. */
   era: 'e',
   pointIds: 'a',
   /** Counts the changes of files from the first point on. */
@@ -200,8 +202,8 @@ export type Mark = keyof typeof MARK_LEVELS
 export const MARKS = Object.keys(MARK_LEVELS) as readonly Mark[]
 
 /**
- * It exists from the first bucket or restore point on. For each mark it lists the members that have
- * it.
+ * The state of the whole store, from the first bucket or restore point on. For each mark it lists
+ * the members that have it.
  */
 export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
   /**
@@ -361,7 +363,24 @@ export const isPointSummary = record({
   fingerprint: [4, text(100)],
 })
 
-/** Without `stored` it only holds chunks: it is being written, or is that of a running backup. */
+/**
+ * A restore point. Without `stored` it only holds chunks: it is being written, or belongs to a
+ * running backup.
+ *
+ * The catalog does not list the blobs that a point's snapshot names. It counts *eras* instead, and
+ * one begins before and after each snapshot. A deleted blob is kept if it was born no later than
+ * the *horizon*, the last era of the newest point. It is released once its eras overlap no point.
+ *
+ *   event                        era  horizon  result
+ *   blob A is committed           0      0
+ *   point P begins                1    open    P is from 1; each deleted blob would be kept
+ *   P's snapshot is taken         2      1     P is from 1 to 1
+ *   blob B is committed           2      1
+ *   B is deleted                  2      1     B is garbage: it was born in 2, after the horizon
+ *   A is deleted                  2      1     A is kept, with `born` 0 and `died` 2
+ *   point Q begins and is taken   4      3     Q is from 3 to 3
+ *   P is removed                  4      3     A is released: the eras 0 to 2 do not overlap Q
+ */
 export interface Point {
   readonly blob: string
   /** Its snapshot was taken in one of the eras `from` to `to`. */

@@ -4,7 +4,7 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { Semaphore } from './semaphore.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 
 /**
  * Chunks leave this much of the disk to the node, which needs room in its log even to delete an

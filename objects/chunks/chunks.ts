@@ -4,5 +4,5 @@
  */
 
 export { inChunks } from '../../base/in-chunks.ts'
+export { MemberCalls, type StreamingNode } from '../../protocol/member-calls.ts'
 export { ChunkFiles, isDiskFull } from './chunk-files.ts'
-export { MemberCalls, type StreamingNode } from './member-calls.ts'

@@ -9,6 +9,7 @@ import {
   oneOf,
   optional,
 } from '../../base/pure/shapes.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
@@ -18,7 +19,6 @@ import { type ChunkFile, checked, OwnCopies } from './own-copies.ts'
 import { Pins } from './pins.ts'
 import { type Layout, reachableIds } from './placement.ts'
 import { ranked } from './ranking.ts'
-import { Semaphore } from './semaphore.ts'
 import { SLOW_DISK } from './watched-disk.ts'
 
 /** The bytes from `start` up to, but without, `end`. */

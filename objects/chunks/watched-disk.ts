@@ -10,9 +10,9 @@
  *   32 or more  a read and twelve writes, because name lookups may take half of the threads
  */
 import { mark } from '../../base/pure/marks.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import type { DiskSpace, Host } from '../host.ts'
 import { isDiskFull } from './chunk-files.ts'
-import { Semaphore } from './semaphore.ts'
 
 /**
  * Time is counted in ticks of a second, so that a paused process does not blame its disk. A

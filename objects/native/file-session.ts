@@ -14,6 +14,7 @@ import {
   type Shape,
   text,
 } from '../../base/pure/shapes.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import {
   BUCKET_NAME_RULE,
   decodeMessage,
@@ -39,7 +40,6 @@ import {
 } from '../catalog/records.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
-import { Semaphore } from '../chunks/semaphore.ts'
 import { found, invalid, ObjectError } from '../errors.ts'
 import { disksOf } from '../health.ts'
 import { type Caller, propose } from '../host.ts'

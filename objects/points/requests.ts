@@ -1,5 +1,6 @@
 /** Answers an administrator's requests about restore points, for `undo` and `backup`. */
 import { crc32 } from 'node:zlib'
+import { Semaphore } from '../../base/semaphore.ts'
 import { ByteReader, orNull } from '../../protocol/bytes.ts'
 import type { PointRequests, Revival } from '../../protocol/points.ts'
 import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
@@ -13,7 +14,6 @@ import {
   KEYS,
 } from '../catalog/records.ts'
 import { layoutOf } from '../chunks/placement.ts'
-import { Semaphore } from '../chunks/semaphore.ts'
 import { Spreader } from '../chunks/spreader.ts'
 import { invalid, ObjectError } from '../errors.ts'
 import { type Caller, propose } from '../host.ts'

@@ -21,8 +21,9 @@ const IN_LISTINGS =
   /^(prefix|delimiter|encoding-type|((key|version-id|upload-id)-)?marker|max-(keys|uploads|buckets)|continuation-token|start-after|fetch-owner|bucket-region|metadata)$/
 
 /**
- * Returns them in alphabetical order. An unknown parameter without a value counts too, because
- * that is how S3 names a new subresource, and `DELETE /bucket?new` must not delete the bucket.
+ * Returns the query parameters that select a request's operation, in alphabetical order. An unknown
+ * parameter without a value counts too, because that is how S3 names a new subresource, and
+ * `DELETE /bucket?new` must not delete the bucket.
  */
 export function selectorsOf({ method, key, query }: RequestHead): string[] {
   const isRead = method === 'GET' || method === 'HEAD'

@@ -8,12 +8,12 @@
  *   a full pass    every row and file name        at the start, after a fault, and once a day
  */
 import { InvariantError } from '../../base/pure/assert.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import type { Chunk, StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
 import { type Layout, layoutOf, reachableIds } from '../chunks/placement.ts'
-import { Semaphore } from '../chunks/semaphore.ts'
 import type { Host } from '../host.ts'
 import { ownNews } from './member-marks.ts'
 import { RepairStep } from './repair-step.ts'

@@ -1,4 +1,5 @@
 /** Keeps a node's repair, rebalancing and scrubbing together within `--repair-rate`. */
+import { RateLimit } from '../../base/pure/rate-limit.ts'
 import type { Host } from '../host.ts'
 
 /** A smaller chunk counts as this much, because its seeks and syncs cost more than its bytes. */
@@ -6,7 +7,7 @@ const CHUNK_BYTES_MIN = 64 * 1024
 
 export class Throttle {
   readonly #host: Host
-  #freeAtMs = 0
+  readonly #limit = new RateLimit()
 
   constructor(host: Host) {
     this.#host = host
@@ -14,11 +15,8 @@ export class Throttle {
 
   /** Resolves when a chunk of this size may be handled. */
   take(bytes: number): Promise<void> {
-    const nowMs = this.#host.nowMs()
-    const startMs = Math.max(nowMs, this.#freeAtMs)
-    this.#freeAtMs =
-      startMs +
-      (1000 * Math.max(CHUNK_BYTES_MIN, bytes)) / this.#host.settings().repairBytesPerSecond
-    return this.#host.sleep(startMs - nowMs)
+    const host = this.#host
+    const pace = { bytesPerSecond: host.settings().repairBytesPerSecond, nowMs: host.nowMs() }
+    return host.sleep(this.#limit.book(Math.max(CHUNK_BYTES_MIN, bytes), pace))
   }
 }

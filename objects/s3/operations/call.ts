@@ -1,5 +1,5 @@
 /** What every S3 operation gets and returns, and the steps that several of them share. */
-import { Semaphore } from '../../chunks/semaphore.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
 import { shareOf } from '../../chunks/shares.ts'
 import type { Caller } from '../../host.ts'
 import { gather, type ObjectStore, type OpenObject } from '../../store.ts'

@@ -1,7 +1,7 @@
 /** Requests between members over their links. Each is one stream, with bytes in and bytes out. */
 import type { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { Semaphore } from './semaphore.ts'
+import { Semaphore } from '../base/semaphore.ts'
 
 /** A node accepts 32 streams from another. Half of them are left to the program that embeds it. */
 const STREAMS_MAX = 16

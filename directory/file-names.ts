@@ -19,7 +19,7 @@ export const OBJECTS_FOLDER = 'objects.d'
 /** What the node knows of its disk for chunks. Like the chunks, it is never archived. */
 export const OBJECTS_NOTES_FILE = 'objects.json'
 /**
- * The folder of workerd's working files, which are discarded when the host starts again, and of the
+ * The folder of workerd's working files, which last only as long as their process, and of the
  * functions' logs, which outlast it.
  */
 export const FUNCTIONS_FOLDER = 'functions.d'

@@ -13,7 +13,6 @@ import { catalogBytesMax, crampedOf, isQuorumCramped } from './admission.ts'
 import type { Catalog, HolderSet } from './catalog/catalog.ts'
 import { KEYS } from './catalog/records.ts'
 import { type Layout, layoutOf, reachableIds } from './chunks/placement.ts'
-import { dataThatFits } from './chunks/ranking.ts'
 import type { Host } from './host.ts'
 
 /** What the node knows besides its catalog. */
@@ -111,29 +110,15 @@ function roomOf(
     : { ...ofChunks, limit: 'chunks', metadataBytes }
 }
 
-/**
- * The data must fit with all its copies on reachable members, and in two zones if there are two.
- */
+/** Only the room on reachable members counts. */
 function chunkRoomOf(
   layout: Layout,
   disks: readonly DiskStatus[],
 ): Pick<RoomStatus, 'bytes' | 'memberIds'> {
   const roomOn = (id: number): number | undefined =>
     layout.isSound(id) ? disks.find(({ memberId }) => memberId === id)?.roomBytes : 0
-  const { keepers, zoneCount } = layout
-  if (keepers.some((one) => roomOn(one) === undefined)) return { bytes: null, memberIds: [] }
-  const left = (id: number): number => roomOn(id) ?? 0
-  const fitting = dataThatFits(keepers.map(left), layout.copiesWanted())
-  let least = {
-    bytes: Math.floor(fitting),
-    memberIds: keepers.filter((one) => left(one) <= fitting),
-  }
-  for (const zone of zoneCount < 2 ? [] : layout.zonesOf(keepers)) {
-    const memberIds = keepers.filter((one) => (layout.member(one).zone || zone) !== zone)
-    const bytes = sumOf(memberIds, left)
-    if (bytes < least.bytes) least = { bytes, memberIds }
-  }
-  return least
+  if (layout.keepers.some((one) => roomOn(one) === undefined)) return { bytes: null, memberIds: [] }
+  return layout.fitting((id) => roomOn(id) ?? 0)
 }
 
 function zoneOf(name: string, layout: Layout, catalog: Catalog, sight: Sight): ZoneStatus {

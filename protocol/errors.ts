@@ -76,6 +76,9 @@ export class LeaderLostError extends RaftError {
   }
 }
 
+/** The error of an answer with `chunkLost`. The library leaves any retry to the caller. */
+export class ChunkLostError extends RaftError {}
+
 /**
  * At least one write of a `putMany` failed. The code is that of the first failure, and the message
  * quotes it.

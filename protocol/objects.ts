@@ -225,6 +225,10 @@ export interface FileRequests extends PointRequests {
       readonly movingBytes: number
       readonly copies: readonly [number, number]
       readonly zones: readonly [number, number]
+      /**
+       * The capacity for files with all their copies; null if unknown. A node of 0.4.0 omits it.
+       */
+      readonly usableBytes?: readonly [before: number | null, after: number | null]
       readonly next: string | null
     },
   ]

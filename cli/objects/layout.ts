@@ -98,10 +98,7 @@ async function change(
   const plan = await planOf(client, wanted)
   const { memberIds, movingBytes, copies, zones } = plan
   const names = escapeControls(listed(namesOf(await client.status(), memberIds)))
-  const effects = [
-    movingBytes === 0
-      ? 'This moves no data.'
-      : `This copies ${sizeText(movingBytes)} between the members.`,
+  const losses = [
     ...(copies[1] < copies[0]
       ? [`Each chunk then has ${counted(copies[1], 'copy', 'copies')} instead of ${copies[0]}.`]
       : []),
@@ -109,9 +106,16 @@ async function change(
       ? ['The files then no longer survive the loss of a zone.']
       : []),
   ]
+  const effects = [
+    movingBytes === 0
+      ? 'This moves no data.'
+      : `This copies ${sizeText(movingBytes)} between the members.`,
+    ...capacityLines(plan.usableBytes),
+    ...losses,
+  ]
   if (dryRun) return report(invocation, { ...plan, dryRun }, [...effects, 'Nothing was changed.'])
   if (!invocation.json) report(invocation, null, effects)
-  if (movingBytes > 0 || effects.length > 1)
+  if (movingBytes > 0 || losses.length > 0)
     await confirmOnTerminal(invocation, invocation.json ? effects : [])
   await ask(client, 'setLayout', { ...wanted, members: memberIds.map(String) })
   if (wanted.settings.isDraining) await untilDrained(invocation, client, memberIds)
@@ -120,6 +124,20 @@ async function change(
       ? `No chunks are left on ${names}, and none go there until: raft-p2p layout undrain ${memberIds.join(' ')}`
       : `The layout of ${names} is changed. See it with: raft-p2p layout`,
   ])
+}
+
+function capacityLines(
+  [before, after]: readonly [number | null, number | null] = [null, null],
+): string[] {
+  if (after === null) return []
+  const [old, next] = [before === null ? null : sizeText(before), sizeText(after)]
+  const change =
+    old === null
+      ? `is then ${next}`
+      : old === next
+        ? `stays ${next}`
+        : `goes from ${old} to ${next}`
+  return [`The usable capacity, with all copies, ${change}.`]
 }
 
 async function acceptDisk(invocation: Invocation, client: Client, member: string): Promise<number> {

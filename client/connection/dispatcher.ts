@@ -6,6 +6,7 @@
  */
 import type { ByteWriter } from '../../protocol/bytes.ts'
 import {
+  ChunkLostError,
   LeaderLostError,
   RaftError,
   type RaftErrorCode,
@@ -313,6 +314,10 @@ export class Dispatcher implements ConnectorEvents {
       return
     }
     if (error.maybeApplied) call.doubt = true
+    if (error.chunkLost === true) {
+      call.reject(new ChunkLostError(error))
+      return
+    }
     if (!PASSING.has(error.code) || !call.repeatable) {
       call.fail(error.code, error.message, { retriable: error.retriable })
       return

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { ChunkLostError } from '../../protocol/errors.ts'
 import { RENEW_MS } from '../../protocol/points.ts'
 
 const PAUSES_MS = [100, 500, 1000, 2000, 4000, 8000]
@@ -32,6 +33,12 @@ export async function readChunk(
 ): Promise<Uint8Array> {
   return (await persistently(() => askFiles(client, 'readChunk', { chunk }, { ...SLOW, signal })))
     .body
+}
+
+/** Whether `readChunk` has failed because the cluster has no reachable copy of the chunk. */
+export function isChunkLost(error: Error, chunk: string): boolean {
+  // A node of 0.4.0 says that only in its message.
+  return error instanceof ChunkLostError || error.message.includes(`copy of chunk ${chunk}`)
 }
 
 export async function holdPoint(

@@ -19,7 +19,14 @@ import {
 } from '../../objects/catalog/records.ts'
 import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/host-ports.ts'
 import { POINTS_LEVEL } from '../../protocol/points.ts'
-import { holdPoint, inParallel, persistently, readChunk, whileRenewing } from './cluster-calls.ts'
+import {
+  holdPoint,
+  inParallel,
+  isChunkLost,
+  persistently,
+  readChunk,
+  whileRenewing,
+} from './cluster-calls.ts'
 import { type Manifest, PATHS, type Repository, type StoredBackup } from './repository.ts'
 import { SEAL_BYTES } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
@@ -199,8 +206,7 @@ export class BackupRun {
     const copy = async (name: string): Promise<void> => {
       const bytes = await readChunk(this.#client, name, this.#options.signal).catch(
         (error: CommandError) => {
-          if (!error.message.includes(`copy of chunk ${name}`) || missing.push(name) > MISSING_MAX)
-            throw error
+          if (!isChunkLost(error, name) || missing.push(name) > MISSING_MAX) throw error
         },
       )
       if (bytes) await this.#send(PATHS.chunk(name), bytes)

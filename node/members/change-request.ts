@@ -147,7 +147,7 @@ const isReport = objectOf<ChangeResult>({
   voters: isIds,
   learners: isIds,
 })
-const isError = objectOf<Omit<ErrorBody, 'leaderUrl' | 'quorumLost'>>({
+const isError = objectOf<Omit<ErrorBody, 'leaderUrl' | 'quorumLost' | 'chunkLost'>>({
   // Accept any code, because a later version may have more.
   code: text(BYTES_MAX) as Shape<ErrorBody['code']>,
   message: text(BYTES_MAX),

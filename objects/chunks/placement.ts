@@ -6,7 +6,7 @@ import { LAYOUT_LEVEL } from '../../protocol/objects.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import type { Chunk, MemberRecord, StoreRecord } from '../catalog/records.ts'
 import type { ClusterView, Host, Member } from '../host.ts'
-import { oddsOf, ranked } from './ranking.ts'
+import { dataThatFits, oddsOf, ranked } from './ranking.ts'
 
 const COPIES = 3
 const NO_STORE: StoreRecord = {
@@ -86,6 +86,31 @@ export class Layout {
   capacityOf(id: number): number | null {
     const { capacity, diskBytes } = this.member(id)
     return typeof capacity === 'number' ? capacity : diskBytes || null
+  }
+
+  /**
+   * Returns how much data fits into the given room of each keeper, with all its copies and in two
+   * zones if there are two, and the members that set this limit.
+   */
+  fitting(roomOf: (id: number) => number): { bytes: number; memberIds: number[] } {
+    const { keepers } = this
+    const ofCopies = dataThatFits(keepers.map(roomOf), this.copiesWanted())
+    let least = {
+      bytes: Math.floor(ofCopies),
+      memberIds: keepers.filter((one) => roomOf(one) <= ofCopies),
+    }
+    for (const zone of this.zoneCount < 2 ? [] : this.zonesOf(keepers)) {
+      const memberIds = keepers.filter((one) => (this.member(one).zone || zone) !== zone)
+      const bytes = memberIds.reduce((sum, one) => sum + roomOf(one), 0)
+      if (bytes < least.bytes) least = { bytes, memberIds }
+    }
+    return least
+  }
+
+  /** How much data the keepers' capacities take, or null while one of them is unknown. */
+  get usableBytes(): number | null {
+    if (this.keepers.some((one) => this.capacityOf(one) === null)) return null
+    return this.fitting((one) => this.capacityOf(one) ?? 0).bytes
   }
 
   zonesOf(members: readonly number[]): Set<string> {

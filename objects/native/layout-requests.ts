@@ -46,6 +46,7 @@ export async function planLayout(
     next,
     copies: [before.copiesWanted(), layout.copiesWanted()],
     zones: [before.zoneCount, layout.zoneCount],
+    usableBytes: [before.usableBytes, layout.usableBytes],
   }
 }
 

@@ -61,7 +61,11 @@ export class PointSession {
       }
       case 'readChunk': {
         const { layout, file } = await this.#find(request.chunk)
-        return copies.fetch(layout, file, { start: 0, end: file.size })
+        return copies
+          .fetch(layout, file, { start: 0, end: file.size })
+          .catch(({ code, message, body }: ObjectError) => {
+            throw new ObjectError(code, message, { ...body, chunkLost: true })
+          })
       }
       case 'reviveBucket': {
         const settings = headOf(body)

@@ -74,6 +74,12 @@ test('votes and copies spread over zones, and a bucket can require a second one'
     (_, { zones }) => zones?.filter((one) => one.dataSurvives && one.quorumSurvives).length === 3,
   )
   await cluster.shows(/zone home [^:]*: if it is lost, the quorum survives; the data survives/)
+  await cluster.until(({ disks }) => disks.every((one) => one.capacityBytes !== undefined))
+  // Each chunk needs a copy outside the home, where only n4 has a disk.
+  assert.match(
+    await cluster.run('layout set n4 --capacity 30MiB --dry-run'),
+    /usable capacity.* to 30 MiB/,
+  )
   await cluster.run('bucket set bucket --zones 2')
   await cluster.putMany(5)
   assert.equal(
@@ -95,7 +101,10 @@ test('votes and copies spread over zones, and a bucket can require a second one'
 test('a capacity is a limit, and a command overrules its flag', async () => {
   const cluster = await DiskCluster.of([{ args: ['--capacity', '8MiB'] }])
   assert.is(await cluster.put('large', 9 * 2 ** 20), 507)
-  await cluster.run('layout set n1 --capacity 20MiB')
+  assert.match(
+    await cluster.run('layout set n1 --capacity 20MiB'),
+    'The usable capacity, with all copies, goes from 8.0 MiB to 20 MiB.',
+  )
   await cluster.n(1).stop()
   cluster.n(1).restart()
   assert.match(

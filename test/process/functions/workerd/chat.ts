@@ -1,4 +1,4 @@
-/** The chat of the guide, as it is printed there. */
+/** The projects of the guide, as they are printed there, and the page of its chat. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
@@ -7,10 +7,14 @@ import { writeFiles } from '../../../support/project-files.ts'
 
 export const guide = readFileSync(join(ROOT, 'docs/guide/stateful.md'), 'utf8')
 
-export function chatProject(): string {
-  const files = [...guide.matchAll(/Write `(.+)`:\n\n```\w+\n([\s\S]+?)```\n/g)]
+/** Writes the files that the guide prints below this heading into a new folder. */
+export function projectOfGuide(heading: string): string {
+  const section = guide.split(/^## /m).find((one) => one.startsWith(heading)) ?? ''
+  const files = [...section.matchAll(/Write `(.+)`:\n\n```\w+\n([\s\S]+?)```\n/g)]
   return writeFiles(temporaryDirectory(), Object.fromEntries(files.map((match) => match.slice(1))))
 }
+
+export const chatProject = () => projectOfGuide('A chat')
 
 export const shows = (page: Page, text: string) =>
   eventually(text, async () => (await page.textContent('pre')) === text)

@@ -1,4 +1,4 @@
-// timeout: 240 s
+// timeout: 300 s
 // long
 /**
  * The metrics of one member each on Node, Bun and Deno. A real Prometheus scrapes them with the
@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
+import { freePort } from '../../support/free-port.ts'
 import {
   agreed,
   cleanUp,
@@ -20,12 +21,15 @@ import {
   NodeProcess,
   put,
   putUntilAcknowledged,
+  ROOT,
   Running,
   raft,
+  runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { story } from '../../support/story.ts'
 import { read } from '../../tidy/source.ts'
+import { endpointOf } from '../objects/s3-cluster.ts'
 
 const page = read('docs/operating/metrics.md')
 const alerts = read('docs/metrics/alerts.yml')
@@ -76,7 +80,7 @@ metrics.after(cleanUp)
 
 metrics.before(async () => {
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
-  const args = ['--snapshot-entries', '10', '--max-state', '1MiB']
+  const args = ['--snapshot-entries', '10', '--max-state', '1MiB', '--s3']
   nodes = (['node', 'bun', 'deno'] as const).map(
     (runtime) => new NodeProcess({ runtime, env, args }),
   )
@@ -134,7 +138,8 @@ step('the page lists all metrics, and alerts and Grafana name no others', async 
   const names = (alerts + grafana).match(/\b(raft_p2p|process)_\w+/g) ?? []
   assert.ok(names.length > 30)
   assert.equal(
-    names.filter((name) => !new RegExp(`\\b${name}\\b`).test(text)),
+    // A histogram without samples has only its family's name.
+    names.filter((name) => !text.includes(`# TYPE ${name.replace(/_(count|bucket|sum)$/, '')} `)),
     [],
   )
 })
@@ -170,7 +175,34 @@ withPrometheus(
   },
 )
 
+/** Gives the cluster a bucket, an app, a backup and the notice `zone-missing`. */
+async function furnish(): Promise<void> {
+  const [node] = nodes as [NodeProcess]
+  const here = ['--data', `${(await node.running.waitForEvent('node.listening')).data}`]
+  const backup = `${temporaryDirectory()} --no-encryption`
+  const port = await freePort()
+  new Running({
+    command: [...runtimeCommand('node'), 'serve', '--listen', `127.0.0.1:${port}`, ...here],
+  })
+  for (const line of [
+    'bucket create films',
+    'layout set 1 --zone home',
+    `deploy hello ${ROOT}/examples/hello.js`,
+    `backup init ${backup}`,
+    `backup run ${backup}`,
+  ]) {
+    const { code, stderr } = await raft([...line.split(' '), ...here])
+    assert.is(code, 0, `${line}: ${stderr}`)
+  }
+  await http(await endpointOf(node), '/films/absent')
+  await eventually(
+    'the app',
+    async () => (await http(`http://127.0.0.1:${port}`, '/fn/hello/')).status === 200,
+  )
+}
+
 withPrometheus('each query for Grafana has a result', async () => {
+  await furnish()
   const filled = grafana.replaceAll('$job', 'raft-p2p').replaceAll('$__rate_interval', '1m')
   const { panels } = JSON.parse(filled) as { panels: { targets: { expr: string }[] }[] }
   for (const { expr } of panels.flatMap(({ targets }) => targets)) await untilFound(expr)
@@ -187,12 +219,15 @@ withPrometheus('alerts begin when the state fills and when voters die', async ()
   const url = await leader.url()
   const [first, second] = nodes.filter((node) => node !== leader)
   const value = 'x'.repeat(0.82 * (await sample(url, 'state_quota_bytes')))
-  await begin(['StateNearlyFull', 'NodeDown', 'LinkDown', 'NoVoterToSpare'], async () => {
+  await begin(['NodeDown', 'LinkDown', 'NoVoterToSpare'], async () => {
     await putUntilAcknowledged(url, 'large', value)
     await first?.kill()
   })
+  await untilFound('ALERTS{alertname="RaftP2pFinding", kind="limit-state", severity="warning"}')
+  await untilFound('count(ALERTS{alertname="RaftP2pFinding", kind="member-down"}) == 1')
+  await untilFound('absent(ALERTS{kind="zone-missing"})')
   await begin(['NoLeader'], () => second?.kill())
-  await untilFound('ALERTS{alertname="RaftP2pAlarm", kind="no-quorum"}')
+  await untilFound('ALERTS{alertname="RaftP2pFinding", kind="no-quorum", severity="critical"}')
   await put(url, 'without', 'a quorum')
   await untilFound('ALERTS{alertname="RaftP2pWritesFail"}')
 })

@@ -4,9 +4,11 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { LOG_FOLDER } from '../../../directory/file-names.ts'
+import { encodeChangeRequest } from '../../../node/members/change-request.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { Dice } from '../../../node/testing/dice.ts'
-import { SimMachine } from '../../../node/testing/sim-machine.ts'
+import { DATA_DIRECTORY, SimMachine } from '../../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../../node/testing/sim-network.ts'
 import { Timeline } from '../../../node/testing/timeline.ts'
 import { encodeCommand, SESSION_KEY_BYTES } from '../../../protocol/protocol.ts'
@@ -73,15 +75,54 @@ ready('is ready as a follower within a few heartbeats of the first commit of eac
   }
 })
 
-ready('is not before it has what the new leader has committed', () => {
-  const { machines, until } = clusterOf(3, 5)
+ready('is not ready before it has what the new leader has committed', () => {
+  const { machines, until } = clusterOf(5, 5)
   for (const machine of machines) machine.start()
   until(() => false, 10_000)
-  for (const { process } of machines) {
-    const replica = process?.runtime?.replica
-    assert.is(process?.runtime?.readiness().ready, true)
-    assert.is(replica?.raft.log.appliedIndex, replica?.raft.log.commitIndex)
-  }
+  const raftOf = ({ process }: SimMachine) => process?.runtime?.replica?.raft
+  const leader = () => machines.find((one) => raftOf(one)?.termCommitted) as SimMachine
+  const away = machines.find((one) => one !== leader()) as SimMachine
+  away.kill('killed')
+  leader().kill('killed')
+  assert.ok(
+    until(() => leader() !== undefined, 60_000),
+    'a new leader commits',
+  )
+  const committed = Number(raftOf(leader())?.log.commitIndex)
+
+  // With a slow disk it hears of the leader long before it has that leader's entries.
+  Object.assign(away.mood, { writeUsMin: 300_000, writeUsMax: 300_000 })
+  away.start()
+  const readiness = () => away.process?.runtime?.readiness()
+  assert.ok(
+    until(() => raftOf(away)?.leader != null, 10_000),
+    'it hears of the leader',
+  )
+  assert.ok(Number(raftOf(away)?.log.appliedIndex) < committed, 'it is behind')
+  assert.equal(readiness(), { ready: false, reason: 'has not caught up yet' })
+  assert.ok(
+    until(() => readiness()?.ready === true, 10_000),
+    'it becomes ready',
+  )
+  assert.ok(Number(raftOf(away)?.log.appliedIndex) >= committed, 'it has caught up by then')
+})
+
+ready('that was admitted refuses to start without its log', () => {
+  const { machines, until } = clusterOf(4, 7, 3)
+  for (const machine of machines) machine.start()
+  until(() => false, 10_000)
+  const memberIdOf = ({ process }: SimMachine) => process?.runtime?.status().memberId
+  const late = machines.find((one) => memberIdOf(one) === null) as SimMachine
+  const body = encodeChangeRequest({ verb: 'add', id: late.options.name })
+  const founder = machines.find((one) => one !== late)
+  founder?.process?.request({ type: 'change', body, timeoutMs: 10_000 }, () => {})
+  assert.ok(
+    until(() => memberIdOf(late) === 4, 10_000),
+    'it is admitted',
+  )
+  late.kill('killed')
+  late.disk.erase(`${DATA_DIRECTORY}/${LOG_FOLDER}/`)
+  assert.equal([late.start(), late.refusal?.code], [false, 'storage-lost'])
 })
 
 ready('refuses watches while it waits for admission: it would never hear of a change', () => {

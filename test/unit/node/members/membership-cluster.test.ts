@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { ChangeRequest } from '../../../../node/members/change-request.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { SimulatedCluster, SimulatedRequestError } from '../../../../node/testing/testing.ts'
 import { encodeKvOperation } from '../../../../protocol/protocol.ts'
@@ -31,6 +32,21 @@ function shape(cluster: SimulatedCluster, node: number): string {
       .map((one) => one.memberId)
       .join(' ')
   return `${ids('voter')}|${ids('learner')}`
+}
+
+/** Returns null if the change is made. */
+function refusalOf(
+  cluster: SimulatedCluster,
+  node: number,
+  request: ChangeRequest,
+): SimulatedRequestError | null {
+  try {
+    cluster.changeMembers(node, request)
+    return null
+  } catch (error) {
+    if (error instanceof SimulatedRequestError) return error
+    throw error
+  }
 }
 
 /** Starts a node and has it admitted by hand. */
@@ -111,25 +127,21 @@ members(
   () => {
     const cluster = made(5)
     admit(cluster)
-    cluster.kill(3)
     const refusals = [
       { verb: 'promote', id: 'n4', ifConfig: 1 },
       { verb: 'promote', id: 'n9' },
       { verb: 'demote', id: 'n4' },
     ] as const
-    const codes = refusals.map((request) => {
-      try {
-        cluster.changeMembers(0, request)
-        return 'done'
-      } catch (error) {
-        return (error as SimulatedRequestError).code
-      }
-    })
+    const codes = refusals.map((request) => refusalOf(cluster, 0, request)?.code)
     assert.equal(codes, ['compare-failed', 'not-found', 'bad-request'])
-    for (const node of [0, 1, 2]) if (node !== cluster.leader) cluster.isolate(node)
-    assert.throws(() =>
-      cluster.changeMembers(cluster.leader as number, { verb: 'promote', id: 'n4' }),
-    )
+    // Two of the three voters are up, but they would be no majority of four.
+    const leader = cluster.leader as number
+    for (const node of [3, (leader + 1) % 3]) cluster.powerCut(node)
+    const refusal = refusalOf(cluster, leader, { verb: 'promote', id: 'n4' })
+    assert.equal([refusal?.code, refusal?.maybeApplied], ['unsafe', false])
+    assert.match(`${refusal?.message}`, 'a majority of the voters before or after the change')
+    assert.is(shape(cluster, leader), '1 2 3|4')
+    put(cluster, leader, 'the quorum stands')
   },
 )
 
@@ -145,7 +157,7 @@ members('a dry run tells what would be, and changes nothing', () => {
 })
 
 members(
-  'a node that waits for admission survives its own restarts, and a lost log is noticed',
+  'a node that waits for admission survives its own restarts, and keeps its member id after one',
   () => {
     const cluster = made(7)
     const late = cluster.join()
@@ -170,13 +182,7 @@ members('a removed node is not let in again as it is, even before it knows', () 
   const late = admit(cluster)
   cluster.pause(late)
   cluster.changeMembers(0, { verb: 'remove', id: 'n4' })
-  let code = 'done'
-  try {
-    cluster.changeMembers(0, { verb: 'add', id: 'n4' })
-  } catch (error) {
-    code = (error as SimulatedRequestError).code
-  }
-  assert.is(code, 'not-found')
+  assert.is(refusalOf(cluster, 0, { verb: 'add', id: 'n4' })?.code, 'not-found')
 })
 
 /** Replaces the voter by a new node and waits until the one before has stopped. */

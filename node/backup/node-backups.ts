@@ -3,14 +3,7 @@
  * runs a backup to S3. One to a folder is run by the member that has the folder.
  */
 
-import {
-  type Checked,
-  integer,
-  isObject,
-  objectOf,
-  optional,
-  text,
-} from '../../base/pure/shapes.ts'
+import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
 import type { Client } from '../../client/client.ts'
 import type { Log } from '../../options/log.ts'
 import { noteValue } from '../../protocol/notes.ts'
@@ -24,16 +17,7 @@ import type { Feature } from '../features.ts'
 import { refused } from '../local/note-admin.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { isSchedule, isWanted, type Schedule } from './schedule.ts'
-
-/** The end of the last run of the schedule that has this `sinceMs`. */
-const isOutcome = objectOf({
-  sinceMs: integer(0),
-  endedMs: integer(0),
-  nextMs: integer(0),
-  failure: optional(text(600)),
-})
-type Outcome = Checked<typeof isOutcome>
+import { isOutcome, isSchedule, isWanted, type Outcome, type Schedule } from './schedule.ts'
 
 const INHERITED =
   'its schedule is from before a restore or recovery, and must be set again with --take-over'

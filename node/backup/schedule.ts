@@ -24,3 +24,12 @@ export const isSchedule = objectOf({
   clusterId: text(32),
 })
 export type Schedule = Checked<typeof isSchedule>
+
+/** The end of the last run of the schedule that has this `sinceMs`. */
+export const isOutcome = objectOf({
+  sinceMs: integer(0),
+  endedMs: integer(0),
+  nextMs: integer(0),
+  failure: optional(text(600)),
+})
+export type Outcome = Checked<typeof isOutcome>

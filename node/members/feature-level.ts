@@ -4,10 +4,10 @@
  * says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
- * Levels 1 (0.1.0), 2 (0.2.0) and 3 (0.3.0) are released, and so frozen: whatever is new needs
- * level 4. These tables name what each level brings: protocol/kv/operation-table.ts, COMMANDS in
- * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in objects/catalog/changes.ts,
- * and LEVELS below.
+ * Levels 1 to 4 are released (0.1.0 to 0.4.0), and so frozen: whatever is new needs level 5, and
+ * the first such change raises FEATURE_LEVEL. These tables name what each level brings:
+ * protocol/kv/operation-table.ts, COMMANDS in protocol/protocol.ts, USER_CHANGE in
+ * protocol/users.ts, CHANGES in objects/catalog/changes.ts, and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'
 import type { RaftMessage } from '../raft/messages.ts'

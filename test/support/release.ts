@@ -24,8 +24,16 @@ export const RELEASES = {
   '0.2.0': { commit: '3c3beb36', featureLevel: 2 },
   // This commit calls itself 0.2.0, so only its feature level tells it from that release.
   '0.3.0': { commit: 'fda743b0', featureLevel: 3 },
+  '0.4.0': { commit: 'f320f972', featureLevel: 4 },
 } as const
 export type Release = keyof typeof RELEASES
+/** The highest feature level that a release has. It and all below it are frozen. */
+export const RELEASED_LEVEL = Math.max(...Object.values(RELEASES).map((one) => one.featureLevel))
+
+const ALL = Object.keys(RELEASES) as Release[]
+/** The gate upgrades every release, but runs the other tests of mixed clusters only with these. */
+export const FIRST_AND_LAST = ALL.filter((_, at) => at === 0 || at === ALL.length - 1)
+export const BETWEEN = ALL.slice(1, -1)
 
 function folderOf(release: Release): string {
   return join(ROOT, 'node_modules/.cache', `raft-p2p-${RELEASES[release].commit}`)

@@ -1,6 +1,7 @@
 /**
- * The package keeps the exports of 0.3.0. test/fixtures/v3/exports.json has each subpath of that
- * release with its conditions, and for each default the names that its module exports.
+ * The package keeps the exports of 0.3.0 and 0.4.0, which are the same.
+ * test/fixtures/v3/exports.json has each subpath with its conditions, and for each default the
+ * names that its module exports.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +12,7 @@ import { ROOT } from '../../support/process/harness.ts'
 
 const jsonIn = (path: string) => JSON.parse(readFileSync(join(ROOT, path), 'utf8'))
 
-test('every subpath, condition and name of 0.3.0 is exported', async () => {
+test('every subpath, condition and name of 0.3.0 and 0.4.0 is exported', async () => {
   const manifest = jsonIn('package.json')
   for (const [entry, names] of Object.entries<string[]>(jsonIn('test/fixtures/v3/exports.json'))) {
     const target = entry.split(' ').reduce((map, key) => map?.[key], manifest.exports)

@@ -28,8 +28,10 @@ import {
   RELATIONS,
   STEP_TYPES,
 } from '../../../protocol/protocol.ts'
+import { NO_LEVEL } from '../../../protocol/schema.ts'
 import { ANY_OPERATIONS } from '../../sim/any-operations.ts'
 import { encodedOperations } from '../../support/kv-codecs.ts'
+import { RELEASED_LEVEL } from '../../support/release.ts'
 
 const table = suite('the table of operations')
 
@@ -64,7 +66,7 @@ table('nothing joins a level that a release knows, and no level is beyond this b
   assert.is(at(1, stepLevels), `${both} get list`, hint)
   assert.is(at(2, levels), 'claim', hint)
   assert.is(at(2, stepLevels), '', hint)
-  assert.is(at(3, [...levels, ...stepLevels]), '', hint)
+  for (const level of [3, 4]) assert.is(at(level, [...levels, ...stepLevels]), '', hint)
   assert.is(
     [...COMPARE_TARGETS, ...RELATIONS].join(' '),
     'value revision createRevision version lease = != < >',
@@ -83,7 +85,7 @@ table("no kind of command or of etcd's requests joins a released level", () => {
       [0, 1].some((filler) =>
         Array.from({ length: 120 }, (_, length) => Buffer.alloc(length, filler)).some((body) => {
           const bytes = Buffer.concat([Buffer.of(first, code), body])
-          return (orNull(() => levelOf(bytes)) ?? 4) <= 3
+          return (orNull(() => levelOf(bytes)) ?? NO_LEVEL) <= RELEASED_LEVEL
         }),
       ),
     )
@@ -102,7 +104,8 @@ table("no kind of command or of etcd's requests joins a released level", () => {
   const codes = Array.from({ length: 256 }, (_, code) => code)
   const kinds = codes.filter(
     (code) =>
-      reasonOf(code) !== reasonOf(0) && machine.levelOf(Uint8Array.of(ETCD_CODE, code)) <= 3,
+      reasonOf(code) !== reasonOf(0) &&
+      machine.levelOf(Uint8Array.of(ETCD_CODE, code)) <= RELEASED_LEVEL,
   )
   assert.equal(kinds, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11])
 })

@@ -31,10 +31,9 @@ import {
   envelopeOf,
   type UserChange,
 } from '../../../protocol/users.ts'
-import { RELEASES } from '../../support/release.ts'
+import { RELEASED_LEVEL } from '../../support/release.ts'
 import { schemaLines } from './schema-lines.ts'
 
-const RELEASED_LEVEL = Math.max(...Object.values(RELEASES).map(({ featureLevel }) => featureLevel))
 const listOf = (level: number) => new URL(`../../fixtures/v${level}/schema.txt`, import.meta.url)
 const committed = (level: number) => readFileSync(listOf(level), 'utf8').split('\n').filter(Boolean)
 

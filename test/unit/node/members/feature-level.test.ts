@@ -21,6 +21,7 @@ import type { ConfigurationRecord } from '../../../../node/raft/types.ts'
 import { peerIdOf } from '../../../../node/raft/types.ts'
 import type { PeerFrame } from '../../../../node/transport/transport.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
+import { RELEASED_LEVEL } from '../../../support/release.ts'
 
 const levels = suite('feature levels')
 
@@ -158,7 +159,9 @@ levels('no frame joins a released level', () => {
   const codes = [...Object.values(PEER_FRAMES), ...Object.values(RAFT_FRAMES)].map(
     ({ code }) => code,
   )
-  const released = codes.filter((_, at) => !(levelOfFrame(frames[at] as PeerFrame) > 3))
+  const released = codes.filter(
+    (_, at) => !(levelOfFrame(frames[at] as PeerFrame) > RELEASED_LEVEL),
+  )
   const from = (first: number, count: number) =>
     Array.from({ length: count }, (_, at) => first + at)
   assert.equal(released.sort(), [...from(16, 13), ...from(32, 12)])

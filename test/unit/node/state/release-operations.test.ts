@@ -27,8 +27,10 @@ import {
 } from '../../../../protocol/users.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../../support/etcd-requests.ts'
 import { encodedOperations } from '../../../support/kv-codecs.ts'
-import { haveRelease, importRelease, RELEASES } from '../../../support/release.ts'
+import { BETWEEN, haveRelease, importRelease, RELEASES } from '../../../support/release.ts'
+import { rounds } from '../../../support/short-run.ts'
 import { CatalogModel } from '../../objects/catalog-model.ts'
+import { Level4Changes } from '../../objects/level-4-changes.ts'
 import { drawChange } from '../../objects/random-changes.ts'
 
 const alike = suite('operations of released levels')
@@ -56,6 +58,7 @@ for (const [release, path, whole] of [
   ['0.1.0', 'node/state/kv.js', encodedOperations(parts)],
   ['0.2.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
   ['0.3.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
+  ['0.4.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
 ] as const) {
   const test = haveRelease(release) ? alike : alike.skip
   const level = RELEASES[release].featureLevel
@@ -79,7 +82,10 @@ for (const [release, path, whole] of [
         assert.is(present.hash(), old.hash())
       }
     })
-    fc.assert(property, { seed: 1, numRuns: 500 })
+    // The releases between share most of their code with the last.
+    const short = BETWEEN.includes(release) ? 150 : 500
+    const numRuns = rounds(`histories of ${release}`, { short, long: 500 })
+    fc.assert(property, { seed: 1, numRuns })
   })
 }
 
@@ -106,6 +112,7 @@ function drawUserChange(dice: Dice): UserChange {
     name: dice.pick(NAMES),
     ...dice.pick([{}, { grants: [grant] }, { grants: [grant] }, { roles: [dice.pick(NAMES)] }]),
     ...dice.pick([{}, { tokenHash: dice.hex(64) }, { passwordHash: dice.hex(8) }]),
+    ...dice.pick([{}, {}, { s3Secret: dice.hex(8) }]),
   }
 }
 
@@ -120,21 +127,41 @@ function mutated<T extends object>(dice: Dice, change: T): T {
   return copy
 }
 
-const third = haveRelease('0.3.0') ? alike : alike.skip
+/** Draws the changes of level 3, and those of level 4 that its model knows. */
+function level3Changes(dice: Dice): Pick<Level4Changes, 'next' | 'applied'> {
+  const model = new CatalogModel()
+  return {
+    next: () => {
+      const change = drawChange(dice, model)
+      // Level 3 stores this unknown field in the part's row, where level 4 gives it a meaning.
+      if (change.type === 'putPart' && dice.below(2) === 0)
+        Object.assign(change.content, { isCounted: true })
+      return change
+    },
+    applied: (change, inline) => {
+      if (CHANGES[change.type][0] === 3) model.apply(change, inline)
+    },
+  }
+}
 
-// A leader of 0.3.0 appends any change, so those that this build would refuse are applied too.
-third(
-  '0.3.0: random catalog and user changes, also malformed ones and those of later levels',
-  async () => {
+for (const [release, changesOf] of [
+  ['0.3.0', level3Changes],
+  ['0.4.0', (dice: Dice) => new Level4Changes(dice)],
+] as const) {
+  const test = haveRelease(release) ? alike : alike.skip
+  const level = RELEASES[release].featureLevel
+
+  // A leader of 0.3.0 appends any change, so those that this build would refuse are applied too.
+  test(`${release}: random catalog and user changes, also malformed ones and those of later levels`, async () => {
     const released = await importRelease<{ KvMachine: typeof KvMachine }>(
-      '0.3.0',
+      release,
       'node/state/kv/kv.js',
     )
     const seen = new Set<unknown>()
     for (let seed = 1; seed <= 8; seed++) {
-      const [dice, model] = [new Dice(seed), new CatalogModel()]
-      const [old, present] = [new released.KvMachine(), new KvMachine()]
-      for (const machine of [old, present]) machine.useLevel(3)
+      const dice = new Dice(seed)
+      const [old, present, changes] = [new released.KvMachine(), new KvMachine(), changesOf(dice)]
+      for (const machine of [old, present]) machine.useLevel(level)
       const compare = (bytes: Uint8Array, ours: KvMachine, theirs: KvMachine): Uint8Array => {
         const result = ours.apply(bytes)
         assert.equal(
@@ -145,13 +172,10 @@ third(
         return result
       }
       for (let step = 0; step < 400; step++) {
-        const [change, ofUser] = [drawChange(dice, model), drawUserChange(dice)]
+        const [change, ofUser] = [changes.next(present.catalog), drawUserChange(dice)]
         const inline = new Uint8Array(change.type === 'putInline' ? change.content.size : 0).fill(
           step,
         )
-        // Level 3 stores this unknown field in the part's row, where level 4 gives it a meaning.
-        if (change.type === 'putPart' && step % 2 === 0)
-          Object.assign(change.content, { isCounted: true })
         const operation = encodeChange(change, inline)
         // The variants run on clones, so that the model still describes the machines.
         for (const variant of [
@@ -160,19 +184,20 @@ third(
           Buffer.concat([envelopeOf({ key: dice.pick(NAMES), generation: BY_NAME }), operation]),
         ])
           compare(variant, present.clone(), old.clone())
-        if (decodeOutcomes(compare(operation, present, old)).includes('done')) seen.add(change.type)
-        if (CHANGES[change.type][0] === 3) model.apply(change, inline)
+        const outcomes = decodeOutcomes(compare(operation, present, old))
+        if (outcomes.includes('done')) seen.add(change.type)
+        changes.applied(change, inline, outcomes)
         seen.add(CHANGE_OUTCOMES[compare(encodeUserChange(ofUser), present, old)[1] ?? -1])
       }
     }
-    const types = CHANGE_TYPES.filter((type) => CHANGES[type][0] === 3)
+    const types = CHANGE_TYPES.filter((type) => CHANGES[type][0] <= level)
     const outcomes = CHANGE_OUTCOMES.slice(0, CHANGE_OUTCOMES.indexOf('too-many'))
     assert.equal(
       [...types, ...outcomes].filter((one) => !seen.has(one)),
       [],
     )
-  },
-)
+  })
+}
 
 const large = haveRelease('0.2.0') ? alike : alike.skip
 

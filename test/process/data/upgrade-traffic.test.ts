@@ -1,139 +1,109 @@
 // timeout: 400 s
 // long
 /**
- * A cluster of 0.3.0 is upgraded node by node, while every node takes S3 and Durable Object writes.
+ * A cluster of 0.4.0 is upgraded under traffic. It has zones, a quota, restore points, a domain, a
+ * webhook and a schedule of backups, and each stays in use after each node's upgrade.
  */
-import { setTimeout as sleep } from 'node:timers/promises'
-import type { S3 } from '@aws-sdk/client-s3'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
-import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
-import { freePort } from '../../support/free-port.ts'
-import { agreed, cleanUp, eventually, type NodeProcess } from '../../support/process/harness.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
-import { AppNode, startApps } from '../functions/workerd/app-cluster.ts'
-import { addUser, asAdmin, endpointOf, raw, sdkClient } from '../objects/s3-cluster.ts'
-import { notesApp } from './notes-app.ts'
-import { checkInStep, dataOf, lead, nodeOf, outputOf } from './versions.ts'
+import { bodyOf, DOMAIN, FAR_CRON } from '../../fixtures/v4/contents.ts'
+import { NAMED_CERTIFICATES } from '../../support/network/certificate.ts'
+import { eventually, temporaryDirectory } from '../../support/process/harness.ts'
+import { haveRelease } from '../../support/release.ts'
+import { fileWith } from '../etcd/programs.ts'
+import type { AppNode } from '../functions/workerd/app-cluster.ts'
+import { addUser, asAdmin, type Credentials, endpointOf, raw } from '../objects/s3-cluster.ts'
+import { pageAt } from './domain-page.ts'
+import { Bucket, endTraffic, upgradeUnderTraffic } from './upgrade-traffic.ts'
+import { dataOf, outputOf, type Version } from './versions.ts'
 
-const Bucket = 'traffic'
-/** The pause after a failed write only saves CPU time. */
-const RETRY_MS = 500
-const WAIT_MS = 90_000
-let isOver = false
-const withRelease = haveRelease('0.3.0') ? test : test.skip
+const withRelease = haveRelease('0.4.0') ? test : test.skip
+const ZONES = ['home', 'parents', 'office']
+const PAGE = '/site/page'
+const backups = [temporaryDirectory(), '--key-file', fileWith('the key of the backups')]
+let keys: Credentials
 
-test.after(() => {
-  isOver = true
-  return cleanUp()
+const alerts: string[] = []
+const receiver = createServer((request, response) => {
+  alerts.push(`${request.url}`)
+  request.resume().on('end', () => response.end())
 })
 
-/** Makes each attempt under a new name, because the fate of a write that fails is unknown. */
-function writerOf(prefix: string, write: (name: string, turn: number) => Promise<unknown>) {
-  const acknowledged: string[] = []
-  let attempts = 0
-  let failure: unknown = 'none'
-  const attempt = async (): Promise<void> => {
-    const name = `${prefix}-${attempts++}`
-    try {
-      await write(name, acknowledged.length)
-      acknowledged.push(name)
-    } catch (error) {
-      failure = error
-      await sleep(RETRY_MS)
-    }
-  }
-  const writeUntil = (isDone: (successes: number) => boolean) => {
-    const { length } = acknowledged
-    return eventually(
-      () => `writes of ${prefix}; last failure: ${failure}`,
-      () => attempt().then(() => isOver || isDone(acknowledged.length - length)),
-      WAIT_MS,
-    )
-  }
-  return { acknowledged, writeUntil }
+test.after(() => endTraffic().finally(() => receiver.close()))
+
+const run = (version: Version, { node }: AppNode, ...words: string[]) =>
+  outputOf(version, [...words, ...dataOf(node)])
+
+/** Repeats a request while the node answers 503, as it does during an election. */
+function s3({ node }: AppNode, method: string, path: string, body?: Buffer) {
+  return eventually(`${method} ${path}`, async () => {
+    const answer = await raw(await endpointOf(node), keys, { method, path, ...(body && { body }) })
+    return answer.status !== 503 && answer
+  })
 }
 
-/** A writer's objects are inline, chunked and multipart in turn. */
-const bodyOf = (key: string, turn: number): Buffer =>
-  Buffer.alloc(turn % 3 === 0 ? 100 : INLINE_BYTES_MAX + 1, key)
-
-async function putObject(s3: S3, Key: string, turn: number): Promise<unknown> {
-  const Body = bodyOf(Key, turn)
-  if (turn % 3 < 2) return s3.putObject({ Bucket, Key, Body })
-  const { UploadId } = await s3.createMultipartUpload({ Bucket, Key })
-  const { ETag } = await s3.uploadPart({ Bucket, Key, UploadId, PartNumber: 1, Body })
-  const MultipartUpload = { Parts: [{ PartNumber: 1, ETag }] }
-  return s3.completeMultipartUpload({ Bucket, Key, UploadId, MultipartUpload })
+async function begin(apps: readonly AppNode[]): Promise<void> {
+  // The last node to be upgraded owns the schedule of backups.
+  const last = apps.at(-1) as AppNode
+  const old = (...words: string[]) => run('0.4.0', last, ...words)
+  keys = await asAdmin(last.node, async (admin) => {
+    await askFiles(admin, 'createBucket', { bucket: 'site', isPublic: true })
+    return addUser(admin, 'editor', { write: [{ bucket: 'site' }] })
+  })
+  assert.is((await s3(last, 'PUT', PAGE, bodyOf(PAGE))).status, 200)
+  await once(receiver.listen(0, '127.0.0.1'), 'listening')
+  const webhook = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/hook`
+  const [{ cert, key }] = NAMED_CERTIFICATES
+  await old('bucket', 'set', 'site', '--max-objects', '1')
+  await old('bucket', 'set', Bucket, '--zones', '2', '--max-size', '1GB')
+  await old(
+    'domain',
+    'add',
+    DOMAIN,
+    '--bucket',
+    'site',
+    '--cert',
+    fileWith(cert),
+    '--key',
+    fileWith(key),
+  )
+  await old('alerts', 'set', webhook, '--after', '1h')
+  await old('backup', 'schedule', ...backups, '--cron', FAR_CRON)
+  await last.node.running.waitForEvent('backup.made')
+  await old('points', 'take')
 }
 
-withRelease('no acknowledged write is lost, whichever version leads', async () => {
-  const optionsOf = async () => ({
-    cli: releaseCli('0.3.0'),
-    listen: `127.0.0.1:${await freePort()}`,
-    args: ['--s3', `127.0.0.1:${await freePort()}`],
-  })
-  const apps = await startApps(await Promise.all([0, 1, 2].map(optionsOf)))
-  const nodes = () => apps.map(({ node }) => node)
-  const first = nodes()[0] as NodeProcess
-  const keys = await asAdmin(first, (admin) => addUser(admin, 'u', { write: [{ bucket: '*' }] }))
-  const endpoints = await Promise.all(nodes().map(endpointOf))
-  await asAdmin(first, (admin) =>
-    askFiles(admin, 'createBucket', { bucket: Bucket, isPublic: false }),
-  )
-  await outputOf('0.3.0', ['deploy', notesApp(), ...dataOf(first)])
+async function check(apps: readonly AppNode[], at: number): Promise<void> {
+  const [upgraded, other] = [apps[at], apps[(at + 1) % 3]] as [AppNode, AppNode]
+  assert.is((await s3(upgraded, 'PUT', '/site/second', bodyOf(''))).code, 'QuotaExceeded')
+  // The two versions take turns to undo a delete, each from a point that 0.4.0 has taken.
+  assert.is((await s3(upgraded, 'DELETE', PAGE)).status, 204)
+  const [version, through] =
+    at === 1 ? (['0.4.0', other] as const) : (['present', upgraded] as const)
+  await run(version, through, 'undo', 'files', 'site', '--yes')
+  assert.ok((await s3(other, 'GET', PAGE)).body.equals(bodyOf(PAGE)))
+  assert.is(await pageAt(upgraded.node, DOMAIN, '/page'), `${bodyOf(PAGE)}`)
+  const { backup } = await upgraded.node.status()
+  assert.equal([backup?.cron, backup?.isLate, backup?.failure], [FAR_CRON, false, undefined])
+  if (at === 0) await run('present', upgraded, 'backup', 'run', ...backups)
+  if (at < 2) return
+  const layout = await run('present', upgraded, 'layout')
+  for (const zone of ZONES) assert.match(layout, zone)
+  await run('present', upgraded, 'alerts', 'test')
+  assert.equal(alerts, ['/hook', '/hook'])
+  assert.match(await outputOf('present', ['backup', 'verify', ...backups]), 'OK 2 backups')
+}
 
-  const ofObjects = endpoints.map((endpoint, at) => {
-    const s3 = sdkClient(endpoint, keys)
-    return writerOf(`object-${at}`, (key, turn) => putObject(s3, key, turn))
-  })
-  const ofNotes = apps.map((_, at) =>
-    writerOf(`note-${at}`, (note) => (apps[at] as AppNode).ask(`book?${note}`)),
-  )
-  const writers = [...ofObjects, ...ofNotes]
-  const writeUntil = (isDone: (successes: number) => boolean, some = writers) =>
-    Promise.all(some.map((one) => one.writeUntil(isDone)))
-  const writeEachKind = (some = writers) => writeUntil((successes) => successes >= 3, some)
-  for (const [at, { node, url }] of apps.entries()) {
-    // In the second round a new node forwards to an old leader, and in the third the reverse.
-    if (at > 0) await lead(nodes(), nodes()[1] as NodeProcess)
-    await writeEachKind()
-    assert.is((await node.status()).featureLevel, 3)
-    // The number of writes is bounded, so that a slow machine does not get more work.
-    const [exit] = await Promise.all([
-      node.stop(),
-      writeUntil((successes) => successes >= 6 || node.running.exit !== null),
-    ])
-    assert.equal(exit, { code: 0, signal: null })
-    const next = nodeOf('present', node.options)
-    apps[at] = new AppNode(next, url)
-    const others = writers.filter((_, index) => index % apps.length !== at)
-    await Promise.all([next.ready(WAIT_MS), writeEachKind(others)])
-  }
-  await eventually('the level rises', async () =>
-    (await agreed(nodes())).every(({ featureLevel }) => featureLevel === FEATURE_LEVEL),
-  )
-  await writeEachKind()
-
-  for (const [at, { acknowledged }] of ofObjects.entries()) {
-    for (const [turn, key] of acknowledged.entries()) {
-      const { status, body } = await eventually(`an answer for ${key}`, async () => {
-        const answer = await raw(endpoints[(at + 1) % 3], keys, { path: `/${Bucket}/${key}` })
-        return answer.status !== 503 && answer
-      })
-      assert.ok(body.equals(bodyOf(key, turn)), `${key}: ${status}, ${body.length} bytes`)
-    }
-  }
-  for (const app of apps) {
-    const kept = new Set(await app.until('book'))
-    assert.equal(
-      ofNotes.flatMap(({ acknowledged }) => acknowledged).filter((one) => !kept.has(one)),
-      [],
-    )
-  }
-  await checkInStep(nodes())
-})
+withRelease('no acknowledged write is lost, whichever version leads', () =>
+  upgradeUnderTraffic('0.4.0', {
+    argsOf: (at) => ['--zone', `${ZONES[at]}`, '--https', '127.0.0.1:0', '--http-port', '0'],
+    begin,
+    check,
+  }),
+)
 
 test.run()

@@ -17,7 +17,14 @@ import type { Feature } from '../features.ts'
 import { refused } from '../local/note-admin.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { isOutcome, isSchedule, isWanted, type Outcome, type Schedule } from './schedule.ts'
+import {
+  BACKUP_NOTES,
+  isOutcome,
+  isSchedule,
+  isWanted,
+  type Outcome,
+  type Schedule,
+} from './schedule.ts'
 
 const INHERITED =
   'its schedule is from before a restore or recovery, and must be set again with --take-over'
@@ -117,9 +124,9 @@ export class NodeBackups implements Feature {
 
   get #stored(): { schedule: Schedule | null; outcome: Outcome; goodMs: number | undefined } {
     const { notes } = this.#parts.runtime
-    const schedule = noteValue(notes['backup schedule'] ?? '', isSchedule)
-    const outcome = noteValue(notes['backup outcome'] ?? '', isOutcome)
-    const goodMs = noteValue(notes['backup good'] ?? '', integer(0)) ?? undefined
+    const schedule = noteValue(notes[BACKUP_NOTES.schedule] ?? '', isSchedule)
+    const outcome = noteValue(notes[BACKUP_NOTES.outcome] ?? '', isOutcome)
+    const goodMs = noteValue(notes[BACKUP_NOTES.good] ?? '', integer(0)) ?? undefined
     const sinceMs = schedule?.sinceMs ?? 0
     return {
       schedule,
@@ -128,9 +135,9 @@ export class NodeBackups implements Feature {
     }
   }
 
-  async #note(name: 'schedule' | 'outcome' | 'good', value: unknown): Promise<object> {
+  async #note(name: keyof typeof BACKUP_NOTES, value: unknown): Promise<object> {
     await this.#parts.runtime.setNote({
-      name: `backup ${name}`,
+      name: BACKUP_NOTES[name],
       text: value === null ? '' : JSON.stringify(value),
     })
     return {}

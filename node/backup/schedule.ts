@@ -1,6 +1,13 @@
 /** The schedule of backups, as a command asks for it and as the cluster stores it. */
 import { type Checked, integer, objectOf, optional, orNull, text } from '../../base/pure/shapes.ts'
 
+/** The names of the notes (protocol/notes.ts). `good` has the time of the last whole backup. */
+export const BACKUP_NOTES = {
+  schedule: 'backup schedule',
+  outcome: 'backup outcome',
+  good: 'backup good',
+} as const
+
 const WANTED = {
   location: text(2048),
   s3: optional(

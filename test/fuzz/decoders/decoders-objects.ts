@@ -5,6 +5,7 @@
 import fc from 'fast-check'
 import { packUtf8, unpackUtf8, utf8Length } from '../../../base/pure/utf8.ts'
 import { parseRetention, type Tier } from '../../../base/retention.ts'
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import {
   type Change,
@@ -84,7 +85,7 @@ const change = fc.constantFrom<Change>(
 /** A change that made the state machine throw would stop every member. */
 function apply(operation: Uint8Array): void {
   const machine = new KvMachine()
-  machine.useLevel(4)
+  machine.useLevel(FEATURE_LEVEL)
   for (const one of SET_UP) machine.apply(encodeChange(one))
   machine.growth(operation)
   machine.apply(operation)

@@ -100,7 +100,7 @@ test('a data directory has its zone, schedule and points, and undo brings back w
   const { head: points } = await asAdmin(node, (admin) => askFiles(admin, 'points', {}))
   // The schedule may have added a point since the start.
   assert.equal(points.slice(0, 2), expected.points)
-  assert.match(await app.raft('config'), /restore-points-share\W+40/)
+  assert.match(await app.raft('config', 'get', 'restore-points-share'), /\b40\b/)
 
   const endpoint = await endpointOf(node)
   for (const name of ['before', 'after']) {

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
-import { isOutcome, isSchedule } from '../../../../node/backup/schedule.ts'
+import { BACKUP_NOTES, isOutcome, isSchedule } from '../../../../node/backup/schedule.ts'
 import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,
@@ -115,13 +115,14 @@ test('each note is read with all its fields, also those that the directory lacks
     [DOMAIN_NOTE + DOMAIN, isDomain, automatic],
     [DOMAIN_NOTE + DOMAIN, isDomain, { kind: 's3' }],
     [WEBHOOK_NOTE, isWebhook, {}],
-    ['backup schedule', isSchedule, { s3 }],
-    ['backup outcome', isOutcome, { failure: 'a failure' }],
+    [BACKUP_NOTES.schedule, isSchedule, { s3 }],
+    [BACKUP_NOTES.outcome, isOutcome, { failure: 'a failure' }],
   ] as const) {
     const stored = JSON.parse(notes[name] ?? 'null')
     assert.ok(fits(stored), name)
     checkKnown(name, { ...stored, ...more }, fits)
   }
+  assert.match(`${notes[BACKUP_NOTES.good]}`, /^\d+$/)
   assert.is(RESTART_NOTE, 'restart')
 })
 

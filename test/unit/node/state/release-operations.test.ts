@@ -27,13 +27,25 @@ import {
 } from '../../../../protocol/users.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../../support/etcd-requests.ts'
 import { encodedOperations } from '../../../support/kv-codecs.ts'
-import { BETWEEN, haveRelease, importRelease, RELEASES } from '../../../support/release.ts'
+import {
+  BETWEEN,
+  haveRelease,
+  importRelease,
+  RELEASES,
+  type Release,
+} from '../../../support/release.ts'
 import { rounds } from '../../../support/short-run.ts'
 import { CatalogModel } from '../../objects/catalog-model.ts'
 import { Level4Changes } from '../../objects/level-4-changes.ts'
 import { drawChange } from '../../objects/random-changes.ts'
 
 const alike = suite('operations of released levels')
+
+/** The releases between the first and the last share most of their code with the last. */
+function roundsWith(release: Release, what: string, long: number): number {
+  const counts = { short: Math.ceil(long * 0.3), long }
+  return BETWEEN.includes(release) ? rounds(`${what} of ${release}`, counts) : long
+}
 
 const key = fc.uint8Array({ maxLength: 2, max: 2 })
 const value = fc.uint8Array({ maxLength: 2, min: 48, max: 50 })
@@ -82,10 +94,7 @@ for (const [release, path, whole] of [
         assert.is(present.hash(), old.hash())
       }
     })
-    // The releases between share most of their code with the last.
-    const short = BETWEEN.includes(release) ? 150 : 500
-    const numRuns = rounds(`histories of ${release}`, { short, long: 500 })
-    fc.assert(property, { seed: 1, numRuns })
+    fc.assert(property, { seed: 1, numRuns: roundsWith(release, 'histories', 500) })
   })
 }
 
@@ -158,7 +167,7 @@ for (const [release, changesOf] of [
       'node/state/kv/kv.js',
     )
     const seen = new Set<unknown>()
-    for (let seed = 1; seed <= 8; seed++) {
+    for (let seed = roundsWith(release, 'seeds of catalog changes', 8); seed > 0; seed--) {
       const dice = new Dice(seed)
       const [old, present, changes] = [new released.KvMachine(), new KvMachine(), changesOf(dice)]
       for (const machine of [old, present]) machine.useLevel(level)

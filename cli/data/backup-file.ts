@@ -1,5 +1,5 @@
 /**
- * Reads the backup file of `snapshot restore`: parses its header, and copies it into a snapshot
+ * Reads the snapshot file of `snapshot restore`: parses its header, and copies it into a snapshot
  * folder with verification.
  */
 import { createHash } from 'node:crypto'
@@ -32,10 +32,11 @@ export interface BackupFile {
 }
 
 /**
- * Returns the error for a damaged backup. Its hint is about the backup, not about a node's data.
+ * Returns the error for a damaged snapshot. Its hint is about the snapshot, not about a node's
+ * data.
  */
 export function damaged(message: string): CommandError {
-  const hint = 'Restore another backup: this one cannot be trusted'
+  const hint = 'Restore another snapshot: this one cannot be trusted'
   return new CommandError('corrupt-snapshot', message, hint)
 }
 
@@ -49,14 +50,14 @@ export async function readBackup(
   name = path,
 ): Promise<BackupFile> {
   const fileBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
-  // The trailer of a file from `etcdctl snapshot save` is ignored, because the backup has checksums
-  // of its own.
+  // The trailer of a file from `etcdctl snapshot save` is ignored, because the snapshot has
+  // checksums of its own.
   const tail = nodeDisk.readPart(path, Math.max(0, fileBytes - TRAILER_BYTES), TRAILER_BYTES)
   const sizeBytes = backupBytesIn(fileBytes, tail ?? NOTHING)
   const length = headerBytesOf(nodeDisk.readPart(path, 0, SNAPSHOT_HEADER_BYTES) ?? NOTHING, name)
   const header = decodeSnapshotHeader(nodeDisk.readPart(path, 0, length) ?? NOTHING)
   if (typeof header === 'string') throw damaged(`${name} is not a snapshot: ${header}`)
-  refuseNewerData(levelOfConfiguration(header.meta.configuration.payload), `The backup ${name}`)
+  refuseNewerData(levelOfConfiguration(header.meta.configuration.payload), `The snapshot ${name}`)
   const hash = createHash('sha256')
   await eachChunk(invocation, { label: 'checking', path, sizeBytes }, (bytes) => hash.update(bytes))
   const { clusterId, index, term } = header.meta
@@ -76,7 +77,7 @@ export async function receiveBackup(
       async (advance) => {
         let isFirst = true
         for await (const chunk of chunks) {
-          // Check the header early, because a stream that is not a backup may never end.
+          // Check the header early, because a stream that is not a snapshot may never end.
           if (isFirst && chunk.length >= SNAPSHOT_HEADER_BYTES) headerBytesOf(chunk, name)
           isFirst = false
           await write(chunk)
@@ -89,7 +90,7 @@ export async function receiveBackup(
 }
 
 /**
- * Copies the backup into `folder`, because the storage code verifies and loads only files in a
+ * Copies the snapshot into `folder`, because the storage code verifies and loads only files in a
  * snapshot folder.
  */
 export async function copyBackup(
@@ -124,7 +125,7 @@ export function countingDisk(advance: Advance): Disk {
 
 function headerBytesOf(head: Uint8Array, name: string): number {
   const version = snapshotVersion(head)
-  if (typeof version === 'number') refuseNewerData(version, `The backup ${name}`)
+  if (typeof version === 'number') refuseNewerData(version, `The snapshot ${name}`)
   const length = snapshotHeaderBytes(head)
   if (typeof length === 'number') return length
   const what = `${name} is not a snapshot: ${length}`

@@ -152,7 +152,7 @@ async function importedStateOf(
     if (!isDamaged) throw error
     // The default hint for these codes suggests --salvage, which cannot read the preview's data.
     const hint =
-      'Run recover on another node of the old cluster, or restore a backup with: raft-p2p snapshot restore <file> --data <new directory>'
+      'Run recover on another node of the old cluster, or restore a snapshot with: raft-p2p snapshot restore <file> --data <new directory>'
     throw new CommandError(error.code, error.message, hint)
   }
 }

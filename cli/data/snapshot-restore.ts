@@ -1,6 +1,7 @@
 /**
- * `raft-p2p snapshot restore <file>`: creates a data directory for a new cluster from a backup. The
- * directory must be empty, and the file is verified before any of it is used. `-` is stdin.
+ * `raft-p2p snapshot restore <file>`: creates a data directory for a new cluster from a snapshot
+ * file. The directory must be empty, and the file is verified before any of it is used. `-` is
+ * stdin.
  */
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
@@ -46,7 +47,7 @@ import { type InputStream, inputStream } from './input-stream.ts'
 import { AFTER_ROTATION } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 
-/** The temporary folder that holds a copy of the backup during the restore. */
+/** The temporary folder that holds a copy of the snapshot during the restore. */
 const COPY_FOLDER = 'restoring'
 
 /** Where the snapshot comes from, and what comes with it. */
@@ -117,7 +118,7 @@ export async function restoreFrom(
     const { clusterId } = made.record
     const held = heldCollection(hasObjects(old))
     return report(invocation, { data: path, clusterId, index: made.start.index, ...held.fields }, [
-      `${path} now holds cluster ${clusterId}, restored from the backup.`,
+      `${path} now holds cluster ${clusterId}, restored from the snapshot.`,
       `Start it with: raft-p2p join <topic> ${dataFlag(path)}`,
       `On other machines: raft-p2p join <topic>.${clusterId}`,
       AFTER_ROTATION,
@@ -131,8 +132,8 @@ export async function restoreFrom(
 
 /**
  * Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`,
- * where the user may have stored the backup itself. The chunks of objects may be there, because the
- * backup lacks them.
+ * where the user may have stored the snapshot itself. The chunks of objects may be there, because
+ * the snapshot lacks them.
  */
 function refuseForeign(path: string): void {
   const [name] = foreignNames(nodeDisk, path, [RESEEDING_FOLDER, COPY_FOLDER, OBJECTS_FOLDER])
@@ -174,7 +175,7 @@ async function wantedDirectory(
 }
 
 /**
- * Loads the state from the backup, using `folder` as temporary space and removing it afterwards.
+ * Loads the state from the snapshot, using `folder` as temporary space and removing it afterwards.
  */
 async function load(invocation: Invocation, source: InputStream | BackupFile, folder: string) {
   nodeDisk.remove(folder)

@@ -14,14 +14,14 @@ import { needWholeOutput } from '../stdio.ts'
 
 const STATUS_MS_MAX = 1000
 const METADATA_ONLY =
-  'This backup holds only the metadata of objects. `raft-p2p backup` also holds their data.'
+  'This snapshot holds only the metadata of objects. `raft-p2p backup` also holds their data.'
 
 export const save: Run = async (invocation) => {
   const [file = ''] = invocation.args
   if (isStdout(file)) {
     if (invocation.io.stdout.isTTY === true) {
       throw new UsageError(
-        'a backup is binary, and stdout is a terminal: redirect it, or name a file',
+        'a snapshot is binary, and stdout is a terminal: redirect it, or name a file',
       )
     }
     needWholeOutput()
@@ -47,7 +47,7 @@ export const save: Run = async (invocation) => {
 }
 
 /**
- * A node that stops answering after the transfer must not cost a whole backup, so that is only a
+ * A node that stops answering after the transfer must not cost a whole snapshot, so that is only a
  * warning.
  */
 async function hasBuckets({ io }: Invocation, client: Client): Promise<boolean> {
@@ -73,7 +73,7 @@ async function begin(client: Client, timeoutMs: number): Promise<Snapshot> {
 }
 
 /**
- * Explains a timeout. A backup needs a leader, because it must contain every write that was
+ * Explains a timeout. A snapshot needs a leader, because it must contain every write that was
  * acknowledged before it.
  */
 async function whyNone(client: Client, timeoutMs: number): Promise<CommandError> {
@@ -88,7 +88,7 @@ async function whyNone(client: Client, timeoutMs: number): Promise<CommandError>
   if (status.leaderId === null) {
     return new CommandError(
       'no-leader',
-      `no node leads the cluster, as ${status.name} sees it: a backup needs a majority of the voters up and linked`,
+      `no node leads the cluster, as ${status.name} sees it: a snapshot needs a majority of the voters up and linked`,
     )
   }
   const what = `${status.name} has no snapshot ready within ${timeoutMs} ms`
@@ -123,5 +123,5 @@ async function* chunksOf({ chunks }: Snapshot): AsyncGenerator<Uint8Array> {
 
 function brokenOff(why: string): CommandError {
   const hint = 'Nothing was saved: try again, or name another node with --connect URL'
-  return new CommandError('unreachable', `the backup did not arrive as it was sent: ${why}`, hint)
+  return new CommandError('unreachable', `the snapshot did not arrive as it was sent: ${why}`, hint)
 }

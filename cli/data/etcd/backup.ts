@@ -1,5 +1,5 @@
 /**
- * Encodes a state machine that belongs to no cluster yet as a backup file
+ * Encodes a state machine that belongs to no cluster yet as a snapshot file
  * (docs/internals/snapshots.md).
  */
 import { randomBytes } from 'node:crypto'

@@ -1,5 +1,5 @@
 /**
- * `raft-p2p snapshot from-etcd <file>`: reads a running etcd into memory, and writes a backup for
+ * `raft-p2p snapshot from-etcd <file>`: reads a running etcd into memory, and writes a snapshot for
  * `snapshot restore` if every check has passed.
  */
 import { isDeepStrictEqual } from 'node:util'
@@ -37,7 +37,7 @@ export const fromEtcd: Run = async (invocation) => {
   if (isStdout(file)) {
     if (invocation.io.stdout.isTTY)
       throw new UsageError(
-        'a backup is binary, and stdout is a terminal: redirect it, or name a file',
+        'a snapshot is binary, and stdout is a terminal: redirect it, or name a file',
       )
     needWholeOutput()
   }
@@ -74,7 +74,7 @@ export const fromEtcd: Run = async (invocation) => {
 }
 
 /**
- * A backup holds the replicated settings, so this command takes the flags for them that a new
+ * A snapshot holds the replicated settings, so this command takes the flags for them that a new
  * cluster would get from its first `join`.
  */
 function settingsOf(invocation: Invocation) {
@@ -109,7 +109,7 @@ async function copy(invocation: Invocation, etcd: EtcdConnection): Promise<Impor
       'Stop its clients and try again. If only leases expire, or this is a rehearsal, use --allow-writes',
     )
   }
-  warn(invocation.io, `the backup lacks etcd's changes during the copy: ${change}`)
+  warn(invocation.io, `the snapshot lacks etcd's changes during the copy: ${change}`)
   return imported
 }
 

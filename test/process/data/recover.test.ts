@@ -161,7 +161,7 @@ recover('a backup taken under way becomes a new cluster', async () => {
   ])
   assert.is(damaged.code, 1)
   assert.match(damaged.stdout + damaged.stderr, /corrupt-snapshot/)
-  assert.match(damaged.stdout, /another backup/)
+  assert.match(damaged.stdout, /another snapshot/)
 })
 
 recover('what belongs to no cluster is left alone', async () => {

@@ -214,7 +214,7 @@ operations(
     await answers(
       first,
       ['snapshot', 'save', file],
-      /^OK .*\nThis backup holds only the metadata of objects/,
+      /^OK .*\nThis snapshot holds only the metadata of objects/,
     )
     const known = chunksOf(first)
     await send(first, credentials, 'PUT', '/bucket/newer', randomBytes(BYTES))

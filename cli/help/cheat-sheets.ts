@@ -117,6 +117,69 @@ raft-p2p elect example web1 -- raft-p2p elect example
 raft-p2p elect example || echo "exit code $?"
 # => exit code 3`,
   },
+  files: {
+    help: 'store files in a bucket, list and fetch them',
+    script: `# Make a bucket, and store a file in it.
+raft-p2p bucket create example
+echo 'pepperoni and cheddar' > menu.example.txt
+raft-p2p files put menu.example.txt example/menus/pizza.txt
+
+# A listing shows one level. --recursive shows all.
+raft-p2p files ls example/menus/
+# => pizza.txt
+
+# Fetch it into a file, or with - to stdout.
+raft-p2p files get example/menus/pizza.txt -
+# => pepperoni and cheddar
+
+# For rclone and other S3 clients, see: raft-p2p bucket access --help
+raft-p2p files rm example --recursive --yes
+raft-p2p bucket remove example
+rm menu.example.txt`,
+  },
+  deploy: {
+    help: 'deploy an app, give it a setting and a secret, and roll it back',
+    script: `# Nodes with --functions run it. For a Workers project: raft-p2p deploy FOLDER
+echo 'export default { fetch: () => new Response("one") }' > app.example.js
+raft-p2p deploy example app.example.js
+# => deployed example, version 1
+
+# A new version replaces the old one on all machines.
+echo 'export default { fetch: () => new Response("two") }' > app.example.js
+raft-p2p deploy example app.example.js
+# => deployed example, version 2
+
+# Go back to the previous code.
+raft-p2p functions rollback example
+# => example is as it was, now version 3
+
+# The app finds both in env. A secret comes from stdin.
+raft-p2p functions set example GREETING hello
+printf 'sesame' | raft-p2p functions secret example API_KEY
+raft-p2p functions list
+# => GREETING="hello"  API_KEY=[secret]
+
+raft-p2p functions remove example
+rm app.example.js`,
+  },
+  undo: {
+    help: 'bring deleted keys back from a restore point',
+    script: `# The cluster takes a restore point each hour. Take one now, then make a mistake.
+raft-p2p put example/menu/pizza pepperoni
+raft-p2p points take before the mistake
+raft-p2p del --prefix example/menu/
+
+# See what would change. --at 2h would choose an earlier point.
+raft-p2p undo keys example/menu/ --dry-run
+# => 1 to bring back
+
+# The same works for \`undo files BUCKET\` and \`undo app NAME\`.
+raft-p2p undo keys example/menu/ --yes
+raft-p2p get example/menu/pizza
+# => pepperoni
+
+raft-p2p del --prefix example/menu/`,
+  },
   backup: {
     help: 'back up everything, and begin a new cluster from it',
     script: `# Prepare a folder, and make a key. Keep a copy of the key elsewhere.

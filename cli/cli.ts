@@ -10,14 +10,12 @@
 import './signals.ts'
 import './exact-arguments.ts'
 import './hide-arguments.ts'
-import { Command, CommanderError, Option } from 'commander'
-import { VERSION } from '../options/version.ts'
+import { CommanderError } from 'commander'
 import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
-import { collectValues, invocationOf } from './command-line.ts'
-import { unknownCommand } from './help/unknown.ts'
 import { unwritable } from './output/unwritable.ts'
+import { parseCommandLine } from './program.ts'
 import { closeOutput, IN_SHELL, isHarmless, standardInput, standardOutput } from './stdio.ts'
-import { COMMANDS, type CommandSpec, GROUPS, HELP_SECTIONS, helpBelow } from './table.ts'
+import { TABLE } from './table.ts'
 
 // A larger thread pool lets more chunks be written at a time, and keeps hung fsyncs from holding up
 // name lookups. The pool's size is set at the first asynchronous file operation. The executable is
@@ -38,84 +36,9 @@ const io: Io = {
   env: process.env,
 }
 
-/**
- * Returns only the commands that the first argument names, or all if it names none. Setting up the
- * flags of all commands would slow the start.
- */
-function commandsFor([first]: readonly string[]): readonly CommandSpec[] {
-  const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === first)
-  if (named.length > 0) return named
-  const order = Object.values(HELP_SECTIONS).flat()
-  const rank = ({ usage }: CommandSpec): number => order.indexOf(usage.split(' ')[0] ?? '')
-  return COMMANDS.toSorted((a, b) => rank(a) - rank(b))
-}
-
-function buildProgram(
-  specs: readonly CommandSpec[],
-  json: boolean,
-  done: (code: number) => void,
-): Command {
-  const program = new Command('raft-p2p')
-    .description(
-      'Jobs that run once, locks, elections and a strongly consistent store, on a few machines that share one secret',
-    )
-    .configureHelp({ subcommandTerm: termOf })
-    .version(VERSION)
-    .exitOverride()
-    .configureOutput({
-      writeOut: (text) => io.stdout.write(text),
-      outputError: (text, write) => json || write(text),
-    })
-  const groups = new Map<string, Command>([['', program]])
-  for (const spec of specs) {
-    const words = spec.usage.split(' ')
-    const name = words[words.length > 1 && !/^[<[]/.test(words[1] ?? '') ? 1 : 0] ?? ''
-    const group = name === words[0] ? '' : (words[0] ?? '')
-    const parent = groups.get(group) ?? program.command(group).description(GROUPS[group] ?? '')
-    groups.set(group, parent)
-    const command = parent.command(spec.usage.slice(group.length).trim()).description(spec.help)
-    if (spec.alias !== undefined) command.alias(spec.alias)
-    command.showHelpAfterError(`See: raft-p2p ${group} ${name} --help`.replace('  ', ' '))
-    for (const [flag, help] of Object.entries(spec.flags)) addFlag(command, flag, help)
-    command.addHelpText('after', helpBelow(spec))
-    command.action(async () => done(await perform(spec, command)))
-  }
-  for (const command of program.commands) {
-    const section = Object.entries(HELP_SECTIONS).find(([, names]) =>
-      names.includes(command.name()),
-    )
-    if (section !== undefined) command.helpGroup(section[0])
-  }
-  program.commandsGroup('More:').helpCommand(true)
-  for (const [group, parent] of groups) {
-    const names = parent.commands.map((command) => command.name())
-    parent.on('command:*', ([word = '']: readonly string[]) => {
-      throw unknownCommand(word, { names, group })
-    })
-  }
-  return program
-}
-
-/**
- * Formats a command for the list in `--help`, such as `put <key> <value...>`. It leaves out
- * `[options]`, which every command has.
- */
-function termOf(command: Command): string {
-  const names = [command.name(), ...command.aliases()].join('|')
-  return `${names} ${command.usage().replace(/^\[options\] ?|\[command\]$/g, '')}`.trim()
-}
-
-function addFlag(command: Command, flag: string, help: string): void {
-  const [name, takes] = flag.split(' ')
-  const names = name === 'follow' ? '-f, --follow' : `--${name}`
-  const value = takes?.startsWith('[') ? takes : `<${takes}>`
-  const option = new Option(takes === undefined ? names : `${names} ${value}`, help)
-  command.addOption(takes === undefined ? option : collectValues(option))
-}
-
-async function perform(spec: CommandSpec, command: Command): Promise<number> {
-  const invocation = await invocationOf(spec, command, io)
-  const run = await spec.load(COMMANDS)
+async function perform(argv: readonly string[]): Promise<number> {
+  const { spec, invocation } = await parseCommandLine(argv, io)
+  const run = await spec.load(TABLE)
   if (!('context NAME' in spec.flags)) return run(invocation)
   const { withContext } = await import('../locate/saved-contexts.ts')
   return run(withContext(invocation))
@@ -133,17 +56,8 @@ async function main(argv: readonly string[]): Promise<number> {
     process.exit(reportFailure(error, { io, json, debug }))
   })
   io.stdout.on('error', outputFailed)
-  let code: number = EXIT.ok
-  const program = buildProgram(commandsFor(argv), json, (result) => {
-    code = result
-  })
   try {
-    if (argv.length === 0) {
-      program.outputHelp()
-      return EXIT.usage
-    }
-    await program.parseAsync(argv, { from: 'user' })
-    return code
+    return await perform(argv)
   } catch (error) {
     if (!(error instanceof CommanderError)) return reportFailure(error, { io, json, debug })
     if (error.exitCode === 0) return EXIT.ok

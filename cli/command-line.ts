@@ -7,9 +7,10 @@ import { expandHome } from '../base/text/read.ts'
 import { envNameOf, JOIN_FLAGS } from '../options/config.ts'
 import { loadConfigFile } from '../options/given-options.ts'
 import { type Invocation, type Io, textFlag, UsageError, warn } from './command.ts'
-import type { CommandSpec } from './declaration.ts'
+import { type CommandSpec, commandsOf, type Entry, nameOf } from './declaration.ts'
 import { hasExactArguments } from './exact-arguments.ts'
-import { checkUnusedFlags } from './unused-flags.ts'
+import { placeholderOf } from './flags.ts'
+import { ignoredFlags } from './ignored-flags.ts'
 
 /**
  * The arguments and flags that may contain invalid UTF-8. Version 0.1.0 read such bytes as U+FFFD,
@@ -31,18 +32,32 @@ export function collectValues(option: Option): Option {
 
 /** Throws UsageError. */
 export async function invocationOf(
-  spec: CommandSpec,
+  { entry, spec }: { readonly entry: Entry; readonly spec: CommandSpec },
   command: Command,
   io: Io,
 ): Promise<Invocation> {
   const options = command.opts<Record<string, unknown>>()
   const flags: Record<string, unknown> = {}
+  const ignored = ignoredFlags(nameOf(spec))
+  const accepted = command.options.filter(
+    ({ hidden, long = '' }) => !hidden || ignored.includes(long.slice(2)),
+  )
   for (const option of command.options) {
-    const flag = (option.long ?? '').slice(2)
+    const { long = '', hidden, negate } = option
     const value = options[option.attributeName()]
     // commander reads --no-lan as `lan: false`. Here it is the switch `no-lan`.
-    if (option.negate) flags[flag] = value === false ? true : undefined
-    else flags[flag] = Array.isArray(value) ? flagValue(option, value, { command, io }) : value
+    const given = negate ? value === false || undefined : value
+    if (!hidden) {
+      flags[long.slice(2)] = Array.isArray(given)
+        ? flagValue(option, given, { name: command.name(), accepted, io })
+        : given
+    } else if (given !== undefined) {
+      const owners = ownersText(long, entry)
+      if (!accepted.includes(option))
+        throw new UsageError(`${long} is for ${owners}, not for ${nameOf(spec)}`)
+      // A script may pass --yes to every command, and loses nothing where no question is asked.
+      if (long !== '--yes') warn(io, `${long} has no effect here: it is for ${owners}`)
+    }
   }
   const args = command.args.map((text, at) => {
     const name = command.registeredArguments[at]?.name() ?? ''
@@ -56,7 +71,6 @@ export async function invocationOf(
     flags.topic = args[0]
   }
   const invocation = { args, flags, json: flags.json === true, io }
-  checkUnusedFlags(command.name(), invocation)
   if ('config' in flags) warnOfMisspeltVariables(io)
   const path = textFlag(invocation, 'config') ?? io.env.RAFT_P2P_CONFIG
   return path && 'config' in flags
@@ -64,23 +78,36 @@ export async function invocationOf(
     : invocation
 }
 
+/** Names the actions that have a flag: `members replace and members remove`. */
+function ownersText(long: string, entry: Entry): string {
+  const owners = commandsOf(entry).filter((one) => placeholderOf(long, [one]) !== undefined)
+  return owners
+    .map(nameOf)
+    .join(', ')
+    .replace(/, (?!.*, )/, ' and ')
+}
+
 function flagValue(
   { long = '', flags: declared }: Option,
   values: readonly string[],
-  { command, io }: { readonly command: Command; readonly io: Io },
+  {
+    name,
+    accepted,
+    io,
+  }: { readonly name: string; readonly accepted: readonly Option[]; readonly io: Io },
 ): string | readonly string[] {
   for (const text of values) {
     checkEncoding(text, long.slice(2), long)
     // Refuse a value that is itself a flag. With `$T` unset, `--token $T --json` would otherwise
     // take `--json` as the token.
-    const isFlag = command.options.some((other) => other.long === text)
+    const isFlag = accepted.some((other) => other.long === text)
     if (isFlag && !process.argv.includes(`${long}=${text}`)) {
       throw new UsageError(`${long} needs a value, and ${text} is a flag`)
     }
   }
   if (
     long === '--log-level' &&
-    command.name() !== 'join' &&
+    name !== 'join' &&
     !/^(debug|info|warn|error)$/.test(`${values.at(-1)}`)
   ) {
     warn(io, '--log-level has no effect: it takes debug, info, warn or error')

@@ -10,36 +10,75 @@ import { CLIENT, type Flags } from './flags.ts'
 import type { Action, DotCommands, Work } from './output/types.ts'
 import type { LineReader } from './output/words.ts'
 
-export interface CommandSpec {
-  /** The usage in commander's syntax: `put <key> <value...>`. */
+/** A row of the command table. */
+export type Entry = CommandSpec | CommandGroup
+
+interface Described {
+  /**
+   * The whole name, and the arguments in commander's syntax: `put <key> <value...>`, `members add
+   * <id>`, or `members` for a group.
+   */
   readonly usage: string
+  /** Another word for the last word of the name. spelling.ts accepts `ls`, `rm` and plurals. */
   readonly alias?: string
   readonly help: string
+  /** Lines that `--help` prints at its end. */
+  readonly notes?: readonly string[]
+  /** The subcommands, in the order of `--help`. */
+  readonly actions?: readonly CommandSpec[]
+  /** Omitted if the shell has no syntax of its own for the command. */
+  readonly shell?: ShellSpec
+}
+
+/** A command that only has actions, such as `bucket`. */
+export interface CommandGroup extends Described {
+  readonly actions: readonly CommandSpec[]
+}
+
+/** A command or an action that runs. */
+export interface CommandSpec extends Described {
+  /** Marks the action that runs if the line names none. It must need no argument. */
+  readonly isDefault?: true
   /**
-   * The usage variants for `--help` and completion, such as `members add <id>`, each with what it
-   * does.
+   * Ways to combine the arguments and flags, such as `put <key> --file FILE`, each with what it
+   * does. They are only text for `--help`: a fixed word after the name is an action.
    */
   readonly forms?: Readonly<Record<string, string>>
-  /** Lines that `--help` prints below the flags. */
-  readonly notes?: readonly string[]
   readonly flags: Flags
+  /** The headings under which `--help` lists many flags, each with the names of its flags. */
+  readonly flagHeadings?: Readonly<Record<string, readonly string[]>>
   /**
-   * Imports the command's code. `commands` is the whole command table, which shell completion
+   * Imports the command's code. `table` is the whole command table, which shell completion
    * needs.
    */
-  readonly load: (commands: readonly CommandSpec[]) => Promise<Run>
+  readonly load: (table: readonly Entry[]) => Promise<Run>
   /**
    * The protocol's operations and queries that this command exposes. A test uses these lists to
    * find any that no command exposes.
    */
   readonly operations?: readonly (OperationType | QueryType)[]
-  /** Omitted if the command is not available in the shell. */
-  readonly shell?: ShellSpec
+}
+
+/** Returns the words before the arguments: `members add` for `members add <id>`. */
+export function nameOf({ usage }: Entry): string {
+  return usage.replace(/ [<[].*/, '')
+}
+
+/** Returns the last word of the name: `add` for `members add <id>`. */
+export function wordOf(entry: Entry): string {
+  return nameOf(entry).replace(/.* /, '')
+}
+
+/**
+ * Returns all that can run under an entry: the entry itself, unless it is a group, and its actions.
+ */
+export function commandsOf(entry: Entry): readonly CommandSpec[] {
+  return [...('load' in entry ? [entry] : []), ...(entry.actions ?? [])]
 }
 
 /** A command in the shell, which has a syntax and quoting of its own (output/words.ts). */
 export interface ShellSpec {
-  /** Begins with the name, in capitals: `GET key`. */
+  /** Begins with the name, in capitals: `GET key`, `LEASE GRANT duration`. */
   readonly usage: string
   readonly aliases?: readonly string[]
   /** Defaults to the help text of the command line. */
@@ -52,8 +91,8 @@ export interface ShellSpec {
 }
 
 /**
- * Parses the rest of a shell line after the command's name, and returns the function that runs the
- * command. Throws UsageError.
+ * Parses the rest of a shell line after the command's name and action, and returns the function
+ * that runs the command. Throws UsageError.
  */
 export type ReadLine = (line: LineReader, dotCommands: DotCommands) => Work
 

@@ -48,3 +48,35 @@ export function flagsOf(specs: readonly FlagSpec[]): Flags {
     ]),
   )
 }
+
+/** Returns `timeout` for `timeout D`. */
+export function flagName(flag: string): string {
+  return flag.replace(/ .*/, '')
+}
+
+/**
+ * Returns the placeholder that one of these commands declares for a word such as `--timeout`. It is
+ * empty for a switch, and undefined if the word is none of their flags.
+ */
+export function placeholderOf(
+  word: string,
+  commands: readonly { readonly flags: Flags }[],
+): string | undefined {
+  const all = commands.flatMap(({ flags }) => Object.keys(flags))
+  return all.find((flag) => `--${flagName(flag)}` === word)?.replace(/^\S+ ?/, '')
+}
+
+/** Returns a command's flags under their headings. Those without one come last, as `Options`. */
+export function flagSections(command: {
+  readonly flags: Flags
+  readonly flagHeadings?: Readonly<Record<string, readonly string[]>>
+}): [heading: string, flags: [flag: string, help: string][]][] {
+  const { flags, flagHeadings = {} } = command
+  const headings = Object.keys(flagHeadings)
+  const headingOf = (flag: string): string =>
+    headings.find((one) => flagHeadings[one]?.includes(flagName(flag))) ?? 'Options'
+  return [...headings, 'Options'].map((heading) => [
+    heading,
+    Object.entries(flags).filter(([flag]) => headingOf(flag) === heading),
+  ])
+}

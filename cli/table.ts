@@ -1,11 +1,11 @@
 /** All commands of `raft-p2p`. Each is declared in the `commands.ts` of its subject. */
 
-import { BACKUP_COMMANDS } from './backup/commands.ts'
+import { BACKUP } from './backup/commands.ts'
 import { ALERTS, BENCH, CLUSTER_COMMANDS } from './cluster/commands.ts'
 import { CONTEXT } from './connect/commands.ts'
-import { D1_COMMANDS } from './d1/commands.ts'
-import { GROUPS, RECOVERY_COMMANDS, WAL_DUMP } from './data/commands.ts'
-import type { CommandSpec } from './declaration.ts'
+import { D1 } from './d1/commands.ts'
+import { RECOVERY_COMMANDS, WAL } from './data/commands.ts'
+import type { Entry } from './declaration.ts'
 import { DEMO_COMMANDS } from './demo/commands.ts'
 import { DOMAIN } from './domains/commands.ts'
 import { FUNCTION_COMMANDS } from './functions/commands.ts'
@@ -13,36 +13,34 @@ import { HELP_COMMANDS } from './help/commands.ts'
 import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
-import { BUCKET_COMMANDS, FILE_COMMANDS, LAYOUT } from './objects/commands.ts'
-import { SERVICE_COMMANDS } from './service/commands.ts'
+import { BUCKET, FILES, LAYOUT } from './objects/commands.ts'
+import { SERVICE } from './service/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
 import { UNDO_COMMANDS } from './undo/commands.ts'
 import { USER } from './users/commands.ts'
 
-export { type CommandSpec, GROUPS }
-
-export const COMMANDS: readonly CommandSpec[] = [
+export const TABLE: readonly Entry[] = [
   JOIN,
   ...DEMO_COMMANDS,
   REPL,
   ...KEY_COMMANDS,
   ...TRANSFER_COMMANDS,
   ...LOCK_COMMANDS,
-  ...BUCKET_COMMANDS,
-  ...FILE_COMMANDS,
+  BUCKET,
+  FILES,
   LAYOUT,
   ...FUNCTION_COMMANDS,
-  ...D1_COMMANDS,
+  D1,
   ...CLUSTER_COMMANDS,
   USER,
   DOMAIN,
   ALERTS,
-  ...SERVICE_COMMANDS,
-  WAL_DUMP,
+  SERVICE,
+  WAL,
   REJOIN,
   ...UNDO_COMMANDS,
-  ...BACKUP_COMMANDS,
+  BACKUP,
   ...RECOVERY_COMMANDS,
   ...ENDING_COMMANDS,
   BENCH,
@@ -83,26 +81,4 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "This machine's node:": ['service', 'stop', 'leave', 'rejoin'],
   'Backup and recovery:': ['points', 'undo', 'backup', 'snapshot', 'recover', 'founding', 'wal'],
   'More:': ['simulate', 'completion', 'help'],
-}
-
-const UNITS: Readonly<Record<string, string>> = {
-  D: 'D is a duration such as 250ms, 2s, 10m or 1h; a bare number is milliseconds.',
-  BYTES: 'BYTES is a size such as 1048576, 512KiB, 64MiB or 1GiB.',
-}
-
-/** Returns the text that `--help` of a command prints below its flags. */
-export function helpBelow({ forms = {}, flags, notes: more = [] }: CommandSpec): string {
-  const names = Object.keys(forms)
-  const width = Math.max(0, ...names.map((form) => form.length))
-  const lines = Object.entries(forms).map(([form, help]) => `  ${form.padEnd(width)}  ${help}`)
-  const taken = new Set(Object.keys(flags).map((flag) => flag.split(' ')[1] ?? ''))
-  const notes = [...taken].flatMap((takes) => UNITS[takes] ?? [])
-  if (names.some((form) => form.includes('<id>'))) {
-    notes.push("<id> is a member's number, its name, or the first digits of its key.")
-  }
-  notes.push(...more)
-  return [
-    ...(lines.length === 0 ? [] : ['', 'Forms:', ...lines]),
-    ...(notes.length === 0 ? [] : ['', ...notes]),
-  ].join('\n')
 }

@@ -1,6 +1,6 @@
 /** The commands for backups that hold everything. */
 import { RESTORE_FLAGS } from '../data/commands.ts'
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup, CommandSpec } from '../declaration.ts'
 import { CLIENT, COMMON } from '../flags.ts'
 import { DEFAULTS } from './defaults.ts'
 
@@ -17,7 +17,7 @@ const TAKE_OVER = { 'take-over': 'continue the backups of the cluster that this 
 const RATE = { 'rate BYTES': 'send at most this much a second' }
 const KEEP = { 'keep EVERY:FOR,...': `which backups stay (default: ${DEFAULTS.keep})` }
 
-const COMMANDS: readonly CommandSpec[] = [
+const ACTIONS: readonly CommandSpec[] = [
   {
     usage: 'backup init <target>',
     help: "prepare a target for this cluster's backups, and make the key file if there is none",
@@ -66,7 +66,8 @@ const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./verify.ts')).verify,
   },
   {
-    usage: 'backup ls <target> [path]',
+    usage: 'backup files <target> [path]',
+    alias: 'ls',
     help: "list a backup's files, or those at BUCKET or BUCKET/PREFIX, without a cluster",
     flags: { ...KEY, ...AT, ...COMMON },
     load: async () => (await import('./reading.ts')).ls,
@@ -97,7 +98,8 @@ const COMMANDS: readonly CommandSpec[] = [
   },
 ]
 
-export const BACKUP_COMMANDS: readonly CommandSpec[] = COMMANDS.map((one) => ({
-  ...one,
-  notes: [TARGET],
-}))
+export const BACKUP: CommandGroup = {
+  usage: 'backup',
+  help: 'back up everything to a folder or to S3, and restore it',
+  actions: ACTIONS.map((one) => ({ ...one, notes: [TARGET] })),
+}

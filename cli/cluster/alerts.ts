@@ -5,48 +5,73 @@ import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import { isWebhook, sendAlert, WEBHOOK_NOTE, type Webhook } from '../../protocol/webhook.ts'
-import { CommandError, type Run, report, UsageError } from '../command.ts'
+import { CommandError, type Invocation, type Run, report, UsageError } from '../command.ts'
 import { changeNote, readNote } from '../connect/notes.ts'
 import { durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 
 /** A restart or an upgrade takes less than this, and so alerts nobody. */
 const AFTER_MS = 60_000
 const NONE = 'No webhook gets alerts. Set one with: raft-p2p alerts set <url>'
+const TESTED = 'A test message was delivered.'
 
-export const alerts: Run = async (invocation) => {
-  const [action = 'show', url] = invocation.args
-  // No error quotes an argument, because the URL is a secret.
-  if (
-    !['show', 'set', 'test', 'off'].includes(action) ||
-    (action === 'set') !== (url !== undefined)
-  )
-    throw new UsageError('alerts takes nothing, set <url>, test or off')
-  const given =
-    url === undefined
-      ? null
-      : { url: url.trim(), afterMs: Math.round(durationOf(invocation, 'after') ?? AFTER_MS) }
-  if (given !== null && !isWebhook(given))
-    throw new UsageError('a webhook must be an http:// or https:// URL of at most 2048 characters')
-  const [isChange, isTested] = [
-    action === 'set' || action === 'off',
-    action === 'set' || action === 'test',
-  ]
-  const work = async (client: Client): Promise<number> => {
-    const stored = noteValue(await readNote(client, WEBHOOK_NOTE), isWebhook)
-    const webhook = isChange ? given : stored
-    if (isTested) await sendTest(client, webhook)
-    if (isChange)
-      await changeNote(client, WEBHOOK_NOTE, () =>
-        webhook === null ? '' : JSON.stringify(webhook),
-      )
-    if (webhook === null) return report(invocation, null, [NONE])
-    const [{ host }, { afterMs }] = [new URL(webhook.url), webhook]
-    return report(invocation, { host, afterMs }, [
-      `${host} gets a message when a warning has lasted ${durationText(afterMs)}, and one when it has ended.`,
-      ...(isTested ? ['A test message was delivered.'] : []),
-    ])
+export const show: Run = (invocation) => withWebhook(invocation, storedWebhook)
+
+export const set: Run = async (invocation) => {
+  const [url = ''] = invocation.args
+  const webhook = {
+    url: url.trim(),
+    afterMs: Math.round(durationOf(invocation, 'after') ?? AFTER_MS),
   }
-  return withClient(invocation, 'admin', work, OPERATOR)
+  // The error does not quote the URL, because that is a secret.
+  if (!isWebhook(webhook))
+    throw new UsageError('a webhook must be an http:// or https:// URL of at most 2048 characters')
+  return withWebhook(
+    invocation,
+    async (client) => {
+      // A cluster that refuses to read the note would refuse to write it, so no test is sent then.
+      await storedWebhook(client)
+      await sendTest(client, webhook)
+      await changeNote(client, WEBHOOK_NOTE, () => JSON.stringify(webhook))
+      return webhook
+    },
+    [TESTED],
+  )
+}
+
+export const test: Run = (invocation) =>
+  withWebhook(
+    invocation,
+    async (client) => {
+      const webhook = await storedWebhook(client)
+      await sendTest(client, webhook)
+      return webhook
+    },
+    [TESTED],
+  )
+
+export const off: Run = (invocation) =>
+  withWebhook(invocation, async (client) => {
+    await changeNote(client, WEBHOOK_NOTE, () => '')
+    return null
+  })
+
+/** Runs `work`, and prints the webhook that it returns. */
+async function withWebhook(
+  invocation: Invocation,
+  work: (client: Client) => Promise<Webhook | null>,
+  notes: readonly string[] = [],
+): Promise<number> {
+  const webhook = await withClient(invocation, 'admin', work, OPERATOR)
+  if (webhook === null) return report(invocation, null, [NONE])
+  const [{ host }, { afterMs }] = [new URL(webhook.url), webhook]
+  return report(invocation, { host, afterMs }, [
+    `${host} gets a message when a warning has lasted ${durationText(afterMs)}, and one when it has ended.`,
+    ...notes,
+  ])
+}
+
+async function storedWebhook(client: Client): Promise<Webhook | null> {
+  return noteValue(await readNote(client, WEBHOOK_NOTE), isWebhook)
 }
 
 async function sendTest(client: Client, webhook: Webhook | null): Promise<void> {

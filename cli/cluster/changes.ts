@@ -2,7 +2,7 @@
  * Commands that change the cluster: its members, its leader, and the settings that all nodes share.
  */
 
-import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
+import { CommandError, EXIT } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import {
   addMember,
@@ -30,12 +30,13 @@ interface MemberOperation {
    * True if the operation removes a member permanently. The user must confirm such an operation.
    */
   readonly isForGood: boolean
-  readonly takesTwo?: boolean
   run(client: ShellClient, named: MemberChange, options: RemovalOptions): Promise<ChangeResult>
 }
 
-/** The subcommands of `members`, on the command line and in the shell. */
-const MEMBER_OPERATIONS: Readonly<Record<string, MemberOperation>> = {
+export type MemberOperationName = 'add' | 'remove' | 'promote' | 'replace'
+
+/** The actions of `members` that change one, on the command line and in the shell. */
+const MEMBER_OPERATIONS: Readonly<Record<MemberOperationName, MemberOperation>> = {
   add: { isForGood: false, run: (client, { id }, options) => addMember(client, id, options) },
   remove: {
     isForGood: true,
@@ -48,14 +49,12 @@ const MEMBER_OPERATIONS: Readonly<Record<string, MemberOperation>> = {
   },
   replace: {
     isForGood: true,
-    takesTwo: true,
     run: (client, { id, standBy }, options) => replaceMember(client, id, standBy, options),
   },
 }
-const OPERATION_NAMES = Object.keys(MEMBER_OPERATIONS).join(', ')
 
 export interface MemberChange {
-  readonly operation: string
+  readonly operation: MemberOperationName
   readonly id: string
   /** For `replace`: the stand-by that becomes a voter. Null lets the leader choose one. */
   readonly standBy: string | null
@@ -65,38 +64,11 @@ export interface MemberChange {
   readonly loseData: boolean
 }
 
-/** Reads `remove 4` or `replace 2 4`. Throws UsageError. */
-export function memberChangeOf(words: readonly string[], loseData: boolean): MemberChange {
-  const [name = '', id, standBy = null, ...more] = words
-  const operation = name.toLowerCase()
-  const known = Object.hasOwn(MEMBER_OPERATIONS, operation)
-    ? MEMBER_OPERATIONS[operation]
-    : undefined
-  if (known === undefined) {
-    throw new UsageError(`members ${name} is unknown; use one of ${OPERATION_NAMES}`)
-  }
-  if (id === undefined)
-    throw new UsageError(`members ${operation} takes a member, but none was given`)
-  if (more.length > 0 || (standBy !== null && known.takesTwo !== true)) {
-    throw new UsageError(
-      known.takesTwo === true
-        ? `members ${operation} takes a voter and the stand-by that votes instead`
-        : `members ${operation} takes one member: each change is one step`,
-    )
-  }
-  if (loseData && !known.isForGood) {
-    throw new UsageError(
-      `--lose-data is for members remove and members replace, not for members ${operation}`,
-    )
-  }
-  return { operation, id, standBy, loseData }
-}
-
 type MembersArguments = { readonly change: MemberChange; readonly options: ChangeOptions }
 
 export const changeMembers: Action<MembersArguments> = async (client, given, view) => {
   const { change, options } = given
-  const { isForGood, run } = MEMBER_OPERATIONS[change.operation] as MemberOperation
+  const { isForGood, run } = MEMBER_OPERATIONS[change.operation]
   const { loseData } = change
   const make = (how: ChangeOptions): Promise<ChangeResult> =>
     withHint(

@@ -45,41 +45,32 @@ export const status: Run = async (invocation) => {
   })
 }
 
-export const members: Run = async (invocation) => {
-  const { args } = invocation
-  if (args.length === 0 || args[0] === 'list') {
-    if (args.length > 1) throw new UsageError('members list takes no arguments')
-    return withClient(invocation, 'read', showMembers, HERE)
-  }
-  const named = changes.memberChangeOf(args, switchFlag(invocation, 'lose-data'))
-  const standBy = textFlag(invocation, 'with')
-  const revoke = switchFlag(invocation, 'revoke')
-  if (standBy !== null && (named.operation !== 'replace' || named.standBy !== null)) {
-    throw new UsageError(
-      named.operation === 'replace'
-        ? 'the stand-by is given twice: as an argument and by --with'
-        : `--with is for members replace, not for members ${named.operation}`,
+export const listMembers: Run = (invocation) => withClient(invocation, 'read', showMembers, HERE)
+
+export function changeMember(operation: changes.MemberOperationName): Run {
+  return async (invocation) => {
+    const [id = '', named] = invocation.args
+    const standBy = textFlag(invocation, 'with')
+    if (standBy !== null && named !== undefined)
+      throw new UsageError('the stand-by is given twice: as an argument and by --with')
+    const change = {
+      operation,
+      id,
+      standBy: named ?? standBy,
+      revoke: switchFlag(invocation, 'revoke'),
+      loseData: switchFlag(invocation, 'lose-data'),
+    }
+    const options = changeOptionsOf(invocation)
+    return withRevocation(invocation, (client, view) =>
+      changes.changeMembers(client, { change, options }, view),
     )
   }
-  if (revoke && named.operation !== 'remove') throw new UsageError('--revoke is for members remove')
-  const change = { ...named, standBy: named.standBy ?? standBy, revoke }
-  const options = changeOptionsOf(invocation)
-  return withRevocation(invocation, (client, view) =>
-    changes.changeMembers(client, { change, options }, view),
-  )
 }
 
-export const leader: Run = async (invocation) => {
-  const [action = 'show', to = null, ...more] = invocation.args
-  if (action === 'show' && to === null) return withClient(invocation, 'read', showLeader, HERE)
-  if (action !== 'transfer') {
-    throw new UsageError(
-      action === 'show'
-        ? 'leader show takes no arguments'
-        : `leader ${action} is unknown; use: leader transfer [<id>]`,
-    )
-  }
-  if (more.length > 0) throw new UsageError('leader transfer takes one member')
+export const leader: Run = (invocation) => withClient(invocation, 'read', showLeader, HERE)
+
+export const transfer: Run = async (invocation) => {
+  const [to = null] = invocation.args
   const timeoutMs = timeoutOf(invocation)
   return withClient(
     invocation,
@@ -89,23 +80,19 @@ export const leader: Run = async (invocation) => {
   )
 }
 
-export const config: Run = async (invocation) => {
-  const [action = 'get', ...words] = invocation.args
-  if (action === 'get') {
-    const [word] = words
-    if (words.length > 1) throw new UsageError('config get takes one name, or none for all')
-    const setting = word === undefined ? null : settingOf(word)
-    return withClient(
-      invocation,
-      'read',
-      (client, view) => changes.showSettings(client, setting, view),
-      OPERATOR,
-    )
-  }
-  if (action !== 'set') {
-    throw new UsageError(`config ${action} is unknown; use config get or config set`)
-  }
-  const change = { settings: assignments(words), options: changeOptionsOf(invocation) }
+export const getConfig: Run = async (invocation) => {
+  const [word] = invocation.args
+  const setting = word === undefined ? null : settingOf(word)
+  return withClient(
+    invocation,
+    'read',
+    (client, view) => changes.showSettings(client, setting, view),
+    OPERATOR,
+  )
+}
+
+export const setConfig: Run = async (invocation) => {
+  const change = { settings: assignments(invocation.args), options: changeOptionsOf(invocation) }
   return withClient(
     invocation,
     'admin',

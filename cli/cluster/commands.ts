@@ -1,6 +1,7 @@
 /** The commands that show and change the cluster itself. */
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup, CommandSpec, Entry } from '../declaration.ts'
 import { CLIENT, COMMON, DATA, type Flags, TOPIC, YES } from '../flags.ts'
+import type { MemberOperationName } from './changes.ts'
 
 const CHANGE: Flags = {
   'dry-run': 'print what would be done, and change nothing',
@@ -9,12 +10,13 @@ const CHANGE: Flags = {
 const REPLACE_KEYS: Flags = {
   'replace-keys': 'with --revoke: give each named user a new token and new S3 keys too',
 }
+const LOSE_DATA: Flags = { 'lose-data': 'go on even if the member has the last copy of an object' }
 const REPEATING: Flags = {
   'interval D': 'time between two screens (default: 1s)',
   'limit N': 'print N screens one below the other, and end (default: no end)',
 }
 
-export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
+export const CLUSTER_COMMANDS: readonly Entry[] = [
   {
     usage: 'status',
     help: 'the cluster on one screen: what is wrong, what to run, what the next failure does',
@@ -46,55 +48,101 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./doctor.ts')).doctor,
   },
   {
-    usage: 'members [action] [ids...]',
+    usage: 'members',
     help: 'list the members, or add, remove, promote or replace one',
-    forms: {
-      members: 'list the members',
-      'members add <id>': 'admit a waiting node as a stand-by; only its whole key is safe',
-      'members promote <id>': 'a stand-by that has caught up becomes a voter',
-      'members replace <id> [<id>]': 'the second, or the best stand-by, votes instead',
-      'members remove <id>': 'the member leaves for good, and its node stops',
-    },
-    flags: {
-      'with ID': 'replace: the stand-by that votes instead',
-      revoke:
-        'remove: renew the secret of the cluster too, so that the removed machine cannot use it',
-      ...REPLACE_KEYS,
-      'lose-data': 'remove, replace: go on even if the member has the last copy of an object',
-      ...CHANGE,
-      ...YES,
-      ...CLIENT,
-    },
-    load: async () => (await import('./cluster.ts')).members,
-    shell: {
-      usage: 'MEMBERS [ADD|REMOVE|PROMOTE|REPLACE id] [--dry-run]',
-      help: 'list the members, or change one',
-      load: async () => (await import('./shell-line.ts')).members,
-    },
+    actions: [
+      {
+        usage: 'members list',
+        help: 'list the members',
+        isDefault: true,
+        flags: CLIENT,
+        load: async () => (await import('./cluster.ts')).listMembers,
+        shell: {
+          usage: 'MEMBERS LIST',
+          load: async () => (await import('./shell-line.ts')).listMembers,
+        },
+      },
+      {
+        usage: 'members add <id>',
+        help: 'admit a waiting node as a stand-by; only its whole key is safe',
+        flags: { ...CHANGE, ...CLIENT },
+        ...memberChange('add', 'MEMBERS ADD id [--dry-run]'),
+      },
+      {
+        usage: 'members promote <id>',
+        help: 'make a stand-by that has caught up a voter',
+        flags: { ...CHANGE, ...CLIENT },
+        ...memberChange('promote', 'MEMBERS PROMOTE id [--dry-run]'),
+      },
+      {
+        usage: 'members replace <id> [stand-by]',
+        help: 'remove a voter for good; this stand-by, or the best one, votes instead',
+        flags: {
+          'with ID': 'the stand-by that votes instead',
+          ...LOSE_DATA,
+          ...CHANGE,
+          ...YES,
+          ...CLIENT,
+        },
+        ...memberChange('replace', 'MEMBERS REPLACE id [stand-by] [--lose-data] [--dry-run]'),
+      },
+      {
+        usage: 'members remove <id>',
+        help: 'remove a member for good; its node stops',
+        flags: {
+          revoke: 'renew the secret of the cluster too, so that the removed machine cannot use it',
+          ...REPLACE_KEYS,
+          ...LOSE_DATA,
+          ...CHANGE,
+          ...YES,
+          ...CLIENT,
+        },
+        ...memberChange('remove', 'MEMBERS REMOVE id [--lose-data] [--dry-run]'),
+      },
+    ],
   },
   {
-    usage: 'leader [action] [id]',
+    usage: 'leader',
     help: 'show the leader, or hand leadership over',
-    forms: {
-      leader: 'show the leader',
-      'leader transfer [<id>]': 'hand leadership to this voter, or to the one with the longest log',
-    },
-    flags: CLIENT,
-    load: async () => (await import('./cluster.ts')).leader,
-    shell: {
-      usage: 'LEADER [TRANSFER [id]]',
-      load: async () => (await import('./shell-line.ts')).leader,
-    },
+    actions: [
+      {
+        usage: 'leader show',
+        help: 'show the leader',
+        isDefault: true,
+        flags: CLIENT,
+        load: async () => (await import('./cluster.ts')).leader,
+        shell: { usage: 'LEADER SHOW', load: async () => (await import('./shell-line.ts')).leader },
+      },
+      {
+        usage: 'leader transfer [id]',
+        help: 'hand leadership to this voter, or to the one with the longest log',
+        flags: CLIENT,
+        load: async () => (await import('./cluster.ts')).transfer,
+        shell: {
+          usage: 'LEADER TRANSFER [id]',
+          load: async () => (await import('./shell-line.ts')).transfer,
+        },
+      },
+    ],
   },
   {
-    usage: 'config [action] [words...]',
+    usage: 'config',
     help: 'show or change the settings that all nodes share',
-    forms: {
-      'config get [name]': 'print all settings, or one',
-      'config set name=value...': 'change settings; `join --help` describes them',
-    },
-    flags: { ...CHANGE, ...CLIENT },
-    load: async () => (await import('./cluster.ts')).config,
+    actions: [
+      {
+        usage: 'config get [name]',
+        help: 'print all settings, or one',
+        isDefault: true,
+        flags: CLIENT,
+        load: async () => (await import('./cluster.ts')).getConfig,
+      },
+      {
+        usage: 'config set <name=value...>',
+        help: 'change settings; `join --help` describes them',
+        flags: { ...CHANGE, ...CLIENT },
+        load: async () => (await import('./cluster.ts')).setConfig,
+      },
+    ],
     shell: {
       usage: 'CONFIG [name value]',
       help: 'show the settings that all nodes share, or change one',
@@ -130,34 +178,74 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./dashboard.ts')).dashboard,
   },
   {
-    usage: 'token [action]',
+    usage: 'token',
     help: 'print a client token, or renew all tokens',
-    forms: {
-      token: 'print the token of a role',
-      'token rotate': 'renew the secret of the cluster, and with it all tokens',
-    },
-    flags: {
-      'role read|write|admin': 'what the token allows (default: write)',
-      'grace D': 'rotate: the old tokens stay valid for this time (default: 10m, with --revoke 0)',
-      revoke: 'rotate: shut out every client with an old token; no client is told the new secret',
-      ...REPLACE_KEYS,
-      ...CLIENT,
-    },
-    load: async () => (await import('./secrets.ts')).token,
+    actions: [
+      {
+        usage: 'token show',
+        help: 'print the token of a role',
+        isDefault: true,
+        flags: { 'role read|write|admin': 'what the token allows (default: write)', ...CLIENT },
+        load: async () => (await import('./secrets.ts')).token,
+      },
+      {
+        usage: 'token rotate',
+        help: 'renew the secret of the cluster, and with it all tokens',
+        flags: {
+          'grace D': 'the old tokens stay valid for this time (default: 10m, with --revoke 0)',
+          revoke: 'shut out every client with an old token; no client is told the new secret',
+          ...REPLACE_KEYS,
+          ...CLIENT,
+        },
+        load: async () => (await import('./secrets.ts')).rotate,
+      },
+    ],
   },
 ]
 
-export const ALERTS: CommandSpec = {
-  usage: 'alerts [action] [url]',
+function memberChange(
+  operation: MemberOperationName,
+  shellUsage: string,
+): Pick<CommandSpec, 'load' | 'shell'> {
+  return {
+    load: async () => (await import('./cluster.ts')).changeMember(operation),
+    shell: {
+      usage: shellUsage,
+      load: async () => (await import('./shell-line.ts')).changeMember(operation),
+    },
+  }
+}
+
+export const ALERTS: CommandGroup = {
+  usage: 'alerts',
   help: 'send a message to a webhook when a finding of `status` begins, and when it ends',
-  forms: {
-    alerts: 'show where they go',
-    'alerts set <url>': 'test this webhook of ntfy, Slack or your own, and use it',
-    'alerts test': 'send a test message from this machine',
-    'alerts off': 'send no more',
-  },
-  flags: { 'after D': 'set: how long a finding must last, or be gone (default: 1m)', ...CLIENT },
-  load: async () => (await import('./alerts.ts')).alerts,
+  actions: [
+    {
+      usage: 'alerts show',
+      help: 'show where the alerts go',
+      isDefault: true,
+      flags: CLIENT,
+      load: async () => (await import('./alerts.ts')).show,
+    },
+    {
+      usage: 'alerts set <url>',
+      help: 'test this webhook of ntfy, Slack or your own, and send the alerts to it',
+      flags: { 'after D': 'how long a finding must last, or be gone (default: 1m)', ...CLIENT },
+      load: async () => (await import('./alerts.ts')).set,
+    },
+    {
+      usage: 'alerts test',
+      help: 'send a test message from this machine',
+      flags: CLIENT,
+      load: async () => (await import('./alerts.ts')).test,
+    },
+    {
+      usage: 'alerts off',
+      help: 'send no more alerts',
+      flags: CLIENT,
+      load: async () => (await import('./alerts.ts')).off,
+    },
+  ],
 }
 
 export const BENCH: CommandSpec = {

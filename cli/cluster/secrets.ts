@@ -129,9 +129,6 @@ function warnUnconfirmed({ io }: Invocation, what: string): void {
 }
 
 export const token: Run = async (invocation) => {
-  const [action, ...more] = invocation.args
-  if (action === 'rotate' && more.length === 0) return rotate(invocation)
-  if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
   const role = roleOf(invocation)
   const named = await topicOfCluster(invocation)
   const ask = async (client: Client): Promise<string> => {
@@ -159,7 +156,7 @@ export function roleOf(invocation: Invocation): ClientRole {
   return role
 }
 
-async function rotate(invocation: Invocation): Promise<number> {
+export const rotate: Run = async (invocation) => {
   const revoke = switchFlag(invocation, 'revoke')
   const graceMs = durationOf(invocation, 'grace')
   return withRevocation(invocation, async (client) => {

@@ -1,12 +1,11 @@
 /** Parses the shell commands STATUS, MEMBERS, LEADER and CONFIG. */
 import { UsageError } from '../../base/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
-import type { Word } from '../output/words.ts'
-import { alone, takeSwitch } from '../shell/arguments.ts'
+import { alone, takeSwitch, textsOf } from '../shell/arguments.ts'
 import {
   changeMembers,
   changeSettings,
-  memberChangeOf,
+  type MemberOperationName,
   showSettings,
   transferLeader,
 } from './changes.ts'
@@ -16,36 +15,46 @@ const TRANSFER_MS_MAX = 10_000
 
 export const status: ReadLine = alone(showStatus)
 
-export const members: ReadLine = (line) => {
-  const given = line.words()
-  const loseData = takeSwitch(given, '--lose-data')
-  const { words, dryRun } = wordsOf(given)
-  if (words.length === 0 && !loseData) return showMembers
-  const change = memberChangeOf(words, loseData)
-  return (client, view) => changeMembers(client, { change, options: { dryRun } }, view)
+/** `--dry-run` is accepted and changes nothing, as on the command line. */
+export const listMembers: ReadLine = (line) => {
+  const words = line.words()
+  takeSwitch(words, '--dry-run')
+  textsOf(words, { min: 0, max: 0 })
+  return showMembers
 }
 
-export const leader: ReadLine = (line) => {
-  const [action, to = null, ...more] = line.words().map(({ text }) => text)
-  if (action === undefined) return showLeader
-  if (action.toUpperCase() !== 'TRANSFER' || more.length > 0) {
-    throw new UsageError('LEADER takes TRANSFER and an optional member, or no arguments')
+export function changeMember(operation: MemberOperationName): ReadLine {
+  return (line) => {
+    const words = line.words()
+    const [loseData, dryRun] = [takeSwitch(words, '--lose-data'), takeSwitch(words, '--dry-run')]
+    if (loseData && operation !== 'remove' && operation !== 'replace')
+      throw new UsageError(
+        `--lose-data is for members replace and members remove, not for members ${operation}`,
+      )
+    const [id = '', standBy = null] = textsOf(words, {
+      min: 1,
+      max: operation === 'replace' ? 2 : 1,
+    })
+    const change = { operation, id, standBy, loseData }
+    return (client, view) => changeMembers(client, { change, options: { dryRun } }, view)
   }
+}
+
+export const leader: ReadLine = alone(showLeader)
+
+export const transfer: ReadLine = (line) => {
+  const [to = null] = textsOf(line.words(), { min: 0, max: 1 })
   return (client, view) => transferLeader(client, { to, timeoutMs: TRANSFER_MS_MAX }, view)
 }
 
 export const config: ReadLine = (line) => {
-  const { words, dryRun } = wordsOf(line.words())
-  const [name, value, ...more] = words
+  const words = line.words()
+  const dryRun = takeSwitch(words, '--dry-run')
+  const [name, value, ...more] = words.map(({ text }) => text)
   if (name === undefined) return (client, view) => showSettings(client, null, view)
   if (value === undefined || more.length > 0) {
     throw new UsageError('CONFIG takes a name and a value')
   }
   const change = { settings: { [name]: value }, options: { dryRun } }
   return (client, view) => changeSettings(client, change, view)
-}
-
-function wordsOf(words: Word[]): { words: string[]; dryRun: boolean } {
-  const dryRun = takeSwitch(words, '--dry-run')
-  return { words: words.map(({ text }) => text), dryRun }
 }

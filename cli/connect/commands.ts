@@ -1,25 +1,42 @@
 /** The declaration of `context`, which saves connection settings under a name. */
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup } from '../declaration.ts'
 import { CLUSTER, COMMON } from '../flags.ts'
 
-export const CONTEXT: CommandSpec = {
-  usage: 'context [action] [name]',
+/** `context add` saves only flags, so their help texts name no environment variables. */
+const SAVED = Object.fromEntries(
+  Object.entries(CLUSTER)
+    .filter(([flag]) => flag !== 'config FILE')
+    .map(([flag, help]) => [flag, help.replace(/ \(or .*/, '')]),
+)
+
+export const CONTEXT: CommandGroup = {
+  usage: 'context',
   help: 'give clusters names, and choose the one that commands go to',
-  forms: {
-    'context list': 'all contexts; * marks the one in use',
-    'context add <name>': 'save the given flags under this name',
-    'context use <name>': 'commands go there from now on; `local` is this machine',
-    'context remove <name>': 'forget a context',
-  },
-  // `context add` saves only flags, so the mentions of environment variables are removed from the
-  // help texts.
-  flags: {
-    ...Object.fromEntries(
-      Object.entries(CLUSTER)
-        .filter(([flag]) => flag !== 'config FILE')
-        .map(([flag, help]) => [flag, help.replace(/ \(or .*/, '')]),
-    ),
-    ...COMMON,
-  },
-  load: async () => (await import('./context.ts')).context,
+  actions: [
+    {
+      usage: 'context list',
+      help: 'list the contexts; * marks the one in use',
+      isDefault: true,
+      flags: COMMON,
+      load: async () => (await import('./context.ts')).list,
+    },
+    {
+      usage: 'context add <name>',
+      help: 'save the given flags under this name',
+      flags: { ...SAVED, ...COMMON },
+      load: async () => (await import('./context.ts')).add,
+    },
+    {
+      usage: 'context use <context>',
+      help: 'send commands to this cluster from now on; `local` is this machine',
+      flags: COMMON,
+      load: async () => (await import('./context.ts')).use,
+    },
+    {
+      usage: 'context remove <context>',
+      help: 'forget a context',
+      flags: COMMON,
+      load: async () => (await import('./context.ts')).remove,
+    },
+  ],
 }

@@ -22,20 +22,23 @@ import { type Invocation, type Run, report, textFlag, UsageError } from '../comm
 import { alignedLines } from '../output/tables.ts'
 
 const NAME = /^\w[\w.-]{0,63}$/
-const HELP = 'See: raft-p2p context --help'
+const HELP = 'See: raft-p2p context add --help'
 
-export const context: Run = async (invocation) => {
-  const [action = 'list', name] = invocation.args
-  const { env } = invocation.io
-  if (action === 'list' && name === undefined) return list(invocation, loadContexts(env))
-  const change = new Map(Object.entries({ add, use, remove })).get(action)
-  if (change !== undefined && name !== undefined) {
-    return changeContexts(env, (saved) => change(invocation, saved, name))
-  }
-  throw new UsageError('context takes add, use or remove, and a name', HELP)
+export const add: Run = changing(addContext)
+export const use: Run = changing(useContext)
+export const remove: Run = changing(removeContext)
+
+function changing(
+  change: (invocation: Invocation, saved: SavedContexts, name: string) => number | Promise<number>,
+): Run {
+  return (invocation) =>
+    changeContexts(invocation.io.env, (saved) =>
+      change(invocation, saved, invocation.args[0] ?? ''),
+    )
 }
 
-function list(invocation: Invocation, { current, contexts }: SavedContexts): number {
+export const list: Run = async (invocation) => {
+  const { current, contexts } = loadContexts(invocation.io.env)
   const all = [
     { name: LOCAL, cluster: 'the nodes of this machine' },
     ...contexts.map(({ name, flags }) => ({
@@ -47,7 +50,11 @@ function list(invocation: Invocation, { current, contexts }: SavedContexts): num
   return report(invocation, all, alignedLines(['', 'NAME', 'CLUSTER'], rows))
 }
 
-async function add(invocation: Invocation, saved: SavedContexts, name: string): Promise<number> {
+async function addContext(
+  invocation: Invocation,
+  saved: SavedContexts,
+  name: string,
+): Promise<number> {
   if (!NAME.test(name) || name === LOCAL) {
     throw new UsageError(
       `a context name must have 1 to 64 letters, digits, ".", "-" or "_", must not begin with "." or "-", and must not be "${LOCAL}"`,
@@ -97,13 +104,13 @@ async function topicToSave(invocation: Invocation): Promise<string | null> {
   return former === null || former === topic ? spelledTopic(parseTopic(topic).text) : text
 }
 
-function use(invocation: Invocation, saved: SavedContexts, name: string): number {
+function useContext(invocation: Invocation, saved: SavedContexts, name: string): number {
   const current = name === LOCAL ? null : contextCalled(name, saved).name
   saveContexts(invocation.io.env, { ...saved, current })
   return report(invocation, { current: name }, [goesTo(current)])
 }
 
-function remove(invocation: Invocation, saved: SavedContexts, name: string): number {
+function removeContext(invocation: Invocation, saved: SavedContexts, name: string): number {
   if (name === LOCAL) throw new UsageError(`the context ${LOCAL} is built in and cannot be removed`)
   const gone = contextCalled(name, saved)
   const current = saved.current === name ? null : saved.current

@@ -1,5 +1,5 @@
 /** The commands for the D1 databases of functions. */
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup } from '../declaration.ts'
 import { CLIENT } from '../flags.ts'
 
 const DATABASE = '<database> is the database_name or the binding of a deployed function.'
@@ -9,41 +9,45 @@ const WAIT = {
 }
 const WHOSE = { 'function NAME': 'the function, if several have such a database' }
 
-export const D1_COMMANDS: readonly CommandSpec[] = [
-  {
-    usage: 'd1 migrate [dir]',
-    help: "apply a deployed project's new migrations, each exactly once",
-    notes: [
-      'Each .sql file in migrations_dir, or each file of migrations_pattern, is one transaction. They run in the order of their numbers.',
-    ],
-    flags: {
-      'database NAME': 'only this database (default: all that have a folder of migrations)',
-      'function NAME': 'the name under which the project is deployed (default: its own)',
-      'env NAME': 'use this environment of the wrangler file',
-      'dry-run': 'only list the migrations that are not applied',
-      ...CLIENT,
-      ...WAIT,
+export const D1: CommandGroup = {
+  usage: 'd1',
+  help: 'migrate, query and export the D1 databases of functions',
+  actions: [
+    {
+      usage: 'd1 migrate [dir]',
+      help: "apply a deployed project's new migrations, each exactly once",
+      notes: [
+        'Each .sql file in migrations_dir, or each file of migrations_pattern, is one transaction. They run in the order of their numbers.',
+      ],
+      flags: {
+        'database NAME': 'only this database (default: all that have a folder of migrations)',
+        'function NAME': 'the name under which the project is deployed (default: its own)',
+        'env NAME': 'use this environment of the wrangler file',
+        'dry-run': 'only list the migrations that are not applied',
+        ...CLIENT,
+        ...WAIT,
+      },
+      load: async () => (await import('./migrate.ts')).migrate,
     },
-    load: async () => (await import('./migrate.ts')).migrate,
-  },
-  {
-    usage: 'd1 execute <database> [sql]',
-    help: 'run SQL in one transaction, and print the rows of its last statement',
-    notes: [DATABASE],
-    flags: {
-      'command SQL': 'the SQL, as wrangler takes it',
-      'file FILE': 'read the SQL from this file; - is stdin',
-      ...WHOSE,
-      ...CLIENT,
-      ...WAIT,
+    {
+      usage: 'd1 execute <database> [sql]',
+      help: 'run SQL in one transaction, and print the rows of its last statement',
+      notes: [DATABASE],
+      flags: {
+        'command SQL': 'the SQL, as wrangler takes it',
+        'file FILE': 'read the SQL from this file; - is stdin',
+        ...WHOSE,
+        ...CLIENT,
+        ...WAIT,
+      },
+      load: async () => (await import('./sql.ts')).execute,
     },
-    load: async () => (await import('./sql.ts')).execute,
-  },
-  {
-    usage: 'd1 export <database> <file>',
-    help: 'write a database as SQL; - is stdout',
-    notes: [DATABASE],
-    flags: { ...WHOSE, ...CLIENT, ...WAIT },
-    load: async () => (await import('./sql.ts')).exportDatabase,
-  },
-]
+    {
+      usage: 'd1 export <database> <file>',
+      help: 'write a database as SQL; - is stdout',
+      notes: [DATABASE],
+      flags: { ...WHOSE, ...CLIENT, ...WAIT },
+      load: async () => (await import('./sql.ts')).exportDatabase,
+    },
+  ],
+}

@@ -1,6 +1,6 @@
-/** The commands for data directories and backups. */
+/** The commands for data directories and snapshot files. */
 import { flagOf, JOIN_FLAGS, REPLICATED_SETTINGS } from '../../options/config.ts'
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup, Entry } from '../declaration.ts'
 import { CLIENT, COMMON, DATA, flagsOf, TOPIC, YES } from '../flags.ts'
 
 const MACHINE = flagsOf(JOIN_FLAGS.filter(({ flag }) => flag.startsWith('machine')))
@@ -21,14 +21,20 @@ export const RESTORE_FLAGS = {
   ...COMMON,
 }
 
-export const WAL_DUMP: CommandSpec = {
-  usage: 'wal dump <dir>',
-  help: 'print the log in a data directory, record by record',
-  flags: COMMON,
-  load: async () => (await import('./wal.ts')).dump,
+export const WAL: CommandGroup = {
+  usage: 'wal',
+  help: 'print a log directory',
+  actions: [
+    {
+      usage: 'wal dump <dir>',
+      help: 'print the log in a data directory, record by record',
+      flags: COMMON,
+      load: async () => (await import('./wal.ts')).dump,
+    },
+  ],
 }
 
-export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
+export const RECOVERY_COMMANDS: readonly Entry[] = [
   {
     usage: 'recover [name]',
     help: 'after a lost quorum, on one stopped node: begin a new cluster with its data',
@@ -44,67 +50,67 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./recover.ts')).recover,
   },
   {
-    usage: 'founding abandon [name]',
-    help: 'on a stopped node that waits for a founder that is lost for good: start over',
-    flags: {
-      ...DATA,
-      'confirm DIGITS': 'confirm with the first 8 digits of the promised clusterId',
-      ...TOPIC,
-      ...COMMON,
-    },
-    load: async () => (await import('./founding-abandon.ts')).abandon,
+    usage: 'founding',
+    help: 'give up founding a cluster when a founder is lost',
+    actions: [
+      {
+        usage: 'founding abandon [name]',
+        help: 'on a stopped node that waits for a founder that is lost for good: start over',
+        flags: {
+          ...DATA,
+          'confirm DIGITS': 'confirm with the first 8 digits of the promised clusterId',
+          ...TOPIC,
+          ...COMMON,
+        },
+        load: async () => (await import('./founding-abandon.ts')).abandon,
+      },
+    ],
   },
   {
-    usage: 'snapshot save <file>',
-    help: 'back up the replicated state into a file, while writes go on',
-    notes: [
-      'The file - is stdout: raft-p2p snapshot save - | gzip > backup.raft.gz',
-      'A backup lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2. `raft-p2p backup` holds everything.',
+    usage: 'snapshot',
+    help: 'save the replicated state in a file, or begin a new cluster from one',
+    actions: [
+      {
+        usage: 'snapshot save <file>',
+        help: 'save the replicated state in a snapshot file, while writes go on',
+        notes: [
+          'The file - is stdout: raft-p2p snapshot save - | gzip > snapshot.raft.gz',
+          'A snapshot lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2. `raft-p2p backup` holds everything.',
+        ],
+        flags: CLIENT,
+        load: async () => (await import('./snapshot-save.ts')).save,
+      },
+      {
+        usage: 'snapshot restore <file>',
+        help: 'make a data directory that begins a new cluster from a snapshot file',
+        notes: [
+          'The file - is stdin: gunzip < snapshot.raft.gz | raft-p2p snapshot restore - --data DIR',
+          'To move to a new topic, name the old one here, which opens the secrets of functions, and give join the new one.',
+        ],
+        flags: RESTORE_FLAGS,
+        load: async () => (await import('./snapshot-restore.ts')).restore,
+      },
+      {
+        usage: 'snapshot from-etcd <file>',
+        help: 'make a snapshot file from a running etcd, with its revisions, leases, roles and users',
+        notes: [
+          'The flags from --expect to --history-size configure the new cluster. The file - is stdout.',
+        ],
+        flags: {
+          'endpoint URL': 'http:// or https:// address of one member of etcd',
+          'cacert FILE': "authority that signed etcd's certificate, PEM",
+          'cert FILE': 'client certificate, PEM',
+          'key FILE': 'key of the client certificate, PEM',
+          'user NAME': 'user of etcd with the role root',
+          'password-file FILE': "read that user's password from this file",
+          'allow-writes': 'go on if etcd changes meanwhile; the snapshot lacks those changes',
+          'skip-unsupported': 'leave out keys, roles and users that exceed a hard limit',
+          'timeout D': 'give up when etcd is silent for this time (default: 10s)',
+          ...SETTINGS,
+          ...COMMON,
+        },
+        load: async () => (await import('./etcd/from-etcd.ts')).fromEtcd,
+      },
     ],
-    flags: CLIENT,
-    load: async () => (await import('./snapshot-save.ts')).save,
-  },
-  {
-    usage: 'snapshot restore <file>',
-    help: 'make a data directory that begins a new cluster from a backup',
-    notes: [
-      'The file - is stdin: gunzip < backup.raft.gz | raft-p2p snapshot restore - --data DIR',
-      'To move to a new topic, name the old one here, which opens the secrets of functions, and give join the new one.',
-    ],
-    flags: RESTORE_FLAGS,
-    load: async () => (await import('./snapshot-restore.ts')).restore,
-  },
-  {
-    usage: 'snapshot from-etcd <file>',
-    help: 'make a backup from a running etcd, with its revisions, leases, roles and users',
-    notes: [
-      'The flags from --expect to --history-size configure the new cluster. The file - is stdout.',
-    ],
-    flags: {
-      'endpoint URL': 'http:// or https:// address of one member of etcd',
-      'cacert FILE': "authority that signed etcd's certificate, PEM",
-      'cert FILE': 'client certificate, PEM',
-      'key FILE': 'key of the client certificate, PEM',
-      'user NAME': 'user of etcd with the role root',
-      'password-file FILE': "read that user's password from this file",
-      'allow-writes': 'go on if etcd changes meanwhile; the backup lacks those changes',
-      'skip-unsupported': 'leave out keys, roles and users that exceed a hard limit',
-      'timeout D': 'give up when etcd is silent for this time (default: 10s)',
-      ...SETTINGS,
-      ...COMMON,
-    },
-    load: async () => (await import('./etcd/from-etcd.ts')).fromEtcd,
   },
 ]
-
-/** The help text of each command group, such as `snapshot` in `snapshot save`. */
-export const GROUPS: Readonly<Record<string, string>> = {
-  backup: 'back up everything to a folder or to S3, and restore it',
-  bucket: 'create and list buckets, and give S3 clients access',
-  d1: 'migrate, query and export the D1 databases of functions',
-  files: 'put, get, list and remove the files in buckets, without an S3 client',
-  founding: 'give up founding a cluster when a founder is lost',
-  service: "run this machine's node under systemd, from boot on",
-  snapshot: 'back up the replicated state, or restore a backup as a new cluster',
-  wal: 'print a log directory',
-}

@@ -1,28 +1,43 @@
 /** The command that serves host names over HTTPS. */
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup } from '../declaration.ts'
 import { CLIENT } from '../flags.ts'
 
-export const DOMAIN: CommandSpec = {
-  usage: 'domain [action] [name]',
+export const DOMAIN: CommandGroup = {
+  usage: 'domain',
   help: 'serve an app, the S3 API or a bucket under a host name, with HTTPS',
-  forms: {
-    'domain list': 'list the domains with their certificates',
-    'domain add <name>': 'add or change one, and wait for its certificate',
-    'domain remove <name>': 'stop serving it, and delete its certificate',
-  },
-  flags: {
-    'app NAME': 'it leads to this app (default: the only one, or that with this --host)',
-    s3: 'it leads to the S3 API',
-    'bucket NAME': 'it leads to the public files of this bucket',
-    'email ADDRESS': 'the contact for the certificate authority',
-    'acme URL': "the authority's directory (default: that of the other domains, or Let's Encrypt)",
-    'cert FILE': 'your own certificate chain, PEM; no authority is asked',
-    'key FILE': 'its private key, PEM',
-    ...CLIENT,
-  },
-  notes: [
-    "The name's DNS records must lead to ports 80 and 443 of nodes that have --https.",
-    "Without --cert, `domain add` accepts the authority's terms of service.",
+  actions: [
+    {
+      usage: 'domain list',
+      help: 'list the domains with their certificates',
+      isDefault: true,
+      flags: CLIENT,
+      load: async () => (await import('./domain.ts')).list,
+    },
+    {
+      usage: 'domain add <name>',
+      help: 'add or change a domain, and wait for its certificate',
+      flags: {
+        'app NAME': 'it leads to this app (default: the only one, or that with this --host)',
+        s3: 'it leads to the S3 API',
+        'bucket NAME': 'it leads to the public files of this bucket',
+        'email ADDRESS': 'the contact for the certificate authority',
+        'acme URL':
+          "the authority's directory (default: that of the other domains, or Let's Encrypt)",
+        'cert FILE': 'your own certificate chain, PEM; no authority is asked',
+        'key FILE': 'its private key, PEM',
+        ...CLIENT,
+      },
+      notes: [
+        "The name's DNS records must lead to ports 80 and 443 of nodes that have --https.",
+        "Without --cert, `domain add` accepts the authority's terms of service.",
+      ],
+      load: async () => (await import('./domain.ts')).add,
+    },
+    {
+      usage: 'domain remove <name>',
+      help: 'stop serving a domain, and delete its certificate',
+      flags: CLIENT,
+      load: async () => (await import('./domain.ts')).remove,
+    },
   ],
-  load: async () => (await import('./domain.ts')).domain,
 }

@@ -18,22 +18,16 @@ const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory'
 const ORDER_MS_MAX = 240_000
 const POLL_MS = 250
 
-export const domain: Run = async (invocation) => {
-  const [action = 'list', given] = invocation.args
-  if (action === 'list' && given === undefined) return list(invocation)
-  if ((action !== 'add' && action !== 'remove') || given === undefined)
-    throw new UsageError(
-      `domain takes list, add <name> or remove <name>, not "${invocation.args.join(' ')}"`,
-    )
+function nameIn({ args: [given = ''] }: Invocation): string {
   const name = hostNameIn(given.trim().replace(/^https?:\/\/|\/$/gi, ''))
   if (name === null || isIP(name) !== 0)
     throw new UsageError(
       `a domain must be a host name such as app.example.org, without a port, path or *, but is "${given}"`,
     )
-  return action === 'add' ? add(invocation, name) : remove(invocation, name)
+  return name
 }
 
-async function list(invocation: Invocation): Promise<number> {
+export const list: Run = async (invocation) => {
   const { domains = [] } = await withClient(
     invocation,
     'read',
@@ -51,7 +45,8 @@ async function list(invocation: Invocation): Promise<number> {
   )
 }
 
-function add(invocation: Invocation, name: string): Promise<number> {
+export const add: Run = async (invocation) => {
+  const name = nameIn(invocation)
   const source = sourceOf(invocation, name)
   return withAccess(invocation, async (access) => {
     const { client } = access
@@ -120,7 +115,8 @@ async function untilCertified(
   )
 }
 
-function remove(invocation: Invocation, name: string): Promise<number> {
+export const remove: Run = async (invocation) => {
+  const name = nameIn(invocation)
   return withAccess(invocation, async ({ client }) => {
     await changeNote(client, DOMAIN_NOTE + name, (text) => {
       if (text === '') throw new CommandError('not-found', `there is no domain ${name}`)

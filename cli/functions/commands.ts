@@ -1,5 +1,5 @@
 /** The commands for deployed functions. */
-import type { CommandSpec } from '../declaration.ts'
+import type { Entry } from '../declaration.ts'
 import { CLIENT, COMMON, type Flags } from '../flags.ts'
 
 const PROJECT: Flags = {
@@ -9,7 +9,7 @@ const PROJECT: Flags = {
   'watch PREFIX': 'run `changed` for each change of these keys',
 }
 
-export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
+export const FUNCTION_COMMANDS: readonly Entry[] = [
   {
     usage: 'deploy [name] [file]',
     help: 'run a Workers project or a module on the machines of the cluster; a new version replaces the old one',
@@ -44,29 +44,77 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./dev.ts')).dev,
   },
   {
-    usage: 'functions [action] [args...]',
+    usage: 'functions',
     help: 'list the deployed functions, or change one',
-    forms: {
-      functions: 'list the functions',
-      'functions rollback <name>': 'deploy the previous version again',
-      'functions start <name>': 'let a copy that `undo` has made run',
-      'functions remove <name>': 'remove a function with all its versions',
-      'functions logs <name> [-f]': 'what it has printed, on all machines',
-      'functions set <name> <KEY> <value>': 'give it a setting, as env.KEY',
-      'functions secret <name> <KEY> < FILE': 'the same for a secret, which is never shown again',
-      'functions unset <name> <KEY>': 'remove a setting or a secret',
-      'functions allow <name> <HOST:PORT,...>':
-        'let it reach these addresses on its own machine; or none',
-      'functions memory <name> <size>': 'limit its memory, such as 2GiB; or default',
-    },
-    flags: {
-      follow: 'with logs: print new lines until Ctrl-C',
-      'since WHEN':
-        'with logs: all lines since this time, or of the last 2h (default: 100 lines a machine)',
-      bytes: 'with secret: keep the exact bytes; the function gets a Uint8Array',
-      ...CLIENT,
-    },
-    load: async () => (await import('./functions.ts')).functions,
+    actions: [
+      {
+        usage: 'functions list',
+        help: 'list the deployed functions',
+        isDefault: true,
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).list,
+      },
+      {
+        usage: 'functions logs <name>',
+        help: 'print what a function has printed, on all machines',
+        flags: {
+          follow: 'print new lines until Ctrl-C',
+          'since WHEN':
+            'all lines since this time, or of the last 2h (default: 100 lines a machine)',
+          ...CLIENT,
+        },
+        load: async () => (await import('./functions.ts')).logs,
+      },
+      {
+        usage: 'functions rollback <name>',
+        help: 'deploy the previous version again',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).rollback,
+      },
+      {
+        usage: 'functions start <name>',
+        help: 'let a copy that `undo` has made run',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).start,
+      },
+      {
+        usage: 'functions remove <name>',
+        help: 'remove a function with all its versions',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).remove,
+      },
+      {
+        usage: 'functions set <name> <KEY> <value>',
+        help: 'give a function a setting, as env.KEY',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).set,
+      },
+      {
+        usage: 'functions secret <name> <KEY>',
+        help: 'give a function the secret on stdin, as env.KEY; it is never shown again',
+        notes: ['Example: raft-p2p functions secret shop API_KEY < key.txt'],
+        flags: { bytes: 'keep the exact bytes; the function gets a Uint8Array', ...CLIENT },
+        load: async () => (await import('./functions.ts')).secret,
+      },
+      {
+        usage: 'functions unset <name> <KEY>',
+        help: 'remove a setting or a secret',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).unset,
+      },
+      {
+        usage: 'functions allow <name> <HOST:PORT,...>',
+        help: 'let a function reach these addresses on its own machine; or none',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).allow,
+      },
+      {
+        usage: 'functions memory <name> <size>',
+        help: 'limit the memory of a function, such as 2GiB; or default',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).memory,
+      },
+    ],
   },
   {
     usage: 'serve',

@@ -14,7 +14,7 @@ import {
   localDestination,
 } from './engine.ts'
 import { NO_HOST } from './function-logs.ts'
-import { functions, withAccess } from './functions.ts'
+import { rollback, withAccess } from './functions.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
 import { checkName } from './names.ts'
 import { checkCron } from './project/cron.ts'
@@ -30,12 +30,15 @@ import { reportVersion, rollout } from './rollout.ts'
  */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
+const FOR_NEW_CODE = ['cron', 'watch', 'port', 'host', 'env', 'engine']
 
 export const deploy: Run = async (invocation) => {
   const { args } = invocation
   if (switchFlag(invocation, 'rollback')) {
     if (args.length !== 1) throw new UsageError(FORMS)
-    return functions({ ...invocation, args: ['rollback', ...args] })
+    const flag = FOR_NEW_CODE.find((one) => textFlag(invocation, one) !== null)
+    if (flag !== undefined) throw new UsageError(`--${flag} is for a deploy with a file`)
+    return rollback(invocation)
   }
   const name = args.length === 2 ? (args[0] as string) : null
   const path = expandHome(args.at(-1) ?? '.')

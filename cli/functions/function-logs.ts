@@ -15,7 +15,11 @@ export const NO_HOST =
 
 type NodeLine = LogLine & { readonly node: string }
 
-export async function logs(invocation: Invocation, access: Access, name: string): Promise<number> {
+export async function printLogs(
+  invocation: Invocation,
+  access: Access,
+  name: string,
+): Promise<number> {
   const { stderr } = invocation.io
   const since = textFlag(invocation, 'since')
   const sinceMs = since === null ? undefined : momentOf(since.trim(), 'start')

@@ -26,7 +26,7 @@ import {
 import { CommandError, type Invocation, type Run, report, UsageError, warn } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { engineNote } from './engine.ts'
-import { logs } from './function-logs.ts'
+import { printLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { keepClasses } from './kept-classes.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
@@ -40,47 +40,41 @@ const VARIABLES_BYTES_MAX = 32_000
 
 type Action = (invocation: Invocation, access: Access, name: string) => Promise<number>
 
-/** Each action of `functions`, and its arguments. */
-const ACTIONS = new Map<string, readonly [Action, ...string[]]>([
-  ['list', [list]],
-  ['logs', [logs, '<name>']],
-  ['rollback', [rollBack, '<name>']],
-  ['start', [start, '<name>']],
-  ['remove', [remove, '<name>']],
-  ['set', [setVariable, '<name>', '<KEY>', '<value>']],
-  ['secret', [setVariable, '<name>', '<KEY>']],
-  ['allow', [setLimit, '<name>', '<HOST:PORT,...>']],
-  ['memory', [setLimit, '<name>', '<size>']],
-  ['unset', [setVariable, '<name>', '<KEY>']],
-])
+export const list: Run = (invocation) =>
+  withAccess(invocation, (access) => listAll(invocation, access))
+export const logs: Run = onExisting(printLogs)
+export const rollback: Run = onAnyName(rollBack)
+export const start: Run = onExisting(startCopy)
+export const remove: Run = onExisting(removeFunction)
+export const set: Run = onAnyName(setVariable('set'))
+export const secret: Run = onAnyName(setVariable('secret'))
+export const unset: Run = onExisting(setVariable('unset'))
+export const allow: Run = onExisting(setLimit((text) => ({ allowed: allowedOf(text) })))
+export const memory: Run = onExisting(setLimit((text) => ({ memoryMb: memoryMbOf(text) })))
 
-export const functions: Run = async (invocation) => {
-  const [word = 'list', ...args] = invocation.args
-  const [action, ...wanted] = ACTIONS.get(word) ?? []
-  if (action === undefined) {
-    throw new UsageError(`functions takes ${[...ACTIONS.keys()].join(', ')}, not ${word}`)
-  }
-  if (args.length !== wanted.length) {
-    const input = word === 'secret' ? ' < FILE' : ''
-    throw new UsageError(
-      `wrong number of arguments; use: raft-p2p functions ${[word, ...wanted].join(' ')}${input}`,
-    )
-  }
-  const [name] = args
-  if (name !== undefined) checkName(name)
-  return withAccess(invocation, async (access) => {
-    // An action on a name requires that function to exist, except `rollback`, which can restore a
-    // deleted one, and `set` and `secret`, which may precede the first deploy.
-    const isNeeded = name !== undefined && !['rollback', 'set', 'secret'].includes(word)
-    if (isNeeded && !(await exists(access, name))) {
-      throw new CommandError('not-found', `there is no function ${name}`)
-    }
-    const unsigned =
-      name && ['rollback', 'set', 'secret'].includes(word) && (await unsignedWarning(access, name))
-    const code = await action(invocation, access, name ?? '')
+function onExisting(action: Action): Run {
+  return onName(async (invocation, access, name) => {
+    if (await exists(access, name)) return action(invocation, access, name)
+    throw new CommandError('not-found', `there is no function ${name}`)
+  })
+}
+
+/** A rollback can restore a deleted function, and a setting may precede the first deploy. */
+function onAnyName(action: Action): Run {
+  return onName(async (invocation, access, name) => {
+    const unsigned = await unsignedWarning(access, name)
+    const code = await action(invocation, access, name)
     if (unsigned) warn(invocation.io, unsigned)
     return code
   })
+}
+
+function onName(action: Action): Run {
+  return async (invocation) => {
+    const [name = ''] = invocation.args
+    checkName(name)
+    return withAccess(invocation, (access) => action(invocation, access, name))
+  }
 }
 
 /** The client stays with its node, because a move would end the transfer of the kept classes. */
@@ -126,7 +120,7 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
 }
 
 /** Lets a copy that `undo` has made run. */
-async function start(invocation: Invocation, access: Access, name: string): Promise<number> {
+async function startCopy(invocation: Invocation, access: Access, name: string): Promise<number> {
   const record = await addVersion(access, name, async (present) => {
     if (!present.stopped)
       throw new CommandError(
@@ -139,69 +133,75 @@ async function start(invocation: Invocation, access: Access, name: string): Prom
   return served(invocation, access, record, [`${name} runs, as version ${record.version}`])
 }
 
-async function setLimit(invocation: Invocation, access: Access, name: string): Promise<number> {
-  const [word, , text = ''] = invocation.args
-  const change = word === 'allow' ? { allowed: allowedOf(text) } : { memoryMb: memoryMbOf(text) }
-  const record = await addVersion(access, name, async (present) => {
-    if (present.version === 0) throw new CommandError('not-found', `${name} must be deployed first`)
-    return { ...present, ...change }
-  })
-  return served(invocation, access, record, [`${name}  ${summaryOf(record)}`])
-}
-
-async function setVariable(invocation: Invocation, access: Access, name: string): Promise<number> {
-  const [word, , key = '', value = ''] = invocation.args
-  // The error does not quote the invalid KEY, because the user may have typed the secret there by
-  // mistake.
-  if (!VARIABLE.test(key)) {
-    throw new UsageError(
-      'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once',
-    )
+function setLimit(
+  changeOf: (text: string) => Pick<FunctionRecord, 'allowed' | 'memoryMb'>,
+): Action {
+  return async (invocation, access, name) => {
+    const change = changeOf(invocation.args[1] ?? '')
+    const record = await addVersion(access, name, async (present) => {
+      if (present.version === 0)
+        throw new CommandError('not-found', `${name} must be deployed first`)
+      return { ...present, ...change }
+    })
+    return served(invocation, access, record, [`${name}  ${summaryOf(record)}`])
   }
-  const secret = word === 'secret' ? await givenSecret(invocation) : null
-  const record = await addVersion(access, name, async (present) => {
-    const isUnsigned = present.version === 0 && (await access.client.get(keyOf(name))) !== null
-    if (isUnsigned)
-      throw new CommandError(
-        'not-found',
-        `${name} is not signed by an administrator: deploy ${name} again first`,
-      )
-    if (word !== 'unset' && isBinding(present.bindings, key)) {
-      throw new UsageError(
-        `${key} is a binding of ${name}: choose another KEY, or take ${key} out of the wrangler file and deploy again`,
-      )
-    }
-    if (
-      word !== 'unset' &&
-      present.bindings.unavailable?.[key] === HYPERDRIVE &&
-      !hyperdriveOf(`${secret ?? value}`)
-    )
-      throw new UsageError(
-        `${key} is a Hyperdrive binding, and takes a URL such as postgres://USER:PASSWORD@HOST/DATABASE or mysql://...`,
-      )
-    const { [key]: oldSetting, ...settings } = { ...present.settings }
-    const { [key]: oldSecret, ...secrets } = { ...present.secrets }
-    if (secret !== null) secrets[key] = storedSecret(secret)
-    else if (word === 'set') settings[key] = value
-    else if ((oldSetting ?? oldSecret) === undefined) {
-      throw new CommandError('not-found', `the function ${name} has no setting or secret ${key}`)
-    }
-    if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
-      throw new UsageError(
-        `settings and secrets may have at most ${VARIABLES_BYTES_MAX} bytes in all`,
-      )
-    }
-    return { ...present, settings, secrets }
-  })
-  const has = word === 'unset' ? 'has no' : 'has'
-  const when = record.version === 0 ? 'once it is deployed' : `now version ${record.version}`
-  return served(invocation, access, record, [
-    `${name} ${has} env.${key}, ${when}`,
-    ...(secret instanceof Uint8Array ? [`env.${key} is bytes, not text: a Uint8Array`] : []),
-  ])
 }
 
-async function list(invocation: Invocation, access: Access): Promise<number> {
+function setVariable(word: 'set' | 'secret' | 'unset'): Action {
+  return async (invocation, access, name) => {
+    const [, key = '', value = ''] = invocation.args
+    // The error does not quote the invalid KEY, because the user may have typed the secret there by
+    // mistake.
+    if (!VARIABLE.test(key)) {
+      throw new UsageError(
+        'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once',
+      )
+    }
+    const secret = word === 'secret' ? await givenSecret(invocation) : null
+    const record = await addVersion(access, name, async (present) => {
+      const isUnsigned = present.version === 0 && (await access.client.get(keyOf(name))) !== null
+      if (isUnsigned)
+        throw new CommandError(
+          'not-found',
+          `${name} is not signed by an administrator: deploy ${name} again first`,
+        )
+      if (word !== 'unset' && isBinding(present.bindings, key)) {
+        throw new UsageError(
+          `${key} is a binding of ${name}: choose another KEY, or take ${key} out of the wrangler file and deploy again`,
+        )
+      }
+      if (
+        word !== 'unset' &&
+        present.bindings.unavailable?.[key] === HYPERDRIVE &&
+        !hyperdriveOf(`${secret ?? value}`)
+      )
+        throw new UsageError(
+          `${key} is a Hyperdrive binding, and takes a URL such as postgres://USER:PASSWORD@HOST/DATABASE or mysql://...`,
+        )
+      const { [key]: oldSetting, ...settings } = { ...present.settings }
+      const { [key]: oldSecret, ...secrets } = { ...present.secrets }
+      if (secret !== null) secrets[key] = storedSecret(secret)
+      else if (word === 'set') settings[key] = value
+      else if ((oldSetting ?? oldSecret) === undefined) {
+        throw new CommandError('not-found', `the function ${name} has no setting or secret ${key}`)
+      }
+      if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
+        throw new UsageError(
+          `settings and secrets may have at most ${VARIABLES_BYTES_MAX} bytes in all`,
+        )
+      }
+      return { ...present, settings, secrets }
+    })
+    const has = word === 'unset' ? 'has no' : 'has'
+    const when = record.version === 0 ? 'once it is deployed' : `now version ${record.version}`
+    return served(invocation, access, record, [
+      `${name} ${has} env.${key}, ${when}`,
+      ...(secret instanceof Uint8Array ? [`env.${key} is bytes, not text: a Uint8Array`] : []),
+    ])
+  }
+}
+
+async function listAll(invocation: Invocation, access: Access): Promise<number> {
   const records: unknown[] = []
   const lines: string[] = []
   for (const name of await functionNames(access)) {
@@ -231,7 +231,11 @@ function summaryOf(record: FunctionRecord | null): string {
   return parts.filter(Boolean).join('  ')
 }
 
-async function remove(invocation: Invocation, access: Access, name: string): Promise<number> {
+async function removeFunction(
+  invocation: Invocation,
+  access: Access,
+  name: string,
+): Promise<number> {
   const { client } = access
   await exclusively(access, name, async () => {
     const present = await presentOf(access, name)

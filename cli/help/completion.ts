@@ -5,12 +5,15 @@
  */
 
 import { LOCAL, loadContexts } from '../../locate/saved-contexts.ts'
-import { type Invocation, report, UsageError } from '../command.ts'
-import { GROUPS } from '../data/commands.ts'
-import type { CommandSpec } from '../declaration.ts'
+import { type Run, report } from '../command.ts'
+import { commandsOf, type Entry, wordOf } from '../declaration.ts'
+import { type Flags, flagName, placeholderOf } from '../flags.ts'
+import { routeOf } from '../route.ts'
+
+export type ShellName = 'bash' | 'zsh' | 'fish'
 
 /** The script for each shell. It falls back to file names when this command offers nothing. */
-const SCRIPTS: Readonly<Record<string, string>> = {
+const SCRIPTS: Readonly<Record<ShellName, string>> = {
   bash: `_raft_p2p() {
   local IFS=$'\\n'
   COMPREPLY=($(raft-p2p completion bash -- "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null))
@@ -36,85 +39,58 @@ const SEPARATORS: Readonly<Record<string, string>> = { zsh: ':', fish: '\t' }
 
 type Offer = readonly [word: string, help: string]
 
-export function completion(commands: readonly CommandSpec[], invocation: Invocation): number {
-  const [shell = '', ...words] = invocation.args
-  const script = Object.hasOwn(SCRIPTS, shell) ? SCRIPTS[shell] : undefined
-  if (script === undefined) throw new UsageError('completion takes bash, zsh or fish')
-  if (words.length === 0) return report(invocation, { script }, [script])
-  const contexts = () => loadContexts(invocation.io.env).contexts.map(({ name }) => name)
-  const offers = offersFor(commands, words, contexts)
-  const separator = SEPARATORS[shell]
-  const lines = offers.map(([word, help]) => (separator && help ? word + separator + help : word))
-  return report(invocation, Object.fromEntries(offers), lines)
+export function completion(shell: ShellName, table: readonly Entry[]): Run {
+  return async (invocation) => {
+    const [script, words] = [SCRIPTS[shell], invocation.args]
+    if (words.length === 0) return report(invocation, { script }, [script])
+    const contexts = () => loadContexts(invocation.io.env).contexts.map(({ name }) => name)
+    const offers = offersFor(table, words, contexts)
+    const separator = SEPARATORS[shell]
+    const lines = offers.map(([word, help]) => (separator && help ? word + separator + help : word))
+    return report(invocation, Object.fromEntries(offers), lines)
+  }
 }
 
 /** Returns the completions for the last of `words`. */
 export function offersFor(
-  commands: readonly CommandSpec[],
+  table: readonly Entry[],
   words: readonly string[],
   contexts: () => readonly string[],
 ): Offer[] {
-  const before = words.slice(0, -1)
   const partial = words.at(-1) ?? ''
-  const spec = commands.find(
-    ({ usage, alias }) =>
-      begins(before, fixedWords(usage)) || (alias !== undefined && alias === before[0]),
-  )
-  const takes = takenBy(before.at(-1), spec)
-  const plain = before.filter((word, at) => !word.startsWith('-') && !takenBy(before[at - 1], spec))
-  const candidates = (): Offer[] => {
-    // The rest of the line belongs to another program, as in `lock name -- make`.
-    if (before.includes('--')) return []
-    if (before.at(-1) === '--context' || /^context (use|remove)$/.test(before.join(' '))) {
-      return [LOCAL, ...contexts()].map((name) => [name, ''])
-    }
-    if (takes !== undefined)
-      return takes.includes('|') ? takes.split('|').map((one) => [one, '']) : []
-    return partial.startsWith('-') ? flagOffers(spec) : wordsAfter(commands, plain)
+  const all = candidates(table, words.slice(0, -1), { isFlag: partial.startsWith('-'), contexts })
+  return all.filter(([word]) => word.startsWith(partial))
+}
+
+function candidates(
+  table: readonly Entry[],
+  before: readonly string[],
+  { isFlag, contexts }: { readonly isFlag: boolean; readonly contexts: () => readonly string[] },
+): Offer[] {
+  // The rest of the line belongs to another program, as in `lock name -- make`.
+  if (before.includes('--')) return []
+  const route = routeOf(before, table)
+  if (route === undefined) {
+    if (isFlag) return flagOffers({ version: 'print the version' })
+    return before.length === 0 || `${before}` === 'help' ? wordOffers(table) : []
   }
-  return candidates().filter(([word]) => word.startsWith(partial))
+  const { entry, spec, words, action } = route
+  // Until the action is typed, the flags of all actions may follow.
+  const specs = action === undefined || spec === undefined ? commandsOf(entry) : [spec]
+  const last = before.at(-1) ?? ''
+  const takes = placeholderOf(last, specs)
+  const needsContext = spec?.usage.endsWith('<context>') === true && words.length === 0 && !isFlag
+  if (last === '--context' || needsContext) return [LOCAL, ...contexts()].map((name) => [name, ''])
+  if (takes) return takes.includes('|') ? takes.split('|').map((one) => [one, '']) : []
+  if (isFlag) return flagOffers(Object.assign({}, ...specs.map(({ flags }) => flags)))
+  return action === undefined ? wordOffers(entry.actions ?? []) : []
 }
 
-/**
- * Returns the placeholder of the flag in `word`, such as `FILE`, or undefined for a switch and for
- * any other word.
- */
-function takenBy(word: string | undefined, spec: CommandSpec | undefined): string | undefined {
-  const flags = Object.keys(spec?.flags ?? {}).map((flag) => flag.split(' '))
-  return flags.find(([name]) => `--${name}` === word)?.[1]
+function wordOffers(entries: readonly Entry[]): Offer[] {
+  return entries.map((entry) => [wordOf(entry), entry.help])
 }
 
-function flagOffers(spec: CommandSpec | undefined): Offer[] {
-  const flags = { ...(spec?.flags ?? { version: 'print the version' }), help: 'print the help' }
-  return Object.entries(flags).map(([flag, help]) => [`--${flag.split(' ')[0]}`, help])
-}
-
-/**
- * Returns the words that can follow `typed` in a command or in one of its usage variants, each with
- * its help text.
- */
-function wordsAfter(commands: readonly CommandSpec[], typed: readonly string[]): Offer[] {
-  const forms = [
-    ...Object.entries(GROUPS),
-    ...commands.map(({ usage, help }) => [usage, help] as const),
-    ...commands.flatMap((spec) => Object.entries(spec.forms ?? {})),
-  ]
-  const offers = new Map<string, string>()
-  for (const [form, help] of forms) {
-    const words = fixedWords(form)
-    const next = words[typed.length]
-    if (next !== undefined && begins(words, typed) && !offers.has(next)) offers.set(next, help)
-  }
-  return [...offers]
-}
-
-/** Returns the literal words at the start of a usage line: `members add` for `members add <id>`. */
-function fixedWords(form: string): string[] {
-  const words = form.split(' ')
-  const end = words.findIndex((word) => !/^[a-z][a-z0-9-]*$/.test(word))
-  return end === -1 ? words : words.slice(0, end)
-}
-
-function begins(words: readonly string[], start: readonly string[]): boolean {
-  return start.every((word, at) => words[at] === word)
+function flagOffers(flags: Flags): Offer[] {
+  const all = Object.entries({ ...flags, help: 'print the help' })
+  return [...new Map(all.map(([flag, help]) => [`--${flagName(flag)}`, help]))]
 }

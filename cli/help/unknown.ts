@@ -1,29 +1,55 @@
-/** The error for an unknown command. It must never suggest a command that destroys data. */
+/** The errors for an unknown command or action. They must never suggest one that destroys data. */
+
+import { UsageError } from '../../base/command-error.ts'
 import { distance } from '../../base/options/nearest.ts'
-import { CommandError } from '../command.ts'
+import { type Entry, nameOf, wordOf } from '../declaration.ts'
 
 /**
- * These commands remove data or a member, or stop a node. They are never suggested, because users
- * run suggestions without checking.
+ * These remove data, a member or a credential, or stop a node. They are never suggested, because
+ * users run suggestions without checking.
  */
-const NEVER_SUGGESTED = new Set(['abandon', 'del', 'leave', 'recover', 'rejoin', 'restore', 'stop'])
+const NEVER_SUGGESTED = new Set([
+  ...['del', 'leave', 'recover', 'rejoin', 'stop', 'abandon', 'break', 'off', 'prune', 'remove'],
+  ...['replace', 'restore', 'revoke', 'rm', 'rotate', 'uninstall', 'unset', 'user token'],
+])
 
-/** `group` is the preceding word, such as `snapshot`, or empty for a top-level command. */
-export function unknownCommand(
-  name: string,
-  { names, group }: { readonly names: readonly string[]; readonly group: string },
-): CommandError {
-  const near = names
-    .map((known) => ({ known, typos: distance(name, known) }))
-    .filter(({ known, typos }) => typos <= Math.min(2, known.length / 3))
-    .sort((a, b) => a.typos - b.typos)[0]?.known
+export function unknownCommand(word: string, table: readonly Entry[]): UsageError {
+  return new UsageError(
+    `there is no command ${word}${suggestion(word, table)}`,
+    'See: raft-p2p --help',
+  )
+}
+
+export function unknownAction(word: string, entry: Entry): UsageError {
+  // Anything but a plain word may be a secret in the wrong place, as in `alerts <url>`.
+  if (!/^[a-z-]{1,20}$/i.test(word)) return missingAction(entry)
+  const name = wordOf(entry)
+  return new UsageError(
+    `there is no command ${name} ${word}${suggestion(word, entry.actions ?? [])}`,
+    `The actions are ${actionsText(entry)}. See: raft-p2p ${name} --help`,
+  )
+}
+
+export function missingAction(entry: Entry): UsageError {
+  const name = wordOf(entry)
+  return new UsageError(
+    `${name} takes one of the actions ${actionsText(entry)}, but none of them was given`,
+    `See: raft-p2p ${name} --help`,
+  )
+}
+
+function actionsText({ actions = [] }: Entry): string {
+  return actions.map(wordOf).join(', ')
+}
+
+function suggestion(word: string, entries: readonly Entry[]): string {
+  const near = entries
+    .map((entry) => ({ entry, typos: distance(word, wordOf(entry)) }))
+    .filter(({ entry, typos }) => typos <= Math.min(2, wordOf(entry).length / 3))
+    .sort((a, b) => a.typos - b.typos)[0]?.entry
   // If the best match is destructive, suggest nothing: the second best, such as `leader` for
   // `leavee`, would be wrong.
-  const nearest = near === undefined || NEVER_SUGGESTED.has(near) ? null : near
-  const full = [group, name].filter((word) => word !== '').join(' ')
-  return new CommandError(
-    'usage',
-    `there is no command ${full}${nearest === null ? '' : `. Did you mean ${nearest}?`}`,
-    `See: raft-p2p ${group === '' ? '' : `${group} `}--help`,
-  )
+  if (near === undefined || [wordOf(near), nameOf(near)].some((one) => NEVER_SUGGESTED.has(one)))
+    return ''
+  return `. Did you mean ${wordOf(near)}?`
 }

@@ -40,6 +40,12 @@ export function ttlFrom(text: string | undefined): number {
   throw new UsageError('--ttl takes a duration such as 30s, 12h or 365d, of 100 years at most')
 }
 
+export function leaseTtlFrom(text: string | undefined): number {
+  const ttlMs = parseDurationMs(text ?? '')
+  if (ttlMs === null) throw new UsageError('lease grant takes a duration such as 30s')
+  return ttlMs
+}
+
 export function ttlOf(invocation: Invocation): number | undefined {
   const text = textFlag(invocation, 'ttl')
   return text === null ? undefined : ttlFrom(text)

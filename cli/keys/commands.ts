@@ -6,8 +6,8 @@
 import type { FlagSpec } from '../../options/config.ts'
 import { KV_OPERATION_TYPES, parsePosition } from '../../protocol/protocol.ts'
 import { switchFlag, textFlag, UsageError } from '../command.ts'
-import { type ClientCommand, type CommandSpec, clientCommand } from '../declaration.ts'
-import { CLIENT, type Flags, flagsOf } from '../flags.ts'
+import { type ClientCommand, type CommandSpec, clientCommand, type Entry } from '../declaration.ts'
+import { type Flags, flagsOf } from '../flags.ts'
 import { textOfWord, wholeNumber } from '../output/words.ts'
 import {
   comparisonFrom,
@@ -16,10 +16,12 @@ import {
   onlyKeyFrom,
   rangeFrom,
   takeSwitch,
+  textsOf,
 } from '../shell/arguments.ts'
 import {
   comparisonOf,
   consistencyOf,
+  leaseTtlFrom,
   numberOf,
   transactionText,
   ttlFrom,
@@ -58,7 +60,7 @@ const TRANSACTION_FORM = [
   'Exit code 3: a comparison failed. --json prints the result of each step.',
 ]
 
-export const KEY_COMMANDS: readonly CommandSpec[] = [
+export const KEY_COMMANDS: readonly Entry[] = [
   writeCommand({
     name: 'put',
     argument: '<value...>',
@@ -241,24 +243,59 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     run: async (...given) => (await import('./transaction.ts')).txn(...given),
   }),
   {
-    usage: 'lease <action> [value]',
+    usage: 'lease',
     help: 'leases: keys that are put with one are deleted when it ends',
-    forms: {
-      'lease grant <duration>': 'begin a lease, and print its number for `put --lease`',
-      'lease keepalive <lease>': 'restart its time to live',
-      'lease revoke <lease>': 'end it now, and delete its keys',
-      'lease list': 'all leases, with the time that is left',
-    },
-    flags: CLIENT,
-    operations: ['grantLease', 'keepLease', 'revokeLease', 'leases'],
-    load: async () => (await import('./leases.ts')).lease,
-    shell: {
-      usage: 'LEASE GRANT duration | KEEPALIVE lease | REVOKE lease | LIST',
-      help: 'keys that are put with a lease are deleted when it ends',
-      load: async () => (await import('./leases.ts')).leaseLine,
-    },
+    actions: [
+      leaseAction('grant', 'duration', {
+        help: 'begin a lease, and print its number for `put --lease`',
+        operations: ['grantLease'],
+        parse: leaseTtlFrom,
+      }),
+      leaseAction('keepalive', 'lease', {
+        help: "restart a lease's time to live",
+        operations: ['keepLease'],
+        parse: (text) => wholeNumber(text, 'lease keepalive'),
+      }),
+      leaseAction('revoke', 'lease', {
+        help: 'end a lease now, and delete its keys',
+        operations: ['revokeLease'],
+        parse: (text) => wholeNumber(text, 'lease revoke'),
+      }),
+      clientCommand<unknown>({
+        usage: 'lease list',
+        help: 'list the leases, with the time that is left',
+        operations: ['leases'],
+        role: 'read',
+        read: () => null,
+        shell: { usage: 'LEASE LIST', read: (line) => textsOf(line.words(), { min: 0, max: 0 }) },
+        run: async (client, _, view) => (await import('./leases.ts')).list(client, view),
+      }),
+    ],
   },
 ]
+
+interface LeaseAction extends Pick<CommandSpec, 'help' | 'operations'> {
+  readonly parse: (text: string | undefined) => number
+}
+
+/** Declares an action of `lease` that takes one number. */
+function leaseAction(
+  word: 'grant' | 'keepalive' | 'revoke',
+  argument: string,
+  { parse, ...described }: LeaseAction,
+): CommandSpec {
+  return clientCommand<number>({
+    ...described,
+    usage: `lease ${word} <${argument}>`,
+    role: 'write',
+    read: ({ args }) => parse(args[0]),
+    shell: {
+      usage: `LEASE ${word.toUpperCase()} ${argument}`,
+      read: (line) => parse(textsOf(line.words(), { min: 1, max: 1 })[0]),
+    },
+    run: async (...given) => (await import('./leases.ts'))[word](...given),
+  })
+}
 
 interface WriteCommand extends Pick<ClientCommand<WriteArguments>, 'help' | 'operations' | 'run'> {
   readonly name: string

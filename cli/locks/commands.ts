@@ -1,6 +1,9 @@
 /** The commands for locks and elections. */
-import type { CommandSpec } from '../declaration.ts'
+import { type CommandSpec, clientCommand } from '../declaration.ts'
 import { CLIENT, type Flags } from '../flags.ts'
+import { wholeNumber } from '../output/words.ts'
+import { textsOf } from '../shell/arguments.ts'
+import type { BreakArguments } from './queues.ts'
 
 const HOLDING: Flags = {
   'ttl D': 'others wait this long after the holder has vanished (default: 10s)',
@@ -14,18 +17,36 @@ export const LOCK_COMMANDS: readonly CommandSpec[] = [
     forms: {
       'lock <name> -- <command> <args...>': 'the command finds its token in RAFT_P2P_LOCK_TOKEN',
       'lock <name>': 'print the token, and hold the lock until this process ends',
-      'lock list [name]': 'who holds and who waits, for locks and elections',
-      'lock break <name> [token]': 'take a lock or a leadership from its holder',
     },
     notes: ['To hold a lock that is named list or break, write -- after the name.'],
     flags: { ...HOLDING, ...CLIENT },
-    operations: ['claim', 'queues'],
+    operations: ['claim'],
     load: async () => (await import('./lock.ts')).lock,
-    shell: {
-      usage: 'LOCK LIST [name] | BREAK name [token]',
-      help: 'who holds and who waits; take a lock or a leadership from its holder',
-      load: async () => (await import('./shell-line.ts')).lock,
-    },
+    actions: [
+      clientCommand<string | undefined>({
+        usage: 'lock list [name]',
+        help: 'show who holds and who waits, for locks and elections',
+        operations: ['queues'],
+        role: 'read',
+        read: ({ args }) => args[0],
+        shell: {
+          usage: 'LOCK LIST [name]',
+          read: (line) => textsOf(line.words(), { min: 0, max: 1 })[0],
+        },
+        run: async (...given) => (await import('./queues.ts')).list(...given),
+      }),
+      clientCommand<BreakArguments>({
+        usage: 'lock break <name> [token]',
+        help: 'take a lock or a leadership from its holder',
+        role: 'write',
+        read: ({ args }) => claimOf(args),
+        shell: {
+          usage: 'LOCK BREAK name [token]',
+          read: (line) => claimOf(textsOf(line.words(), { min: 1, max: 2 })),
+        },
+        run: async (...given) => (await import('./queues.ts')).breakLock(...given),
+      }),
+    ],
   },
   {
     usage: 'elect <name> [value] [command...]',
@@ -46,3 +67,7 @@ export const LOCK_COMMANDS: readonly CommandSpec[] = [
     },
   },
 ]
+
+function claimOf([name = '', token]: readonly string[]): BreakArguments {
+  return { name, token: token === undefined ? null : wholeNumber(token, 'the token') }
+}

@@ -1,11 +1,10 @@
 /**
  * `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership while another command runs, or
- * without a command until a signal arrives. `lock list`, `lock break` and `elect` without a value
- * are dispatched from here too.
+ * without a command until a signal arrives.
  */
 import type { Held, LockOptions } from '../../client/client.ts'
 import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
-import { type Invocation, type Run, report, switchFlag, UsageError } from '../command.ts'
+import { type Invocation, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
 import { durationOf, withClient } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
@@ -13,14 +12,6 @@ import { runHeldCommand } from './held-command.ts'
 
 export const lock: Run = async (invocation) => {
   const [name = '', ...command] = invocation.args
-  // A lock may itself be named `list` or `break`. `--`, `--ttl` or `--wait` shows that the user
-  // wants to acquire it.
-  const { ttl, wait } = invocation.flags
-  const isHolding = process.argv.includes('--') || (ttl ?? wait) !== undefined
-  if ((name === 'list' || name === 'break') && !isHolding) {
-    const { queueCommand } = await import('./queues.ts')
-    return withClient(invocation, name === 'list' ? 'read' : 'write', queueCommand(invocation.args))
-  }
   const options = optionsOf(invocation)
   const { ttlMs, signal } = options
   const tokenVariable = 'RAFT_P2P_LOCK_TOKEN'
@@ -50,6 +41,8 @@ export const elect: Run = async (invocation) => {
   const [name = '', value, ...command] = invocation.args
   const isWatched = switchFlag(invocation, 'watch')
   if (value === undefined) {
+    for (const flag of ['ttl', 'wait'].filter((one) => invocation.flags[one] !== undefined))
+      warn(invocation.io, `--${flag} has no effect here: it is for elect <name> <value>`)
     const show = isWatched ? watchElected : showElected
     return withClient(invocation, 'read', (client, view) => show(client, name, view))
   }

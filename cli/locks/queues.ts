@@ -6,22 +6,18 @@ import type { Claimant, Queue } from '../../client/client.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { jsonLine, success } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
-import type { ShellClient, View, Work } from '../output/types.ts'
-import { wholeNumber } from '../output/words.ts'
+import type { ShellClient, View } from '../output/types.ts'
 
-/** Parses the words after `lock`. Throws UsageError. */
-export function queueCommand([operation = '', name, token, ...more]: readonly string[]): Work {
-  if (operation.toLowerCase() === 'list' && token === undefined) {
-    return (client, view) => list(client, name, view)
-  }
-  if (operation.toLowerCase() === 'break' && name !== undefined && more.length === 0) {
-    const wanted = token === undefined ? null : wholeNumber(token, 'the token')
-    return (client, view) => breakLock(client, { name, token: wanted }, view)
-  }
-  throw new UsageError('lock takes list [name], or break <name> [token]')
+export interface BreakArguments {
+  readonly name: string
+  readonly token: number | null
 }
 
-async function list(client: ShellClient, name: string | undefined, view: View): Promise<number> {
+export async function list(
+  client: ShellClient,
+  name: string | undefined,
+  view: View,
+): Promise<number> {
   const queues = await client.queues({ name, signal: view.signal })
   const head = ['KIND', 'NAME', 'STATE', 'TOKEN', 'LEASE', 'CALLER OR VALUE']
   await view.print(view.json ? jsonLine(queues) : tableText(view, head, queues.flatMap(rowsOf)))
@@ -45,9 +41,9 @@ function rowsOf({ kind, name, holders, waiters, count }: Queue): string[][] {
  * its lease. A caller that takes the lock between these two steps has another lease, and so is not
  * affected.
  */
-async function breakLock(
+export async function breakLock(
   client: ShellClient,
-  { name, token }: { readonly name: string; readonly token: number | null },
+  { name, token }: BreakArguments,
   view: View,
 ): Promise<number> {
   const { signal } = view

@@ -1,11 +1,8 @@
-/** Parses the shell commands LOCK and ELECT. */
+/** Parses the shell command ELECT. */
 import { UsageError } from '../../base/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
 import { textOfWord } from '../output/words.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
-import { queueCommand } from './queues.ts'
-
-export const lock: ReadLine = (line) => queueCommand(line.words().map(({ text }) => text))
 
 export const elect: ReadLine = (line) => {
   const first = line.word()

@@ -3,6 +3,39 @@ import { JOIN_FLAGS } from '../../options/config.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { COMMON, DATA, flagsOf, TIMEOUT, TOPIC, YES } from '../flags.ts'
 
+export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
+  'Topic and settings': [
+    'topic-file',
+    'default-topic-file',
+    'allow-phrase',
+    'config',
+    'print-config',
+  ],
+  'This node': ['name', 'data', 'listen', 'advertise', 'stay-left', 'repl'],
+  'Founding and membership': ['expect', 'founders', 'max-voters', 'replace-after', 'admit'],
+  'Finding other nodes': [
+    ...['dht', 'bootstrap', 'dht-port', 'no-lan', 'no-local', 'no-punch', 'peer', 'no-relay'],
+    'relay-rate',
+  ],
+  'TLS and access': ['tls-cert', 'tls-key', 'tls-client-ca', 'require-token', 'network-user'],
+  'Files and S3': [
+    ...['s3', 's3-domain', 'objects-dir', 'zone', 'capacity', 'repair-after', 'repair-rate'],
+    'scrub-interval',
+  ],
+  'Restore points': ['restore-points', 'restore-points-share'],
+  'Apps and HTTPS': [
+    ...['functions', 'functions-trust-proxy', 'functions-idle', 'functions-unconfined', 'https'],
+    'http-port',
+  ],
+  'Raft and etcd': ['heartbeat', 'election', 'snapshot-entries', 'etcd-version'],
+  Limits: [
+    ...['max-state', 'history-size', 'max-key', 'max-value', 'max-steps', 'max-watches'],
+    'max-clients',
+  ],
+  'Your own state machine': ['machine', 'machine-exec', 'machine-timeout'],
+  Output: ['log', 'log-level', 'json'],
+}
+
 export const JOIN: CommandSpec = {
   usage: 'join [topic]',
   help: "run a node: join the topic's cluster, or help to found it",
@@ -12,6 +45,7 @@ export const JOIN: CommandSpec = {
     'print-config': 'print the resulting options and end',
     json: 'the same as --log json',
   },
+  flagHeadings: JOIN_HEADINGS,
   notes: [
     'Each flag is also an environment variable: --max-voters is RAFT_P2P_MAX_VOTERS.',
     'A flag wins over the environment, and the environment over --config.',

@@ -1,5 +1,5 @@
 /** The commands for buckets and the files in them. */
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup } from '../declaration.ts'
 import { CLIENT, YES } from '../flags.ts'
 
 const PATH = '<path> is BUCKET/KEY. The key is taken exactly as it is given.'
@@ -7,147 +7,182 @@ const STALL = {
   'timeout D': 'give up after this time (default: 10s, and 60s without progress in a transfer)',
 }
 
-export const BUCKET_COMMANDS: readonly CommandSpec[] = [
-  {
-    usage: 'bucket create <name>',
-    help: 'create a bucket',
-    flags: { public: 'let anybody read its objects without credentials', ...CLIENT },
-    load: async () => (await import('./bucket.ts')).create,
-  },
-  {
-    usage: 'bucket access <path>',
-    help: 'grant a user a bucket, and print a configuration for an S3 client',
-    notes: [
-      '<path> is BUCKET or BUCKET/PREFIX. The user is added if it does not exist. A second run prints the same keys.',
-      'Example: raft-p2p bucket access films >> ~/.config/rclone/rclone.conf',
-    ],
-    flags: {
-      'format rclone|aws|env': 'for rclone.conf, for ~/.aws/config, or for sh (default: rclone)',
-      'user NAME': 'the user (default: one for exactly this access, such as s3_films)',
-      'secret-file FILE': 'keep an existing S3 secret, with its access key as --user; - is stdin',
-      'read-only': 'grant only reading and listing',
-      'endpoint URL': "print this address, such as a proxy's, in place of a node's",
-      ...CLIENT,
+export const BUCKET: CommandGroup = {
+  usage: 'bucket',
+  help: 'create and list buckets, and give S3 clients access',
+  actions: [
+    {
+      usage: 'bucket create <name>',
+      help: 'create a bucket',
+      flags: { public: 'let anybody read its objects without credentials', ...CLIENT },
+      load: async () => (await import('./bucket.ts')).create,
     },
-    load: async () => (await import('./access.ts')).access,
-  },
-  {
-    usage: 'bucket list',
-    help: 'list the buckets with their sizes',
-    flags: CLIENT,
-    load: async () => (await import('./bucket.ts')).list,
-  },
-  {
-    usage: 'bucket public <path>',
-    help: 'let anybody read the objects at BUCKET or BUCKET/PREFIX without credentials',
-    notes: ["In a function's bucket, only the R2 objects become public."],
-    flags: CLIENT,
-    load: async () => (await import('./bucket.ts')).setPublic(true),
-  },
-  {
-    usage: 'bucket private <path>',
-    help: 'require credentials for BUCKET or BUCKET/PREFIX again',
-    flags: CLIENT,
-    load: async () => (await import('./bucket.ts')).setPublic(false),
-  },
-  {
-    usage: 'bucket cors <name> [origins...]',
-    help: 'let the pages of these origins upload and download; without any, list them',
-    notes: ['Example: raft-p2p bucket cors photos https://app.example.org'],
-    flags: { remove: 'take these origins away', ...CLIENT },
-    load: async () => (await import('./bucket-cors.ts')).cors,
-  },
-  {
-    usage: 'bucket set <name>',
-    help: 'set the quotas of a bucket, or require a second zone for its uploads',
-    flags: {
-      'max-size BYTES': 'most data in the bucket, unfinished uploads included, or none',
-      'max-objects N': 'most objects in the bucket, or none',
-      'zones 1|2': 'acknowledge an upload only when it is synced in this many zones',
-      ...CLIENT,
+    {
+      usage: 'bucket access <path>',
+      help: 'grant a user a bucket, and print a configuration for an S3 client',
+      notes: [
+        '<path> is BUCKET or BUCKET/PREFIX. The user is added if it does not exist. A second run prints the same keys.',
+        'Example: raft-p2p bucket access films >> ~/.config/rclone/rclone.conf',
+      ],
+      flags: {
+        'format rclone|aws|env': 'for rclone.conf, for ~/.aws/config, or for sh (default: rclone)',
+        'user NAME': 'the user (default: one for exactly this access, such as s3_films)',
+        'secret-file FILE': 'keep an existing S3 secret, with its access key as --user; - is stdin',
+        'read-only': 'grant only reading and listing',
+        'endpoint URL': "print this address, such as a proxy's, in place of a node's",
+        ...CLIENT,
+      },
+      load: async () => (await import('./access.ts')).access,
     },
-    load: async () => (await import('./bucket-limits.ts')).set,
-  },
-  {
-    usage: 'bucket remove <name>',
-    help: 'remove an empty bucket',
-    flags: CLIENT,
-    load: async () => (await import('./bucket.ts')).remove,
-  },
-]
+    {
+      usage: 'bucket list',
+      help: 'list the buckets with their sizes',
+      flags: CLIENT,
+      load: async () => (await import('./bucket.ts')).list,
+    },
+    {
+      usage: 'bucket public <path>',
+      help: 'let anybody read the objects at BUCKET or BUCKET/PREFIX without credentials',
+      notes: ["In a function's bucket, only the R2 objects become public."],
+      flags: CLIENT,
+      load: async () => (await import('./bucket.ts')).setPublic(true),
+    },
+    {
+      usage: 'bucket private <path>',
+      help: 'require credentials for BUCKET or BUCKET/PREFIX again',
+      flags: CLIENT,
+      load: async () => (await import('./bucket.ts')).setPublic(false),
+    },
+    {
+      usage: 'bucket cors <name> [origins...]',
+      help: 'let the pages of these origins upload and download; without any, list them',
+      notes: ['Example: raft-p2p bucket cors photos https://app.example.org'],
+      flags: { remove: 'take these origins away', ...CLIENT },
+      load: async () => (await import('./bucket-cors.ts')).cors,
+    },
+    {
+      usage: 'bucket set <name>',
+      help: 'set the quotas of a bucket, or require a second zone for its uploads',
+      flags: {
+        'max-size BYTES': 'most data in the bucket, unfinished uploads included, or none',
+        'max-objects N': 'most objects in the bucket, or none',
+        'zones 1|2': 'acknowledge an upload only when it is synced in this many zones',
+        ...CLIENT,
+      },
+      load: async () => (await import('./bucket-limits.ts')).set,
+    },
+    {
+      usage: 'bucket remove <name>',
+      help: 'remove an empty bucket',
+      flags: CLIENT,
+      load: async () => (await import('./bucket.ts')).remove,
+    },
+  ],
+}
 
-export const FILE_COMMANDS: readonly CommandSpec[] = [
-  {
-    usage: 'files put <file> <path>',
-    help: 'store a file in a bucket, in place of any object with that key',
-    notes: [PATH, "After BUCKET or BUCKET/FOLDER/, the file's name is added. The file - is stdin."],
-    flags: {
-      'type TYPE': "its media type (default: by the key's extension)",
-      ...CLIENT,
-      ...STALL,
+export const FILES: CommandGroup = {
+  usage: 'files',
+  help: 'put, get, list and remove the files in buckets, without an S3 client',
+  actions: [
+    {
+      usage: 'files put <file> <path>',
+      help: 'store a file in a bucket, in place of any object with that key',
+      notes: [
+        PATH,
+        "After BUCKET or BUCKET/FOLDER/, the file's name is added. The file - is stdin.",
+      ],
+      flags: {
+        'type TYPE': "its media type (default: by the key's extension)",
+        ...CLIENT,
+        ...STALL,
+      },
+      load: async () => (await import('./put.ts')).put,
     },
-    load: async () => (await import('./put.ts')).put,
-  },
-  {
-    usage: 'files get <path> [file]',
-    help: 'fetch an object into a file, which is replaced only when all of it has arrived',
-    notes: [
-      PATH,
-      "In a folder (default: .), the file is named after the key's last part. The file - is stdout.",
-    ],
-    flags: { ...CLIENT, ...STALL },
-    load: async () => (await import('./get.ts')).get,
-  },
-  {
-    usage: 'files ls [path]',
-    help: 'list the objects and folders at BUCKET or BUCKET/PREFIX, or else the buckets',
-    flags: { recursive: 'list the objects in all folders below it too', ...CLIENT },
-    load: async () => (await import('./files.ts')).ls,
-  },
-  {
-    usage: 'files rm <path>',
-    help: 'remove an object',
-    notes: [PATH],
-    flags: { recursive: 'remove all objects in BUCKET or BUCKET/FOLDER/', ...YES, ...CLIENT },
-    load: async () => (await import('./files.ts')).rm,
-  },
-  {
-    usage: 'files where <path>',
-    help: 'show which members hold the copies of an object',
-    notes: [PATH],
-    flags: CLIENT,
-    load: async () => (await import('./copies.ts')).where,
-  },
-  {
-    usage: 'files check [bucket]',
-    help: 'list the objects with a chunk that no reachable member holds; exit code 1 if there are any',
-    flags: CLIENT,
-    load: async () => (await import('./copies.ts')).check,
-  },
-  {
-    usage: 'files resume-collection',
-    help: 'after a restore or recovery: let the nodes delete the chunks that no object uses',
-    flags: { ...YES, ...CLIENT },
-    load: async () => (await import('./resume-collection.ts')).resumeCollection,
-  },
-]
+    {
+      usage: 'files get <path> [file]',
+      help: 'fetch an object into a file, which is replaced only when all of it has arrived',
+      notes: [
+        PATH,
+        "In a folder (default: .), the file is named after the key's last part. The file - is stdout.",
+      ],
+      flags: { ...CLIENT, ...STALL },
+      load: async () => (await import('./get.ts')).get,
+    },
+    {
+      usage: 'files ls [path]',
+      help: 'list the objects and folders at BUCKET or BUCKET/PREFIX, or else the buckets',
+      flags: { recursive: 'list the objects in all folders below it too', ...CLIENT },
+      load: async () => (await import('./files.ts')).ls,
+    },
+    {
+      usage: 'files rm <path>',
+      help: 'remove an object',
+      notes: [PATH],
+      flags: { recursive: 'remove all objects in BUCKET or BUCKET/FOLDER/', ...YES, ...CLIENT },
+      load: async () => (await import('./files.ts')).rm,
+    },
+    {
+      usage: 'files where <path>',
+      help: 'show which members hold the copies of an object',
+      notes: [PATH],
+      flags: CLIENT,
+      load: async () => (await import('./copies.ts')).where,
+    },
+    {
+      usage: 'files check [bucket]',
+      help: 'list the objects with a chunk that no reachable member holds; exit code 1 if there are any',
+      flags: CLIENT,
+      load: async () => (await import('./copies.ts')).check,
+    },
+    {
+      usage: 'files resume-collection',
+      help: 'after a restore or recovery: let the nodes delete the chunks that no object uses',
+      flags: { ...YES, ...CLIENT },
+      load: async () => (await import('./resume-collection.ts')).resumeCollection,
+    },
+  ],
+}
 
-export const LAYOUT: CommandSpec = {
-  usage: 'layout [action] [ids...]',
+const MOVING = { 'dry-run': 'print how much would move, and change nothing', ...YES, ...CLIENT }
+
+export const LAYOUT: CommandGroup = {
+  usage: 'layout',
   help: "show or change the members' zones and capacities, or drain a member",
-  forms: {
-    layout: "show each member's zone, capacity and disk",
-    'layout set <id>...': 'change zone or capacity, after showing how much data that moves',
-    'layout drain <id>...': 'move all chunks to the other members, and wait for that',
-    'layout undrain <id>...': 'let a drained member hold chunks again',
-    'layout accept-disk <id>': 'use the disk that has replaced a failed one',
-  },
-  flags: {
-    'zone NAME': 'set: the home or rack of these members, or none',
-    'capacity BYTES': "set: most data of files on each; 0 for none, or disk for the disk's size",
-    'dry-run': 'print how much would move, and change nothing',
-    ...YES,
-    ...CLIENT,
-  },
-  load: async () => (await import('./layout.ts')).layout,
+  actions: [
+    {
+      usage: 'layout show',
+      help: "show each member's zone, capacity and disk",
+      isDefault: true,
+      flags: CLIENT,
+      load: async () => (await import('./layout.ts')).showLayout,
+    },
+    {
+      usage: 'layout set <ids...>',
+      help: 'change the zone or capacity of members, after showing how much data that moves',
+      flags: {
+        'zone NAME': 'the home or rack of these members, or none',
+        'capacity BYTES': "most data of files on each; 0 for none, or disk for the disk's size",
+        ...MOVING,
+      },
+      load: async () => (await import('./layout.ts')).setLayout,
+    },
+    {
+      usage: 'layout drain <ids...>',
+      help: 'move all chunks of these members to the others, and wait for that',
+      flags: MOVING,
+      load: async () => (await import('./layout.ts')).setDraining(true),
+    },
+    {
+      usage: 'layout undrain <ids...>',
+      help: 'let drained members hold chunks again',
+      flags: MOVING,
+      load: async () => (await import('./layout.ts')).setDraining(false),
+    },
+    {
+      usage: 'layout accept-disk <id>',
+      help: "use the disk that has replaced a member's failed one",
+      flags: { ...YES, ...CLIENT },
+      load: async () => (await import('./layout.ts')).acceptNewDisk,
+    },
+  ],
 }

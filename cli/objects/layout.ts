@@ -12,37 +12,33 @@ import { alignedLines } from '../output/tables.ts'
 import { planOf, untilDrained } from './drain.ts'
 import { ask, withFiles } from './requests.ts'
 
-const ACTIONS = ['show', 'set', 'drain', 'undrain', 'accept-disk']
+export const showLayout: Run = (invocation) =>
+  withFiles(invocation, 'admin', (client) => show(invocation, client))
 
-export const layout: Run = async (invocation) => {
-  const [action = 'show', ...members] = invocation.args
-  if (!ACTIONS.includes(action))
-    throw new UsageError(`layout ${action} is unknown; use one of ${ACTIONS.join(', ')}`)
-  const given = {
+export const setLayout: Run = async (invocation) => {
+  const settings = {
     ...settingOf(invocation, 'zone', ZONE),
     ...settingOf(invocation, 'capacity', CAPACITY),
   }
-  if ((action === 'set') !== Object.keys(given).length > 0)
-    throw new UsageError(
-      action === 'set'
-        ? 'layout set needs --zone or --capacity, but neither was given'
-        : `--zone and --capacity are for layout set, not for layout ${action}`,
-    )
-  if ((action === 'show') !== (members.length === 0))
-    throw new UsageError(
-      action === 'show'
-        ? 'layout show takes no arguments'
-        : `layout ${action} takes a member, but none was given`,
-    )
-  if (action === 'accept-disk' && (members.length > 1 || switchFlag(invocation, 'dry-run')))
-    throw new UsageError('layout accept-disk takes one member, and no --dry-run')
-  const settings = action === 'set' ? given : { isDraining: action === 'drain' }
-  return withFiles(invocation, 'admin', (client) => {
-    if (action === 'show') return show(invocation, client)
-    return action === 'accept-disk'
-      ? acceptDisk(invocation, client, members[0] as string)
-      : change(invocation, client, { members, settings })
-  })
+  if (Object.keys(settings).length === 0)
+    throw new UsageError('layout set needs --zone or --capacity, but neither was given')
+  return changeMembers(invocation, settings)
+}
+
+export function setDraining(isDraining: boolean): Run {
+  return (invocation) => changeMembers(invocation, { isDraining })
+}
+
+export const acceptNewDisk: Run = (invocation) =>
+  withFiles(invocation, 'admin', (client) =>
+    acceptDisk(invocation, client, invocation.args[0] ?? ''),
+  )
+
+function changeMembers(invocation: Invocation, settings: MemberSettings): Promise<number> {
+  const members = [...invocation.args]
+  return withFiles(invocation, 'admin', (client) =>
+    change(invocation, client, { members, settings }),
+  )
 }
 
 function settingOf(invocation: Invocation, flag: string, kind: Kind<unknown>): MemberSettings {

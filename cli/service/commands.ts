@@ -1,36 +1,42 @@
 /** The commands that run this machine's node under systemd. */
 import { JOIN_FLAGS } from '../../options/config.ts'
-import type { CommandSpec } from '../declaration.ts'
+import type { CommandGroup } from '../declaration.ts'
 import { COMMON, flagsOf } from '../flags.ts'
+import { JOIN_HEADINGS } from '../node/commands.ts'
 
 const SCOPE = 'As root or with sudo it is a service of the system, and otherwise one of your user.'
 
-export const SERVICE_COMMANDS: readonly CommandSpec[] = [
-  {
-    usage: 'service install [topic]',
-    help: 'write and start a systemd unit with these flags of `join`; it takes over your node and its data',
-    flags: {
-      print: 'print the unit, and change nothing',
-      'run-as USER': "the user of the system's service (default: the one who called sudo)",
-      'config FILE': 'the node reads further options from this file at each start',
-      json: COMMON.json as string,
-      ...flagsOf(JOIN_FLAGS.filter(({ flag }) => flag !== 'repl')),
+export const SERVICE: CommandGroup = {
+  usage: 'service',
+  help: "run this machine's node under systemd, from boot on",
+  actions: [
+    {
+      usage: 'service install [topic]',
+      help: 'write and start a systemd unit with these flags of `join`; it takes over your node and its data',
+      flags: {
+        print: 'print the unit, and change nothing',
+        'run-as USER': "the user of the system's service (default: the one who called sudo)",
+        'config FILE': 'the node reads further options from this file at each start',
+        json: COMMON.json as string,
+        ...flagsOf(JOIN_FLAGS.filter(({ flag }) => flag !== 'repl')),
+      },
+      flagHeadings: { 'The service': ['print', 'run-as'], ...JOIN_HEADINGS },
+      notes: [SCOPE, 'To change a flag, run it again with all flags.'],
+      load: async () => (await import('./install.ts')).install,
     },
-    notes: [SCOPE, 'To change a flag, run it again with all flags.'],
-    load: async () => (await import('./install.ts')).install,
-  },
-  {
-    usage: 'service restart',
-    help: 'wait until the cluster can spare the node, restart it, and wait until it has caught up',
-    flags: { 'timeout D': 'give up after this time (default: 10m)', ...COMMON },
-    notes: [SCOPE],
-    load: async () => (await import('./restart.ts')).restart,
-  },
-  {
-    usage: 'service uninstall',
-    help: 'stop the service and remove its unit; the node keeps its data, and stays a member',
-    flags: COMMON,
-    notes: [SCOPE],
-    load: async () => (await import('./install.ts')).uninstall,
-  },
-]
+    {
+      usage: 'service restart',
+      help: 'wait until the cluster can spare the node, restart it, and wait until it has caught up',
+      flags: { 'timeout D': 'give up after this time (default: 10m)', ...COMMON },
+      notes: [SCOPE],
+      load: async () => (await import('./restart.ts')).restart,
+    },
+    {
+      usage: 'service uninstall',
+      help: 'stop the service and remove its unit; the node keeps its data, and stays a member',
+      flags: COMMON,
+      notes: [SCOPE],
+      load: async () => (await import('./install.ts')).uninstall,
+    },
+  ],
+}

@@ -14,6 +14,16 @@ export function alone(run: Work): (line: LineReader) => Work {
   }
 }
 
+/** Returns the text of each argument, after checking their number. */
+export function textsOf(
+  words: readonly Word[],
+  { min, max }: { readonly min: number; readonly max: number },
+): string[] {
+  if (words.length >= min && words.length <= max) return words.map(({ text }) => text)
+  const wanted = `${min === max ? max : `${min} to ${max}`} argument${min === 1 && max === 1 ? '' : 's'}`
+  throw new UsageError(`this command takes ${wanted}, but has ${words.length}`)
+}
+
 export function keyFrom(line: LineReader): Word {
   const key = line.word()
   if (key === null || key.bytes.length === 0)

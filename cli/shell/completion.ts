@@ -1,11 +1,13 @@
 /**
- * Tab completion in the shell, for command names and keys. Keys are fetched from the cluster with a
- * short timeout.
+ * Tab completion in the shell, for command names, actions and keys. Keys are fetched from the
+ * cluster with a short timeout.
  */
 
+import { wordOf } from '../declaration.ts'
 import { offersFor } from '../help/completion.ts'
 import type { DotCommand, ShellClient } from '../output/types.ts'
 import { decodeIfUtf8, unquote, wordFor } from '../output/words.ts'
+import { shellActions } from './actions.ts'
 import { commandOf, nameOf, SHELL_COMMANDS } from './dispatch.ts'
 import { PASSED_COMMANDS } from './table.ts'
 
@@ -41,7 +43,7 @@ export async function complete(
     if (dot !== undefined) return await dotArguments(dot, rest)
     if (commandOf(first)?.takesKey === true) return await keys(client, rest)
     if (first.toLowerCase() === 'help') return commandNames(rest, dotCommands)
-    return passedWords([first, ...rest.split(/[ \t]+/)])
+    return laterWords([first, ...rest.split(/[ \t]+/)])
   } catch {
     // No leader, no answer in time, or a malformed line: nothing is offered.
     return NOTHING
@@ -61,13 +63,20 @@ function commandNames(partial: string, dotCommands: ReadonlyMap<string, DotComma
   return { hits: hits.map((name) => `${partial}${name.slice(partial.length)} `), partial }
 }
 
-function passedWords(words: readonly string[]): Completion {
-  const [partial = '', lower] = [words.at(-1), words.map((one) => one.toLowerCase())]
-  if (!PASSED_COMMANDS.some(({ usage }) => usage.startsWith(`${lower[0]} `))) return NOTHING
-  const hits = offersFor(PASSED_COMMANDS, lower, () => []).map(
-    ([word]) => `${partial}${word.slice(partial.length)} `,
-  )
-  return { hits, partial }
+/** Completes an action, or a flag of a command that the command line runs. */
+function laterWords(words: readonly string[]): Completion {
+  const [partial = '', [first = '', ...more]] = [
+    words.at(-1),
+    words.map((one) => one.toLowerCase()),
+  ]
+  const entry = commandOf(first)?.entry
+  if (entry === undefined) return NOTHING
+  const offered = PASSED_COMMANDS.includes(entry)
+    ? offersFor([entry], [wordOf(entry), ...more], () => []).map(([word]) => word)
+    : shellActions(entry)
+        .map(wordOf)
+        .filter((word) => more.length === 1 && word.startsWith(more[0] ?? ''))
+  return { hits: offered.map((word) => `${partial}${word.slice(partial.length)} `), partial }
 }
 
 async function dotArguments(command: DotCommand, rest: string): Promise<Completion> {

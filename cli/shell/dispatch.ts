@@ -8,20 +8,22 @@ import { EXIT, UsageError } from '../../base/command-error.ts'
 import { nearestName } from '../../base/options/nearest.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { wrapped } from '../cluster/status-screen.ts'
-import type { ReadLine, ShellSpec } from '../declaration.ts'
+import { commandsOf, type Entry, type ReadLine, type ShellSpec } from '../declaration.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, DotCommands, View, Work } from '../output/types.ts'
 import { LineReader } from '../output/words.ts'
+import { actionNamed, entryNamed } from '../spelling.ts'
+import { groupCommand, shellActions } from './actions.ts'
 import { alone } from './arguments.ts'
-import { PASSED_SPECS, runPassed } from './passed.ts'
-import { CLIENT_COMMANDS } from './table.ts'
+import { passedCommand, runPassed } from './passed.ts'
+import { CLIENT_COMMANDS, PASSED_COMMANDS } from './table.ts'
 
 /** The column at which HELP prints descriptions. A longer usage gets its own line. */
 const HELP_COLUMN = 27
 
 const PADDED = 'the white space at the end of the line is part of the value'
 
-type ShellCommand = ShellSpec & { readonly help: string }
+type ShellCommand = ShellSpec & { readonly help: string; readonly entry?: Entry }
 export type LineReaders = ReadonlyMap<ShellCommand, ReadLine>
 
 const OWN_COMMANDS: readonly ShellCommand[] = [
@@ -47,11 +49,18 @@ const OWN_COMMANDS: readonly ShellCommand[] = [
   },
 ]
 
+const PASSED_SPECS: readonly ShellCommand[] = PASSED_COMMANDS.map((entry) => ({
+  entry,
+  help: entry.help,
+  ...passedCommand(entry),
+}))
+
 /** All shell commands, in the order in which HELP lists them. */
 export const SHELL_COMMANDS: readonly ShellCommand[] = [
-  ...CLIENT_COMMANDS.flatMap(({ shell, help }) =>
-    shell === undefined ? [] : [{ help, ...shell }],
-  ),
+  ...CLIENT_COMMANDS.flatMap((entry): ShellCommand[] => {
+    const shell = entry.shell ?? groupCommand(entry)
+    return shell === undefined ? [] : [{ entry, help: entry.help, ...shell }]
+  }),
   ...PASSED_SPECS,
   ...OWN_COMMANDS,
 ].flatMap((command, _, all) =>
@@ -148,7 +157,7 @@ function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
   // flag.
   if (usage.includes(' key') && !/\s\S/.test(rest)) return
   if (flag === undefined || new RegExp(`(--|\\[)${flag}\\b`, 'i').test(`${usage} ${help}`)) return
-  const isKnown = CLIENT_COMMANDS.some(({ flags }) =>
+  const isKnown = CLIENT_COMMANDS.flatMap(commandsOf).some(({ flags }) =>
     Object.keys(flags).some((one) => one.split(' ')[0] === flag),
   )
   if (isKnown)
@@ -158,7 +167,23 @@ function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
 /** Returns the command that a word names, ignoring case and a leading dot. */
 export function commandOf(word: string): ShellCommand | undefined {
   const name = word.replace(/^\./, '').toUpperCase()
-  return SHELL_COMMANDS.find((one) => nameOf(one) === name || one.aliases?.includes(name))
+  const exact = SHELL_COMMANDS.find((one) => nameOf(one) === name || one.aliases?.includes(name))
+  if (exact !== undefined) return exact
+  const entry = entryNamed(
+    name.toLowerCase(),
+    SHELL_COMMANDS.flatMap((one) => one.entry ?? []),
+  )
+  return entry && SHELL_COMMANDS.find((one) => one.entry === entry)
+}
+
+/** Returns the lines of `HELP command`: one for each action, or for the one that `word` names. */
+export function helpRows(command: ShellCommand, word = ''): { usage: string; help: string }[] {
+  const actions = command.entry === undefined ? [] : shellActions(command.entry)
+  if (actions.length === 0) return [{ usage: command.usage, help: command.help }]
+  const named = actionNamed(word, actions)
+  return actions
+    .filter((action) => named === undefined || action === named)
+    .map(({ shell, help }) => ({ usage: shell.usage, help: shell.help ?? help }))
 }
 
 export function nameOf({ usage }: ShellSpec): string {
@@ -182,10 +207,8 @@ async function showHelp(
   if (meant && PASSED_SPECS.includes(meant))
     return runPassed([nameOf(meant).toLowerCase(), ...more, '--help'], view)
   const rows = [
-    ...SHELL_COMMANDS.filter((one) => !word || one === meant).map(({ usage, help }) => ({
-      usage,
-      help,
-    })),
+    ...(word ? [] : SHELL_COMMANDS.map(({ usage, help }) => ({ usage, help }))),
+    ...(meant ? helpRows(meant, more[0]) : []),
     ...[...dotCommands]
       .filter(([name]) => !word || name === word || name === `.${word}`)
       .map(([name, { usage, help }]) => ({ usage: usage ?? name, help })),

@@ -7,58 +7,45 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { onAbort } from '../../client/signals.ts'
 import { EXIT, UsageError } from '../command.ts'
-import { GROUPS } from '../data/commands.ts'
-import type { ShellSpec } from '../declaration.ts'
+import { type Entry, type ShellSpec, wordOf } from '../declaration.ts'
 import { CLUSTER } from '../flags.ts'
 import type { View } from '../output/types.ts'
 import { type LineReader, textOfWord } from '../output/words.ts'
 import { ownCommand } from '../own-command.ts'
 import { IN_SHELL } from '../stdio.ts'
-import { PASSED_COMMANDS } from './table.ts'
 
-const FORMS = PASSED_COMMANDS.flatMap(({ usage, forms = {} }) => [usage, ...Object.keys(forms)])
-const HELPS = new Map(
-  PASSED_COMMANDS.map(({ usage, help }) => [usage.split(' ', 1)[0] ?? '', help]),
-)
 const CLUSTER_FLAGS = ['context', ...Object.keys(CLUSTER)].map((one) => `--${one.split(' ', 1)[0]}`)
 
-export const PASSED_SPECS: readonly (ShellSpec & { readonly help: string })[] = Array.from(
-  HELPS,
-  ([name, help]) => ({
-    usage: `${name.toUpperCase()} ...`,
-    help: GROUPS[name] ?? help,
+export function passedCommand(entry: Entry): ShellSpec {
+  return {
+    usage: `${wordOf(entry).toUpperCase()} ...`,
     load: async () => (line) => {
-      const words = wordsOf(name, line)
+      const words = [wordOf(entry), ...wordsOf(line)]
       return (_, view) => runPassed(words, view)
     },
-  }),
-)
+  }
+}
 
-function wordsOf(name: string, line: LineReader): string[] {
+function wordsOf(line: LineReader): string[] {
   const typed = line.words()
   if (typed.some(({ quoted, text }) => !quoted && /^(['“<>]|\|$)/.test(text)))
     throw new UsageError(
       'the shell has double quotes, but no single quotes, pipes or redirections',
       'Write such a word in double quotes, or use the command line',
     )
-  const [verb, ...rest] = typed.map(textOfWord)
-  const other = [verb ?? '', ...rest].find((word) =>
-    CLUSTER_FLAGS.includes(word.split('=', 1)[0] ?? ''),
-  )
+  const words = typed.map(textOfWord)
+  const other = words.find((word) => CLUSTER_FLAGS.includes(word.split('=', 1)[0] ?? ''))
   if (other !== undefined)
     throw new UsageError(`the shell stays with its cluster, and takes no ${other.split('=', 1)[0]}`)
-  if (verb === undefined) return [name]
-  const isVerb = FORMS.some((form) => `${form} `.startsWith(`${name} ${verb.toLowerCase()} `))
-  return [name, isVerb ? verb.toLowerCase() : verb, ...rest]
+  return words
 }
 
 export async function runPassed(words: readonly string[], view: View): Promise<number> {
   const { cluster, confirm, signal, json } = view
   if (cluster === undefined)
     throw new UsageError(`this shell cannot run ${words[0]}: use the command line`)
-  const end = words[0] !== undefined && words[0] in GROUPS ? 2 : 1
-  const flags = words.length < end ? [] : [...cluster.flags, ...(json ? ['--json'] : [])]
-  const child = spawn(...ownCommand(...words.toSpliced(end, 0, ...flags)), {
+  const flags = [...cluster.flags, ...(json ? ['--json'] : [])]
+  const child = spawn(...ownCommand(...words.toSpliced(1, 0, ...flags)), {
     env: { ...cluster.env, [IN_SHELL]: confirm === null ? 'script' : 'asks' },
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   })

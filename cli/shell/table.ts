@@ -3,17 +3,17 @@
  * `join`, `demo` and `repl` open a shell.
  */
 import { ALERTS, BENCH, CLUSTER_COMMANDS } from '../cluster/commands.ts'
-import { D1_COMMANDS } from '../d1/commands.ts'
-import type { CommandSpec } from '../declaration.ts'
+import { D1 } from '../d1/commands.ts'
+import type { Entry } from '../declaration.ts'
 import { DOMAIN } from '../domains/commands.ts'
 import { FUNCTION_COMMANDS } from '../functions/commands.ts'
 import { KEY_COMMANDS } from '../keys/commands.ts'
 import { LOCK_COMMANDS } from '../locks/commands.ts'
-import { BUCKET_COMMANDS, FILE_COMMANDS, LAYOUT } from '../objects/commands.ts'
+import { BUCKET, FILES, LAYOUT } from '../objects/commands.ts'
 import { UNDO_COMMANDS } from '../undo/commands.ts'
 import { USER } from '../users/commands.ts'
 
-export const CLIENT_COMMANDS: readonly CommandSpec[] = [
+export const CLIENT_COMMANDS: readonly Entry[] = [
   ...KEY_COMMANDS,
   ...LOCK_COMMANDS,
   ...CLUSTER_COMMANDS,
@@ -21,13 +21,13 @@ export const CLIENT_COMMANDS: readonly CommandSpec[] = [
 ]
 
 /** These keep the syntax of the command line, which runs them (passed.ts). */
-export const PASSED_COMMANDS: readonly CommandSpec[] = [
-  ...BUCKET_COMMANDS,
-  ...FILE_COMMANDS,
+export const PASSED_COMMANDS: readonly Entry[] = [
+  BUCKET,
+  FILES,
   LAYOUT,
   USER,
   ...FUNCTION_COMMANDS.filter(({ usage }) => !/^(dev|serve)\b/.test(usage)),
-  ...D1_COMMANDS,
+  D1,
   ...UNDO_COMMANDS,
   DOMAIN,
   ALERTS,

@@ -1,39 +1,80 @@
 /** The commands for restore points. */
-import type { CommandSpec } from '../declaration.ts'
-import { CLIENT, YES } from '../flags.ts'
+import type { CommandGroup, CommandSpec } from '../declaration.ts'
+import { CLIENT, type Flags, YES } from '../flags.ts'
+import type { UndoKind } from './undo.ts'
 
-export const UNDO_COMMANDS: readonly CommandSpec[] = [
+const MISSING_ONLY: Flags = {
+  'missing-only': 'only add what is missing, and change or remove nothing',
+}
+
+export const UNDO_COMMANDS: readonly CommandGroup[] = [
   {
-    usage: 'points [action] [words...]',
+    usage: 'points',
     help: 'list the restore points, or take or remove one',
-    forms: {
-      points: 'list the restore points',
-      'points take [note]': 'take one now',
-      'points remove <number>...': 'remove these, or with `all` every one, for good',
-    },
-    flags: { ...YES, ...CLIENT },
-    load: async () => (await import('./points.ts')).points,
+    actions: [
+      {
+        usage: 'points list',
+        help: 'list the restore points',
+        isDefault: true,
+        flags: CLIENT,
+        load: async () => (await import('./points.ts')).list,
+      },
+      {
+        usage: 'points take [note...]',
+        help: 'take a restore point now',
+        flags: CLIENT,
+        load: async () => (await import('./points.ts')).take,
+      },
+      {
+        usage: 'points remove <numbers...>',
+        help: 'remove these restore points, or with `all` every one, for good',
+        flags: { ...YES, ...CLIENT },
+        load: async () => (await import('./points.ts')).remove,
+      },
+    ],
   },
   {
-    usage: 'undo <kind> <name>',
+    usage: 'undo',
     help: 'bring keys, files or an app back as they were at a restore point',
-    forms: {
-      'undo keys <prefix>': 'the keys that begin with this',
-      'undo files <path>': 'the objects at BUCKET or BUCKET/PREFIX',
-      'undo app <name>': "a function's code and all its data",
-    },
+    actions: [
+      {
+        usage: 'undo keys <prefix>',
+        help: 'bring back the keys that begin with this prefix',
+        ...undoOf('keys', {
+          'to PREFIX': 'restore under this prefix, and leave the original',
+          ...MISSING_ONLY,
+        }),
+      },
+      {
+        usage: 'undo files <path>',
+        help: 'bring back the objects at BUCKET or BUCKET/PREFIX',
+        ...undoOf('files', {
+          'to PATH': 'restore under this path, and leave the original',
+          ...MISSING_ONLY,
+        }),
+      },
+      {
+        usage: 'undo app <name>',
+        help: "bring back a function's code and all its data",
+        ...undoOf('app', { 'to NAME': 'restore under this name, and leave the original' }),
+      },
+    ],
+  },
+]
+
+function undoOf(kind: UndoKind, flags: Flags): Pick<CommandSpec, 'notes' | 'flags' | 'load'> {
+  return {
     notes: [
       "WHEN is a point's number, a time such as 2027-01-31T14:00, or a duration before now such as 2h.",
     ],
     flags: {
       'at WHEN': 'use the last point up to then (default: the newest)',
-      'to NAME': 'restore under this prefix, path or name, and leave the original',
-      'missing-only': 'keys, files: only add what is missing, and change or remove nothing',
+      ...flags,
       'without-point': 'take no point first, as on full disks. The undo cannot be undone then',
       'dry-run': 'print what would change, and change nothing',
       ...YES,
       ...CLIENT,
     },
-    load: async () => (await import('./undo.ts')).undo,
-  },
-]
+    load: async () => (await import('./undo.ts')).undo(kind),
+  }
+}

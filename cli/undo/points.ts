@@ -4,22 +4,12 @@ import { pointsText } from '../../diagnosis/backups.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { PointInfo } from '../../protocol/points.ts'
-import { CommandError, type Run, report, UsageError } from '../command.ts'
+import { CommandError, type Run, report } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { ask, withFiles } from '../objects/requests.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 import { takePoint } from './safety-point.ts'
-
-export const points: Run = (invocation) => {
-  const [action = 'list', ...words] = invocation.args
-  if (action === 'take') return take(invocation)
-  if (action === 'remove' && words.length > 0) return remove(invocation)
-  if (action === 'list' && words.length === 0) return list(invocation)
-  throw new UsageError(
-    `points takes nothing, take [note], or remove and numbers, not: ${invocation.args.join(' ')}`,
-  )
-}
 
 export function reasonOf({ reason }: PointInfo): string {
   return escapeControls(reason || 'scheduled')
@@ -29,7 +19,7 @@ function shown({ id, atMs, reason, objects, size }: PointInfo): object {
   return { id, atMs, reason: reason || 'scheduled', objects, stateBytes: size }
 }
 
-const list: Run = (invocation) =>
+export const list: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
     const all = await ask(client, 'points', {})
     const { points: summary } = await client.status()
@@ -48,15 +38,15 @@ const list: Run = (invocation) =>
     ])
   })
 
-const take: Run = (invocation) =>
+export const take: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
-    const point = await takePoint(client, invocation.args.slice(1).join(' ') || 'on request')
+    const point = await takePoint(client, invocation.args.join(' ') || 'on request')
     return report(invocation, shown(point), [`Restore point ${point.id} is taken.`])
   })
 
-const remove: Run = (invocation) =>
+export const remove: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
-    const [all, words] = [await ask(client, 'points', {}), invocation.args.slice(1)]
+    const [all, words] = [await ask(client, 'points', {}), invocation.args]
     const unknown = words.find((word) => word !== 'all' && !all.some(({ id }) => `${id}` === word))
     if (unknown !== undefined)
       throw new CommandError(

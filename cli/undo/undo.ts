@@ -41,37 +41,37 @@ import { isMeant, type When, whenOf } from './when.ts'
 
 const BEFORE_UNDO = 'before undo'
 
+export type UndoKind = 'keys' | 'files' | 'app'
+
 interface Wanted {
-  readonly kind: string
+  readonly kind: UndoKind
   readonly from: string
   readonly to: string
   readonly isMissingOnly: boolean
   readonly when: When | null
 }
 
-export const undo: Run = (invocation) => {
-  const wanted = wantedOf(invocation)
-  return withFiles(invocation, 'admin', async (client) => {
-    if (wanted.kind === 'files') await refuseAppState(client, wanted.to)
-    const point = await choosePoint(client, wanted)
-    return whileRenewing(client, point.blob, () => undoFrom(invocation, client, wanted, point))
-  })
+export function undo(kind: UndoKind): Run {
+  return async (invocation) => {
+    const wanted = wantedOf(kind, invocation)
+    return withFiles(invocation, 'admin', async (client) => {
+      if (wanted.kind === 'files') await refuseAppState(client, wanted.to)
+      const point = await choosePoint(client, wanted)
+      return whileRenewing(client, point.blob, () => undoFrom(invocation, client, wanted, point))
+    })
+  }
 }
 
-function wantedOf(invocation: Invocation): Wanted {
-  const [kind = '', from = ''] = invocation.args
+function wantedOf(kind: UndoKind, invocation: Invocation): Wanted {
+  const [from = ''] = invocation.args
   const [to, isMissingOnly] = [
     textFlag(invocation, 'to') ?? from,
     switchFlag(invocation, 'missing-only'),
   ]
-  if (!['keys', 'files', 'app'].includes(kind))
-    throw new UsageError(`undo takes keys, files or app, not ${kind}`)
   if (kind === 'keys' && to.startsWith(FUNCTIONS_PREFIX))
     throw new UsageError(
       `the keys under ${FUNCTIONS_PREFIX} belong to functions; use undo app, or --to`,
     )
-  if (kind === 'app' && isMissingOnly)
-    throw new UsageError('an app is restored whole, so --missing-only is for keys and files')
   for (const name of kind === 'keys' ? [] : [from, to]) (kind === 'app' ? checkName : pathOf)(name)
   return { kind, from, to, isMissingOnly, when: whenOf(invocation) }
 }

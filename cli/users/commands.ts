@@ -1,33 +1,69 @@
 /** The command that manages named users. */
-import type { CommandSpec } from '../declaration.ts'
-import { CLIENT, YES } from '../flags.ts'
+import type { CommandGroup } from '../declaration.ts'
+import { CLIENT, type Flags, YES } from '../flags.ts'
 
-export const USER: CommandSpec = {
-  usage: 'user [action] [name]',
+const GRANTS: Flags = {
+  'read PREFIX': 'read the keys that begin with this',
+  'write PREFIX': 'read and write them, and use the locks and jobs whose names begin with it',
+  'read-range FROM..TO': 'read the keys from FROM up to, but without, TO',
+  'write-range FROM..TO': 'read and write them',
+  'read-bucket BUCKET': 'read and list the objects of this bucket',
+  'write-bucket BUCKET': 'read and write them; create, configure and remove the bucket',
+}
+const GRANT_NOTES = [
+  'Each grant flag may be repeated. FROM or TO may be left out, so .. means all keys.',
+  "BUCKET is a name, NAME/PREFIX for a part of a bucket, 'logs-*' for all names that begin so, or '*'.",
+]
+
+export const USER: CommandGroup = {
+  usage: 'user',
   help: 'named users, each with its own token and its own keys and buckets',
-  forms: {
-    'user list': 'list the users with their grants',
-    'user show <name>': 'show one user',
-    'user add <name>': 'add a user with the grants of the flags, and print its token',
-    'user grant <name>': 'give it the grants of the flags',
-    'user revoke <name>': 'take the grants of the flags away; without flags, lock the user out',
-    'user token <name>': 'print a new token; the old one ends, and a revoked user is readmitted',
-    'user remove <name>': 'remove the user; its keys stay',
-  },
-  flags: {
-    'read PREFIX': 'read the keys that begin with this',
-    'write PREFIX': 'read and write them, and use the locks and jobs whose names begin with it',
-    'read-range FROM..TO': 'read the keys from FROM up to, but without, TO',
-    'write-range FROM..TO': 'read and write them',
-    'read-bucket BUCKET': 'read and list the objects of this bucket',
-    'write-bucket BUCKET': 'read and write them; create, configure and remove the bucket',
-    ...YES,
-    ...CLIENT,
-  },
-  notes: [
-    'Each grant flag may be repeated. FROM or TO may be left out, so .. means all keys.',
-    "BUCKET is a name, NAME/PREFIX for a part of a bucket, 'logs-*' for all names that begin so, or '*'.",
-    'Example: raft-p2p user add billing --write billing/ --read config/',
+  actions: [
+    {
+      usage: 'user list',
+      help: 'list the users with their grants',
+      isDefault: true,
+      flags: CLIENT,
+      load: async () => (await import('./user.ts')).list,
+    },
+    {
+      usage: 'user show <name>',
+      help: 'show one user',
+      flags: CLIENT,
+      load: async () => (await import('./user.ts')).show,
+    },
+    {
+      usage: 'user add <name>',
+      help: 'add a user with the grants of the flags, and print its token',
+      notes: [...GRANT_NOTES, 'Example: raft-p2p user add billing --write billing/ --read config/'],
+      flags: { ...GRANTS, ...CLIENT },
+      load: async () => (await import('./user.ts')).add,
+    },
+    {
+      usage: 'user grant <name>',
+      help: 'give a user the grants of the flags',
+      notes: GRANT_NOTES,
+      flags: { ...GRANTS, ...CLIENT },
+      load: async () => (await import('./user.ts')).grant,
+    },
+    {
+      usage: 'user revoke <name>',
+      help: 'take the grants of the flags away; without flags, lock the user out',
+      notes: GRANT_NOTES,
+      flags: { ...GRANTS, ...YES, ...CLIENT },
+      load: async () => (await import('./user.ts')).revoke,
+    },
+    {
+      usage: 'user token <name>',
+      help: 'print a new token; the old one ends, and a revoked user is readmitted',
+      flags: CLIENT,
+      load: async () => (await import('./user.ts')).token,
+    },
+    {
+      usage: 'user remove <name>',
+      help: 'remove a user; its keys stay',
+      flags: { ...YES, ...CLIENT },
+      load: async () => (await import('./user.ts')).remove,
+    },
   ],
-  load: async () => (await import('./user.ts')).user,
 }

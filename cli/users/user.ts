@@ -10,17 +10,21 @@ import { OPERATOR, withClient } from '../connect/with-client.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
-const ACTIONS = ['list', 'show', 'add', 'grant', 'revoke', 'token', 'remove']
+export const list: Run = (invocation) => perform('list', invocation)
+export const show: Run = (invocation) => perform('show', invocation)
+export const add: Run = (invocation) => perform('add', invocation)
+export const grant: Run = (invocation) => perform('grant', invocation)
+export const revoke: Run = (invocation) => perform('revoke', invocation)
+export const token: Run = (invocation) => perform('token', invocation)
+export const remove: Run = (invocation) => perform('remove', invocation)
 
-export const user: Run = async (invocation) => {
-  const [action = 'list', name] = invocation.args
-  if (!ACTIONS.includes(action))
-    throw new UsageError(`user takes ${ACTIONS.join(', ')}, not ${JSON.stringify(action)}`)
-  if (action === 'list' && name !== undefined)
-    throw new UsageError('user list takes no name', 'Show one user with: raft-p2p user show <name>')
-  if (action !== 'list' && name === undefined)
-    throw new UsageError(`user ${action} needs the name of a user`)
-  const [read, write] = [grantsOf(invocation, 'read'), grantsOf(invocation, 'write')]
+/** Sends the request `users.<action>`, and prints the answer. */
+async function perform(action: string, invocation: Invocation): Promise<number> {
+  const [name] = invocation.args
+  const [read, write] = [
+    grantsOf(action, invocation, 'read'),
+    grantsOf(action, invocation, 'write'),
+  ]
   const hasGrants = read.length + write.length > 0
   if (action === 'grant' && !hasGrants)
     throw new UsageError(
@@ -55,14 +59,14 @@ export const user: Run = async (invocation) => {
   )
 }
 
-function grantsOf({ args, flags }: Invocation, access: 'read' | 'write'): GrantedKeys[] {
+function grantsOf(action: string, { flags }: Invocation, access: 'read' | 'write'): GrantedKeys[] {
   const [prefixes = [], ranges = [], buckets = []] = [
     flags[access],
     flags[`${access}-range`],
     flags[`${access}-bucket`],
   ] as (readonly string[] | undefined)[]
   // An empty prefix, as from an unset shell variable, would grant all keys.
-  if (prefixes.includes('') && args[0] !== 'revoke')
+  if (prefixes.includes('') && action !== 'revoke')
     throw new UsageError(
       `--${access} takes a prefix, not ""`,
       `Grant all keys with: --${access}-range ..`,

@@ -1,18 +1,18 @@
 /** docs/reference/commands.md, from the table that `--help` is made from. */
 import * as ts from 'typescript/unstable/ast'
-import { SHELL_COMMANDS } from '../../cli/shell/dispatch.ts'
-import { COMMANDS, type CommandSpec } from '../../cli/table.ts'
+import { type CommandSpec, commandsOf, type Entry, nameOf } from '../../cli/declaration.ts'
+import { flagName, flagSections } from '../../cli/flags.ts'
+import { helpRows, SHELL_COMMANDS } from '../../cli/shell/dispatch.ts'
+import { TABLE } from '../../cli/table.ts'
 import { code, fenced, type Page, prose, table } from './markdown.ts'
 import { descendants, type Source } from './source.ts'
 
 type Flag = readonly [flag: string, help: string]
 
 /** A flag that more commands than this take, with the same meaning, is described once. */
-const REPEATS_MAX = 8
+const REPEATS_MAX = 10
 
-function nameOf({ usage }: CommandSpec): string {
-  return usage.replace(/ [<[].*/, '')
-}
+const COMMANDS = TABLE.flatMap(commandsOf)
 
 function flagTable(flags: readonly Flag[]): string {
   return table(
@@ -25,21 +25,45 @@ function isCommon([flag, help]: Flag): boolean {
   return COMMANDS.filter(({ flags }) => flags[flag] === help).length > REPEATS_MAX
 }
 
-function sectionOf(command: CommandSpec): string[] {
-  const { usage, alias, help, forms = {} } = command
-  const flags = Object.entries(command.flags)
-  const common = flags.filter(isCommon).map(([flag]) => code(`--${flag.split(' ')[0]}`))
-  const notes = command.notes?.join('\n').trim() ?? ''
+function linkTable(heading: string, entries: readonly Entry[]): string {
+  return table(
+    [heading, 'what it does'],
+    entries.map((entry) => {
+      const name = nameOf(entry)
+      const help = 'isDefault' in entry ? `${entry.help} (default)` : entry.help
+      return [`[${name}](#${name.replaceAll(' ', '-')})`, help]
+    }),
+  )
+}
+
+function sectionOf(entry: Entry): string[] {
+  const { usage, alias, help, actions = [] } = entry
+  const name = nameOf(entry)
+  const notes = entry.notes?.join('\n').trim() ?? ''
   return [
-    `### ${nameOf(command)}`,
+    `${name.includes(' ') ? '####' : '###'} ${name}`,
     `${code(`raft-p2p ${usage}`)}: ${prose(help)}.${alias ? ` Alias: ${code(alias)}.` : ''}`,
+    ...('load' in entry ? usageBlocks(entry) : []),
+    notes === '' ? '' : fenced('text', notes),
+    linkTable('action', actions),
+    ...actions.flatMap(sectionOf),
+  ]
+}
+
+function usageBlocks(command: CommandSpec): string[] {
+  const common = Object.entries(command.flags)
+    .filter(isCommon)
+    .map(([flag]) => code(`--${flagName(flag)}`))
+  return [
     table(
       ['form', 'meaning'],
-      Object.entries(forms).map(([form, meaning]) => [code(form), meaning]),
+      Object.entries(command.forms ?? {}).map(([form, meaning]) => [code(form), meaning]),
     ),
-    flagTable(flags.filter((flag) => !isCommon(flag))),
+    ...flagSections(command).flatMap(([heading, flags]) => {
+      const own = flags.filter((flag) => !isCommon(flag))
+      return own.length === 0 ? [] : [command.flagHeadings ? `**${heading}**` : '', flagTable(own)]
+    }),
     common.length === 0 ? '' : `[Common flags](#common-flags): ${common.join(' ')}.`,
-    notes === '' ? '' : fenced('text', notes),
   ]
 }
 
@@ -52,11 +76,13 @@ function shellBlocks(source: Source): string[] {
     '`raft-p2p repl`, `demo` and `join --repl` open the shell. Its commands are case-insensitive. Quote a key with spaces: `PUT "a key" value`.',
     table(
       ['command', 'aliases', 'what it does'],
-      SHELL_COMMANDS.map(({ usage, aliases = [], help }) => [
-        code(usage),
-        aliases.map(code).join(', '),
-        help,
-      ]),
+      SHELL_COMMANDS.flatMap((command) =>
+        helpRows(command).map(({ usage, help }) => [
+          code(usage),
+          (command.aliases ?? []).map(code).join(', '),
+          help,
+        ]),
+      ),
     ),
     `The shell of \`demo\` also controls its nodes: ${ofDemo.map(code).join(', ')}.`,
   ]
@@ -67,14 +93,8 @@ export function commandsPage(source: Source): Page {
   return {
     title: 'Command reference',
     blocks: [
-      '`raft-p2p <command> --help` prints the same text. The commands of [the shell](#the-shell) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
-      table(
-        ['command', 'what it does'],
-        COMMANDS.map((command) => {
-          const name = nameOf(command)
-          return [`[${name}](#${name.replaceAll(' ', '-')})`, command.help]
-        }),
-      ),
+      '`raft-p2p <command> [action] --help` prints the same text. Commands have [other spellings](../guide/commands.md#actions-and-spellings) too. The commands of [the shell](#the-shell) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
+      linkTable('command', TABLE),
       '## Common flags',
       flagTable([...common]),
       table(
@@ -88,7 +108,7 @@ export function commandsPage(source: Source): Page {
         ],
       ),
       '## Commands',
-      ...COMMANDS.flatMap(sectionOf),
+      ...TABLE.flatMap(sectionOf),
       ...shellBlocks(source),
     ],
     problems: [],

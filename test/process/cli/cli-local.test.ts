@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { COMMANDS, HELP_SECTIONS } from '../../../cli/table.ts'
+import { HELP_SECTIONS, TABLE } from '../../../cli/table.ts'
 import { JOIN_FLAGS } from '../../../options/config.ts'
 import { VERSION } from '../../../options/version.ts'
 import {
@@ -46,7 +46,7 @@ cli('--help names every command of the table and no other', async () => {
   const names = [...help.stdout.matchAll(/^ {2}([a-z0-9]+)(\|client)?( |$)/gm)].map(
     (match) => match[1],
   )
-  const first = COMMANDS.map(({ usage }) => usage.split(' ')[0])
+  const first = TABLE.map(({ usage }) => usage.split(' ')[0])
   assert.ok(first.length > 20)
   assert.equal(names, Object.values(HELP_SECTIONS).flat(), 'each stands in its section')
   assert.equal(names.sort(), [...new Set([...first, 'help'])].sort())
@@ -54,14 +54,15 @@ cli('--help names every command of the table and no other', async () => {
 })
 
 cli(
-  'the help of a command names its forms, each flag with its default, and the units',
+  'the help of a command names its actions, each flag with its default, and the units',
   async () => {
     const members = (await raft(['members', '--help'])).stdout
     for (const verb of ['add', 'remove', 'promote', 'replace']) {
-      assert.match(members, new RegExp(`^  members ${verb} <id>.* {2}\\S`, 'm'))
+      assert.match(members, new RegExp(`^  ${verb} <id>.* {2}\\S`, 'm'))
     }
-    assert.match(members, /--timeout <D> +give up after this time \(default: 10s\)/)
-    assert.match(members, /^D is a duration/m)
+    const remove = (await raft(['members', 'remove', '--help'])).stdout
+    assert.match(remove, /--timeout <D> +give up after this time \(default: 10s\)/)
+    assert.match(remove, /^D is a duration/m)
     const join = (await raft(['join', '--help'])).stdout
     for (const { flag, default: shown } of JOIN_FLAGS) {
       const at = join.indexOf(`--${flag} `)

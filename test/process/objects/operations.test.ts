@@ -315,7 +315,7 @@ async function passRepair(nodes: readonly NodeProcess[], keys: Credentials): Pro
 operations('--lose-data is only for removals', async () => {
   const { code, stderr } = await raft(['members', 'promote', '1', '--lose-data'])
   assert.is(code, 2)
-  assert.match(stderr, '--lose-data is for members remove and members replace')
+  assert.match(stderr, '--lose-data is for members replace and members remove')
 })
 
 operations.run()

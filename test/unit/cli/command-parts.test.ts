@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { Latencies } from '../../../cli/cluster/latencies.ts'
 import { offersFor } from '../../../cli/help/completion.ts'
 import { JoinStory } from '../../../cli/node/join-story.ts'
-import { COMMANDS } from '../../../cli/table.ts'
+import { TABLE } from '../../../cli/table.ts'
 import { takeDirectory } from '../../../directory/directory.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { demoPathPrefix } from '../../../locate/demo-folders.ts'
@@ -18,8 +18,8 @@ const parts = suite('parts of commands')
 
 parts('completion offers commands, actions, flags, choices and contexts', () => {
   const offered = (line: string) =>
-    offersFor(COMMANDS, line.split(' '), () => ['shop']).map(([word]) => word)
-  assert.equal(new Set(offered('')), new Set(COMMANDS.map(({ usage }) => usage.split(' ')[0])))
+    offersFor(TABLE, line.split(' '), () => ['shop']).map(([word]) => word)
+  assert.equal(new Set(offered('')), new Set(TABLE.map(({ usage }) => usage.split(' ')[0])))
   for (const [line, words] of Object.entries({
     'snapshot ': ['save', 'restore', 'from-etcd'],
     'snapshot restore file --na': ['--name'],
@@ -29,6 +29,15 @@ parts('completion offers commands, actions, flags, choices and contexts', () => 
     'get k --context ': ['local', 'shop'],
     'context use s': ['shop'],
     'cheat lo': ['lock'],
+    'context rm s': ['shop'],
+    'functions logs shop --s': ['--since'],
+    'functions remove shop --s': [],
+    'function --s': ['--since'],
+    'lock ': ['list', 'break'],
+    'lock job ': [],
+    'members remove ': [],
+    'help mem': ['members'],
+    'help members re': ['replace', 'remove'],
     'members --data ': [],
     'lock a -- ls --': [],
   }))

@@ -46,6 +46,8 @@ shell('each line asks for its operation', async () => {
     ['.members promote "a name" --dry-run', 'members.promote', { id: 'a name', dryRun: true }],
     ['members replace 2 4', 'members.replace', { id: '2', with: '4' }],
     ['members replace 2', 'members.replace', { id: '2' }],
+    ['member rm 4', 'members.remove', { id: '4' }],
+    ['members --dry-run remove 4', 'members.remove', { id: '4', dryRun: true }],
     ['leader transfer 2', 'leader.transfer', { to: '2' }],
     ['leader transfer', 'leader.transfer', {}],
     ['config max-voters 7', 'config.set', { settings: { 'max-voters': '7' } }],
@@ -138,6 +140,8 @@ shell('what cannot be meant is a usage error, and what is refused says so', asyn
   for (const line of [
     'members demote 4',
     'members add',
+    'members add 4 --lose-data',
+    'members ls 4',
     'members remove 1 2',
     'members replace 1 2 3',
     'leader elect',

@@ -19,7 +19,7 @@ test('a typo gets a suggestion, and HELP takes a command', async () => {
   const options = { dotCommands: { '.kill': { help: 'kill a node', run: async () => {} } } }
   const { err } = await batch(
     lab,
-    'GTE a\n.kil\nkill leader\nbuckets\nhelp pt\ndle a\nxyzzy',
+    'GTE a\n.kil\nkill leader\nbuckt\nhelp pt\ndle a\nxyzzy',
     options,
   )
   assert.equal(err.match(/(?<=Did you mean )\S+(?=\?)/g), [
@@ -31,16 +31,29 @@ test('a typo gets a suggestion, and HELP takes a command', async () => {
   ])
   const { out } = await batch(lab, 'help put\nHELP kill', options)
   assert.equal(out.match(/^\S+/gm), ['PUT', '.kill'])
+  const actions = await batch(lab, 'help leases\nHELP member rm')
+  assert.equal(actions.out.match(/^[A-Z]+ [A-Z]+/gm), [
+    ...['LEASE GRANT', 'LEASE KEEPALIVE', 'LEASE REVOKE', 'LEASE LIST'],
+    'MEMBERS REMOVE',
+  ])
 })
 
 test("completion knows the command line's words and flags", async () => {
-  const lines = ['buc', 'BUCKET cr', 'functions logs a --si', 'd1 m', 'help und']
+  const lines = [
+    'buc',
+    'BUCKET cr',
+    'functions logs a --si',
+    'd1 m',
+    'help und',
+    'users sh',
+    'lease k',
+  ]
   const all = await Promise.all(
     lines.map((line) => complete(line, { client: null as never, dotCommands: new Map() })),
   )
   assert.equal(
     all.flatMap(({ hits }) => hits),
-    ['bucket ', 'create ', '--since ', 'migrate ', 'undo '],
+    ['bucket ', 'create ', '--since ', 'migrate ', 'undo ', 'show ', 'keepalive '],
   )
 })
 

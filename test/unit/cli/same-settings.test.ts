@@ -9,11 +9,13 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { failureOf, type Invocation, type Io } from '../../../cli/command.ts'
-import { COMMANDS, type CommandSpec } from '../../../cli/table.ts'
+import { type CommandSpec, commandsOf, nameOf } from '../../../cli/declaration.ts'
+import { TABLE } from '../../../cli/table.ts'
 import { saveContexts, withContext } from '../../../locate/saved-contexts.ts'
 import { envNameOf } from '../../../options/config.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
+const COMMANDS = TABLE.flatMap(commandsOf)
 const FOLDER = temporaryDirectory()
 const fileWith = (name: string, text: string): string => {
   writeFileSync(`${FOLDER}/${name}`, text)
@@ -25,7 +27,13 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   put: ['k', 'v'],
   append: ['k', 'v'],
   cas: ['k', 'old', 'new'],
-  lease: ['list'],
+  'lease grant': ['10s'],
+  'lease keepalive': ['1'],
+  'lease revoke': ['1'],
+  'config set': ['max-voters=3'],
+  'alerts set': ['http://127.0.0.1:9'],
+  'domain add': ['a.example'],
+  'domain remove': ['a.example'],
   deploy: ['f'],
   'd1 migrate': [
     fileWith('wrangler.json', '{"d1_databases":[{"binding":"DB","migrations_dir":"."}]}'),
@@ -39,7 +47,7 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'bucket remove': ['films'],
   'bucket set': ['films'],
   'bucket cors': ['films'],
-  undo: ['keys', 'k'],
+  'undo files': ['films'],
   'backup restore': [fileURLToPath(new URL('../../fixtures/backup-1/target', import.meta.url))],
   'files put': ['-', 'films/k'],
   'files get': ['films/k', `${FOLDER}/fetched`],
@@ -51,13 +59,15 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
 const FLAGS: Readonly<Record<string, Invocation['flags']>> = {
   deploy: { rollback: true },
   'backup restore': { 'key-file': fileWith('key', 'the key of the fixture') },
+  'layout set': { zone: 'a' },
+  'user grant': { read: ['a/'] },
   'bucket set': { 'max-objects': '1' },
 }
 /**
  * `context add` saves flags, and reads no variable. `join` prints what it has read:
  * cli/inputs.test.ts.
  */
-const OTHERS = ['context', 'join']
+const OTHERS = ['context add', 'join']
 
 interface Setting {
   readonly flag: string
@@ -78,8 +88,6 @@ const SETTINGS: readonly Setting[] = [
   { flag: 'context', value: 'absent', failure: /there is no context absent/ },
 ]
 const CONFIG_KEYS = ['topic-file', 'default-topic-file', 'data']
-
-const nameOf = ({ usage }: CommandSpec): string => usage.replace(/ [<[].*/, '')
 
 interface Way {
   readonly flags?: Invocation['flags']

@@ -10,7 +10,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocketServer } from 'ws'
 import type { Io, Run } from '../../../cli/command.ts'
-import { COMMANDS, type CommandSpec } from '../../../cli/table.ts'
+import type { CommandSpec } from '../../../cli/declaration.ts'
+import { TABLE } from '../../../cli/table.ts'
 import { type CombinedDiscovery, discover } from '../../../discovery/all.ts'
 import { createNode, type LocalNode } from '../../../node/node.ts'
 import { newKeyPair } from '../../../options/key-pair.ts'
@@ -78,15 +79,15 @@ async function run(
 }
 
 function declared(name: string): CommandSpec {
-  return COMMANDS.find(({ usage }) => usage.startsWith(`${name} `)) as CommandSpec
+  return TABLE.find(({ usage }) => usage.startsWith(`${name} `)) as CommandSpec
 }
 
 const commands = {
   get: () => declared('get').load([]),
   put: () => declared('put').load([]),
   status: async () => (await import('../../../cli/cluster/cluster.ts')).status,
-  members: async () => (await import('../../../cli/cluster/cluster.ts')).members,
-  config: async () => (await import('../../../cli/cluster/cluster.ts')).config,
+  members: async () => (await import('../../../cli/cluster/cluster.ts')).listMembers,
+  config: async () => (await import('../../../cli/cluster/cluster.ts')).setConfig,
   snapshotSave: async () => (await import('../../../cli/data/snapshot-save.ts')).save,
 }
 
@@ -151,7 +152,7 @@ discovered('whoever answers discovery gets no token', async () => {
     [commands.get, ['k']],
     [commands.put, ['k', 'v']],
     [commands.status, []],
-    [commands.config, ['set', 'max-voters=7']],
+    [commands.config, ['max-voters=7']],
     [commands.snapshotSave, [`${temporaryDirectory()}/backup`]],
   ] as const) {
     const before = seen.length
@@ -196,7 +197,7 @@ discovered('a real cluster is found, and somebody in between reads nothing', asy
   assert.equal(await run(host, commands.get, [key]), { code: 0, stdout: value })
   assert.match((await run(host, commands.status, [])).stdout, /leader/)
   assert.match((await run(host, commands.members, [])).stdout, /leader/)
-  assert.is((await run(host, commands.config, ['set', 'max-voters=7'])).code, 0)
+  assert.is((await run(host, commands.config, ['max-voters=7'])).code, 0)
   const file = `${temporaryDirectory()}/backup`
   assert.match((await run(host, commands.snapshotSave, [file])).stdout, /^OK .*sha256/)
   assert.ok(seen.length > 0)

@@ -1,0 +1,122 @@
+/**
+ * Parses a command line with the commander package, and prints the help. It sets up only the
+ * command that the line names, because the flags of all commands would slow the start.
+ */
+import { Command, CommanderError, Option } from 'commander'
+import { VERSION } from '../options/version.ts'
+import { EXIT, type Invocation, type Io } from './command.ts'
+import { collectValues, invocationOf } from './command-line.ts'
+import { type CommandSpec, commandsOf, type Entry, nameOf, wordOf } from './declaration.ts'
+import { flagName, flagSections } from './flags.ts'
+import { helpBelow } from './help/help-text.ts'
+import { missingAction, unknownAction, unknownCommand } from './help/unknown.ts'
+import { type Route, routeOf } from './route.ts'
+import { HELP_SECTIONS, TABLE } from './table.ts'
+
+const DESCRIPTION =
+  'Strongly consistent keys, locks, S3 files and Workers apps, on a few machines that share one secret'
+
+/**
+ * Throws UsageError, or CommanderError. The latter means that the help, the version or, without
+ * `--json`, an error has been printed.
+ */
+export async function parseCommandLine(
+  argv: readonly string[],
+  io: Io,
+): Promise<{ readonly spec: CommandSpec; readonly invocation: Invocation }> {
+  const json = argv.includes('--json')
+  const program = new Command('raft-p2p')
+    .description(DESCRIPTION)
+    .version(VERSION)
+    .exitOverride()
+    .configureOutput({
+      writeOut: (text) => io.stdout.write(text),
+      writeErr: (text) => io.stderr.write(text),
+      outputError: (text, write) => json || write(text),
+    })
+  const route = routeOf(argv, TABLE)
+  if (route === undefined) return withoutCommand(program, argv)
+  const { entry, spec, words } = route
+  if (spec === undefined) return withoutAction(program, route, json)
+  const command = addCommand(program, spec)
+  // The flags of the other actions are parsed too, so that an error can say where they belong.
+  for (const flag of commandsOf(entry).flatMap(({ flags }) => Object.keys(flags))) {
+    if (!command.options.some(({ long }) => long === `--${flagName(flag)}`))
+      command.addOption(optionOf(flag, '').hideHelp())
+  }
+  program.parse([command.name(), ...words], { from: 'user' })
+  return { spec, invocation: await invocationOf({ entry, spec }, command, io) }
+}
+
+function addCommand(program: Command, spec: CommandSpec): Command {
+  const name = nameOf(spec)
+  const command = program
+    .command(spec.usage.replace(name, 'command'))
+    .name(name)
+    .description(spec.help)
+    .showHelpAfterError(`See: raft-p2p ${name} --help`)
+    .addHelpText('after', () => helpBelow(spec))
+    .action(() => {})
+  if (spec.alias !== undefined) command.alias(spec.alias)
+  for (const [heading, flags] of flagSections(spec)) {
+    for (const [flag, help] of flags)
+      command.addOption(optionOf(flag, help).helpGroup(`${heading}:`))
+  }
+  return command
+}
+
+function optionOf(flag: string, help: string): Option {
+  const [name, takes] = flag.split(' ')
+  const names = name === 'follow' ? '-f, --follow' : `--${name}`
+  if (takes === undefined) return new Option(names, help)
+  return collectValues(new Option(`${names} ${takes.startsWith('[') ? takes : `<${takes}>`}`, help))
+}
+
+/** Prints the version or the list of commands, or refuses the first word. */
+function withoutCommand(program: Command, argv: readonly string[]): never {
+  for (const [heading, names] of Object.entries(HELP_SECTIONS)) {
+    for (const entry of names.flatMap((name) => TABLE.filter((one) => wordOf(one) === name)))
+      addListed(program, entry).helpGroup(heading)
+  }
+  const help = new Command('help').usage('help [command] [action]')
+  program.commandsGroup('More:').addHelpCommand(help.description('print the help of a command'))
+  program.on('command:*', ([word = '']: readonly string[]) => {
+    throw unknownCommand(word, TABLE)
+  })
+  if (argv.length === 0) {
+    program.outputHelp()
+    throw new CommanderError(EXIT.usage, 'usage', 'no command was given')
+  }
+  program.parse(argv, { from: 'user' })
+  return program.help({ error: true })
+}
+
+/** Prints the version or the list of a command's actions, or refuses the action. */
+function withoutAction(program: Command, route: Route, json: boolean): never {
+  const { entry, words, action, asksHelp } = route
+  // This prints the version, if the line asks for it.
+  program.parseOptions([...words])
+  if (action !== undefined && !asksHelp) throw unknownAction(action, entry)
+  if (json && !asksHelp) throw missingAction(entry)
+  const { actions = [] } = entry
+  const group = program
+    .command(wordOf(entry))
+    .usage(actions.some(({ isDefault }) => isDefault) ? '[action] [options]' : '<action> [options]')
+    .description(entry.help)
+    .helpCommand(false)
+    .helpOption(false)
+    .commandsGroup('Actions:')
+  if (!('load' in entry)) group.addHelpText('after', helpBelow(entry))
+  for (const one of actions) addListed(group, one)
+  return group.help({ error: !asksHelp })
+}
+
+/** Adds a line to the list in `--help`, such as `put <key> <value...>`. */
+function addListed(parent: Command, entry: Entry): Command {
+  parent.configureHelp({ subcommandTerm: (command) => command.usage() })
+  const names = [wordOf(entry), entry.alias ?? []].flat().join('|')
+  return parent
+    .command(wordOf(entry))
+    .usage(entry.usage.replace(nameOf(entry), names))
+    .description('isDefault' in entry ? `${entry.help} (default)` : entry.help)
+}

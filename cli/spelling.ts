@@ -1,0 +1,57 @@
+/**
+ * Finds the command or action that a typed word means, on the command line and in the shell. A
+ * declared name or alias always wins over another spelling, so `backup ls` is not `backup list`.
+ */
+import { type CommandSpec, type Entry, wordOf } from './declaration.ts'
+
+const SYNONYMS: readonly (readonly string[])[] = [
+  ['list', 'ls'],
+  ['remove', 'rm'],
+]
+
+/**
+ * A command with actions is a noun, and is accepted in the singular and in the plural. Other
+ * commands are not: `keys` must not run `key`, which makes a key pair.
+ */
+export function entryNamed<One extends Entry>(
+  word: string,
+  entries: readonly One[],
+): One | undefined {
+  return (
+    declaredAs(word, entries) ??
+    entries.find((entry) => {
+      const name = wordOf(entry)
+      const isNoun = entry.actions !== undefined
+      return areSynonyms(word, name) || (isNoun && (word === `${name}s` || `${word}s` === name))
+    })
+  )
+}
+
+/**
+ * An action is accepted in any letter case, and a plural also in the singular. No plural is formed:
+ * `user tokens ada` reads like a listing, but `user token ada` ends her token.
+ */
+export function actionNamed(
+  typed: string,
+  actions: readonly CommandSpec[],
+): CommandSpec | undefined {
+  const word = typed.toLowerCase()
+  return (
+    declaredAs(word, actions) ??
+    actions.find((action) => {
+      const name = wordOf(action)
+      return areSynonyms(word, name) || (word.length > 2 && `${word}s` === name)
+    })
+  )
+}
+
+export function declaredAs<One extends Entry>(
+  word: string,
+  entries: readonly One[],
+): One | undefined {
+  return entries.find((entry) => wordOf(entry) === word || entry.alias === word)
+}
+
+function areSynonyms(one: string, other: string): boolean {
+  return SYNONYMS.some((words) => words.includes(one) && words.includes(other))
+}

@@ -2,7 +2,7 @@
  * How a function's process is started on each runtime. Node and Deno let it read its own program
  * only, write no file and start no process.
  */
-import { resolve } from 'node:path'
+import { delimiter, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HEAD_BYTES_MAX } from './http-server.ts'
 import { NOT_ON_BUN } from './store/record.ts'
@@ -12,7 +12,7 @@ import { NOT_ON_BUN } from './store/record.ts'
  * before it confines the process.
  */
 const TRUST_PATHS = ['NODE_EXTRA_CA_CERTS', 'DENO_CERT', 'SSL_CERT_FILE']
-const TRUST_SETTINGS = ['SSL_CERT_DIR', 'NODE_USE_SYSTEM_CA', 'DENO_TLS_CA_STORE']
+const TRUST_SETTINGS = ['NODE_USE_SYSTEM_CA', 'DENO_TLS_CA_STORE']
 const TRUST_FLAGS = ['--use-openssl-ca', '--use-system-ca']
 
 /**
@@ -35,6 +35,10 @@ export function childEnvironment(): NodeJS.ProcessEnv {
   for (const name of TRUST_SETTINGS) if (env[name]) passed[name] = env[name]
   // Make the paths absolute, because the child has another working directory.
   for (const name of TRUST_PATHS) if (env[name]) passed[name] = resolve(env[name])
+  if (env.SSL_CERT_DIR) {
+    const folders = env.SSL_CERT_DIR.split(delimiter).filter(Boolean)
+    passed.SSL_CERT_DIR = folders.map((folder) => resolve(folder)).join(delimiter)
+  }
   // Deno's `fetch` reads only DENO_CERT.
   if (passed.NODE_EXTRA_CA_CERTS) passed.DENO_CERT ??= passed.NODE_EXTRA_CA_CERTS
   return passed

@@ -8,7 +8,9 @@ import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { invariant } from '../../base/pure/assert.ts'
+import { systemPath } from '../../base/system-path.ts'
 import { childEnvironment } from '../child-command.ts'
+import { withSystemStore } from './config/authorities.ts'
 import { type Struct, writeConfig } from './config/capnp.ts'
 import { CONTROL_SOCKET, type Plan } from './config/config.ts'
 import { FileGuard } from './folder/file-guard.ts'
@@ -81,7 +83,12 @@ export class WorkerdChild {
     const command = [binary, 'serve', path, '--experimental', '--verbose', '--control-fd=4']
     const child = spawn('/bin/sh', ['-c', WITH_LIFELINE, folder, ...command], {
       cwd: folder,
-      env: { ...childEnvironment(), TZ: 'UTC', TMPDIR: folder },
+      env: {
+        ...withSystemStore(childEnvironment(), folder),
+        PATH: systemPath(),
+        TZ: 'UTC',
+        TMPDIR: folder,
+      },
       detached: true,
     })
     this.#child = child

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
-import { rootCertificates } from 'node:tls'
+import { outboundTls } from './authorities.ts'
 import type { Struct } from './capnp.ts'
 
 const LOCAL = ['local', '0.0.0.0/8']
@@ -28,11 +28,7 @@ export function outboundNetwork(own = ownAddresses()): Struct {
   return {
     allow: ['network'],
     deny: [...LOCAL, ...Object.values(METADATA), ...new Set(hosts)],
-    // `trustBrowserCas` reads the system's store, which a slim container lacks.
-    tlsOptions: {
-      trustBrowserCas: true,
-      trustedCertificates: [...new Set([...rootCertificates, ...extraAuthorities()])],
-    },
+    tlsOptions: outboundTls(),
   }
 }
 
@@ -49,15 +45,6 @@ export function ownAddresses(read = textOf): string[] {
     ...leaves.flatMap((leaf) => (leaf.includes('/32 host LOCAL') ? leaf.split('\n', 1) : [])),
     ...digits.map((address) => address.replace(/.{4}(?!$)/g, '$&:')),
   ]
-}
-
-function extraAuthorities(): string[] {
-  return ['NODE_EXTRA_CA_CERTS', 'DENO_CERT'].flatMap(
-    (name) =>
-      textOf(process.env[name] ?? '').match(
-        /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g,
-      ) ?? [],
-  )
 }
 
 /** Returns '' for a file that cannot be read. */

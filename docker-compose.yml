@@ -11,6 +11,8 @@ services:
       RAFT_P2P_TOPIC_FILE: ${RAFT_P2P_TOPIC_FILE:-}
       # Without either, the first container makes a random topic here and the others read it.
       RAFT_P2P_DEFAULT_TOPIC_FILE: /data/topic
+      # `RAFT_P2P_FUNCTIONS=false` in `.env` runs none.
+      RAFT_P2P_FUNCTIONS: ${RAFT_P2P_FUNCTIONS:-true}
       # After `raft-p2p leave` the container idles, so that `restart` does not bring it back as a new member.
       RAFT_P2P_STAY_LEFT: "true"
     deploy:
@@ -20,6 +22,8 @@ services:
       - "127.0.0.1:7700-7709:7700"
       # S3. A request needs the keys of a user: `docker compose exec node raft-p2p bucket access` makes them.
       - "127.0.0.1:7780-7789:7780"
+      # Deployed functions, without authentication. docs/operating/deploy.md shows how to deploy one.
+      - "127.0.0.1:7790-7799:7790"
     volumes:
       - data:/data
     cap_drop: [ALL]

@@ -1,9 +1,9 @@
 /**
  * `npm run test:containers [-- COUNT]` builds the compose file and scales it: the containers are
  * one cluster with a secret that only they know and no rights that they don't need; a write at one
- * is read at the others; and after `down` and a plain `up` the identities and the data are what
- * they were. It is a compose project of its own, and removes its containers, volume and image
- * however it ends.
+ * is read at the others; a stateful app keeps its data when any one is killed; and after `down` and
+ * a plain `up` the identities and the data are what they were. It is a compose project of its own,
+ * and removes its containers, volume and image however it ends.
  */
 
 import { strict as assert } from 'node:assert'
@@ -28,6 +28,7 @@ const SINGLE = `${PROJECT}-single`
 const COUNT_DEFAULT = 3
 const COUNT = Number(process.argv[2] ?? COUNT_DEFAULT)
 const NODE = 'ws://127.0.0.1:7700'
+const APP = resolve('test/fixtures/stateful-app')
 
 function names(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${PROJECT}-node-${i + 1}`)
@@ -54,6 +55,7 @@ function enterProject(): void {
     COMPOSE_PROJECT_NAME: PROJECT,
     COMPOSE_FILE: files.join(delimiter),
     COMPOSE_PROFILES: '',
+    RAFT_P2P_FUNCTIONS: '',
     RAFT_P2P_NODES: '',
     RAFT_P2P_TOPIC: '',
     RAFT_P2P_TOPIC_FILE: '',
@@ -101,14 +103,70 @@ function identities(all: readonly NodeStatus[]): string[] {
   return all.map((status) => `${status.memberId} ${status.nodeId}`).sort()
 }
 
+function addressOf(container: string): string {
+  const format = '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}'
+  return docker('inspect', '-f', format, container).trim()
+}
+
+function publishedAddressOf(container: string, port: number): string {
+  const address = docker('port', container, `${port}`).trim()
+  assert.match(address, /^127\.0\.0\.1:\d+$/, 'a port is published on loopback only')
+  return address
+}
+
+/**
+ * An engine without iptables and without its proxy reserves published ports, and forwards nothing.
+ */
+function forwardsPorts(container: string): Promise<boolean> {
+  const signal = AbortSignal.timeout(5000 * patience())
+  return fetch(`http://${publishedAddressOf(container, 7700)}/healthz`, { signal }).then(
+    () => true,
+    () => false,
+  )
+}
+
+/** Asks the app from this machine, until it answers. A start may change the container's address. */
+function askApp(container: string, path: string): Promise<unknown> {
+  const published = publishedAddressOf(container, 7790)
+  const url = `http://${isForwarded ? published : `${addressOf(container)}:7790`}/fn/stateful/${path}`
+  let last = ''
+  const ask = async (): Promise<string | false> => {
+    const answer = await fetch(url, { signal: AbortSignal.timeout(10_000 * patience()) })
+    last = await answer.text()
+    return answer.ok && last
+  }
+  const attempt = () => ask().catch(() => false as const)
+  return eventually(() => `an answer from ${url}: ${last}`, attempt).then(JSON.parse)
+}
+
+/** The lines of docs/operating/deploy.md that deploy a folder of the host. */
+function deployApp(): void {
+  for (const command of [['deploy'], ['d1', 'migrate']]) {
+    const container = ['compose', 'run', '--rm', '-v', `${APP}:/project`, 'node']
+    docker(...container, ...command, '/project', '--connect', 'ws://node:7700')
+  }
+}
+
+/** A database moves only when its owner ends, so killing each container in turn kills the owner. */
+async function assertAppSurvives(all: readonly string[]): Promise<void> {
+  for (const victim of all) {
+    assert.equal(await askApp(victim, `d1-write/${victim}?kept`), 'kept')
+    docker('kill', victim)
+    for (const other of all.filter((one) => one !== victim)) {
+      assert.equal(await askApp(other, `d1-read/${victim}`), 'kept', `without ${victim}`)
+    }
+    docker('start', victim)
+    await agreed(all)
+  }
+}
+
 /**
  * The status of a request to `container`, sent by another one or by the engine's host, as through a
  * published port. Under Docker Desktop that host is a virtual machine, so the request comes from a
  * container in its network.
  */
 function answerOf(container: string, from: string | null, token?: string): number {
-  const format = '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}'
-  const url = `http://${docker('inspect', '-f', format, container).trim()}:7700/v1/status`
+  const url = `http://${addressOf(container)}:7700/v1/status`
   const headers: Record<string, string> =
     token === undefined ? {} : { authorization: `Bearer ${token}` }
   const script = `fetch('${url}', { headers: ${JSON.stringify(headers)} }).then((a) => console.log(a.status))`
@@ -190,7 +248,7 @@ async function assertStatefulFunction(): Promise<void> {
   docker('rm', '--force', '--volumes', SINGLE)
   docker(
     ...['run', '--detach', '--name', SINGLE, '--read-only', '--tmpfs', '/tmp', '--network', 'none'],
-    ...['--cap-drop', 'ALL', '-v', `${resolve('test/fixtures/stateful-app')}:/project:ro`, IMAGE],
+    ...['--cap-drop', 'ALL', '-v', `${APP}:/project:ro`, IMAGE],
     ...['join', randomTopic(), '--expect', '1', '--dht', 'off', '--functions'],
   )
   const logs = () => spawnSync('docker', ['logs', SINGLE], { encoding: 'utf8' })
@@ -247,6 +305,13 @@ assertS3(first)
 assertNoTopicInImage()
 console.log('a random topic, no rights, and no way in without a token')
 
+const isForwarded = await forwardsPorts(first)
+if (!isForwarded)
+  console.log("this engine forwards no published port: using the containers' addresses")
+deployApp()
+await assertAppSurvives(containers)
+console.log('an app with D1 answers on the host, and keeps its data when any container is killed')
+
 docker('compose', 'down', '-t', '10')
 up(COUNT === COUNT_DEFAULT ? {} : { RAFT_P2P_NODES: String(COUNT) })
 assert.deepEqual(running(), containers)
@@ -255,6 +320,7 @@ assert.equal(after[0]?.clusterId, before[0]?.clusterId, 'the same cluster after 
 assert.deepEqual(identities(after), identities(before), 'the same identities after down and up')
 const value = docker('exec', first, 'raft-p2p', 'get', 'pizzatoppings', '--connect', NODE)
 assert.equal(value, 'pepperoni cheddar', 'the data is still there')
+for (const name of containers) assert.equal(await askApp(first, `d1-read/${name}`), 'kept')
 console.log('identities and data survived down and a plain up')
 
 const more = { RAFT_P2P_NODES: String(COUNT + 1) }

@@ -2,3 +2,5 @@
 services:
   node:
     image: ${COMPOSE_PROJECT_NAME}
+    # `up --wait` gives up at the first verdict "unhealthy", which a busy machine would cause.
+    healthcheck: { timeout: 30s, retries: 10 }

@@ -6,9 +6,10 @@
  * A slot is a numbered data directory under the user's data folder, which a node takes when
  * `--data` is not given.
  */
-import { homedir } from 'node:os'
+
 import { join, resolve } from 'node:path'
 import { isTemporaryName } from '../base/files/atomic-file.ts'
+import { homeFolder } from '../base/files/home.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
 import type { Disk, HostDisk } from './disk.ts'
@@ -101,7 +102,7 @@ export function dataRoot(
 ): string {
   const own = env.RAFT_P2P_DATA_ROOT
   if (own !== undefined && own !== '') return resolve(own)
-  const home = env.HOME !== undefined && env.HOME !== '' ? env.HOME : homedir()
+  const home = homeFolder(env)
   if (platform === 'darwin') return join(home, 'Library', 'Application Support')
   const xdg = env.XDG_DATA_HOME
   // The XDG specification says to ignore a relative path.

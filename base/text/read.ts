@@ -3,9 +3,9 @@
  * pipe or device.
  */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { CommandError } from '../command-error.ts'
+import { homeFolder } from '../files/home.ts'
 import { decodeText } from './decode.ts'
 
 const KIB = 1024
@@ -38,7 +38,7 @@ export const INPUT_BYTES_MAX = {
  * kept data in it.
  */
 export function expandHome(path: string): string {
-  return /^~($|[/\\])/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path
+  return /^~($|[/\\])/.test(path) && !existsSync(path) ? join(homeFolder(), path.slice(1)) : path
 }
 
 /**

@@ -6,12 +6,14 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtempSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { writeWhole } from '../../base/files/atomic-file.ts'
+import { inTemporaryFolder } from '../../base/files/temporary-folder.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { demoPathPrefix } from '../../locate/demo-folders.ts'
 import { S3_PORT } from '../../options/config.ts'
@@ -64,7 +66,7 @@ export class DemoCluster {
 
   /** Resolves when all nodes listen; the caller waits for a leader. */
   static async start(): Promise<DemoCluster> {
-    const folder = await mkdtemp(demoPathPrefix(dataRoot()))
+    const folder = inTemporaryFolder(() => mkdtempSync(demoPathPrefix(dataRoot())))
     const cluster = new DemoCluster(folder, demoEnvironment(folder))
     try {
       await cluster.#start()

@@ -5,10 +5,11 @@
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdtempSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { inTemporaryFolder } from '../../base/files/temporary-folder.ts'
 import { DEMO_FOLDER_PREFIX } from '../../locate/demo-folders.ts'
 import { randomTopic } from '../../options/topic.ts'
 import { CommandError } from '../command.ts'
@@ -31,7 +32,9 @@ const LOG_LINES_KEPT = 20
  * reaches it by mistake.
  */
 export async function startDevNode(): Promise<DevNode> {
-  const folder = await mkdtemp(join(tmpdir(), `${DEMO_FOLDER_PREFIX}dev-`))
+  const folder = inTemporaryFolder((parent) =>
+    mkdtempSync(join(parent, `${DEMO_FOLDER_PREFIX}dev-`)),
+  )
   const directory = join(folder, 'node')
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('RAFT_P2P_'))
   const own = { RAFT_P2P_TOPIC: randomTopic(), RAFT_P2P_DATA_ROOT: folder, [LIFELINE_ENV]: folder }

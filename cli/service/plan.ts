@@ -1,5 +1,5 @@
 /** Decides what `service install` sets up: whose node, with which data, topic and flags. */
-import { userInfo } from 'node:os'
+import { type UserInfo, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Owner } from '../../base/files/owner.ts'
 import { toHex } from '../../base/pure/hex.ts'
@@ -95,13 +95,23 @@ export function lowestPortOf({ listen, s3, functions, https, httpPort }: NodeOpt
   return Math.min(...addresses.flatMap((one) => (typeof one === 'object' && one?.port) || []))
 }
 
+function ownUser(): UserInfo<string> {
+  try {
+    return userInfo()
+  } catch {
+    throw new UsageError(
+      `a service needs a user with a name, but uid ${process.getuid?.()} has none`,
+    )
+  }
+}
+
 /** The node keeps its user, so that its data need not move, and that user's commands find it. */
 function accountOf(
   invocation: Invocation,
   { isSystem }: Systemd,
   before: Installed | null,
 ): Account {
-  const [{ env }, own] = [invocation.io, userInfo()]
+  const [{ env }, own] = [invocation.io, ownUser()]
   const wanted =
     textFlag(invocation, 'run-as') ??
     (isSystem ? (before?.user ?? env.SUDO_USER) : null) ??

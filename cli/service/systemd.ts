@@ -1,8 +1,8 @@
 /** The service manager of the caller: the system's for root, and otherwise the user's own. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { homeFolder } from '../../base/files/home.ts'
 import { CommandError, type Io } from '../command.ts'
 import { type Installed, installedIn } from './unit.ts'
 
@@ -13,8 +13,9 @@ export function userUnitOf(env: Io['env']): string {
   return join(configFolderOf(env), 'systemd/user', UNIT)
 }
 
-function configFolderOf({ XDG_CONFIG_HOME: folder, HOME }: Io['env']): string {
-  return folder?.startsWith('/') ? folder : join(HOME || homedir(), '.config')
+function configFolderOf(env: Io['env']): string {
+  const folder = env.XDG_CONFIG_HOME
+  return folder?.startsWith('/') ? folder : join(homeFolder(env), '.config')
 }
 
 export function textAt(path: string): string | null {

@@ -3,7 +3,7 @@
  * that cannot start.
  */
 
-import { tmpdir } from 'node:os'
+import { inTemporaryFolder } from '../../base/files/temporary-folder.ts'
 import type { Source, WorkerdModule, WorkerdSource } from '../store/source.ts'
 import { WorkerdChild } from './child.ts'
 import { planOf } from './config/config.ts'
@@ -30,7 +30,7 @@ export async function handlersOnWorkerd(
   const probed = main?.type === 'esModule' ? [probeOf(main), ...modules] : modules
   const child = new WorkerdChild()
   try {
-    child.makeFolder(tmpdir())
+    inTemporaryFolder((parent) => child.makeFolder(parent))
     await child.start({ binary, plan: planOf(version, { modules: probed, exports }, '{}'), output })
   } finally {
     child.kill()

@@ -7,6 +7,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { systemPath } from '../../base/system-path.ts'
 import { dataRoot } from '../../directory/directory.ts'
 
 const NEWLINE = 0x0a
@@ -132,7 +133,7 @@ function openPipes(): { readonly own: Ends; readonly theirs: Ends } {
   const folder = makePipeFolder()
   try {
     const [input, output] = [join(folder, 'input'), join(folder, 'output')]
-    execFileSync('mkfifo', [input, output])
+    execFileSync('mkfifo', [input, output], { env: { PATH: systemPath() } })
     // A pipe opens for writing only while it has a reader.
     const reader = openSync(input, O_RDONLY | O_NONBLOCK)
     const own = {

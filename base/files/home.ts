@@ -1,0 +1,19 @@
+/** The user's home folder, also for a user who has none. */
+import { homedir } from 'node:os'
+
+/** By convention this folder never exists. Debian gives it to system accounts. */
+const NO_HOME = '/nonexistent'
+
+/**
+ * A uid without HOME or a passwd entry, as in `docker run --user`, has no home. It finds no files
+ * there and can write none, and all else works.
+ */
+export function homeFolder(
+  env: Readonly<Record<string, string | undefined>> = process.env,
+): string {
+  try {
+    return env.HOME || homedir() || NO_HOME
+  } catch {
+    return NO_HOME
+  }
+}

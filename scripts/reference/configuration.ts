@@ -36,6 +36,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   XDG_DATA_HOME: 'See `RAFT_P2P_DATA_ROOT`. A relative path is ignored.',
   HOME: 'See `RAFT_P2P_DATA_ROOT`.',
   PATH: 'Passed on to deployed functions. So are the variables for [certificate authorities](../operating/functions.md#certificate-authorities), and no others.',
+  SSL_CERT_DIR: null,
   NODE_OPTIONS: 'Deployed functions inherit `--use-openssl-ca` and `--use-system-ca` from it.',
   NO_COLOR: 'Any value turns colours off.',
   TERM: '`dumb` turns progress bars off.',
@@ -45,6 +46,8 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_ELECT_TOKEN: 'Set by `elect` for the command that it runs: the fencing token.',
   RAFT_P2P_DEMO_FOLDER: null,
   SUDO_USER: 'The default of `service install --run-as`.',
+  XDG_CONFIG_HOME:
+    "The folder for the unit and the topic of a user's service. Default: `~/.config`.",
   RAFT_P2P_IN_SHELL: null,
 }
 

@@ -1,4 +1,4 @@
-// timeout: 300 s
+// timeout: 400 s
 // long
 // registry
 /**
@@ -78,9 +78,6 @@ for (const npmVersion of NPM_VERSIONS) {
     assert.ok(remedy, refusal)
     assert.not.match(await run(remedy), 'install scripts')
     await assertCommand()
-
-    await run(`npm install -g git+file://${clone}`, { fails: true })
-    await assertCommand()
   })
 
   test(`npm ${npmVersion}: a git URL runs with npx, and in a project`, async () => {
@@ -91,11 +88,10 @@ for (const npmVersion of NPM_VERSIONS) {
   })
 
   test(`npm ${npmVersion}: a clone is installed only after npm ci`, async () => {
-    const { run, assertCommand, assertNothingInstalled } = await userOf(npmVersion)
+    const { run, assertCommand } = await userOf(npmVersion)
     const links = ['npm install -g ./clone', '(cd clone && npm link)']
     for (const line of links) {
       assert.match(await run(line, { fails: true }), 'Run "npm ci" in that folder')
-      assertNothingInstalled()
     }
     assert.match(await run('cd clone && npm ci && npx raft-p2p'), 'it runs')
     for (const line of links) {

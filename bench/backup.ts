@@ -11,14 +11,14 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { askFiles } from '../client/file-requests.ts'
 import { fileWith } from '../test/process/etcd/programs.ts'
-import { DiskCluster } from '../test/process/objects/disk-cluster.ts'
-import { asAdmin } from '../test/process/objects/s3-cluster.ts'
+import { DiskCluster } from '../test/support/process/disk-cluster.ts'
 import {
   cleanUp,
   Running,
   runtimeCommand,
   temporaryDirectory,
 } from '../test/support/process/harness.ts'
+import { asAdmin } from '../test/support/process/s3-cluster.ts'
 import { memoryMb } from './machine.ts'
 import { fillCatalog } from './objects/stopped-node.ts'
 import { inTurns } from './objects/turns.ts'

@@ -15,8 +15,11 @@ import { crc32 } from 'node:zlib'
 import { CHUNK_BYTES, chunkName } from '../objects/catalog/records.ts'
 import { pathOf } from '../objects/chunks/own-copies.ts'
 import { S3_PORT } from '../options/config.ts'
-import { leading } from '../test/process/etcd/programs.ts'
-import { DiskCluster } from '../test/process/objects/disk-cluster.ts'
+import { Disk } from '../test/process/objects/soak-disk.ts'
+import { DiskCluster } from '../test/support/process/disk-cluster.ts'
+import { cleanUp, eventually } from '../test/support/process/harness.ts'
+import { leading } from '../test/support/process/leading.ts'
+import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
 import {
   addUser,
   asAdmin,
@@ -24,10 +27,7 @@ import {
   type Credentials,
   endpointOf,
   raw,
-} from '../test/process/objects/s3-cluster.ts'
-import { Disk } from '../test/process/objects/soak-disk.ts'
-import { cleanUp, eventually } from '../test/support/process/harness.ts'
-import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
+} from '../test/support/process/s3-cluster.ts'
 import { cpuMs, quiet } from './machine.ts'
 import { rateOf } from './objects/clients.ts'
 import { fillCatalog } from './objects/stopped-node.ts'

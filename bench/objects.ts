@@ -9,8 +9,8 @@
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
-import { startS3Cluster } from '../test/process/objects/s3-cluster.ts'
 import { cleanUp } from '../test/support/process/harness.ts'
+import { startS3Cluster } from '../test/support/process/s3-cluster.ts'
 import { memoryMb, quiet } from './machine.ts'
 import { rateOf, roundTrip, type Send, type Target } from './objects/clients.ts'
 import { startGarage } from './objects/garage.ts'

@@ -11,14 +11,14 @@ import {
   startApps,
 } from '../test/process/functions/workerd/app-cluster.ts'
 import { costlyRequests, MANY_CORS_HEADERS } from '../test/process/objects/costly-requests.ts'
+import { cleanUp } from '../test/support/process/harness.ts'
 import {
   addUser,
   asAdmin,
   endpointOf,
   type RawRequest,
   raw,
-} from '../test/process/objects/s3-cluster.ts'
-import { cleanUp } from '../test/support/process/harness.ts'
+} from '../test/support/process/s3-cluster.ts'
 import { cpuMs } from './machine.ts'
 
 const GROWTH_MAX = 25

@@ -1,8 +1,8 @@
 /** The noisy neighbour's loads on the S3 API. */
 import { randomBytes } from 'node:crypto'
 import { connect } from '../../client/node.ts'
-import { addUser, raw } from '../../test/process/objects/s3-cluster.ts'
 import { statusOf, TOPIC } from '../../test/support/process/harness.ts'
+import { addUser, raw } from '../../test/support/process/s3-cluster.ts'
 import { rateOf, roundTrip, type Target } from '../objects/clients.ts'
 
 const SMALL_OBJECTS = 2000

@@ -8,7 +8,7 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { crc32 } from 'node:zlib'
 import aws4 from 'aws4'
-import { beginRaw, type Credentials } from '../../test/process/objects/s3-cluster.ts'
+import { beginRaw, type Credentials } from '../../test/support/process/s3-cluster.ts'
 
 export interface Target {
   readonly endpoints: readonly string[]

@@ -7,6 +7,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
 import { ChunkLostError } from '../../../protocol/errors.ts'
+import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import {
   eventually,
   http,
@@ -18,9 +19,9 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { fileWith, leading } from '../etcd/programs.ts'
-import { canMount, DiskCluster, removeAll, smallDisk } from '../objects/disk-cluster.ts'
-import { asAdmin, chunkFilesOf, startS3Cluster } from '../objects/s3-cluster.ts'
+import { leading } from '../../support/process/leading.ts'
+import { asAdmin, chunkFilesOf, startS3Cluster } from '../../support/process/s3-cluster.ts'
+import { fileWith } from '../etcd/programs.ts'
 import { variablesOf } from '../objects/s3-programs.ts'
 
 const onDisks = canMount() ? test : test.skip

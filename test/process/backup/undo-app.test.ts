@@ -5,9 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, Running, runtimeCommand } from '../../support/process/harness.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { story } from '../../support/story.ts'
 import { type AppNode, projectOf, startApps } from '../functions/workerd/app-cluster.ts'
-import { asAdmin } from '../objects/s3-cluster.ts'
 import { ledgerProject, upTo } from './ledger-app.ts'
 
 const step = story(test)

@@ -4,10 +4,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import { eventually } from '../../support/process/harness.ts'
+import { asAdmin, chunkFilesOf, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 import { areInstalled } from '../etcd/programs.ts'
-import { canMount, DiskCluster, removeAll, smallDisk } from '../objects/disk-cluster.ts'
-import { asAdmin, chunkFilesOf, endpointOf, raw } from '../objects/s3-cluster.ts'
 import { outputOf, rcloneAt, startProgram } from '../objects/s3-programs.ts'
 
 const withRclone = areInstalled('rclone') ? test : test.skip

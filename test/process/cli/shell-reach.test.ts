@@ -4,9 +4,9 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { http, raft, temporaryDirectory } from '../../support/process/harness.ts'
+import { startS3Node } from '../../support/process/s3-cluster.ts'
 import { fileWith } from '../etcd/programs.ts'
 import { STATEFUL_APP } from '../functions/workerd/app-cluster.ts'
-import { startS3Node } from '../objects/s3-cluster.ts'
 import { cleanUpDemos, DEMO_COMMAND, DemoProcess } from './demo-process.ts'
 
 test.after.each(cleanUpDemos)

@@ -16,7 +16,7 @@ import {
   Running,
   runtimeCommand,
 } from '../../support/process/harness.ts'
-import { mountDisk } from '../machines/file-store.ts'
+import { mountDisk } from '../../support/process/mount-disk.ts'
 
 const advice = suite('advice')
 let scene = new Scene()

@@ -19,8 +19,8 @@ import {
   ROOT,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { endpointOf, raw, sdkClient, startS3Node } from '../../support/process/s3-cluster.ts'
 import { AppNode } from '../functions/workerd/app-cluster.ts'
-import { endpointOf, raw, sdkClient, startS3Node } from '../objects/s3-cluster.ts'
 import { outputOf } from './versions.ts'
 
 const FIXTURES = join(ROOT, 'test/fixtures/v3')

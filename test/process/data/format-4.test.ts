@@ -28,9 +28,15 @@ import {
   ROOT,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import {
+  asAdmin,
+  endpointOf,
+  raw,
+  sdkClient,
+  startS3Node,
+} from '../../support/process/s3-cluster.ts'
 import { fileWith } from '../etcd/programs.ts'
 import { AppNode } from '../functions/workerd/app-cluster.ts'
-import { asAdmin, endpointOf, raw, sdkClient, startS3Node } from '../objects/s3-cluster.ts'
 import { pageAt } from './domain-page.ts'
 import { outputOf } from './versions.ts'
 

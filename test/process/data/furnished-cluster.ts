@@ -13,8 +13,8 @@ import {
   putUntilAcknowledged,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { type Credentials, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 import { AppNode, STATEFUL_APP, startApps } from '../functions/workerd/app-cluster.ts'
-import { type Credentials, endpointOf, raw } from '../objects/s3-cluster.ts'
 
 interface Kind {
   write(cluster: FurnishedCluster, name: string): Promise<unknown>

@@ -13,10 +13,16 @@ import { askFiles } from '../../../client/file-requests.ts'
 import { bodyOf, DOMAIN, FAR_CRON } from '../../fixtures/v4/contents.ts'
 import { NAMED_CERTIFICATES } from '../../support/network/certificate.ts'
 import { eventually, temporaryDirectory } from '../../support/process/harness.ts'
+import {
+  addUser,
+  asAdmin,
+  type Credentials,
+  endpointOf,
+  raw,
+} from '../../support/process/s3-cluster.ts'
 import { haveRelease } from '../../support/release.ts'
 import { fileWith } from '../etcd/programs.ts'
 import type { AppNode } from '../functions/workerd/app-cluster.ts'
-import { addUser, asAdmin, type Credentials, endpointOf, raw } from '../objects/s3-cluster.ts'
 import { pageAt } from './domain-page.ts'
 import { Bucket, endTraffic, upgradeUnderTraffic } from './upgrade-traffic.ts'
 import { dataOf, outputOf, type Version } from './versions.ts'

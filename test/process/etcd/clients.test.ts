@@ -19,7 +19,8 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { areInstalled, fileWith, leading, startEndpoints, succeed, tlsFlags } from './programs.ts'
+import { leading } from '../../support/process/leading.ts'
+import { areInstalled, fileWith, startEndpoints, succeed, tlsFlags } from './programs.ts'
 
 const judge = suite('etcd3 and Traefik')
 let cluster: Awaited<ReturnType<typeof startEndpoints>>

@@ -14,10 +14,11 @@ import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../support/etcd-requests.ts'
 import type { Message } from '../../support/grpc.ts'
 import { cleanUp, raft } from '../../support/process/harness.ts'
+import { leading } from '../../support/process/leading.ts'
 import { SEED } from '../../support/seed.ts'
 import { story } from '../../support/story.ts'
 import { CHOSEN_BY_SERVER, Judged } from './judged.ts'
-import { areInstalled, leading, startEndpoints, startEtcd } from './programs.ts'
+import { areInstalled, startEndpoints, startEtcd } from './programs.ts'
 
 const REQUESTS = Number(process.env.ETCD_REQUESTS ?? 1500)
 const WATCHES_MAX = 6

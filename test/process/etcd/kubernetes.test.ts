@@ -13,11 +13,11 @@ import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import { cleanUp, eventually, Running, temporaryDirectory } from '../../support/process/harness.ts'
+import { leading } from '../../support/process/leading.ts'
 import { story } from '../../support/story.ts'
 import {
   areInstalled,
   fileWith,
-  leading,
   prints,
   run,
   startEndpoints,

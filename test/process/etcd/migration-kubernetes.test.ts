@@ -19,8 +19,9 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { leading } from '../../support/process/leading.ts'
 import { story } from '../../support/story.ts'
-import { areInstalled, fileWith, leading, run, startEtcd, succeed, tlsFlags } from './programs.ts'
+import { areInstalled, fileWith, run, startEtcd, succeed, tlsFlags } from './programs.ts'
 
 const PODS = 200
 const WAIT_MS = 120_000

@@ -17,8 +17,9 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { leading } from '../../support/process/leading.ts'
 import { story } from '../../support/story.ts'
-import { areInstalled, leading, startEndpoints, succeed } from './programs.ts'
+import { areInstalled, startEndpoints, succeed } from './programs.ts'
 
 /** The least that later versions of Patroni accept. */
 const TTL_SECONDS = 20

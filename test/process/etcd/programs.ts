@@ -2,11 +2,11 @@
  * The real programs that judge the etcd API, and the clusters they run against. `.ci/run` puts them
  * on the PATH.
  */
+
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort } from '../../support/free-port.ts'
-import { GrpcClient } from '../../support/grpc.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import {
   eventually,
@@ -16,6 +16,7 @@ import {
   Running,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { leading } from '../../support/process/leading.ts'
 
 /** False after printing the reason for a skip. */
 export function areInstalled(...programs: readonly string[]): boolean {
@@ -71,27 +72,6 @@ export async function startEndpoints(
   }
   await leading(nodes)
   return { nodes, urls: await Promise.all(nodes.map((node) => node.url())) }
-}
-
-/** Waits until all answer a read and name one of them as the leader. With or without `tlsFlags`. */
-export function leading(nodes: readonly NodeProcess[]): Promise<NodeProcess> {
-  const statusOf = async (node: NodeProcess) => {
-    const client = new GrpcClient(await node.url(), { ca: AUTHORITY, ...LOCAL_CERTIFICATE })
-    const { code } = await client.call('KV/Range', { key: Buffer.from('any') })
-    const { response } =
-      code === 0 ? await client.call('Maintenance/Status') : { response: undefined }
-    client.close()
-    return response
-  }
-  return eventually(
-    () => `a leader\n${nodes.map((node) => node.running.tail())}`,
-    async () => {
-      const all = await Promise.all(nodes.map(statusOf))
-      const leader = all[0]?.leader
-      if (leader === undefined || all.some((one) => one?.leader !== leader)) return false
-      return nodes[all.findIndex((one) => one.header.member_id === leader)]
-    },
-  )
 }
 
 export function fileWith(text: string, name = 'file'): string {

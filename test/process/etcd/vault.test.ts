@@ -12,7 +12,8 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { areInstalled, fileWith, leading, startEndpoints } from './programs.ts'
+import { leading } from '../../support/process/leading.ts'
+import { areInstalled, fileWith, startEndpoints } from './programs.ts'
 
 const judge = suite('Vault')
 const test = areInstalled('vault') ? judge : judge.skip

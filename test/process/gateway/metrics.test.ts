@@ -27,9 +27,9 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { endpointOf } from '../../support/process/s3-cluster.ts'
 import { story } from '../../support/story.ts'
 import { read } from '../../tidy/source.ts'
-import { endpointOf } from '../objects/s3-cluster.ts'
 
 const page = read('docs/operating/metrics.md')
 const alerts = read('docs/metrics/alerts.yml')

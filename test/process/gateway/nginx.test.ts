@@ -23,7 +23,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { addUser, asAdmin, endpointOf, raw } from '../objects/s3-cluster.ts'
+import { addUser, asAdmin, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 import {
   type Call,
   eventsThrough,

@@ -31,9 +31,9 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { addUser, asAdmin, type Credentials, endpointOf } from '../../support/process/s3-cluster.ts'
 import { SEED } from '../../support/seed.ts'
 import { rounds } from '../../support/short-run.ts'
-import { addUser, asAdmin, type Credentials, endpointOf } from '../objects/s3-cluster.ts'
 import { DELIVERIES, type Delivery, relayTo } from './delivery.ts'
 import { HttpClient } from './http.ts'
 import { S3_READERS, S3_WRITERS, type S3Client, signed } from './s3-ways.ts'

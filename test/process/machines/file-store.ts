@@ -1,8 +1,7 @@
 /** A machine of the file store in examples/files, for tests and the benchmark. */
-import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -140,19 +139,6 @@ export class StoreMachine {
     }
     return eventually(() => `${question.slice(0, 2)}: ${last}\n${this.running.tail()}`, ask, 90_000)
   }
-}
-
-/**
- * Makes a disk of this size at `path`, and returns what removes it. Null, with the reason to skip,
- * where that is not permitted.
- */
-export function mountDisk(path: string, bytes: number): (() => void) | null {
-  mkdirSync(path, { recursive: true })
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes}`, 'tmpfs', path]).status === 0) {
-    return () => void spawnSync('umount', ['--lazy', path])
-  }
-  console.log('SKIP tmpfs mount: not permitted here')
-  return null
 }
 
 export function hashOf(bytes: Uint8Array | string): string {

@@ -9,7 +9,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { patience } from '../../support/patience.ts'
 import { cleanUp, eventually, raft, temporaryDirectory } from '../../support/process/harness.ts'
-import { hashOf, mountDisk, STORE_FOLDER, StoreMachine } from './file-store.ts'
+import { mountDisk } from '../../support/process/mount-disk.ts'
+import { hashOf, STORE_FOLDER, StoreMachine } from './file-store.ts'
 
 const MB = 1_000_000
 const flags = ['--chunk', `${MB}`, '--keep', `${2 * patience()}`]

@@ -9,7 +9,8 @@ import { appendFileSync, chmodSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { cleanUp, eventually, raft, temporaryDirectory } from '../../support/process/harness.ts'
-import { hashOf, mountDisk, type StoreMachine } from './file-store.ts'
+import { mountDisk } from '../../support/process/mount-disk.ts'
+import { hashOf, type StoreMachine } from './file-store.ts'
 import { Files, runTrial, type Trial } from './files-trial.ts'
 
 /** More than the buffers between a store and a reader that has paused. */

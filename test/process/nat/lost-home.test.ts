@@ -16,6 +16,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { leading } from '../../support/process/leading.ts'
 import {
   createNatLab,
   type NatHost,
@@ -23,8 +24,13 @@ import {
   type NatMachine,
   natLabAllowed,
 } from '../../support/process/nat-lab.ts'
-import { leading } from '../etcd/programs.ts'
-import { addUser, asAdmin, type Credentials, type RawRequest, raw } from '../objects/s3-cluster.ts'
+import {
+  addUser,
+  asAdmin,
+  type Credentials,
+  type RawRequest,
+  raw,
+} from '../../support/process/s3-cluster.ts'
 import type { Home } from './shared-file.ts'
 
 const inLab = natLabAllowed() ? test : test.skip

@@ -12,7 +12,13 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import type { NatMachine } from '../../support/process/nat-lab.ts'
-import { addUser, asAdmin, chunkFilesOf, type RawRequest, raw } from '../objects/s3-cluster.ts'
+import {
+  addUser,
+  asAdmin,
+  chunkFilesOf,
+  type RawRequest,
+  raw,
+} from '../../support/process/s3-cluster.ts'
 
 const CHUNKS = 3
 

@@ -12,7 +12,6 @@ import { chunkName } from '../../../objects/catalog/records.ts'
 import { REQUEST_FIELDS } from '../../../objects/native/file-session.ts'
 import { ROUTES } from '../../../objects/s3/routes.ts'
 import { cleanUp, eventually, http, type NodeProcess } from '../../support/process/harness.ts'
-import { linkOf, postOf } from '../../support/s3-forms.ts'
 import {
   addUser,
   asAdmin,
@@ -21,7 +20,8 @@ import {
   chunkFilesOf,
   raw,
   startS3Cluster,
-} from './s3-cluster.ts'
+} from '../../support/process/s3-cluster.ts'
+import { linkOf, postOf } from '../../support/s3-forms.ts'
 
 const access = suite('access to objects')
 let cluster: Awaited<ReturnType<typeof startS3Cluster>>

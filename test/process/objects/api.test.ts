@@ -6,7 +6,7 @@ import { ChecksumAlgorithm, type ListObjectsV2Output, type S3 } from '@aws-sdk/c
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, list } from '../../support/process/harness.ts'
-import { chunkFilesOf, raw, sdkClient, startS3Cluster } from './s3-cluster.ts'
+import { chunkFilesOf, raw, sdkClient, startS3Cluster } from '../../support/process/s3-cluster.ts'
 
 const api = suite('the S3 API')
 const MIB = 1024 * 1024

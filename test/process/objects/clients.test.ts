@@ -18,9 +18,10 @@ import {
   type Running,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { areInstalled, fileWith, leading } from '../etcd/programs.ts'
+import { leading } from '../../support/process/leading.ts'
+import { sdkClient, startS3Cluster } from '../../support/process/s3-cluster.ts'
+import { areInstalled, fileWith } from '../etcd/programs.ts'
 import { type FailoverRelay, openFailoverRelay } from './failover-relay.ts'
-import { sdkClient, startS3Cluster } from './s3-cluster.ts'
 import {
   ATTEMPTS,
   outputOf,

@@ -22,9 +22,15 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import {
+  asAdmin,
+  chunkFilesOf,
+  raw,
+  sdkClient,
+  startS3Cluster,
+} from '../../support/process/s3-cluster.ts'
 import { story } from '../../support/story.ts'
 import { onTerminal } from '../cli/terminal.ts'
-import { asAdmin, chunkFilesOf, raw, sdkClient, startS3Cluster } from './s3-cluster.ts'
 
 const MIB = 1024 * 1024
 const test = suite('commands for buckets and files')

@@ -1,6 +1,7 @@
 /** Requests that cost a careless server far more than their size. `scale` 1 is near the limits. */
+
+import type { RawRequest } from '../../support/process/s3-cluster.ts'
 import { BOUNDARY, FORM_TYPE, formOf } from '../../support/s3-forms.ts'
-import type { RawRequest } from './s3-cluster.ts'
 
 /**
  * The status of the answer, and the request. It is signed by a user of `bucket` unless it

@@ -6,13 +6,13 @@ import { readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import {
   eventually,
   putUntilAcknowledged,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { canMount, DiskCluster, removeAll, smallDisk } from './disk-cluster.ts'
-import { chunkFilesOf } from './s3-cluster.ts'
+import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { Disk } from './soak-disk.ts'
 
 const onDisks = canMount() ? test : test.skip

@@ -5,8 +5,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import type { NodeProcess } from '../../support/process/harness.ts'
-import { leading } from '../etcd/programs.ts'
-import { endpointOf } from './s3-cluster.ts'
+import { leading } from '../../support/process/leading.ts'
+import { endpointOf } from '../../support/process/s3-cluster.ts'
 
 export interface FailoverRelay {
   readonly endpoint: string

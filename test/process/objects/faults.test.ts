@@ -21,8 +21,7 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { mountDisk } from '../machines/file-store.ts'
-import { flipBit, readIfPresent } from './chunk-damage.ts'
+import { mountDisk } from '../../support/process/mount-disk.ts'
 import {
   addUser,
   asAdmin,
@@ -33,7 +32,8 @@ import {
   type RawRequest,
   raw,
   startS3Node,
-} from './s3-cluster.ts'
+} from '../../support/process/s3-cluster.ts'
+import { flipBit, readIfPresent } from './chunk-damage.ts'
 
 const faults = suite('objects through faults')
 const DISK_BYTES = 600e6

@@ -5,10 +5,16 @@ import { appendFileSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import { agreed, eventually, NodeProcess, put } from '../../support/process/harness.ts'
+import {
+  addUser,
+  asAdmin,
+  chunkFilesOf,
+  endpointOf,
+  sdkClient,
+} from '../../support/process/s3-cluster.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
-import { canMount, DiskCluster, removeAll, smallDisk } from './disk-cluster.ts'
-import { addUser, asAdmin, chunkFilesOf, endpointOf, sdkClient } from './s3-cluster.ts'
 
 const MIB = 1024 * 1024
 const METADATA = { 'x-amz-meta-note': 'n'.repeat(1900) }

@@ -5,6 +5,7 @@ import { basename, join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ranked } from '../../../objects/chunks/ranking.ts'
+import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import {
   agreed,
   eventually,
@@ -12,10 +13,9 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { chunkFilesOf, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { onTerminal } from '../cli/terminal.ts'
-import { canMount, DiskCluster, removeAll, smallDisk } from './disk-cluster.ts'
-import { chunkFilesOf, endpointOf, raw } from './s3-cluster.ts'
 
 test.after.each(removeAll)
 const namesOn = (node: NodeProcess) => chunkFilesOf(node).map((path) => basename(path))

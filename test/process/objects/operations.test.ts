@@ -32,7 +32,7 @@ import {
   raw,
   startS3Cluster,
   startS3Node,
-} from './s3-cluster.ts'
+} from '../../support/process/s3-cluster.ts'
 
 /** An object of this size is one chunk. */
 const BYTES = 100_000

@@ -9,11 +9,11 @@ import { connect } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
+import { BUILD, DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
 import { eventually } from '../../support/process/harness.ts'
+import { addUser, asAdmin, beginRaw, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 import { type AppNode, STATEFUL_APP, startApps } from '../functions/workerd/app-cluster.ts'
 import { costlyRequests, MANY_CORS_HEADERS } from './costly-requests.ts'
-import { BUILD, DiskCluster, removeAll } from './disk-cluster.ts'
-import { addUser, asAdmin, beginRaw, endpointOf, raw } from './s3-cluster.ts'
 
 test.after.each(removeAll)
 

@@ -10,8 +10,8 @@ import {
   Running,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { type Credentials, raw } from '../../support/process/s3-cluster.ts'
 import { fileWith } from '../etcd/programs.ts'
-import { type Credentials, raw } from './s3-cluster.ts'
 
 export const PROGRAM_MS_MAX = 4 * DEADLINE_MS
 /** The programs' usual three attempts may all fall into the election on a slow machine. */

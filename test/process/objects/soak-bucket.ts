@@ -6,7 +6,7 @@ import { strict as assert } from 'node:assert'
 import { hash } from 'node:crypto'
 import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
 import type { Operation } from '../../sim/history.ts'
-import { type Credentials, type RawRequest, raw } from './s3-cluster.ts'
+import { type Credentials, type RawRequest, raw } from '../../support/process/s3-cluster.ts'
 
 export const BUCKET = 'soak'
 

@@ -6,8 +6,8 @@ import { strict as assert } from 'node:assert'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '../../../node/raft/random.ts'
 import { eventually } from '../../support/process/harness.ts'
+import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { flipBit } from './chunk-damage.ts'
-import { chunkFilesOf } from './s3-cluster.ts'
 import { administer, type Machine, RECOVERY_MS, type SoakCluster } from './soak-cluster.ts'
 
 export interface Scene {

@@ -5,11 +5,11 @@ import { Agent } from 'node:http'
 import { Upload } from '@aws-sdk/lib-storage'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
 import { http, raft } from '../../support/process/harness.ts'
+import { type Credentials, endpointOf, raw, sdkClient } from '../../support/process/s3-cluster.ts'
 import { FORM_TYPE, formOf, linkOf, policyFields } from '../../support/s3-forms.ts'
 import { fileWith } from '../etcd/programs.ts'
-import { DiskCluster, removeAll } from './disk-cluster.ts'
-import { type Credentials, endpointOf, raw, sdkClient } from './s3-cluster.ts'
 
 const cluster = await DiskCluster.of([{ env: { RAFT_P2P_S3_DOMAIN: 's3.test,photos.own.test' } }])
 const [endpoint, keys] = [await endpointOf(cluster.n(1)), cluster.credentials as Credentials]

@@ -7,11 +7,11 @@ import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
 import { closeBrowser, hasBrowser, openPage } from '../../support/browser.ts'
 import { freePort } from '../../support/free-port.ts'
+import { DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
 import { runtimeCommand } from '../../support/process/harness.ts'
+import { endpointOf, raw } from '../../support/process/s3-cluster.ts'
 import { areInstalled } from '../etcd/programs.ts'
 import { exampleOf, nginxInstalled, startNginx } from '../gateway/nginx.ts'
-import { DiskCluster, removeAll } from './disk-cluster.ts'
-import { endpointOf, raw } from './s3-cluster.ts'
 import { outputOf, startProgram } from './s3-programs.ts'
 
 const cluster = await DiskCluster.of([{}])

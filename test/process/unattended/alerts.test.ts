@@ -19,8 +19,8 @@ import {
   raft,
   TOPIC,
 } from '../../support/process/harness.ts'
+import { startS3Cluster } from '../../support/process/s3-cluster.ts'
 import { areInstalled, fileWith } from '../etcd/programs.ts'
-import { startS3Cluster } from '../objects/s3-cluster.ts'
 
 test.after.each(cleanUp)
 

@@ -14,7 +14,7 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { raw, startS3Cluster } from '../objects/s3-cluster.ts'
+import { raw, startS3Cluster } from '../../support/process/s3-cluster.ts'
 
 const HOSTILE = '<script>document.title = "stored page"</script>'
 

@@ -4,8 +4,14 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../../support/free-port.ts'
-import { BUILD, canMount, DiskCluster, removeAll, smallDisk } from '../../objects/disk-cluster.ts'
-import { addUser, asAdmin } from '../../objects/s3-cluster.ts'
+import {
+  BUILD,
+  canMount,
+  DiskCluster,
+  removeAll,
+  smallDisk,
+} from '../../../support/process/disk-cluster.ts'
+import { addUser, asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, STATEFUL_APP, startApps } from '../workerd/app-cluster.ts'
 
 const onDisks = canMount() ? test : test.skip

@@ -8,7 +8,13 @@ import * as assert from 'uvu/assert'
 import { findWorkerd } from '../../../../functions/workerd/binary.ts'
 import { listFiles } from '../../../../functions/workerd/files.ts'
 import { cleanUp, eventually, Running } from '../../../support/process/harness.ts'
-import { addUser, asAdmin, type Credentials, endpointOf, raw } from '../../objects/s3-cluster.ts'
+import {
+  addUser,
+  asAdmin,
+  type Credentials,
+  endpointOf,
+  raw,
+} from '../../../support/process/s3-cluster.ts'
 import { type AppNode, projectOf, signalAll, startApps } from '../workerd/app-cluster.ts'
 
 const BUCKET = 'fn-stateful'

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { askFiles } from '../../../../client/file-requests.ts'
 import { listFiles } from '../../../../functions/workerd/files.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
-import { asAdmin } from '../../objects/s3-cluster.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, STATEFUL_APP, signalAll, startApps } from '../workerd/app-cluster.ts'
 
 test.after(cleanUp)

@@ -20,8 +20,8 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import { asAdmin } from '../../objects/s3-cluster.ts'
 import { AppNode } from '../workerd/app-cluster.ts'
 
 let app: AppNode

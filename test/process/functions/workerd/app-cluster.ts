@@ -21,8 +21,8 @@ import {
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import type { NatMachine } from '../../../support/process/nat-lab.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
-import { asAdmin } from '../../objects/s3-cluster.ts'
 import { childrenOf } from '../function-node.ts'
 
 export const STATEFUL_APP = join(ROOT, 'test/fixtures/stateful-app')

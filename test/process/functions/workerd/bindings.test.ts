@@ -12,7 +12,7 @@ import {
   TUNNEL_HEAD_BYTES,
 } from '../../../../protocol/host-ports.ts'
 import { cleanUp, eventually, get, put, QUICK_ELECTIONS } from '../../../support/process/harness.ts'
-import { asAdmin } from '../../objects/s3-cluster.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'
 
 const RAW = Uint8Array.from({ length: 256 }, (_, at) => at)

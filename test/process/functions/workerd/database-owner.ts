@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { getFile, listFiles } from '../../../../functions/workerd/files.ts'
 import { eventually } from '../../../support/process/harness.ts'
-import { asAdmin } from '../../objects/s3-cluster.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import type { AppNode } from './app-cluster.ts'
 
 const bucket = 'fn-stateful'

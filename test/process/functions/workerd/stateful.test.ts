@@ -8,8 +8,8 @@ import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import { LOCAL_CERTIFICATE } from '../../../support/network/certificate.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
+import { endpointOf, sdkClient } from '../../../support/process/s3-cluster.ts'
 import { fileWith } from '../../etcd/programs.ts'
-import { endpointOf, sdkClient } from '../../objects/s3-cluster.ts'
 import { useAllState } from './all-state.ts'
 import {
   type AppNode,

@@ -12,7 +12,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WORKERD_VERSION } from '../../../../functions/workerd/binary.ts'
 import { cleanUp, eventually, ROOT } from '../../../support/process/harness.ts'
-import { addUser, asAdmin, endpointOf, sdkClient } from '../../objects/s3-cluster.ts'
+import { addUser, asAdmin, endpointOf, sdkClient } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, projectOf, STATEFUL_APP, startApps } from './app-cluster.ts'
 
 const FOLDER = join(ROOT, 'test/fixtures/workerd-buckets')

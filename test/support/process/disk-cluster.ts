@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import type { NodeStatus, ObjectsStatus } from '../../../protocol/status.ts'
+import { haveRelease, type Release, releaseCli } from '../release.ts'
 import {
   cleanUp,
   DEADLINE_MS,
@@ -14,10 +15,9 @@ import {
   type NodeProcess,
   raft,
   temporaryDirectory,
-} from '../../support/process/harness.ts'
-import { haveRelease, type Release, releaseCli } from '../../support/release.ts'
-import { leading } from '../etcd/programs.ts'
-import { mountDisk } from '../machines/file-store.ts'
+} from './harness.ts'
+import { leading } from './leading.ts'
+import { mountDisk } from './mount-disk.ts'
 import {
   addUser,
   asAdmin,

@@ -11,15 +11,10 @@ import { S3, type S3ClientConfig } from '@aws-sdk/client-s3'
 import aws4 from 'aws4'
 import { askFiles } from '../../../client/file-requests.ts'
 import { type Client, connect } from '../../../client/node.ts'
-import { freePort } from '../../support/free-port.ts'
-import { AUTHORITY } from '../../support/network/certificate.ts'
-import {
-  type NodeOptions,
-  NodeProcess,
-  TOPIC,
-  temporaryDirectory,
-} from '../../support/process/harness.ts'
-import { leading } from '../etcd/programs.ts'
+import { freePort } from '../free-port.ts'
+import { AUTHORITY } from '../network/certificate.ts'
+import { type NodeOptions, NodeProcess, TOPIC, temporaryDirectory } from './harness.ts'
+import { leading } from './leading.ts'
 
 process.env.AWS_EC2_METADATA_DISABLED = 'true'
 

@@ -27,7 +27,8 @@ export function withRemedy(
 ): string {
   if (!DAMAGE_CODES.includes(code) || message.includes('`raft-p2p ')) return message
   const alone =
-    'restore a backup with `raft-p2p snapshot restore <file> --data <new directory>`, or keep the intact part with ' +
+    'restore a backup with `raft-p2p backup restore <target> --key-file <file> --data <new directory>`, or a snapshot file with ' +
+    '`raft-p2p snapshot restore <file> --data <new directory>`, or keep the intact part with ' +
     `\`${salvageCommand(directory)}\`, which first shows what is lost`
   const remedy = isAloneIn(disk, directory)
     ? `This node is the only member of its cluster, so no other node has the data: ${alone}.`

@@ -36,6 +36,7 @@ export async function salvageState(
   throw new StorageError(
     'storage-lost',
     'Nothing can be salvaged here: no snapshot can be read, and the beginning of the log is gone. Restore a backup with ' +
+      '`raft-p2p backup restore <target> --key-file <file> --data <new directory>`, or a snapshot file with ' +
       '`raft-p2p snapshot restore <file> --data <new directory>`.',
   )
 }

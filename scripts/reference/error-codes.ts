@@ -16,7 +16,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   compacted: 'The history has dropped a change of the keys that a watch or past read asks for.',
   'compare-failed': 'The condition of a write does not hold. Nothing was written.',
   'corrupt-log': 'The write-ahead log is damaged. The message names the file and the offset.',
-  'corrupt-snapshot': 'A snapshot or backup is damaged, or no snapshot fits the log.',
+  'corrupt-snapshot': 'A snapshot is damaged, or no snapshot fits the log.',
   demo: 'A node of `demo` did not start.',
   dev: 'The node of `dev` has ended, or does not run the function.',
   'disk-full': 'The disk has no room.',

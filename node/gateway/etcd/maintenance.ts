@@ -41,7 +41,7 @@ export const snapshot: Streaming<object> = async (rpc) => {
       if (!blob?.length)
         throw new Status(
           'internal',
-          'the node cannot read its snapshot file: check its disk, and take the backup from another node',
+          'the node cannot read its snapshot file: check its disk, and take the snapshot from another node',
         )
       at += blob.length
       hash.update(blob)

@@ -110,7 +110,7 @@ export const ROWS: readonly Row[] = [
   ['etcdserverpb.Cluster/MemberRemove', 'cluster/member/remove', instead('use `raft-p2p members remove`')],
   ['etcdserverpb.Cluster/MemberUpdate', 'cluster/member/update', instead('restart the node with `raft-p2p join --advertise`')],
   ['etcdserverpb.Cluster/MemberPromote', 'cluster/member/promote', instead('use `raft-p2p members promote`')],
-  ['etcdserverpb.Maintenance/Downgrade', 'maintenance/downgrade', instead('use `raft-p2p snapshot restore` with a backup of the older version')],
+  ['etcdserverpb.Maintenance/Downgrade', 'maintenance/downgrade', instead('use `raft-p2p snapshot restore` with a snapshot file of the older version')],
 ]
 
 const BY_GRPC_PATH = new Map(ROWS.map(([path, , method]) => [`/${path}`, method]))

@@ -82,12 +82,12 @@ export const HEADERS = {
   ETag: { schema: ETAG, description: 'the revision of the key' },
   'Raft-Lag-Ms': { schema: { type: 'integer' }, description: 'how old a stale answer may be' },
   'Raft-Role': { schema: TEXT, description: 'the role of the caller' },
-  'Raft-Cluster-Id': { schema: TEXT, description: 'the cluster id of the backup' },
+  'Raft-Cluster-Id': { schema: TEXT, description: 'the cluster id of the snapshot' },
   'Raft-Index': {
     schema: { type: 'integer' },
-    description: 'the last log index that the backup covers',
+    description: 'the last log index that the snapshot covers',
   },
-  'Raft-Snapshot-Sha256': { schema: TEXT, description: 'the SHA-256 of the backup, in hex' },
+  'Raft-Snapshot-Sha256': { schema: TEXT, description: 'the SHA-256 of the snapshot, in hex' },
   'Retry-After': { schema: { type: 'integer' }, description: 'in seconds' },
   'WWW-Authenticate': { schema: TEXT, description: 'asks for a token' },
 } as const satisfies Record<string, Json>

@@ -437,7 +437,7 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
       answer: json(object({ leaderId: orNull(COUNT), leaderUrl: orNull(TEXT), term: WHOLE })),
     },
     'GET /v1/snapshot': {
-      summary: 'a backup of the replicated state, without the data of larger objects',
+      summary: 'a snapshot of the replicated state, without the data of larger objects',
       answer: { 'application/octet-stream': {} },
       headers: ['Raft-Cluster-Id', 'Raft-Index', 'Raft-Snapshot-Sha256'],
       errors: ['disk-full'],

@@ -39,9 +39,6 @@ export async function invocationOf(
   const options = command.opts<Record<string, unknown>>()
   const flags: Record<string, unknown> = {}
   const ignored = ignoredFlags(nameOf(spec))
-  const accepted = command.options.filter(
-    ({ hidden, long = '' }) => !hidden || ignored.includes(long.slice(2)),
-  )
   for (const option of command.options) {
     const { long = '', hidden, negate } = option
     const value = options[option.attributeName()]
@@ -49,11 +46,11 @@ export async function invocationOf(
     const given = negate ? value === false || undefined : value
     if (!hidden) {
       flags[long.slice(2)] = Array.isArray(given)
-        ? flagValue(option, given, { name: command.name(), accepted, io })
+        ? flagValue(option, given, { command, io })
         : given
     } else if (given !== undefined) {
       const owners = ownersText(long, entry)
-      if (!accepted.includes(option))
+      if (!ignored.includes(long.slice(2)))
         throw new UsageError(`${long} is for ${owners}, not for ${nameOf(spec)}`)
       // A script may pass --yes to every command, and loses nothing where no question is asked.
       if (long !== '--yes') warn(io, `${long} has no effect here: it is for ${owners}`)
@@ -90,24 +87,20 @@ function ownersText(long: string, entry: Entry): string {
 function flagValue(
   { long = '', flags: declared }: Option,
   values: readonly string[],
-  {
-    name,
-    accepted,
-    io,
-  }: { readonly name: string; readonly accepted: readonly Option[]; readonly io: Io },
+  { command, io }: { readonly command: Command; readonly io: Io },
 ): string | readonly string[] {
   for (const text of values) {
     checkEncoding(text, long.slice(2), long)
     // Refuse a value that is itself a flag. With `$T` unset, `--token $T --json` would otherwise
     // take `--json` as the token.
-    const isFlag = accepted.some((other) => other.long === text)
+    const isFlag = command.options.some((other) => other.long === text)
     if (isFlag && !process.argv.includes(`${long}=${text}`)) {
       throw new UsageError(`${long} needs a value, and ${text} is a flag`)
     }
   }
   if (
     long === '--log-level' &&
-    name !== 'join' &&
+    command.name() !== 'join' &&
     !/^(debug|info|warn|error)$/.test(`${values.at(-1)}`)
   ) {
     warn(io, '--log-level has no effect: it takes debug, info, warn or error')

@@ -28,21 +28,15 @@ export function entryNamed<One extends Entry>(
 }
 
 /**
- * An action is accepted in any letter case, and a plural also in the singular. No plural is formed:
- * `user tokens ada` reads like a listing, but `user token ada` ends her token.
+ * An action is accepted in any letter case. Its number is not free: `user tokens ada` reads like a
+ * listing but would end her token, and `undo key a` would restore all keys that begin with `a`.
  */
 export function actionNamed(
   typed: string,
   actions: readonly CommandSpec[],
 ): CommandSpec | undefined {
   const word = typed.toLowerCase()
-  return (
-    declaredAs(word, actions) ??
-    actions.find((action) => {
-      const name = wordOf(action)
-      return areSynonyms(word, name) || (word.length > 2 && `${word}s` === name)
-    })
-  )
+  return declaredAs(word, actions) ?? actions.find((one) => areSynonyms(word, wordOf(one)))
 }
 
 export function declaredAs<One extends Entry>(

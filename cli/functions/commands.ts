@@ -56,6 +56,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       },
       {
         usage: 'functions logs <name>',
+        alias: 'log',
         help: 'print what a function has printed, on all machines',
         flags: {
           follow: 'print new lines until Ctrl-C',
@@ -103,8 +104,8 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
         load: async () => (await import('./functions.ts')).unset,
       },
       {
-        usage: 'functions allow <name> <HOST:PORT,...>',
-        help: 'let a function reach these addresses on its own machine; or none',
+        usage: 'functions allow <name> <addresses>',
+        help: 'let a function reach HOST:PORT,... on its own machine; or none',
         flags: CLIENT,
         load: async () => (await import('./functions.ts')).allow,
       },

@@ -46,6 +46,9 @@ test('ls, rm, singular and plural are accepted where the word is free', async ()
     'rm a': null,
     'user tokens ada': null,
     'files l': null,
+    'undo key a': null,
+    'undo file a/b': null,
+    'bucket acces a': null,
   }))
     assert.is((await parsed(line)).meaning, meaning, line)
 })
@@ -72,6 +75,11 @@ test("another action's flag is refused with the place where it belongs", async (
     (await parsed('user show a --read b')).stderr,
     '--read is for user add, user grant and user revoke, not for user show',
   )
+})
+
+test('no argument and no --dry-run is dropped', async () => {
+  for (const line of ['functions allow f a:1 b:2', 'layout accept-disk n1 --log-level --dry-run'])
+    assert.is((await parsed(line)).code, 2, line)
 })
 
 test('with --json a missing action is an error, and no help is printed', async () => {

@@ -6,13 +6,13 @@ const NO_HOME = '/nonexistent'
 
 /**
  * A uid without HOME or a passwd entry, as in `docker run --user`, has no home. It finds no files
- * there and can write none, and all else works.
+ * there, and all else works. An empty HOME stays empty, which means the working directory.
  */
 export function homeFolder(
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): string {
   try {
-    return env.HOME || homedir() || NO_HOME
+    return env.HOME || homedir()
   } catch {
     return NO_HOME
   }

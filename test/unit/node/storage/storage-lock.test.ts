@@ -210,6 +210,11 @@ slots('the root follows the environment and the platform', () => {
   assert.is(dataRoot({ XDG_DATA_HOME: '/y', HOME: '/h' }, 'linux'), '/y')
   assert.is(dataRoot({ XDG_DATA_HOME: 'relative', HOME: '/h' }, 'linux'), '/h/.local/share')
   assert.is(dataRoot({ HOME: '/h' }, 'linux'), '/h/.local/share')
+  const { HOME } = process.env
+  process.env.HOME = ''
+  const withEmptyHome = dataRoot({ HOME: '' }, 'linux')
+  Object.assign(process.env, { HOME })
+  assert.is(withEmptyHome, '.local/share', 'where the releases have kept their data')
   assert.is(dataRoot({ HOME: '/h' }, 'darwin'), '/h/Library/Application Support')
 })
 

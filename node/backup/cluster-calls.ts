@@ -8,6 +8,8 @@ import { RENEW_MS } from '../../protocol/points.ts'
 const PAUSES_MS = [100, 500, 1000, 2000, 4000, 8000]
 const PASSING = ['unreachable', 'timeout', 'no-leader', 'overloaded', 'closing', 'not-founded']
 const RETRYING_MS_MAX = 150_000
+/** A chunk without a reachable copy is awaited this long, because its holder may be rebooting. */
+const HOLDER_MS_MAX = 240_000
 /** A chunk may have to cross a slow line. */
 export const SLOW = { timeoutMs: 120_000 }
 
@@ -31,8 +33,14 @@ export async function readChunk(
   chunk: string,
   signal?: AbortSignal,
 ): Promise<Uint8Array> {
-  return (await persistently(() => askFiles(client, 'readChunk', { chunk }, { ...SLOW, signal })))
-    .body
+  const read = () => askFiles(client, 'readChunk', { chunk }, { ...SLOW, signal })
+  for (const endMs = performance.now() + HOLDER_MS_MAX; ; ) {
+    try {
+      return (await persistently(read)).body
+    } catch (error) {
+      if (!(error instanceof ChunkLostError) || performance.now() > endMs) throw error
+    }
+  }
 }
 
 /** Whether `readChunk` has failed because the cluster has no reachable copy of the chunk. */

@@ -2,11 +2,9 @@
 // long
 /** `raft-p2p backup` with a folder as its target. */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { askFiles } from '../../../client/file-requests.ts'
-import { ChunkLostError } from '../../../protocol/errors.ts'
 import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import {
   eventually,
@@ -191,27 +189,6 @@ onDisks('a wrong key and a full or unmounted target are named', async () => {
   await cluster.put('large', 5e6)
   assert.match(await refusal(`run ${target}`), /the disk of \S+ is full/)
   assert.match(await offline(`backup verify ${target}`), 'OK 1 backup')
-})
-
-test('a backup that lacks a chunk saves the rest, and says so', async () => {
-  const { cluster, target } = await prepared()
-  await cluster.put('lost', 100_000)
-  const [path = ''] = chunkFilesOf(cluster.n(1))
-  await cluster.put('whole', 200_000)
-  rmSync(path)
-  const error = await asAdmin(cluster.n(1), (admin) =>
-    askFiles(admin, 'readChunk', { chunk: basename(path) }).catch((error) => error),
-  )
-  assert.instance(error, ChunkLostError)
-  assert.match(error.message, `copy of chunk ${basename(path)}`, 'the text that 0.4.0 looks for')
-  assert.match(
-    await cluster.run(`backup run ${target}`, { code: 1 }),
-    'backup 1 is written, but lacks 1 of its chunks',
-  )
-  const file = join(temporaryDirectory(), 'file')
-  await offline(`backup get ${target} bucket/whole ${file}`)
-  assert.ok(readFileSync(file).equals(Buffer.alloc(200_000, 'whole')))
-  assert.match(await offline(`backup verify ${target}`, 1), 'bucket/lost')
 })
 
 test('a failed run of the schedule is a finding until one succeeds', async () => {

@@ -107,10 +107,11 @@ export class Layout {
     return least
   }
 
-  /** How much data the keepers' capacities take, or null while one of them is unknown. */
+  /** How much data fits within the keepers' capacities and disks, or null while one is unknown. */
   get usableBytes(): number | null {
     if (this.keepers.some((one) => this.capacityOf(one) === null)) return null
-    return this.fitting((one) => this.capacityOf(one) ?? 0).bytes
+    const diskOf = (id: number): number => this.member(id).diskBytes || Number.POSITIVE_INFINITY
+    return this.fitting((one) => Math.min(this.capacityOf(one) ?? 0, diskOf(one))).bytes
   }
 
   zonesOf(members: readonly number[]): Set<string> {

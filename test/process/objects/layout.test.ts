@@ -105,6 +105,8 @@ test('a capacity is a limit, and a command overrules its flag', async () => {
     await cluster.run('layout set n1 --capacity 20MiB'),
     'The usable capacity, with all copies, goes from 8.0 MiB to 20 MiB.',
   )
+  const beyond = JSON.parse(await cluster.run('layout set n1 --capacity 900TB --dry-run --json'))
+  assert.ok(beyond.usableBytes[1] < 9e14, 'the disk is a limit too')
   await cluster.n(1).stop()
   cluster.n(1).restart()
   assert.match(

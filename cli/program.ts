@@ -83,6 +83,8 @@ function withoutCommand(program: Command, argv: readonly string[]): never {
   program.on('command:*', ([word = '']: readonly string[]) => {
     throw unknownCommand(word, TABLE)
   })
+  const [first, second = ''] = argv
+  if (first === 'help' && /^(?!help$)\w/.test(second)) throw unknownCommand(second, TABLE)
   if (argv.length === 0) {
     program.outputHelp()
     throw new CommanderError(EXIT.usage, 'usage', 'no command was given')

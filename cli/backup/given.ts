@@ -80,6 +80,6 @@ export async function openBackup(invocation: Invocation): Promise<[Repository, S
   throw new CommandError(
     'not-found',
     `${repository.location} has no ${when === null ? '' : 'such '}backup`,
-    'See: raft-p2p backup list',
+    'See: raft-p2p backup list <target> --key-file <file>',
   )
 }

@@ -2,7 +2,7 @@
  * Commands that change the cluster: its members, its leader, and the settings that all nodes share.
  */
 
-import { CommandError, EXIT } from '../../base/command-error.ts'
+import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import {
   addMember,
@@ -17,6 +17,7 @@ import {
 } from '../../client/admin.ts'
 import type { ChangeResult } from '../../client/client.ts'
 import { pick } from '../../node/members/membership.ts'
+import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { undrainedText } from '../objects/drain.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
@@ -257,4 +258,20 @@ export async function withHint<T>(
     const hint = code === 'bad-request' ? BAD_REQUEST_HINTS[subject] : HINTS[String(code)]
     throw hint === undefined ? error : Object.assign(error as Error, { hint })
   }
+}
+
+/** Parses `name=value ...`, or `name value` for a single setting. */
+export function assignments(words: readonly string[]): Record<string, string> {
+  const isPairs = words.every((word) => word.includes('='))
+  const pairs = isPairs ? words.map((word) => word.split(/=(.*)/s).slice(0, 2)) : [words]
+  const settings: Record<string, string> = {}
+  for (const pair of pairs) {
+    const [word, value] = pair
+    if (word === undefined || value === undefined || pair.length !== 2) break
+    const { flag } = settingOf(word)
+    if (flag in settings) throw new UsageError(`${word} is given twice`)
+    settings[flag] = value
+  }
+  if (Object.keys(settings).length > 0) return settings
+  throw new UsageError(`config set takes name=value...; names are ${SETTING_FLAGS.join(', ')}`)
 }

@@ -3,7 +3,7 @@
  * in status.ts and changes.ts.
  */
 import type { ChangeOptions } from '../../client/admin.ts'
-import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
+import { settingOf } from '../../options/settings.ts'
 import {
   CommandError,
   failureOf,
@@ -92,7 +92,10 @@ export const getConfig: Run = async (invocation) => {
 }
 
 export const setConfig: Run = async (invocation) => {
-  const change = { settings: assignments(invocation.args), options: changeOptionsOf(invocation) }
+  const change = {
+    settings: changes.assignments(invocation.args),
+    options: changeOptionsOf(invocation),
+  }
   return withClient(
     invocation,
     'admin',
@@ -107,20 +110,4 @@ function changeOptionsOf(invocation: Invocation): ChangeOptions {
     dryRun: switchFlag(invocation, 'dry-run'),
     ifConfig: text === null ? undefined : wholeNumber(text, '--if-config'),
   }
-}
-
-/** Parses `name=value ...`, or `name value` for a single setting. */
-function assignments(words: readonly string[]): Record<string, string> {
-  const isPairs = words.every((word) => word.includes('='))
-  const pairs = isPairs ? words.map((word) => word.split(/=(.*)/s).slice(0, 2)) : [words]
-  const settings: Record<string, string> = {}
-  for (const pair of pairs) {
-    const [word, value] = pair
-    if (word === undefined || value === undefined || pair.length !== 2) break
-    const { flag } = settingOf(word)
-    if (flag in settings) throw new UsageError(`${word} is given twice`)
-    settings[flag] = value
-  }
-  if (Object.keys(settings).length > 0) return settings
-  throw new UsageError(`config set takes name=value...; names are ${SETTING_FLAGS.join(', ')}`)
 }

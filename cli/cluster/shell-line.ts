@@ -1,8 +1,10 @@
 /** Parses the shell commands STATUS, MEMBERS, LEADER and CONFIG. */
 import { UsageError } from '../../base/command-error.ts'
+import { settingOf } from '../../options/settings.ts'
 import type { ReadLine } from '../declaration.ts'
 import { alone, takeSwitch, textsOf } from '../shell/arguments.ts'
 import {
+  assignments,
   changeMembers,
   changeSettings,
   type MemberOperationName,
@@ -50,7 +52,18 @@ export const transfer: ReadLine = (line) => {
 export const config: ReadLine = (line) => {
   const words = line.words()
   const dryRun = takeSwitch(words, '--dry-run')
-  const [name, value, ...more] = words.map(({ text }) => text)
+  const texts = words.map(({ text }) => text)
+  // The command line's `config get` and `config set` work too. No setting has either name.
+  const [action = '', ...rest] = texts
+  if (/^get$/i.test(action) && rest.length <= 1) {
+    const setting = rest[0] === undefined ? null : settingOf(rest[0])
+    return (client, view) => showSettings(client, setting, view)
+  }
+  if (/^set$/i.test(action)) {
+    const change = { settings: assignments(rest), options: { dryRun } }
+    return (client, view) => changeSettings(client, change, view)
+  }
+  const [name, value, ...more] = texts
   if (name === undefined) return (client, view) => showSettings(client, null, view)
   if (value === undefined || more.length > 0) {
     throw new UsageError('CONFIG takes a name and a value')

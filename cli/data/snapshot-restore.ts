@@ -118,7 +118,7 @@ export async function restoreFrom(
     const { clusterId } = made.record
     const held = heldCollection(hasObjects(old))
     return report(invocation, { data: path, clusterId, index: made.start.index, ...held.fields }, [
-      `${path} now holds cluster ${clusterId}, restored from the snapshot.`,
+      `${path} now holds cluster ${clusterId}, restored from the ${complete === undefined ? 'snapshot' : 'backup'}.`,
       `Start it with: raft-p2p join <topic> ${dataFlag(path)}`,
       `On other machines: raft-p2p join <topic>.${clusterId}`,
       AFTER_ROTATION,

@@ -14,8 +14,10 @@ const NEVER_SUGGESTED = new Set([
 ])
 
 export function unknownCommand(word: string, table: readonly Entry[]): UsageError {
+  // The nearest word to `keys` is `key`, which is about the node's key pair.
+  const meant = word === 'keys' ? 'list' : word
   return new UsageError(
-    `there is no command ${word}${suggestion(word, table)}`,
+    `there is no command ${word}${suggestion(meant, table)}`,
     'See: raft-p2p --help',
   )
 }

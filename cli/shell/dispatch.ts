@@ -108,6 +108,8 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
   if (nameOf(command) === 'EXIT') {
     return { type: 'leave', ...(!line.atEnd && { remark: 'EXIT takes no arguments' }) }
   }
+  if (command.entry?.actions && text.slice(first.length).trim() === '--help')
+    return { type: 'run', run: (_, view) => showHelp([first], view, dotCommands) }
   if (command.takesKey) checkFirstWord(command, text.slice(first.length).trimStart())
   try {
     const run = read(line, dotCommands)

@@ -55,6 +55,8 @@ test('ls, rm, singular and plural are accepted where the word is free', async ()
 
 test('an unknown action gets a suggestion, unless that destroys something', async () => {
   assert.match((await parsed('members promot 3')).stderr, 'members promot. Did you mean promote?')
+  assert.match((await parsed('help bukcet')).stderr, 'bukcet. Did you mean bucket?')
+  assert.match((await parsed('keys')).stderr, 'keys. Did you mean list?')
   for (const line of ['members remov 3', 'user tokens ada', 'token rotat']) {
     const { code, stderr } = await parsed(line)
     assert.is(code, 2)

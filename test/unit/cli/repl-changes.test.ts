@@ -51,6 +51,7 @@ shell('each line asks for its operation', async () => {
     ['leader transfer 2', 'leader.transfer', { to: '2' }],
     ['leader transfer', 'leader.transfer', {}],
     ['config max-voters 7', 'config.set', { settings: { 'max-voters': '7' } }],
+    ['config set max-voters=7', 'config.set', { settings: { 'max-voters': '7' } }],
   ] as const) {
     lab.service.admins.length = 0
     const { err } = await batch(lab, `${line}\n`)
@@ -131,7 +132,8 @@ shell('what was done is said, in a sentence or as JSON', async () => {
   )
   assert.equal(JSON.parse((await batch(lab, 'MEMBERS PROMOTE 4\n', { json: true })).out), RESULT)
   lab.service.onAdmin = () => ({ configIndex: 3, settings: { maxVoters: 5, admit: 'auto' } })
-  assert.is((await batch(lab, 'config\n')).out, 'maxVoters = 5\nadmit = auto\n')
+  for (const line of ['config\n', 'config get\n'])
+    assert.is((await batch(lab, line)).out, 'maxVoters = 5\nadmit = auto\n')
   lab.close()
 })
 

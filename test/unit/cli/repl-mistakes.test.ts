@@ -31,7 +31,7 @@ test('a typo gets a suggestion, and HELP takes a command', async () => {
   ])
   const { out } = await batch(lab, 'help put\nHELP kill', options)
   assert.equal(out.match(/^\S+/gm), ['PUT', '.kill'])
-  const actions = await batch(lab, 'help leases\nHELP member rm')
+  const actions = await batch(lab, 'leases --help\nHELP member rm')
   assert.equal(actions.out.match(/^[A-Z]+ [A-Z]+/gm), [
     ...['LEASE GRANT', 'LEASE KEEPALIVE', 'LEASE REVOKE', 'LEASE LIST'],
     'MEMBERS REMOVE',

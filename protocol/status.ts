@@ -190,6 +190,10 @@ export interface BackupStatus {
   readonly cron?: string
   /** Where scheduled backups go. */
   readonly target?: string
+  /** The schedule's `--keep`. Absent on older nodes. */
+  readonly keep?: string
+  /** The schedule's `--rate`. Absent without a limit, and on older nodes. */
+  readonly bytesPerSecond?: number
   /** Whether a scheduled backup should have ended by now. */
   readonly isLate?: boolean
   /** Why the last scheduled backup failed, if it did. */

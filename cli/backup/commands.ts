@@ -15,7 +15,9 @@ const AT = {
 }
 const TAKE_OVER = { 'take-over': 'continue the backups of the cluster that this one replaces' }
 const RATE = { 'rate BYTES': 'send at most this much a second' }
-const KEEP = { 'keep EVERY:FOR,...': `which backups stay (default: ${DEFAULTS.keep})` }
+const KEEP = {
+  'keep EVERY:FOR,...': `which backups stay (default: as scheduled for this target, or ${DEFAULTS.keep})`,
+}
 
 const ACTIONS: readonly CommandSpec[] = [
   {
@@ -39,9 +41,9 @@ const ACTIONS: readonly CommandSpec[] = [
     help: 'let the cluster back up now and then regularly, or with the target `off` no longer',
     flags: {
       ...KEY,
-      'cron EXPR': `when, in UTC (default: ${DEFAULTS.cron})`,
+      'cron EXPR': `when, in UTC (default: as before, or ${DEFAULTS.cron})`,
       ...KEEP,
-      ...RATE,
+      'rate BYTES': 'send at most this much a second, or none (default: as before, or none)',
       ...TAKE_OVER,
       ...CLIENT,
     },

@@ -19,6 +19,7 @@ import {
 } from '../../node/backup/run.ts'
 import { CONFIG_FILE } from '../../node/backup/target.ts'
 import { BACKUP_DONE_OPERATION, BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
+import type { BackupStatus } from '../../protocol/status.ts'
 import {
   type Invocation,
   type Run,
@@ -95,10 +96,11 @@ export const schedule: Run = (invocation) =>
         'The cluster makes no more backups. Those on the target stay.',
       ])
     }
+    const before = await scheduleOf(invocation, client)
     const [cron, [keep], bytesPerSecond] = [
-      textFlag(invocation, 'cron') ?? DEFAULTS.cron,
-      keepOf(invocation),
-      rateOf(invocation),
+      textFlag(invocation, 'cron') ?? before?.cron ?? DEFAULTS.cron,
+      keepOf(invocation, before),
+      textFlag(invocation, 'rate') === null ? before?.bytesPerSecond : rateOf(invocation),
     ]
     await checkCron({ text: cron, expression: cron }, '--cron')
     const access = await prepare(invocation, client)
@@ -116,7 +118,7 @@ export const schedule: Run = (invocation) =>
 
 export const prune: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
-    const [, tiers] = keepOf(invocation)
+    const [, tiers] = keepOf(invocation, await scheduleOf(invocation, client))
     const repository = await Repository.open(accessOf(invocation))
     const pruned = await exclusively(client, repository, (signal, isAlone) =>
       pruneTo(repository, tiers, signal, isAlone),
@@ -126,8 +128,21 @@ export const prune: Run = (invocation) =>
     ])
   })
 
-function keepOf(invocation: Invocation): [text: string, tiers: Tier[]] {
-  const text = textFlag(invocation, 'keep') ?? DEFAULTS.keep
+/**
+ * Returns the cluster's schedule if it has this command's target. Its settings then stand in for
+ * the defaults, which might remove backups that it keeps.
+ */
+async function scheduleOf(invocation: Invocation, client: Client): Promise<BackupStatus | null> {
+  const { backup } = await currentStatus(client)
+  const plain = (location = ''): string => location.replace(/\/+$/, '')
+  return backup && plain(backup.target) === plain(addressOf(invocation).location) ? backup : null
+}
+
+function keepOf(
+  invocation: Invocation,
+  schedule: BackupStatus | null,
+): [text: string, tiers: Tier[]] {
+  const text = textFlag(invocation, 'keep') ?? schedule?.keep ?? DEFAULTS.keep
   const tiers = parseRetention(text)
   if (tiers === null)
     throw new UsageError(`--keep takes ${RETENTION_RULE}, not ${JSON.stringify(text)}`)
@@ -136,9 +151,10 @@ function keepOf(invocation: Invocation): [text: string, tiers: Tier[]] {
 
 function rateOf(invocation: Invocation): number | undefined {
   const text = textFlag(invocation, 'rate')
-  const rate = text === null ? undefined : (parseBytes(text.replace(/\/s$/, '')) ?? 0)
+  const rate =
+    text === null || text === 'none' ? undefined : (parseBytes(text.replace(/\/s$/, '')) ?? 0)
   if (rate === undefined || rate >= RATE_MIN) return rate
   throw new UsageError(
-    `--rate takes a size of at least 1KiB such as 5MB, not ${JSON.stringify(text)}`,
+    `--rate takes a size of at least 1KiB such as 5MB, or none, not ${JSON.stringify(text)}`,
   )
 }

@@ -88,6 +88,8 @@ export class NodeBackups implements Feature {
         ageMs,
         cron: schedule.cron,
         target: schedule.location,
+        keep: schedule.keep,
+        ...(schedule.bytesPerSecond && { bytesPerSecond: schedule.bytesPerSecond }),
         isLate,
         ...(failure && { failure }),
       },

@@ -3,6 +3,7 @@
 /** `raft-p2p backup` with a folder as its target. */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
@@ -213,6 +214,28 @@ test('a failed run of the schedule is a finding until one succeeds', async () =>
     assert.not.match(await cluster.run(line), key)
   const fresh = await restored(cluster, target)
   await fresh.shows(/from before a restore .* --take-over/)
+})
+
+test('a command without flags keeps the settings of the schedule, also after a restore', async () => {
+  const { cluster, target, run } = await prepared()
+  const count = async () => (await offline(`backup list ${target}`)).match(/^\d+ /gm)?.length
+  const schedule = async (one: DiskCluster, flags: string, backups: number) => {
+    await one.run(`backup schedule ${target} ${flags}`.trim())
+    await eventually(`${backups} backups`, async () => (await count()) === backups)
+    // A prune waits for the end of the scheduled run.
+    assert.match(await one.run(`backup prune ${target}`), 'Removed 0 backups')
+    const { cron, keep, bytesPerSecond } = (await one.n(1).status()).backup ?? {}
+    await sleep(1000)
+    return [cron, keep, bytesPerSecond]
+  }
+  await run()
+  await sleep(1000)
+  const settings = ['@yearly', '1s:100s', 2e6]
+  assert.equal(await schedule(cluster, '--cron @yearly --keep 1s:100s --rate 2MB', 2), settings)
+  assert.equal(await schedule(cluster, '', 3), settings)
+  const fresh = await restored(cluster, target)
+  assert.equal(await schedule(fresh, '--take-over', 4), settings)
+  assert.equal(await schedule(fresh, '--rate none', 5), ['@yearly', '1s:100s', undefined])
 })
 
 test('the schedule makes one backup a tick, across a leader kill', async () => {

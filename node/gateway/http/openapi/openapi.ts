@@ -251,7 +251,14 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       ),
       backup: object(
         { ageMs: orNull(WHOLE) },
-        { cron: TEXT, target: TEXT, isLate: FLAG, failure: TEXT },
+        {
+          cron: TEXT,
+          target: TEXT,
+          keep: TEXT,
+          bytesPerSecond: WHOLE,
+          isLate: FLAG,
+          failure: TEXT,
+        },
       ),
       zones: list(
         object({

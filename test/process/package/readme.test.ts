@@ -134,7 +134,7 @@ async function curl(line: string): Promise<string> {
 }
 
 function save(line: string): Promise<string> {
-  return shell(line.replace('backup.raft', join(place, 'backup.raft')))
+  return shell(line.replace('snapshot.raft', join(place, 'snapshot.raft')))
 }
 
 /** Apart from the cluster of the other commands, which name no topic. */
@@ -207,7 +207,7 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
   [/^raft-p2p dashboard$/, shell, /^http:\S+\/#token=\S+\n$/],
   [/^raft-p2p members$/, shell, /leader/i],
   [
-    /^raft-p2p snapshot save backup\.raft$/,
+    /^raft-p2p snapshot save snapshot\.raft$/,
     save,
     /^OK \S+ {2}\(\d+ bytes, index \d+, sha256 [0-9a-f]{64}\)\n$/,
   ],

@@ -74,6 +74,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'cli/undo/when.ts#isMeant': 'compares numbers',
   'functions/store/record.ts#isStoppedIn': 'looks at the result of decodeJsonObject',
   'functions/workerd/inside/sql-script.ts': 'decodes text that it has encoded',
+  'cli/program.ts#parseCommandLine': "commander reads the user's own arguments: unit/cli/",
+  'node/backup/cluster-calls.ts#isChunkLost': 'looks at an error',
   'node/backup/cluster-calls.ts#readChunk': 'returns the bytes of a chunk unread',
   'node/backup/s3-target.ts': 'a URL that the command has checked',
   'node/backup/schedule.ts#isSchedule': 'a shape of base/pure/shapes.ts',

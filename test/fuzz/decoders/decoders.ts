@@ -78,6 +78,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/backup/cluster-calls.ts#isChunkLost': 'looks at an error',
   'node/backup/cluster-calls.ts#readChunk': 'returns the bytes of a chunk unread',
   'node/backup/s3-target.ts': 'a URL that the command has checked',
+  'node/backup/schedule.ts#isOutcome': 'a shape of base/pure/shapes.ts',
   'node/backup/schedule.ts#isSchedule': 'a shape of base/pure/shapes.ts',
   'node/backup/schedule.ts#isWanted': 'a shape of base/pure/shapes.ts',
   'node/backup/state-reader.ts#StateReader': 'a checksummed snapshot: unit/backup/format.test.ts',

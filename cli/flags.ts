@@ -39,6 +39,7 @@ export const CLIENT: Flags = {
   ...COMMON,
 }
 export const YES: Flags = { yes: 'do not ask for confirmation' }
+export const DRY_RUN: Flags = { 'dry-run': 'print what would change, and change nothing' }
 
 export function flagsOf(specs: readonly FlagSpec[]): Flags {
   return Object.fromEntries(

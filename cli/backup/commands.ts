@@ -1,19 +1,12 @@
 /** The commands for backups that hold everything. */
-import { RESTORE_FLAGS } from '../data/commands.ts'
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
 import { CLIENT, COMMON } from '../flags.ts'
 import { DEFAULTS } from './defaults.ts'
+import { AT, KEY, TAKE_OVER } from './flags.ts'
+import { RESTORE_ACTIONS } from './restore-commands.ts'
 
 const TARGET =
   '<target> is a folder, or https://HOST/BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment.'
-const KEY = {
-  'key-file FILE': 'the file with the key of the backups',
-  'no-encryption': 'the backups are not encrypted',
-}
-const AT = {
-  'at WHEN': "a backup's number, a time, or a duration before now (default: the newest)",
-}
-const TAKE_OVER = { 'take-over': 'continue the backups of the cluster that this one replaces' }
 const RATE = { 'rate BYTES': 'send at most this much a second' }
 const KEEP = {
   'keep EVERY:FOR,...': `which backups stay (default: as scheduled for this target, or ${DEFAULTS.keep})`,
@@ -80,24 +73,7 @@ const ACTIONS: readonly CommandSpec[] = [
     flags: { ...KEY, ...AT, ...COMMON },
     load: async () => (await import('./reading.ts')).get,
   },
-  {
-    usage: 'backup restore <target>',
-    help: 'make a data directory that begins a new cluster with all that a backup holds',
-    flags: {
-      ...KEY,
-      ...AT,
-      'objects-dir DIR': "write the data of files here, for join's --objects-dir",
-      'state-only': 'leave the data of files to `backup refill`, if it does not fit on one machine',
-      ...RESTORE_FLAGS,
-    },
-    load: async () => (await import('./restore.ts')).restore,
-  },
-  {
-    usage: 'backup refill <target>',
-    help: 'give a running cluster the chunks of files that it has lost, or has not got yet',
-    flags: { ...KEY, ...CLIENT },
-    load: async () => (await import('./restore.ts')).refill,
-  },
+  ...RESTORE_ACTIONS,
 ]
 
 export const BACKUP: CommandGroup = {

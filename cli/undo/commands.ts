@@ -1,6 +1,6 @@
 /** The commands for restore points. */
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
-import { CLIENT, type Flags, YES } from '../flags.ts'
+import { CLIENT, DRY_RUN, type Flags, YES } from '../flags.ts'
 import type { UndoKind } from './undo.ts'
 
 const MISSING_ONLY: Flags = {
@@ -71,7 +71,7 @@ function undoOf(kind: UndoKind, flags: Flags): Pick<CommandSpec, 'notes' | 'flag
       'at WHEN': 'use the last point up to then (default: the newest)',
       ...flags,
       'without-point': 'take no point first, as on full disks. The undo cannot be undone then',
-      'dry-run': 'print what would change, and change nothing',
+      ...DRY_RUN,
       ...YES,
       ...CLIENT,
     },

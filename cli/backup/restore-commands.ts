@@ -1,0 +1,26 @@
+/** The actions of `backup` that fill a cluster from a target. */
+import { RESTORE_FLAGS } from '../data/commands.ts'
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT } from '../flags.ts'
+import { AT, KEY } from './flags.ts'
+
+export const RESTORE_ACTIONS: readonly CommandSpec[] = [
+  {
+    usage: 'backup restore <target>',
+    help: 'make a data directory that begins a new cluster with all that a backup holds',
+    flags: {
+      ...KEY,
+      ...AT,
+      'objects-dir DIR': "write the data of files here, for join's --objects-dir",
+      'state-only': 'leave the data of files to `backup refill`, if it does not fit on one machine',
+      ...RESTORE_FLAGS,
+    },
+    load: async () => (await import('./restore.ts')).restore,
+  },
+  {
+    usage: 'backup refill <target>',
+    help: 'give a running cluster the chunks of files that it has lost, or has not got yet',
+    flags: { ...KEY, ...CLIENT },
+    load: async () => (await import('./restore.ts')).refill,
+  },
+]

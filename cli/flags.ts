@@ -40,6 +40,8 @@ export const CLIENT: Flags = {
 }
 export const YES: Flags = { yes: 'do not ask for confirmation' }
 export const DRY_RUN: Flags = { 'dry-run': 'print what would change, and change nothing' }
+/** The flags of a command that cannot be undone. `mayProceed` of output/confirm.ts reads them. */
+export const DESTRUCTIVE: Flags = { ...DRY_RUN, ...YES }
 
 export function flagsOf(specs: readonly FlagSpec[]): Flags {
   return Object.fromEntries(

@@ -1,6 +1,38 @@
 /** Asks for confirmation before a command that no other command can undo. */
-import { CommandError, type Invocation, type Io, switchFlag, textFlag } from '../command.ts'
+import { CommandError, type Invocation, type Io, report, switchFlag, textFlag } from '../command.ts'
 import { IN_SHELL } from '../stdio.ts'
+
+/** What a command is about to do. */
+export interface Plan {
+  /** Sentences that name what goes, such as "This removes the user ada." */
+  readonly what: readonly string[]
+  /** The fields that `--dry-run --json` prints beside `dryRun` and `plan`. */
+  readonly value?: object
+  /**
+   * Marks a command that was released without a question. A script that was started on a terminal
+   * must keep working, so such a command does not ask with `--json` or with redirected output.
+   */
+  readonly wasUnasked?: boolean
+}
+
+/**
+ * Shows what cannot be undone, before the first change. With `--dry-run` it prints the plan and
+ * returns false, and the command must end with exit code 0. Otherwise it acts as
+ * `confirmOnTerminal`.
+ */
+export async function mayProceed(invocation: Invocation, plan: Plan): Promise<boolean> {
+  if (reportsDryRun(invocation, plan)) return false
+  const isScript = invocation.json || invocation.io.stdout.isTTY !== true
+  if (!(plan.wasUnasked && isScript)) await confirmOnTerminal(invocation, plan.what)
+  return true
+}
+
+/** With `--dry-run`, prints the plan and returns true. It never asks. */
+export function reportsDryRun(invocation: Invocation, { what, value }: Plan): boolean {
+  if (!switchFlag(invocation, 'dry-run')) return false
+  report(invocation, { ...value, dryRun: true, plan: what }, [...what, 'Nothing was changed.'])
+  return true
+}
 
 /**
  * Requires the user to type `word` on a terminal, or to pass `--confirm <word>`. Throws

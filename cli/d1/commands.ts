@@ -36,6 +36,7 @@ export const D1: CommandGroup = {
       flags: {
         'command SQL': 'the SQL, as wrangler takes it',
         'file FILE': 'read the SQL from this file; - is stdin',
+        'dry-run': 'run the SQL, print what it changes, and roll it back',
         ...WHOSE,
         ...CLIENT,
         ...WAIT,

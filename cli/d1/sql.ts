@@ -1,8 +1,18 @@
 /** `d1 execute` and `d1 export`. */
+
 import { decodeJson } from '../../base/json.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
-import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
+import {
+  EXIT,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  textFlag,
+  UsageError,
+} from '../command.ts'
+import { reportsDryRun } from '../output/confirm.ts'
 import { reportOutput, withOutput } from '../output/output-file.ts'
 import { alignedLines } from '../output/tables.ts'
 import { withDatabase } from './database.ts'
@@ -14,6 +24,8 @@ interface Result {
   readonly columns: readonly string[]
   readonly rows: readonly Cell[][]
   readonly meta: { readonly changes: number }
+  /** In a dry run, the tables that the SQL drops. */
+  readonly dropped?: readonly string[]
 }
 
 export const execute: Run = async (invocation) => {
@@ -24,17 +36,21 @@ export const execute: Run = async (invocation) => {
     'execute',
     database,
     textFlag(invocation, 'function'),
-    (ask) => ask({ type: 'execute', sql }),
+    (ask) => ask({ type: 'execute', sql, isDryRun: switchFlag(invocation, 'dry-run') }),
   )
-  const { columns, rows, meta } = decodeJson(answer) as Result
+  const { columns, rows, meta, dropped = [] } = decodeJson(answer) as Result
+  const value = { columns, rows, changes: meta.changes }
+  const changed = `${meta.changes} ${meta.changes === 1 ? 'row' : 'rows'}`
+  const what = [`This changes ${changed}.`, ...dropped.map((one) => `It drops the table ${one}.`)]
+  if (reportsDryRun(invocation, { what, value })) return EXIT.ok
   const lines =
     columns.length === 0
-      ? [`OK, ${meta.changes} ${meta.changes === 1 ? 'row' : 'rows'} changed`]
+      ? [`OK, ${changed} changed`]
       : alignedLines(
           columns.map(textOf),
           rows.map((row) => row.map(textOf)),
         )
-  return report(invocation, { columns, rows, changes: meta.changes }, lines)
+  return report(invocation, value, lines)
 }
 
 export const exportDatabase: Run = async (invocation) => {

@@ -4,6 +4,7 @@
  * key under the command's lease announces each step, and the host that changes it first runs the
  * request.
  */
+
 import { hash, randomUUID } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
 import { encodeJson } from '../../base/json.ts'
@@ -15,19 +16,21 @@ import { decodeRecordText, FUNCTIONS_PREFIX } from '../store/record.ts'
 import { bucketOf } from './account.ts'
 import type { Functions } from './bindings/server.ts'
 import { getFile, type Path, putFile } from './files.ts'
+import { dropsWithoutKeys } from './inside/sql-effects.ts'
+
+interface Script {
+  readonly sql: string
+  /** Replaces `sql`, which then is `NEEDS_UPGRADE`. */
+  readonly guardedSql?: string
+}
 
 export type DatabaseRequest =
   /** It answers with the columns and rows of the last statement. */
-  | { readonly type: 'execute'; readonly sql: string }
+  | ({ readonly type: 'execute'; readonly isDryRun?: boolean } & Script)
   /** It answers with the names of the applied migrations. */
   | { readonly type: 'applied'; readonly table: string }
   /** It answers with false if the migration was applied before. */
-  | {
-      readonly type: 'migrate'
-      readonly table: string
-      readonly name: string
-      readonly sql: string
-    }
+  | ({ readonly type: 'migrate'; readonly table: string; readonly name: string } & Script)
   | { readonly type: 'export' }
 
 export interface Database {
@@ -42,6 +45,11 @@ type Step =
   | { readonly type: 'failed'; readonly message: string }
 
 export const REQUESTS_PREFIX = `${FUNCTIONS_PREFIX}.requests/`
+/**
+ * Up to version 0.4.0 a host would commit a dry run, and lose rows in a table rebuild. It gets this
+ * word in place of such SQL, and quotes it in a syntax error.
+ */
+const NEEDS_UPGRADE = 'raft_p2p_needs_upgrade'
 
 /**
  * Runs a request at most once, and returns its answer. It fails if no host takes it within
@@ -59,7 +67,7 @@ export async function askDatabase(
   const path = pathOf(target, key)
   const lease = await grantLease(client)
   const progress = { key: `${key}/progress`, lease }
-  const bytes = encodeJson({ ...request, progress })
+  const bytes = encodeJson({ ...guarded(request), progress })
   const end = new AbortController()
   keepLease(client, lease, end.signal).catch(() => end.abort())
   try {
@@ -87,6 +95,12 @@ export async function askDatabase(
   }
 }
 
+function guarded(request: DatabaseRequest): DatabaseRequest {
+  if (!('sql' in request)) return request
+  const isNew = (request.type === 'execute' && request.isDryRun) || dropsWithoutKeys(request.sql)
+  return isNew ? { ...request, sql: NEEDS_UPGRADE, guardedSql: request.sql } : request
+}
+
 async function follow(
   events: AsyncIterable<WatchEvent>,
   advance: (chars: number) => void,
@@ -108,20 +122,31 @@ async function untilAnswered(
   for await (const event of events) {
     const step = stepIn(event, adminToken)
     if (step?.type === 'answered') return
-    if (step?.type === 'failed') throw new CommandError('command-failed', step.message)
+    if (step?.type === 'failed') throw errorOf(step.message)
     if (step === undefined) break
     isTaken = true
   }
   throw isTaken
-    ? new CommandError(
-        'unreachable',
+    ? errorOf(
         'the node that ran the request was lost, and the request may have been applied',
+        'unreachable',
       )
     : new CommandError(
         'timeout',
         `a database needs a node that runs ${name}, but none took the request`,
         `See why: raft-p2p functions logs ${name}`,
       )
+}
+
+function errorOf(message: string, code = 'command-failed'): CommandError {
+  if (message.includes(NEEDS_UPGRADE))
+    return new CommandError(
+      'unsupported',
+      'a dry run, and DROP TABLE with foreign keys off, need a version after 0.4.0, but the node of the database has an older one. Nothing was changed',
+      'Upgrade all nodes that run functions',
+    )
+  const maybeApplied = message.includes('the request may have been applied')
+  return Object.assign(new CommandError(code, message), { maybeApplied })
 }
 
 export interface Answerer {

@@ -2,11 +2,15 @@
  * Runs inside workerd. It is workerd's D1 service, whose databases also answer `raft-p2p d1`. That
  * uses `fetch`, because an RPC message has at most 32 MiB.
  */
-import { D1Database as Bundled } from 'workerd-d1'
+
+import { D1Database as Bundled, type Queries, type Results } from 'workerd-d1'
 import type { DatabaseRequest } from '../database-requests.ts'
 import { type Progress, progressLine } from '../progress-line.ts'
+import { type Guard, transact } from './foreign-keys.ts'
 import { dump, quotedName } from './sql-dump.ts'
+import { dropsWithoutKeys, tableUseOf } from './sql-effects.ts'
 import { errorAt, stepsOf } from './sql-script.ts'
+import { statementsOf } from './sql-statements.ts'
 
 export { default } from 'workerd-d1'
 
@@ -26,10 +30,23 @@ export class D1Database extends Bundled {
     try {
       if (wanted.type === 'export')
         return new Response(new Blob(Array.from(dump(storage.sql), (one) => this.#counted(one))))
-      return Response.json(storage.transactionSync(() => this.#answer(wanted)))
+      return Response.json(await this.#answer(wanted))
     } catch (error) {
       return new Response((error as Error).message, { status: 400 })
     }
+  }
+
+  /** An app may apply its own migrations in a batch, as Drizzle's `migrate` does. */
+  override run(queries: Queries, isBookmarked?: boolean): Results | Promise<Results> {
+    const run = (): Results => super.run(queries, isBookmarked) as Results
+    if (!queries.some(({ sql }) => /foreign_keys/i.test(sql))) return run()
+    const script = queries.map(({ sql }) => sql).join('\n;')
+    if (!dropsWithoutKeys(script)) return run()
+    return transact(
+      this.ctx,
+      Array.from(statementsOf(script), ({ sql }) => sql),
+      run,
+    )
   }
 
   /** A change of the schema may take long by itself, so each is reported. */
@@ -42,27 +59,44 @@ export class D1Database extends Bundled {
     return sql
   }
 
-  /** Returns the result of the last statement, or null if there is none. */
-  #execute(script: string): object | null {
+  /**
+   * Returns the result of the last statement, or null if there is none. `around` adds its own
+   * writes to the transaction.
+   */
+  #execute(
+    script: string,
+    isDryRun = false,
+    around = (run: () => object | null): object | null => run(),
+  ): Promise<object | null> {
     const { sql } = this.ctx.storage
     const changes = (): number => Number([...sql.exec('SELECT total_changes()').raw()][0])
-    const [steps, before] = [stepsOf(script), changes()]
-    let last: object | null = null
-    for (const step of steps) {
-      try {
-        // `run` also gathers statistics, which cost more than an INSERT.
-        if (step === steps.at(-1)) [last] = this.run([{ sql: this.#counted(step.sql) }]).results
-        else Array.from(sql.exec(this.#counted(step.sql)).raw())
-      } catch (error) {
-        throw errorAt(script, step, (error as Error).message)
+    const steps = stepsOf(script)
+    const texts = steps.map((step) => step.sql)
+    const dropped = isDryRun
+      ? texts.map(tableUseOf).flatMap(({ verb, table }) => (verb === 'drop' ? table : []))
+      : undefined
+    const run = (guard: Guard): object | null => {
+      const before = changes()
+      let last: object | null = null
+      for (const [at, step] of steps.entries()) {
+        try {
+          guard(at)
+          // `run` also gathers statistics, which cost more than an INSERT.
+          if (step === steps.at(-1))
+            [last] = (super.run([{ sql: this.#counted(step.sql) }]) as Results).results
+          else Array.from(sql.exec(this.#counted(step.sql)).raw())
+        } catch (error) {
+          throw errorAt(script, step, (error as Error).message)
+        }
       }
+      return last && { ...last, meta: { changes: changes() - before }, dropped }
     }
-    return last && { ...last, meta: { changes: changes() - before } }
+    return transact(this.ctx, texts, (guard) => around(() => run(guard)), isDryRun)
   }
 
-  #answer(wanted: Exclude<DatabaseRequest, { type: 'export' }>): unknown {
+  async #answer(wanted: Exclude<DatabaseRequest, { type: 'export' }>): Promise<unknown> {
     if (wanted.type === 'execute') {
-      const result = this.#execute(wanted.sql)
+      const result = await this.#execute(wanted.guardedSql ?? wanted.sql, wanted.isDryRun)
       if (result === null) throw new Error('the SQL must have a statement, but has none')
       return result
     }
@@ -76,9 +110,12 @@ export class D1Database extends Bundled {
     // history.
     const columns =
       'id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE, applied_at TIMESTAMP DEFAULT CURRENT_TIMESTAMP NOT NULL'
-    sql.exec(`CREATE TABLE IF NOT EXISTS ${table} (${columns})`)
-    this.#execute(wanted.sql)
-    sql.exec(`INSERT INTO ${table} (name) VALUES (?)`, wanted.name)
+    await this.#execute(wanted.guardedSql ?? wanted.sql, false, (run) => {
+      sql.exec(`CREATE TABLE IF NOT EXISTS ${table} (${columns})`)
+      run()
+      sql.exec(`INSERT INTO ${table} (name) VALUES (?)`, wanted.name)
+      return null
+    })
     return true
   }
 }

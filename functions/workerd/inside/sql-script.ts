@@ -1,16 +1,14 @@
 /**
  * Adapts a script, such as the output of `sqlite3 .dump`, to the one transaction that it runs in.
  */
+import { keysSetBy } from './sql-effects.ts'
 import { type Statement, statementsOf } from './sql-statements.ts'
 
 const BEGIN = /^BEGIN(\s+(DEFERRED|IMMEDIATE|EXCLUSIVE))?(\s+TRANSACTION)?$/i
 const COMMIT = /^(COMMIT|END)(\s+TRANSACTION)?$/i
-const KEYS_OFF = /^PRAGMA\s+foreign_keys\s*=\s*(OFF|0|FALSE)$/i
 /** A dump also sets up the tables of SQLite and workerd themselves, which D1 does not allow. */
 const INTERNAL =
   /^(PRAGMA writable_schema|ANALYZE sqlite_|CREATE TABLE (IF NOT EXISTS )?"?(sqlite_sequence|_cf_)|INSERT INTO "?(sqlite_stat\d|_cf_))/i
-const DEFINITION = /^CREATE\s+(TABLE|UNIQUE\s+INDEX)\b/i
-const OF_DUMP = /^(CREATE (?!TABLE [^(]*\bAS\b)|INSERT INTO |PRAGMA |DELETE FROM sqlite_sequence)/
 /** Matches each quoted text, so that a `unistr(` inside one is left alone. */
 const QUOTED = /"[^"]*"|(\bunistr\()?((?:'[^']*')+)/g
 
@@ -23,22 +21,11 @@ export function stepsOf(script: string): Statement[] {
       last,
       'this BEGIN has no COMMIT, so the SQL is cut off or ends in a ROLLBACK',
     )
-  const isDump = KEYS_OFF.test(all[0]?.sql ?? '') && BEGIN.test(all[1]?.sql ?? '')
+  const isDump = keysSetBy(all[0]?.sql ?? '') === false && BEGIN.test(all[1]?.sql ?? '')
   const steps = all.filter(
     ({ sql }) => !BEGIN.test(sql) && !COMMIT.test(sql) && !(isDump && INTERNAL.test(sql)),
   )
-  if (!isDump) return steps
-  // Foreign keys cannot be turned off. They can be deferred, if all tables exist before any row.
-  const isPlain = steps.every(({ sql }) => OF_DUMP.test(sql))
-  const isEarly = ({ sql }: Statement): boolean => isPlain && DEFINITION.test(sql)
-  return [
-    { sql: 'PRAGMA defer_foreign_keys=TRUE', start: 0 },
-    ...steps.filter(isEarly),
-    ...steps
-      .slice(1)
-      .filter((one) => !isEarly(one))
-      .map(withoutUnistr),
-  ]
+  return isDump ? steps.map(withoutUnistr) : steps
 }
 
 /** Names the line of the statement, or that of the offset in SQLite's message. */

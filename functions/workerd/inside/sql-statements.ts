@@ -5,7 +5,7 @@
  * left for SQLite to refuse.
  */
 const TOKEN =
-  /(--[^\r\n]*(?:\r\n?)?|\/\*[\s\S]*?(?:\*\/|$))|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$]+|\S/g
+  /(--[^\r\n]*(?:\r\n?)?|\/\*[\s\S]*?(?:\*\/|$))|'[^']*'|(?:"[^"]*")+|`[^`]*`|\[[^\]]*\]|[\w$\u00c0-\u1fff\u3040-\ufdff]+|\S/g
 const TRIGGER = /^(EXPLAIN )?CREATE (TEMP |TEMPORARY )?TRIGGER\b/i
 
 export interface Statement {
@@ -32,6 +32,11 @@ export function* statementsOf(script: string): Generator<Statement> {
     end = index + token.length
   }
   if (tokens.length > 0) yield { sql: text.slice(start, end), start }
+}
+
+/** Returns the tokens without the comments. */
+export function tokensOf(statement: string): string[] {
+  return [...statement.matchAll(TOKEN)].flatMap(([token, comment]) => (comment ? [] : token))
 }
 
 /** SQLite ends a `--` comment only at LF, so a CR that ends one becomes LF. Other CRs stay. */

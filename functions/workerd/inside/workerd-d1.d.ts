@@ -3,12 +3,24 @@ declare module 'workerd-d1' {
   export interface Sql {
     exec(text: string, ...values: unknown[]): { raw(): Iterable<string[]> }
   }
-  export class D1Database {
-    readonly ctx: { readonly storage: { readonly sql: Sql; transactionSync<T>(work: () => T): T } }
-    /** Runs the queries in one transaction. */
-    run(queries: [{ readonly sql: string }]): {
-      readonly results: [{ readonly meta: { readonly changes: number } }]
+  export interface State {
+    readonly storage: {
+      readonly sql: Sql
+      transactionSync<T>(work: () => T): T
+      sync(): Promise<void>
     }
+    blockConcurrencyWhile<T>(work: () => Promise<T>): Promise<T>
+    /** Resets the Durable Object. */
+    abort(reason: string): void
+  }
+  export type Queries = readonly { readonly sql: string }[]
+  export interface Results {
+    readonly results: [{ readonly meta: { readonly changes: number } }]
+  }
+  export class D1Database {
+    readonly ctx: State
+    /** Runs the queries in one transaction. It is synchronous, but an override need not be. */
+    run(queries: Queries, isBookmarked?: boolean): Results | Promise<Results>
   }
   const entrypoint: unknown
   export default entrypoint

@@ -1,0 +1,160 @@
+// timeout: 300 s
+// long
+/** Table rebuilds in D1. Where `sqlite3` is installed, it confirms the expected rows. */
+import { spawnSync } from 'node:child_process'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { cleanUp, eventually } from '../../../support/process/harness.ts'
+import { writeFiles } from '../../../support/project-files.ts'
+import { type AppNode, projectOf, startApps } from './app-cluster.ts'
+
+const project = projectOf(
+  'shop',
+  `export default { async fetch(request, { DB }) {
+    const batch = (await request.text()).split(';').filter((one) => one.trim())
+    return DB.batch(batch.map((one) => DB.prepare(one)))
+      .then((all) => new Response(all.at(-1).results[0]?.text), (error) => new Response(error.message))
+  } }`,
+  { d1_databases: [{ binding: 'DB', database_name: 'main' }] },
+)
+
+const SCHEMA = `${['likes', 'posts', 'notes', 'tasks', 'users'].map((one) => `DROP TABLE IF EXISTS ${one};`).join('')}
+  CREATE TABLE users (id INTEGER PRIMARY KEY, ref);
+  CREATE TABLE posts (id INTEGER PRIMARY KEY, ref REFERENCES Users ON DELETE CASCADE);
+  CREATE TABLE likes (id INTEGER PRIMARY KEY, ref REFERENCES posts ON DELETE CASCADE);
+  CREATE TABLE notes (id INTEGER PRIMARY KEY, ref REFERENCES users ON DELETE SET NULL);
+  CREATE TABLE tasks (id INTEGER PRIMARY KEY, ref DEFAULT 1 REFERENCES users ON DELETE SET DEFAULT);
+  ${['users', 'posts', 'likes', 'notes', 'tasks'].map((one) => `INSERT INTO ${one} VALUES (1, 1), (2, 2);`).join('')}`
+const ROWS = `SELECT ${['users', 'posts', 'likes', 'notes', 'tasks']
+  .map((one) => `(SELECT ifnull(group_concat(ifnull(ref, '-'), ''), '') FROM ${one})`)
+  .join(" || ' ' || ")} AS text`
+const ALL = '12 12 12 12 12'
+const CASCADED = '1 1 1 1- 11'
+const [OFF, ON] = ['PRAGMA foreign_keys=OFF;', 'PRAGMA foreign_keys=ON;']
+
+function rebuild(table: string, key = '', where = ''): string {
+  return `CREATE TABLE \`__new_${table}\` (id INTEGER PRIMARY KEY, ref ${key}, added);--> statement-breakpoint
+    INSERT INTO \`__new_${table}\`("id", "ref") SELECT "id", "ref" FROM "${table}" ${where};
+    DROP TABLE \`${table}\`;
+    ALTER TABLE \`__new_${table}\` RENAME TO \`${table}\`;`
+}
+const USERS = rebuild('users')
+const POSTS = rebuild('posts', 'REFERENCES users ON DELETE CASCADE')
+
+const AS_IN_SQLITE: Readonly<Record<string, readonly [sql: string, rows?: string]>> = {
+  "SQLite's manual": [`${OFF} BEGIN TRANSACTION; ${USERS} PRAGMA foreign_key_check; COMMIT; ${ON}`],
+  Drizzle: [`${OFF}--> statement-breakpoint\n${USERS} ${ON}`],
+  'Prisma, with two tables': [
+    `-- RedefineTables\nPRAGMA defer_foreign_keys=ON; ${OFF} ${POSTS} ${USERS} ${ON} PRAGMA defer_foreign_keys=OFF;`,
+  ],
+  'a table that refers to itself': [OFF + rebuild('users', 'REFERENCES users ON DELETE CASCADE')],
+  ...Object.fromEntries(
+    ['foreign_keys = 0', 'Foreign_Keys(false)', `main."foreign_keys" /* ; */ =\r\n'no'`].map(
+      (one) => [JSON.stringify(one), [`SELECT 1; pragma ${one}; ${USERS}`]],
+    ),
+  ),
+  'REPLACE without foreign keys': [`${OFF} INSERT OR REPLACE INTO users VALUES (2, 2);`],
+  'a dump with the child first': [
+    `${OFF} BEGIN; CREATE TABLE a (b REFERENCES b); INSERT INTO a VALUES(1); CREATE TABLE b (id PRIMARY KEY); INSERT INTO b VALUES(1); COMMIT;`,
+  ],
+  'a cascade after the rebuild of a table without children': [
+    `${OFF} ${rebuild('likes', 'REFERENCES posts ON DELETE CASCADE')} ${ON} DELETE FROM users WHERE id = 2;`,
+    CASCADED,
+  ],
+  'the pragma in a comment': [`-- ${OFF}\nDELETE FROM users WHERE id = 2;`, CASCADED],
+  'children that are saved and put back': [
+    `CREATE TABLE saved AS SELECT * FROM likes; ${POSTS} INSERT INTO likes SELECT * FROM saved; DROP TABLE saved;`,
+  ],
+}
+
+const REFUSED: Readonly<Record<string, readonly [sql: string, error: RegExp]>> = {
+  'defer_foreign_keys alone': [
+    `PRAGMA defer_foreign_keys=ON; ${USERS} ${POSTS}`,
+    /line 3: .*CASCADE to the rows of posts.*foreign_keys=OFF/,
+  ],
+  'no pragma': [POSTS, /CASCADE to the rows of likes/],
+  'a lost parent': [
+    OFF + rebuild('users', '', 'WHERE id = 1'),
+    /1 row of posts .* no row of Users/,
+  ],
+  'a rename of the old table': [
+    `${OFF} ALTER TABLE users RENAME TO old; CREATE TABLE users AS SELECT * FROM old; DROP TABLE old;`,
+    /no row of old/,
+  ],
+  'a lost primary key': [OFF + USERS.replace('PRIMARY KEY', ''), /no unique key/],
+  'a rebuild and a cascade': [`${OFF} ${USERS} ${ON} DELETE FROM users;`, /file of their own/],
+  'a syntax error': [`${OFF} ${USERS} SELEKT`, /SELEKT/],
+}
+
+const test = suite('table rebuilds in D1')
+let app: AppNode
+const batch = async (body: string) => (await app.send('', 'shop', { method: 'POST', body })).text
+const execute = (sql: string, ...flags: string[]) =>
+  app.attempt(['d1', 'execute', 'DB', '--file', '-', ...flags], sql)
+
+async function expectRows(rows: string): Promise<void> {
+  assert.is(await batch(ROWS), rows)
+  assert.match(await batch('INSERT INTO posts (ref) VALUES (9)'), 'FOREIGN KEY')
+}
+
+test.before(async () => {
+  app = (await startApps([{}]))[0] as AppNode
+  await app.raft('deploy', project)
+})
+test.before.each(async () => assert.is(await batch(SCHEMA), ''))
+test.after(cleanUp)
+
+for (const [name, [sql, rows = ALL]] of Object.entries(AS_IN_SQLITE)) {
+  test(`as in sqlite3: ${name}`, async () => {
+    const control = spawnSync('sqlite3', { input: `${ON} ${SCHEMA}\n${sql}\n${ROWS};` })
+    if (!control.error)
+      assert.is(`${control.stdout}${control.stderr}`.trim().split('\n').at(-1), rows)
+    const { code, stderr } = await execute(sql)
+    assert.is(code, 0, stderr)
+    await expectRows(rows)
+  })
+}
+
+for (const [name, [sql, error]] of Object.entries(REFUSED)) {
+  test(`refused: ${name}`, async () => {
+    const { stderr } = await execute(sql)
+    assert.match(stderr, error, stderr)
+    await expectRows(ALL)
+    assert.match(await batch('SELECT added FROM users'), 'no such column')
+  })
+}
+
+test("a migration keeps the rows, also with Drizzle's early foreign_keys=ON", async () => {
+  writeFiles(project, { 'migrations/1.sql': OFF + POSTS + ON + USERS })
+  assert.match(await app.raft('d1', 'migrate', project), 'applied 1.sql')
+  assert.match(await app.raft('d1', 'migrate', project), 'All migrations are applied')
+  await app.killAll()
+  app = app.with({})
+  await app.node.running.waitForEvent('functions', undefined, 90_000)
+  const isBack = async () => (await execute('SELECT added FROM users')).code === 0
+  await eventually('the rebuilt table after a crash', isBack, 90_000)
+  await expectRows(ALL)
+})
+
+test("an app's own batch keeps the rows", async () => {
+  assert.is(await batch(OFF + USERS + ON), '')
+  await expectRows(ALL)
+})
+
+test('an app that writes meanwhile always has foreign keys', async () => {
+  let isDone = false
+  const rebuilt = execute(OFF + USERS).finally(() => (isDone = true))
+  const write = async () => {
+    while (!isDone) await batch('UPDATE notes SET ref = id').then(() => expectRows(ALL))
+  }
+  await Promise.all([write(), write(), write()])
+  assert.is((await rebuilt).stderr, '')
+})
+
+test('a dry run counts the cascade, and is rolled back', async () => {
+  const { stdout } = await execute('DELETE FROM posts; DROP TABLE likes', '--dry-run')
+  assert.is(stdout, 'This changes 4 rows.\nIt drops the table likes.\nNothing was changed.\n')
+  await expectRows(ALL)
+})
+
+test.run()

@@ -10,10 +10,32 @@ export interface Tier {
 }
 
 const KEPT_MAX = 500
-export const RETENTION_RULE = `pairs of EVERY:FOR such as 1h:1d,1d:7d, with at least 1s, that keep at most ${KEPT_MAX}`
+export const RETENTION_RULE = `pairs of EVERY:FOR such as 1h:1d,1d:7d or 1w:1y, with at least 1s (m is minutes, mo is months), that keep at most ${KEPT_MAX}`
+
+const LONG_UNIT = /(\d+(?:\.\d+)?) *(w|weeks?|mo|months?|y|years?) *(?=[:,]|$)/gi
+const DAYS: Readonly<Record<string, number>> = { w: 7, m: 30, y: 365 }
+
+/** Writes weeks, months and years as days. This form is stored, because 0.4.0 reads no other. */
+export function portableRetention(text: string): string {
+  return text.replace(
+    LONG_UNIT,
+    (_, count: string, unit: string) =>
+      `${Number(count) * (DAYS[unit.charAt(0).toLowerCase()] ?? 0)}d`,
+  )
+}
+
+/** Returns a warning for a pair in which `m` may be meant as months, such as `1m:12m`, or null. */
+export function retentionWarning(text: string): string | null {
+  const pair = text.split(',').find((one) => /: *[\d.]+ *m *$/.test(one))
+  return pair === undefined
+    ? null
+    : `the m in ${pair.trim()} means minutes. Write mo for months, as in 1mo:12mo, or min for minutes`
+}
 
 /** Returns null for a malformed text. */
-export function parseRetention(text: string): Tier[] | null {
+export function parseRetention(given: string): Tier[] | null {
+  if (given.length > 100) return null
+  const text = portableRetention(given)
   const tiers = text.split(',').map((pair) => {
     const [everyMs = 0, forMs = 0, ...more] = pair
       .split(':')
@@ -32,7 +54,9 @@ export function parseRetention(text: string): Tier[] | null {
 /**
  * Keeps the newest item of each of the last `count` periods that have one, as restic does. It
  * counts periods and not age, so neither a quiet month nor a wrong clock empties the list. `items`
- * are in the order of their making, and one never stands in for one of another `origin`.
+ * are in the order of their making, and one never stands in for one of another `origin`. A clock
+ * that jumps back and forth visits a period several times: each visit keeps an item, but the period
+ * counts once, so that the jumps do not push out the older ones.
  */
 export function retained<Item>(
   items: readonly Item[],
@@ -43,8 +67,25 @@ export function retained<Item>(
   const kept = new Set<Item>()
   for (const { everyMs, count } of tiers) {
     const periods = items.map((item) => `${originOf(item)} ${Math.floor(timeOf(item) / everyMs)}`)
-    for (const item of items.filter((_, at) => periods[at] !== periods[at + 1]).slice(-count))
-      kept.add(item)
+    const counted = new Set<string | undefined>()
+    for (let at = items.length - 1; at >= 0 && counted.add(periods[at]).size <= count; at--)
+      if (periods[at] !== periods[at + 1]) kept.add(items[at] as Item)
   }
   return kept
+}
+
+/**
+ * Returns a retention that keeps all that either of two keeps. If that exceeds the limits, it
+ * returns the one that reaches further back.
+ */
+export function joinedRetention(first: string, second: string): string {
+  const longest = new Map<number, { readonly count: number; readonly pair: string }>()
+  for (const pair of `${first},${second}`.split(','))
+    for (const { everyMs, count } of parseRetention(pair) ?? [])
+      if (count > (longest.get(everyMs)?.count ?? 0)) longest.set(everyMs, { count, pair })
+  const joined = Array.from(longest.values(), ({ pair }) => pair).join(',')
+  const reachOf = (text: string): number =>
+    Math.max(...(parseRetention(text) ?? []).map(({ everyMs, count }) => everyMs * count))
+  if (parseRetention(joined) !== null) return joined
+  return reachOf(second) > reachOf(first) ? second : first
 }

@@ -16,7 +16,8 @@ const ignoresHangUp =
 const SIGNALS: readonly NodeJS.Signals[] = ignoresHangUp
   ? ['SIGTERM', 'SIGINT']
   : ['SIGTERM', 'SIGINT', 'SIGHUP']
-const cleanUps = new Set<() => void>()
+const cleanUps = new Set<() => unknown>()
+const CLEAN_UP_MS_MAX = 3000
 
 /**
  * The current signal handler. Until a command sets one, there is nothing to stop and the process
@@ -33,20 +34,24 @@ export function onEndingSignal(ended: (signal: NodeJS.Signals) => void): void {
 
 /**
  * Runs `cleanUp` once: when the returned function is called, or else before the process exits or
- * dies of a stop signal. This replaces any handler set with `onEndingSignal`.
+ * dies of a stop signal. The first such signal waits briefly for a promise that it returns. This
+ * replaces any handler set with `onEndingSignal`.
  */
-export function atAnyEnd(cleanUp: () => void): () => void {
-  const run = (): void => {
+export function atAnyEnd(cleanUp: () => unknown): () => void {
+  const run = (): unknown => {
     process.off('exit', run)
-    if (cleanUps.delete(run)) cleanUp()
+    return cleanUps.delete(run) && cleanUp()
   }
   cleanUps.add(run)
   process.on('exit', run)
   onEndingSignal((signal) => {
-    for (const one of cleanUps) one()
+    const pending = Array.from(cleanUps, (one) => one()).filter((one) => one instanceof Promise)
     // Re-raise the signal, because a shell aborts its script only if the command was killed by it.
     process.removeAllListeners(signal)
-    process.kill(process.pid, signal)
+    const raise = (): void => void process.kill(process.pid, signal)
+    if (pending.length === 0) return raise()
+    setTimeout(raise, CLEAN_UP_MS_MAX)
+    void Promise.allSettled(pending).then(raise)
   })
   return run
 }

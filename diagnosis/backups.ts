@@ -1,6 +1,15 @@
 /** What `status` says about restore points and backups. */
 import type { BackupStatus, NodeStatus, PointsStatus } from '../protocol/status.ts'
-import { durationText, type Finding, finding, sizeText, step } from './finding.ts'
+import {
+  durationText,
+  type Finding,
+  finding,
+  memberOf,
+  type Step,
+  sizeText,
+  step,
+} from './finding.ts'
+import type { FindingKind } from './kinds.ts'
 import { counted } from './objects.ts'
 
 export function pointsText({ schedule, count, bytes, newestAgeMs }: PointsStatus): string {
@@ -12,35 +21,74 @@ export function pointsText({ schedule, count, bytes, newestAgeMs }: PointsStatus
   return `${held}; schedule ${schedule}`
 }
 
-export function backupText({ ageMs, cron, target }: BackupStatus): string {
+export function backupText({ ageMs, cron, target, others = [] }: BackupStatus): string {
   const last = ageMs === null ? 'none yet' : `${durationText(ageMs)} old`
-  return `${last}; ${cron === undefined ? 'no schedule' : `at ${cron} to ${target}`}`
+  return [
+    last,
+    cron === undefined ? 'no schedule' : `at ${cron} to ${target}`,
+    ...others.map((one) => `${durationText(one.ageMs)} old in ${one.target}`),
+  ].join('; ')
 }
 
-export function backupFindings({ backup, points }: NodeStatus): Finding[] {
+/** Without a target or flags, this keeps every setting, and never begins a new target. */
+const AGAIN = 'raft-p2p backup schedule'
+
+function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
+  const { target, ageMs, failure, pruneFailure, readFailure, damagedFiles } = backup
+  const runner = memberOf(status, backup.memberId ?? null)
+  const where = target?.startsWith('/') ? ` on ${runner?.name ?? 'a member with that folder'}` : ''
+  const again = step(`To try at once, with the same settings, run${where}`, AGAIN)
   const findings: Finding[] = []
-  if (backup?.failure || backup?.isLate) {
-    const last =
-      backup.ageMs === null
-        ? 'There is no whole backup yet.'
-        : `The last whole one is ${durationText(backup.ageMs)} old.`
-    const what = backup.failure
-      ? `has failed: ${backup.failure}`
-      : 'is late: it still runs, or the member with its folder is down'
-    const steps = [
-      step('Fix the cause. A failed run is repeated by itself'),
-      step(
-        'To try at once, or on another member, set the schedule again',
-        'raft-p2p backup schedule <target> --key-file <file>',
-      ),
-    ]
-    findings.push(
-      finding(backup.failure ? 'backup-failed' : 'backup-late', {
-        problem: `The backup to ${backup.target} ${what}. ${last}`,
-        steps,
-      }),
+  const add = (kind: FindingKind, problem: string, ...steps: Step[]): void =>
+    void findings.push(finding(kind, { problem, steps }))
+  const last =
+    ageMs === null
+      ? 'There is no whole backup yet.'
+      : `The last whole one is ${durationText(ageMs)} old.`
+  if (failure)
+    add(
+      'backup-failed',
+      `The backup to ${target} has failed: ${failure}. ${last}`,
+      ...(backup.isInherited
+        ? [step(`If the old cluster is gone for good, run${where}`, `${AGAIN} --take-over`)]
+        : [step('Fix the cause. A failed run is repeated by itself'), again]),
     )
-  }
+  else if (backup.isLate)
+    add(
+      'backup-late',
+      `The backup to ${target} is late: it still runs, or the member with its folder is down. ${last}`,
+      step(`Wait for its end${runner ? `, or start ${runner.name} if it is down` : ''}`),
+    )
+  if (pruneFailure)
+    add(
+      'backup-prune-failed',
+      `Old backups in ${target} could not be removed: ${pruneFailure}. New backups are not affected until it is full.`,
+      step('Fix the cause. Each run tries again'),
+      step(
+        `If the cluster is not meant to delete there, prune from another machine, and run${where}`,
+        `${AGAIN} --prune off`,
+      ),
+    )
+  if (readFailure)
+    add(
+      'backup-unreadable',
+      `Files in ${target} could not be read back: ${readFailure}. They may be whole, but a restore must read them.`,
+      step('Check the disk, or let the S3 keys read all files'),
+      again,
+    )
+  if (damagedFiles)
+    add(
+      'backup-damaged',
+      `${target} has ${counted(damagedFiles, 'damaged file')} that the cluster cannot replace, so some backups are not whole.`,
+      step(`To see what they have lost, run${where}`, 'raft-p2p backup verify'),
+      step('Check that disk. Then back up again, which ends this warning and keeps them', AGAIN),
+    )
+  return findings
+}
+
+export function backupFindings(status: NodeStatus): Finding[] {
+  const { backup, points } = status
+  const findings = backup ? scheduleFindings(status, backup) : []
   if (points?.evictedMsAgo !== undefined) {
     const problem = `A restore point was removed early ${durationText(points.evictedMsAgo)} ago, because the disks or restore-points-share had no room. Undo reaches less far back.`
     findings.push(

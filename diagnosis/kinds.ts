@@ -32,10 +32,16 @@ export const KINDS = {
     'With `admit=approve`: nodes wait for `raft-p2p members add`.' },
   'awaits-admission': { severities: ['notice', 'warning'], meaning:
     'This node has met its cluster, and is no member yet. It is a warning if the node needs an invitation.' },
+  'backup-damaged': { severities: ['warning'], meaning:
+    'Files on the scheduled target have changed, and the cluster no longer has their content.' },
   'backup-failed': { severities: ['warning'], meaning:
     'The last scheduled backup has failed.' },
   'backup-late': { severities: ['warning'], meaning:
     'A scheduled backup should have ended by now: it still runs, or the member with its folder is down.' },
+  'backup-prune-failed': { severities: ['warning'], meaning:
+    'The last scheduled run could not remove old backups, so the target grows.' },
+  'backup-unreadable': { severities: ['warning'], meaning:
+    'The last scheduled run could not read files back from the target. They may be whole.' },
   certificate: { severities: ['warning'], alarm: 'member', meaning:
     'The certificate of `--tls-cert` has expired or will soon, or its renewed files cannot be used.' },
   'clock-wrong': { severities: ['warning'], check: 'clocks', meaning:

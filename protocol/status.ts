@@ -117,6 +117,8 @@ export interface NodeStatus {
   readonly points?: PointsStatus
   /** The backups. Absent until one is made or scheduled. */
   readonly backup?: BackupStatus
+  /** Set in a copy that `backup restore --drill` has made. */
+  readonly isDrill?: boolean
   /** The domains of `domain add`. Absent if there are none. */
   readonly domains?: readonly DomainStatus[]
   /** The host name of the webhook that gets alerts. Absent without one. */
@@ -184,8 +186,13 @@ export interface PointsStatus {
 
 /** The last backup, and the schedule. */
 export interface BackupStatus {
-  /** The age of the data in the last whole backup; null before the first. */
+  /**
+   * The age of the data in the last whole backup on the scheduled target, or without a schedule on
+   * any; null before the first.
+   */
   readonly ageMs: number | null
+  /** That age for each target without a schedule. Absent if there is none, and on older nodes. */
+  readonly others?: readonly { readonly target: string; readonly ageMs: number }[]
   /** The schedule's cron expression, in UTC. It and the following are absent without a schedule. */
   readonly cron?: string
   /** Where scheduled backups go. */
@@ -198,6 +205,18 @@ export interface BackupStatus {
   readonly isLate?: boolean
   /** Why the last scheduled backup failed, if it did. */
   readonly failure?: string
+  /** The member that has the folder, if the target is one. Absent on older nodes. */
+  readonly memberId?: number
+  /** True with `--prune off`. */
+  readonly isAppendOnly?: boolean
+  /** True if the schedule is from before a restore or recovery, and waits for `--take-over`. */
+  readonly isInherited?: boolean
+  /** Why old backups could not be removed after the last run, if so. */
+  readonly pruneFailure?: string
+  /** Why files could not be read back after the last run, if so. */
+  readonly readFailure?: string
+  /** How many files on the target were found damaged and cannot be replaced, counted up to 100. */
+  readonly damagedFiles?: number
 }
 
 /** A host name that the nodes with `--https` serve. */

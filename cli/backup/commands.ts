@@ -1,15 +1,25 @@
 /** The commands for backups that hold everything. */
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
-import { CLIENT, COMMON } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE } from '../flags.ts'
 import { DEFAULTS } from './defaults.ts'
 import { AT, KEY, TAKE_OVER } from './flags.ts'
 import { RESTORE_ACTIONS } from './restore-commands.ts'
 
 const TARGET =
   '<target> is a folder, or https://HOST/BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment.'
-const RATE = { 'rate BYTES': 'send at most this much a second' }
+const SCHEDULED = 'Without one, the scheduled target is used, with its keys.'
+/** These actions need no cluster with a target, so a broken RAFT_P2P_CONFIG must not stop them. */
+const { 'config FILE': _, ...READING } = CLIENT
+const PREPARING = {
+  ...TAKE_OVER,
+  new: 'begin anew where the cluster had backups before, as on a replaced disk',
+  ...DESTRUCTIVE,
+}
+const RATE = {
+  'rate BYTES': 'send at most this much a second, or none (default: as scheduled, or none)',
+}
 const KEEP = {
-  'keep EVERY:FOR,...': `which backups stay (default: as scheduled for this target, or ${DEFAULTS.keep})`,
+  'keep EVERY:FOR,...': `which backups stay (default: as stored on the target, or ${DEFAULTS.keep})`,
 }
 
 const ACTIONS: readonly CommandSpec[] = [
@@ -18,60 +28,61 @@ const ACTIONS: readonly CommandSpec[] = [
     help: "prepare a target for this cluster's backups, and make the key file if there is none",
     flags: {
       ...KEY,
-      ...TAKE_OVER,
+      ...PREPARING,
       ...CLIENT,
     },
-    load: async () => (await import('./writing.ts')).init,
+    load: async () => (await import('./init.ts')).init,
   },
   {
-    usage: 'backup run <target>',
+    usage: 'backup run [target]',
     help: 'back up keys, users, settings, files and apps; only new files are sent',
     flags: { ...KEY, ...RATE, ...CLIENT },
-    load: async () => (await import('./writing.ts')).run,
+    load: async () => (await import('./run.ts')).run,
   },
   {
-    usage: 'backup schedule <target>',
+    usage: 'backup schedule [target]',
     help: 'let the cluster back up now and then regularly, or with the target `off` no longer',
     flags: {
       ...KEY,
       'cron EXPR': `when, in UTC (default: as before, or ${DEFAULTS.cron})`,
       ...KEEP,
-      'rate BYTES': 'send at most this much a second, or none (default: as before, or none)',
-      ...TAKE_OVER,
+      ...RATE,
+      'prune MODE': 'on, or off for S3 keys that may not delete (default: as before, or on)',
+      ...PREPARING,
       ...CLIENT,
     },
-    load: async () => (await import('./writing.ts')).schedule,
+    load: async () => (await import('./schedule.ts')).schedule,
   },
   {
-    usage: 'backup prune <target>',
+    usage: 'backup prune [target]',
     help: 'remove old backups, and the data that only they need',
-    flags: { ...KEY, ...KEEP, ...CLIENT },
-    load: async () => (await import('./writing.ts')).prune,
+    flags: { ...KEY, ...KEEP, ...DESTRUCTIVE, ...CLIENT },
+    load: async () => (await import('./prune.ts')).prune,
   },
   {
-    usage: 'backup list <target>',
+    usage: 'backup list [target]',
     help: 'list the backups',
-    flags: { ...KEY, ...COMMON },
+    flags: { ...KEY, ...READING },
     load: async () => (await import('./reading.ts')).list,
   },
   {
-    usage: 'backup verify <target>',
+    usage: 'backup verify [target]',
     help: 'read all backups, and name what is damaged; exit code 1 if anything is',
-    flags: { ...KEY, ...COMMON },
+    flags: { ...KEY, ...READING },
     load: async () => (await import('./verify.ts')).verify,
   },
   {
-    usage: 'backup files <target> [path]',
+    usage: 'backup files [target] [path]',
     alias: 'ls',
     help: "list a backup's files, or those at BUCKET or BUCKET/PREFIX, without a cluster",
-    flags: { ...KEY, ...AT, ...COMMON },
+    flags: { ...KEY, ...AT, ...READING },
     load: async () => (await import('./reading.ts')).ls,
   },
   {
-    usage: 'backup get <target> <path> <file>',
-    help: 'extract the object BUCKET/KEY without a cluster; the file - is stdout',
-    flags: { ...KEY, ...AT, ...COMMON },
-    load: async () => (await import('./reading.ts')).get,
+    usage: 'backup get [target] [path] [file]',
+    help: 'extract BUCKET/KEY to a file or to - for stdout, or BUCKET/PREFIX to a folder',
+    flags: { ...KEY, ...AT, ...READING },
+    load: async () => (await import('./get.ts')).get,
   },
   ...RESTORE_ACTIONS,
 ]
@@ -79,5 +90,8 @@ const ACTIONS: readonly CommandSpec[] = [
 export const BACKUP: CommandGroup = {
   usage: 'backup',
   help: 'back up everything to a folder or to S3, and restore it',
-  actions: ACTIONS.map((one) => ({ ...one, notes: [TARGET] })),
+  actions: ACTIONS.map((one) => ({
+    ...one,
+    notes: [TARGET, ...(one.usage.includes('[target]') ? [SCHEDULED] : []), ...(one.notes ?? [])],
+  })),
 }

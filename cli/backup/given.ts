@@ -1,20 +1,61 @@
-/** Reads the target, the key and `--at` of a `backup` command. */
+/** Reads the target, the key and `--at` of a `backup` command. The schedule has the defaults. */
 import { resolve } from 'node:path'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import type { Client } from '../../client/client.ts'
+import { currentStatus, persistently, waitListeners } from '../../node/backup/cluster-calls.ts'
 import {
   Repository,
   type RepositoryAccess,
   type StoredBackup,
 } from '../../node/backup/repository.ts'
-import type { TargetAddress } from '../../node/backup/target.ts'
-import { CommandError, type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
-import { isMeant, whenOf } from '../undo/when.ts'
+import {
+  BACKUP_STORED_OPERATION,
+  type Schedule,
+  type StoredSchedule,
+} from '../../node/backup/schedule.ts'
+import { isSameLocation, type TargetAddress } from '../../node/backup/target.ts'
+import {
+  CommandError,
+  type Invocation,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
+import { withFiles } from '../objects/requests.ts'
+import { isMeant, type When, whenOf } from '../undo/when.ts'
 
 const KEY_CHARS = { min: 12, max: 1024 }
+const NOTICE_EVERY_MS = 60_000
 const URL_FORM = 'an S3 target must be https://HOST/BUCKET or https://HOST/BUCKET/PREFIX'
 
-/** It also takes restic's `s3:URL`, and `s3://BUCKET` with AWS_ENDPOINT_URL. */
-export function addressOf({ args: [given = ''], io: { env } }: Invocation): TargetAddress {
+/** Asks the cluster for its schedule. A node of 0.4.0 tells only where that goes. */
+export function storedOf(client: Client): Promise<StoredSchedule> {
+  return persistently(() => client.admin(BACKUP_STORED_OPERATION) as Promise<StoredSchedule>).catch(
+    async (error: CommandError) => {
+      if (error.code !== 'bad-request') throw error
+      const location = (await currentStatus(client)).backup?.target
+      return { schedule: null, targets: location === undefined ? [] : [{ location }] }
+    },
+  )
+}
+
+/**
+ * It also takes restic's `s3:URL`, and `s3://BUCKET` with AWS_ENDPOINT_URL. Without `given` it is
+ * the scheduled target with its own S3 keys, because those of the environment may be another
+ * server's.
+ */
+export function addressOf(
+  { io: { env } }: Invocation,
+  given: string | undefined,
+  schedule: Schedule | null = null,
+): TargetAddress {
+  if (given === undefined) {
+    if (schedule !== null) return { location: schedule.location, s3: schedule.s3 }
+    throw new UsageError(
+      'a target is required, because the cluster has no schedule of backups, or its node is older than 0.5.0',
+    )
+  }
   if (given === '') throw new UsageError('the target must be a folder or a URL, but is empty')
   // A name such as `nas:/backups` must not become a local folder.
   if (!/^[\w@.+-]+:/.test(given)) return { location: resolve(expandHome(given)) }
@@ -36,15 +77,21 @@ export function addressOf({ args: [given = ''], io: { env } }: Invocation): Targ
     env.AWS_ACCESS_KEY_ID?.trim(),
     env.AWS_SECRET_ACCESS_KEY?.trim(),
   ]
+  const stored = isSameLocation(url.href, schedule?.location) ? schedule?.s3 : undefined
+  if (stored && !accessKeyId && !secretAccessKey) return { location: url.href, s3: stored }
   if (!accessKeyId || !secretAccessKey)
     throw new UsageError(
       'an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, but one is not set',
     )
-  const region = env.AWS_REGION || env.AWS_DEFAULT_REGION || 'us-east-1'
+  const region = env.AWS_REGION || env.AWS_DEFAULT_REGION || stored?.region || 'us-east-1'
   return {
     location: url.href,
     s3: { accessKeyId, secretAccessKey, region, sessionToken: env.AWS_SESSION_TOKEN || undefined },
   }
+}
+
+export function namesKey(invocation: Invocation): boolean {
+  return textFlag(invocation, 'key-file') !== null || switchFlag(invocation, 'no-encryption')
 }
 
 /** Returns null with `--no-encryption`. */
@@ -56,8 +103,15 @@ export function keyFileOf(invocation: Invocation): string | null {
   )
 }
 
-export function accessOf(invocation: Invocation): RepositoryAccess {
-  const [address, file] = [addressOf(invocation), keyFileOf(invocation)]
+export function accessOf(
+  invocation: Invocation,
+  given: string | undefined,
+  schedule: Schedule | null = null,
+): RepositoryAccess {
+  const address = addressOf(invocation, given, schedule)
+  if (schedule && !namesKey(invocation) && isSameLocation(address.location, schedule.location))
+    return { ...address, key: schedule.key }
+  const file = keyFileOf(invocation)
   // The same key must come out however an editor has saved the file.
   const key =
     file === null ? null : readTextFile(file, INPUT_BYTES_MAX.secret).trim().replace(/\r\n?/g, '\n')
@@ -68,18 +122,64 @@ export function accessOf(invocation: Invocation): RepositoryAccess {
   return { ...address, key }
 }
 
-export async function openBackup(invocation: Invocation): Promise<[Repository, StoredBackup]> {
+/** Without a `client`, the cluster is asked only if no target is given. */
+export async function openRepository(
+  invocation: Invocation,
+  given: string | undefined,
+  client?: Client,
+): Promise<Repository> {
+  if (client === undefined && given === undefined)
+    return withFiles(invocation, 'admin', (opened) => openRepository(invocation, given, opened))
+  showWaits(invocation)
+  const schedule = client ? (await storedOf(client)).schedule : null
+  return Repository.open(accessOf(invocation, given, schedule)).catch(
+    async (error: CommandError) => {
+      if (!client || given !== undefined || error.code !== 'not-found') throw error
+      throw new CommandError(error.code, error.message, await mountHint(client, schedule))
+    },
+  )
+}
+
+/** Says what to do about a target that had backups, and has none here. */
+export async function mountHint(client: Client, schedule: Schedule | null): Promise<string> {
+  const { members, memberId } = await currentStatus(client)
+  const other = members.find(
+    (one) => one.memberId === schedule?.member && one.memberId !== memberId,
+  )
+  if (schedule?.s3) return 'Find out what has emptied the bucket'
+  return other ? `Run this on ${other.name}, with the disk mounted` : 'Mount its disk'
+}
+
+/** A command retries for minutes, and must not seem to hang meanwhile. */
+export function showWaits({ io }: Invocation): void {
+  let dueMs = 0
+  waitListeners.clear()
+  waitListeners.add(({ message }) => {
+    if (performance.now() < dueMs) return
+    dueMs = performance.now() + NOTICE_EVERY_MS
+    warn(io, `still trying: ${message}`)
+  })
+}
+
+export async function openBackup(
+  invocation: Invocation,
+  [given]: readonly (string | undefined)[] = invocation.args,
+): Promise<[Repository, StoredBackup]> {
   const when = whenOf(invocation)
-  const repository = await Repository.open(accessOf(invocation))
+  const repository = await openRepository(invocation, given)
+  return [repository, await backupAt(repository, when)]
+}
+
+export async function backupAt(repository: Repository, when: When | null): Promise<StoredBackup> {
   for (const name of (await repository.names()).reverse()) {
     // A damaged manifest must not hide the backup that is named by its number.
     if (when !== null && 'id' in when && Number.parseInt(name, 10) !== when.id) continue
     const backup = await repository.backup(name)
-    if (when === null || isMeant(when, backup)) return [repository, backup]
+    if (when === null || isMeant(when, backup)) return backup
   }
   throw new CommandError(
     'not-found',
     `${repository.location} has no ${when === null ? '' : 'such '}backup`,
-    'See: raft-p2p backup list <target> --key-file <file>',
+    '`backup list` on this target shows its backups',
   )
 }

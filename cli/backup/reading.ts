@@ -1,20 +1,21 @@
-/** `backup list`, `ls` and `get`. They need only the target and the key. */
+/** `backup list` and `backup files`. They need only the target and the key. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { escapeControls } from '../../base/text/escape.ts'
-import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { PATHS, Repository } from '../../node/backup/repository.ts'
 import type { StateReader } from '../../node/backup/state-reader.ts'
+import { CONFIG_FILE } from '../../node/backup/target.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
-import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import { KEYS } from '../../objects/catalog/records.ts'
+import { isBucketName } from '../../protocol/objects.ts'
 import { CommandError, type Run, report, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
-import { reportOutput, withOutput } from '../output/output-file.ts'
 import { alignedLines } from '../output/tables.ts'
-import { accessOf, openBackup } from './given.ts'
+import { namesKey, openBackup, openRepository } from './given.ts'
 
 export const list: Run = async (invocation) => {
-  const repository = await Repository.open(accessOf(invocation))
+  const repository = await openRepository(invocation, invocation.args[0])
   const backups = []
   for (const name of await repository.names()) {
     const backup = await repository
@@ -59,8 +60,16 @@ export async function* objectsIn(
 }
 
 export const ls: Run = async (invocation) => {
-  const at = invocation.args[1] === undefined ? undefined : pathOf(invocation.args[1])
-  const [repository, backup] = await openBackup(invocation)
+  const [first = '', second] = invocation.args
+  // A target comes with its key, so a single word without one is a path in the scheduled target.
+  const isPath =
+    second === undefined &&
+    !namesKey(invocation) &&
+    isBucketName(first.split('/')[0]) &&
+    !existsSync(join(first, CONFIG_FILE))
+  const [target, path] = isPath ? [undefined, first] : invocation.args
+  const at = path === undefined ? undefined : pathOf(path)
+  const [repository, backup] = await openBackup(invocation, [target])
   const files = []
   for await (const [path, { size, etag, modifiedMs }] of objectsIn(repository.stateOf(backup), at))
     files.push({ path, size, etag, modifiedMs })
@@ -74,25 +83,4 @@ export const ls: Run = async (invocation) => {
         `${timeText(modifiedMs)} ${sizeText(size).padStart(9)}  ${escapeControls(path)}`,
     ),
   )
-}
-
-export const get: Run = async (invocation) => {
-  const [path, file] = [pathOf(invocation.args[1]), expandHome(invocation.args[2] ?? '')]
-  const [repository, backup] = await openBackup(invocation)
-  const row = await repository.stateOf(backup).value('catalog', KEYS.object(path.bucket, path.key))
-  if (row === null)
-    throw new CommandError(
-      'not-found',
-      `backup ${backup.id} has no file ${pathText(path)}`,
-      'See: raft-p2p backup ls',
-    )
-  const { inline, extents, size } = decodeObject(row)
-  await withOutput(invocation, file, async (write) => {
-    await write(inline)
-    for (const { name } of extents.flatMap(chunksOfExtent))
-      await write(await repository.read(PATHS.chunk(name)))
-  })
-  return reportOutput(invocation, file, { id: backup.id, file, size }, [
-    `OK ${file}  (${sizeText(size)} from backup ${backup.id})`,
-  ])
 }

@@ -10,9 +10,8 @@ import { CHECK_FILES, counted, RESUME_COLLECTION } from '../../diagnosis/objects
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { inParallel, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
-import { PATHS, Repository, type StoredBackup } from '../../node/backup/repository.ts'
-import { PARALLEL_CHUNKS } from '../../node/backup/run.ts'
+import { inParallel, PARALLEL_CHUNKS, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
+import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
 import { freeBlobs, setHolders } from '../../objects/catalog/blobs.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
@@ -35,7 +34,7 @@ import {
 import { restoreFrom } from '../data/snapshot-restore.ts'
 import { ask, withFiles } from '../objects/requests.ts'
 import { withProgress } from '../output/progress.ts'
-import { accessOf, openBackup } from './given.ts'
+import { openBackup, openRepository } from './given.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
@@ -158,7 +157,7 @@ function chunkOrNull(repository: Repository, name: string): Promise<Buffer | nul
 
 export const refill: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
-    const repository = await Repository.open(accessOf(invocation))
+    const repository = await openRepository(invocation, invocation.args[0], client)
     const counts = { refilled: 0, lost: 0 }
     const send = async (chunk: string, bytes: Buffer): Promise<void> => {
       for (let start = 0; start < bytes.length; start += FILE_PIECE_BYTES)

@@ -3,13 +3,12 @@
  */
 import { escapeControls } from '../../base/text/escape.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { inParallel } from '../../node/backup/cluster-calls.ts'
-import { PATHS, Repository } from '../../node/backup/repository.ts'
-import { PARALLEL_CHUNKS } from '../../node/backup/run.ts'
+import { inParallel, PARALLEL_CHUNKS } from '../../node/backup/cluster-calls.ts'
+import { PATHS, type Repository } from '../../node/backup/repository.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { CommandError, EXIT, type Invocation, type Run, report } from '../command.ts'
 import { withProgress } from '../output/progress.ts'
-import { accessOf } from './given.ts'
+import { openRepository } from './given.ts'
 import { objectsIn } from './reading.ts'
 
 interface Damage {
@@ -20,16 +19,25 @@ interface Damage {
 }
 
 export const verify: Run = async (invocation) => {
-  const repository = await Repository.open(accessOf(invocation))
+  const repository = await openRepository(invocation, invocation.args[0])
   const names = await repository.names()
   if (names.length === 0)
     throw new CommandError('not-found', `${repository.location} has no backup`)
   const seen = new Map<string, string | null>()
   const damaged: Damage[] = []
+  const unreadable: string[] = []
+  /** A file that cannot be read may be whole. An unreachable target ends the command. */
+  const problemOf = (error: CommandError): string | null => {
+    if (error.code === 'bad-file' || error.code === 'corrupt-snapshot') return error.message
+    if (error.code !== 'io') throw error
+    unreadable.push(error.message)
+    return null
+  }
   for (const name of names) {
-    const found = await damageOf(invocation, repository, name, seen).catch((error) => [
-      { problem: problemOf(error), file: null },
-    ])
+    const found = await damageOf(invocation, repository, name, seen, problemOf).catch((error) => {
+      const problem = problemOf(error)
+      return problem === null ? [] : [{ problem, file: null }]
+    })
     // A prune may have removed the backup meanwhile.
     if (found.length === 0 || !(await repository.names()).includes(name)) continue
     for (const one of found) damaged.push({ backup: Number.parseInt(name, 10), ...one })
@@ -37,12 +45,28 @@ export const verify: Run = async (invocation) => {
   const lines = damaged.map(({ backup, file, problem }) =>
     escapeControls(`backup ${backup}: ${file === null ? '' : `${file}: `}${problem}`),
   )
-  const end =
-    damaged.length === 0
-      ? `OK ${counted(names.length, 'backup')} and ${counted(seen.size, 'chunk')} are whole.`
-      : 'Delete each damaged file under chunks/, and the next backup sends it again if the cluster has it. Give up a backup by deleting its file under backups/.'
-  report(invocation, { backups: names.length, chunks: seen.size, damaged }, [...lines, end])
-  return damaged.length === 0 ? EXIT.ok : EXIT.error
+  if (damaged.length > 0)
+    lines.push(
+      'All else in these backups can be restored. Scheduled runs replace a damaged chunk that the cluster still has; after you delete its file, the next run does.',
+    )
+  if (unreadable.length > 0)
+    lines.push(
+      escapeControls(
+        `${counted(unreadable.length, 'file')} could not be read, and may be whole: ${unreadable[0]}`,
+      ),
+      'Fix the access to the target, and verify again.',
+    )
+  const isWhole = lines.length === 0
+  if (isWhole)
+    lines.push(
+      `OK ${counted(names.length, 'backup')} and ${counted(seen.size, 'chunk')} are whole.`,
+    )
+  report(
+    invocation,
+    { backups: names.length, chunks: seen.size, damaged, unreadable: unreadable.length },
+    lines,
+  )
+  return isWhole ? EXIT.ok : EXIT.error
 }
 
 /** `seen` has the problem, or null, of each chunk that was read for an earlier backup. */
@@ -51,6 +75,7 @@ async function damageOf(
   repository: Repository,
   name: string,
   seen: Map<string, string | null>,
+  problemOf: (error: CommandError) => string | null,
 ): Promise<Omit<Damage, 'backup'>[]> {
   const backup = await repository.backup(name)
   await repository.blobsOf(backup)
@@ -81,10 +106,4 @@ async function damageOf(
     }
   }
   return [...found, ...Array.from(unexplained, (problem) => ({ problem, file: null }))]
-}
-
-/** An unreachable target is no damage, and ends the command. */
-function problemOf(error: CommandError): string {
-  if (['bad-file', 'corrupt-snapshot', 'io'].includes(error.code)) return error.message
-  throw error
 }

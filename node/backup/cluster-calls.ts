@@ -1,52 +1,100 @@
 /** The requests of a long backup or undo. They outlast an election, or a lost connection. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Client } from '../../client/client.ts'
+import { CommandError } from '../../base/command-error.ts'
+import type { Client, NodeStatus } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { ChunkLostError } from '../../protocol/errors.ts'
-import { RENEW_MS } from '../../protocol/points.ts'
+import { POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
 
-const PAUSES_MS = [100, 500, 1000, 2000, 4000, 8000]
-const PASSING = ['unreachable', 'timeout', 'no-leader', 'overloaded', 'closing', 'not-founded']
-const RETRYING_MS_MAX = 150_000
-/** A chunk without a reachable copy is awaited this long, because its holder may be rebooting. */
-const HOLDER_MS_MAX = 240_000
+const PAUSE_MS = { first: 100, max: 5000 }
+const PASSING = [
+  ...['unreachable', 'timeout', 'no-leader', 'overloaded', 'closing', 'not-founded'],
+  'session-expired',
+]
+/** This outlasts the reboot of a member, a router or a target. */
+const RETRYING_MS = 300_000
+/** A first contact is tried only this long, because a wrong address is the likelier cause. */
+export const FIRST_CONTACT_MS = 16_000
 /** A chunk may have to cross a slow line. */
 export const SLOW = { timeoutMs: 120_000 }
+export const PARALLEL_CHUNKS = 6
 
-/** `attempt` must be safe to repeat. */
-export async function persistently<T>(attempt: () => Promise<T>): Promise<T> {
-  const endMs = performance.now() + RETRYING_MS_MAX
-  for (const pauseMs of PAUSES_MS) {
+/** These are told of each failure that has lasted for seconds, so that a command can show it. */
+export const waitListeners = new Set<(error: Error) => void>()
+
+interface Retrying {
+  readonly signal?: AbortSignal | undefined
+  /** Says whether to give up early, given the time since the first failure. */
+  readonly givesUp?: (error: Error, failingMs: number) => boolean
+}
+
+export function isPassing(error: unknown): boolean {
+  return PASSING.includes((error as { code: string }).code)
+}
+
+/** Repeats `attempt` for minutes after its first failure, so it must be safe to repeat. */
+export async function persistently<T>(
+  attempt: () => Promise<T>,
+  { signal, givesUp }: Retrying = {},
+): Promise<T> {
+  let failedMs: number | undefined
+  for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max)) {
+    signal?.throwIfAborted()
     try {
       return await attempt()
     } catch (error) {
-      if (!PASSING.includes((error as { code: string }).code) || performance.now() > endMs)
+      failedMs ??= performance.now()
+      const failingMs = performance.now() - failedMs
+      if (!isPassing(error) || failingMs > RETRYING_MS || givesUp?.(error as Error, failingMs))
         throw error
+      if (failingMs > PAUSE_MS.max) for (const tell of waitListeners) tell(error as Error)
     }
-    await sleep(pauseMs)
+    await sleep(pauseMs, null, { signal })
   }
-  return attempt()
 }
 
+export function currentStatus(client: Client): Promise<NodeStatus> {
+  const attempt = async (): Promise<NodeStatus> => {
+    const status = await client.status()
+    if (status.leaderId === null || status.memberId === null)
+      throw new CommandError(
+        'no-leader',
+        'a backup needs a cluster with a leader, but this node knows none',
+      )
+    if (status.featureLevel >= POINTS_LEVEL) return status
+    throw new CommandError(
+      'unsupported',
+      `a backup needs feature level ${POINTS_LEVEL}, but the cluster uses ${status.featureLevel}`,
+      'Upgrade all members first. Until then there is: raft-p2p snapshot save',
+    )
+  }
+  return persistently(attempt)
+}
+
+/** It waits for a chunk without a reachable copy, because its holder may be rebooting. */
 export async function readChunk(
   client: Client,
   chunk: string,
-  signal?: AbortSignal,
+  retrying: Retrying = {},
 ): Promise<Uint8Array> {
-  const read = () => askFiles(client, 'readChunk', { chunk }, { ...SLOW, signal })
-  for (const endMs = performance.now() + HOLDER_MS_MAX; ; ) {
-    try {
-      return (await persistently(read)).body
-    } catch (error) {
-      if (!(error instanceof ChunkLostError) || performance.now() > endMs) throw error
-    }
-  }
+  const options = { ...SLOW, signal: retrying.signal }
+  return (await persistently(() => askFiles(client, 'readChunk', { chunk }, options), retrying))
+    .body
 }
 
-/** Whether `readChunk` has failed because the cluster has no reachable copy of the chunk. */
-export function isChunkLost(error: Error, chunk: string): boolean {
+/** Returns null at once if the cluster has no reachable copy of the chunk. */
+export function reachableChunk(
+  client: Client,
+  chunk: string,
+  signal: AbortSignal,
+): Promise<Uint8Array | null> {
   // A node of 0.4.0 says that only in its message.
-  return error instanceof ChunkLostError || error.message.includes(`copy of chunk ${chunk}`)
+  const isLost = (error: Error): boolean =>
+    error instanceof ChunkLostError || error.message.includes(`copy of chunk ${chunk}`)
+  return readChunk(client, chunk, { signal, givesUp: isLost }).catch((error) => {
+    if (isLost(error)) return null
+    throw error
+  })
 }
 
 export async function holdPoint(

@@ -4,6 +4,7 @@
  */
 
 import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
+import { portableRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
 import type { Log } from '../../options/log.ts'
 import { noteValue } from '../../protocol/notes.ts'
@@ -19,12 +20,20 @@ import { featureLevelOf } from '../members/feature-level.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import {
   BACKUP_NOTES,
+  BACKUP_STORED_OPERATION,
   isOutcome,
+  isSameTarget,
   isSchedule,
+  isUsedTarget,
+  isUsedTargets,
   isWanted,
   type Outcome,
   type Schedule,
+  type StoredSchedule,
+  TARGETS_MAX,
+  type UsedTarget,
 } from './schedule.ts'
+import { isSameLocation } from './target.ts'
 
 const INHERITED =
   'its schedule is from before a restore or recovery, and must be set again with --take-over'
@@ -50,6 +59,10 @@ export class NodeBackups implements Feature {
   }
 
   admin(name: string, args: unknown): Promise<unknown> | null {
+    if (name === BACKUP_STORED_OPERATION) {
+      const { schedule, targets } = this.#stored
+      return Promise.resolve({ schedule, targets } satisfies StoredSchedule)
+    }
     if (name !== BACKUP_SCHEDULE_OPERATION && name !== BACKUP_DONE_OPERATION) return null
     const { runtime } = this.#parts
     if (featureLevelOf(runtime.replica?.committed ?? null) < POINTS_LEVEL)
@@ -60,9 +73,9 @@ export class NodeBackups implements Feature {
     const { atMs, schedule } = isObject(args) ? args : ({} as Record<string, unknown>)
     if (name === BACKUP_DONE_OPERATION)
       return integer(0)(atMs)
-        ? this.#note('good', atMs)
+        ? this.#noteDone(atMs, isUsedTarget(args) ? isUsedTarget.pick(args) : null)
         : refused('bad-request', '"atMs" must be a time in milliseconds')
-    if (schedule === null) return this.#note('schedule', null)
+    if (schedule === null) return this.#replace(null)
     return isWanted(schedule)
       ? this.#begin(isWanted.pick(schedule))
       : refused(
@@ -72,26 +85,43 @@ export class NodeBackups implements Feature {
   }
 
   status(): { backup?: BackupStatus } {
-    const [{ schedule, outcome, goodMs }, nowMs] = [this.#stored, Date.now()]
+    const [{ schedule, outcome, goodMs, targets }, nowMs] = [this.#stored, Date.now()]
+    const others = targets.flatMap((one) =>
+      one.atMs === undefined || (schedule && isSameTarget(one, schedule))
+        ? []
+        : { target: one.location, ageMs: Math.abs(nowMs - one.atMs) },
+    )
     const ageMs = goodMs === undefined ? null : Math.abs(nowMs - goodMs)
-    if (schedule === null) return ageMs === null ? {} : { backup: { ageMs } }
-    const { nextMs, endedMs } = outcome
+    const ages = { ageMs, ...(others.length > 0 && { others }) }
+    if (schedule === null) return ageMs === null && others.length === 0 ? {} : { backup: ages }
+    const { nextMs, endedMs, pruneFailure, readFailure } = outcome
     const { clusterId, replica } = this.#parts.runtime
     const owner = replica?.committed?.configuration.members.find(
       (one) => one.memberId === schedule.member,
     )
     const ofOwner = schedule.s3 || owner ? outcome.failure : ORPHANED
-    const failure = schedule.clusterId === clusterId ? ofOwner : INHERITED
+    const isInherited = schedule.clusterId !== clusterId
+    const failure = isInherited ? INHERITED : ofOwner
+    const damagedFiles = outcome.hasNewDamage && outcome.readBack?.damaged.length
     const isLate = nowMs > nextMs + Math.min(LATE_MS.max, Math.max(LATE_MS.min, nextMs - endedMs))
     return {
       backup: {
-        ageMs,
+        ...ages,
         cron: schedule.cron,
         target: schedule.location,
         keep: schedule.keep,
         ...(schedule.bytesPerSecond && { bytesPerSecond: schedule.bytesPerSecond }),
         isLate,
         ...(failure && { failure }),
+        ...(!schedule.s3 && owner && { memberId: owner.memberId }),
+        ...(schedule.isAppendOnly && { isAppendOnly: true }),
+        ...(isInherited
+          ? { isInherited }
+          : {
+              ...(pruneFailure && { pruneFailure }),
+              ...(readFailure && { readFailure }),
+              ...(damagedFiles && { damagedFiles }),
+            }),
       },
     }
   }
@@ -113,7 +143,7 @@ export class NodeBackups implements Feature {
     const stop = new AbortController()
     this.#running = { sinceMs: schedule.sinceMs, stop }
     // If the outcome cannot be noted, the next try finds the backup of this tick on the target.
-    void this.#run(schedule, outcome.nextMs, stop.signal)
+    void this.#run(schedule, outcome, stop.signal)
       .catch(() => {})
       .finally(() => {
         this.#running = null
@@ -124,7 +154,7 @@ export class NodeBackups implements Feature {
     this.#running?.stop.abort()
   }
 
-  get #stored(): { schedule: Schedule | null; outcome: Outcome; goodMs: number | undefined } {
+  get #stored(): StoredSchedule & { outcome: Outcome; goodMs: number | undefined } {
     const { notes } = this.#parts.runtime
     const schedule = noteValue(notes[BACKUP_NOTES.schedule] ?? '', isSchedule)
     const outcome = noteValue(notes[BACKUP_NOTES.outcome] ?? '', isOutcome)
@@ -133,55 +163,78 @@ export class NodeBackups implements Feature {
     return {
       schedule,
       goodMs,
-      outcome: outcome?.sinceMs === sinceMs ? outcome : { sinceMs, endedMs: 0, nextMs: sinceMs },
+      targets: noteValue(notes[BACKUP_NOTES.targets] ?? '', isUsedTargets) ?? [],
+      outcome:
+        outcome?.sinceMs === sinceMs
+          ? outcome
+          : {
+              sinceMs,
+              endedMs: 0,
+              nextMs: sinceMs,
+              ...(outcome?.readBack && { readBack: outcome.readBack }),
+            },
     }
   }
 
   async #note(name: keyof typeof BACKUP_NOTES, value: unknown): Promise<object> {
-    await this.#parts.runtime.setNote({
-      name: BACKUP_NOTES[name],
-      text: value === null ? '' : JSON.stringify(value),
-    })
+    const text = value === null ? '' : JSON.stringify(value)
+    await this.#parts.runtime.setNote({ name: BACKUP_NOTES[name], text })
     return {}
+  }
+
+  /** A command of 0.4.0 names no target, so its backup does not count for the scheduled one. */
+  async #noteDone(atMs: number, target: UsedTarget | null): Promise<object> {
+    const { schedule } = this.#stored
+    const isScheduled = schedule && target && isSameTarget(schedule, target)
+    if (target && !isScheduled) await this.#noteTarget(target)
+    return schedule === null || isScheduled ? this.#note('good', atMs) : {}
+  }
+
+  #noteTarget(target: UsedTarget): Promise<object> {
+    const others = this.#stored.targets.filter((one) => !isSameTarget(one, target))
+    return this.#note('targets', [...others, target].slice(-TARGETS_MAX))
+  }
+
+  /** The time of the last backup stays with its target. */
+  async #replace(next: Schedule | null): Promise<object> {
+    const { schedule, goodMs, targets } = this.#stored
+    if (schedule && !isSameLocation(schedule.location, next?.location))
+      await this.#noteTarget(isUsedTarget.pick({ ...schedule, ...(goodMs && { atMs: goodMs }) }))
+    if (next && !(schedule && isSameTarget(schedule, next)))
+      await this.#note('good', targets.find((one) => isSameTarget(one, next))?.atMs ?? null)
+    return this.#note('schedule', next)
   }
 
   async #begin(wanted: Checked<typeof isWanted>): Promise<unknown> {
     const { runtime, memberId } = this.#parts
     const schedule = {
       ...wanted,
+      keep: portableRetention(wanted.keep),
       sinceMs: Date.now(),
-      member: memberId(),
+      member: wanted.member ?? memberId(),
       clusterId: `${runtime.clusterId}`,
     }
-    const { checkSchedule } = await import('./scheduled-run.ts')
-    await checkSchedule(schedule).catch(({ message }: Error) =>
+    const { adoptTarget } = await import('./scheduled-run.ts')
+    const repository = await adoptTarget(schedule).catch(({ message }: Error) =>
       refused('bad-request', `on ${runtime.status().name}, ${message}`),
     )
-    return this.#note('schedule', schedule)
+    return this.#replace({ ...schedule, repository })
   }
 
-  async #run(schedule: Schedule, tickMs: number, signal: AbortSignal): Promise<void> {
+  async #run(schedule: Schedule, before: Outcome, signal: AbortSignal): Promise<void> {
     const { openClient, log } = this.#parts
     const { nextTickMs, runScheduled } = await import('./scheduled-run.ts')
     const client = await openClient()
-    const result = await runScheduled(client, schedule, tickMs, signal)
-      .catch((error: Error) => error)
-      .finally(() => client.close())
-    signal.throwIfAborted()
-    const endedMs = Date.now()
-    const outcome = { sinceMs: schedule.sinceMs, endedMs, nextMs: nextTickMs(schedule, endedMs) }
-    if (result instanceof Error) {
-      const failure = result.message.slice(0, 600)
-      log('warn', 'backup.failed', { target: schedule.location, reason: failure })
-      await this.#note('outcome', {
-        ...outcome,
-        failure,
-        nextMs: Math.min(outcome.nextMs, endedMs + RETRY_MS),
-      })
-    } else {
-      log('info', 'backup.made', { target: schedule.location, id: result.id, index: result.index })
-      await this.#note('good', result.atMs)
-      await this.#note('outcome', outcome)
-    }
+    const { made, ...outcome } = await runScheduled(client, schedule, before, signal).finally(() =>
+      client.close(),
+    )
+    if (signal.aborted || this.#stored.schedule?.sinceMs !== schedule.sinceMs) return
+    const [endedMs, target] = [Date.now(), schedule.location]
+    if (made) {
+      log('info', 'backup.made', { target, id: made.id, index: made.index })
+      await this.#note('good', made.atMs)
+    } else log('warn', 'backup.failed', { target, reason: outcome.failure })
+    const nextMs = Math.min(nextTickMs(schedule, endedMs), made ? Infinity : endedMs + RETRY_MS)
+    await this.#note('outcome', { ...outcome, endedMs, nextMs })
   }
 }

@@ -1,68 +1,102 @@
 /** Removes old backups, and then the files that no remaining backup names. */
 import { retained, type Tier } from '../../base/retention.ts'
-import { inParallel } from './cluster-calls.ts'
-import { PATHS, type Repository, type StoredBackup } from './repository.ts'
-import { PARALLEL_CHUNKS } from './run.ts'
+import { inParallel, PARALLEL_CHUNKS } from './cluster-calls.ts'
+import type { Turn } from './exclusive.ts'
+import {
+  absentChunks,
+  hasState,
+  nullIfDamaged,
+  ownerOf,
+  PATHS,
+  type Repository,
+  type StoredBackup,
+} from './repository.ts'
+
+export interface PrunePlan {
+  readonly removed: readonly StoredBackup[]
+  /** The other files to remove, with their sizes. */
+  readonly unused: readonly (readonly [path: string, size: number])[]
+}
 
 export interface Pruned {
   readonly removed: readonly number[]
   readonly freedBytes: number
+  /** The size of the deleted files that a versioned bucket still stores. */
+  readonly versionedBytes: number
+}
+
+type Dated = Pick<StoredBackup, 'atMs' | 'clusterId'>
+
+interface Planning {
+  /** Without the lock, only the states of the removed backups go. */
+  readonly isAlone: boolean
+  /** The paths of files that are known to be damaged. */
+  readonly damaged?: readonly string[] | undefined
+  /** A backup that will be made before the prune. */
+  readonly next?: Dated
+  /** If given, only the backups of these names may go. */
+  readonly only?: readonly string[]
 }
 
 /**
- * Call it within `exclusively`. It removes nothing unless it can read what every remaining backup
- * names. A backup that lacks chunks never displaces a whole one, nor does that of a restored
- * cluster displace the last one from before the restore.
+ * It fails unless it can read what every remaining backup names. A backup that lacks files never
+ * displaces a whole one, nor does that of a restored cluster displace the last one from before the
+ * restore. One whose manifest is damaged has no known time, and stays.
  */
-export async function prune(
+export async function planPrune(
   repository: Repository,
   tiers: readonly Tier[],
-  signal: AbortSignal,
-  isAlone: boolean,
-): Promise<Pruned> {
-  const { target } = repository
+  { isAlone, damaged = [], next, only }: Planning,
+): Promise<PrunePlan> {
   // The files are listed first, so that none is newer than the list of backups.
-  const files = [
-    ...(await target.list('states/')),
-    ...(isAlone ? await target.list('chunks/') : []),
-  ]
-  const all: StoredBackup[] = []
-  for (const name of await repository.names()) all.push(await repository.backup(name))
-  const whole = all.filter(({ missing }) => missing.length === 0)
-  const kept = new Set(
-    [all, whole].flatMap((some) => [
-      ...retained(
-        some,
-        tiers,
-        ({ atMs }) => atMs,
-        ({ clusterId }) => clusterId,
-      ),
-    ]),
-  )
-  const needed = new Set<string>()
-  for (const backup of kept) {
-    needed.add(backup.name)
-    for (const { blob } of await repository.blobsOf(backup)) needed.add(blob)
+  const files = await repository.files()
+  for (const path of damaged) if (files.has(path)) files.set(path, 0)
+  const names = await repository.names()
+  const all = await repository.backups(names)
+  const keptOf = (some: readonly Dated[]): Set<Dated> =>
+    retained(
+      next ? [...some, next] : some,
+      tiers,
+      ({ atMs }) => atMs,
+      ({ clusterId }) => clusterId,
+    )
+  const [kept, whole, needed] = [keptOf(all), [] as StoredBackup[], new Set<string>()]
+  const need = (name: string, blobs: readonly { blob: string }[]): void => {
+    needed.add(name)
+    for (const { blob } of blobs) needed.add(blob)
   }
-  const removed = all.filter((one) => !kept.has(one))
-  const unused = files.filter(([path]) => {
-    const [, backup, blob] =
-      /^states\/(\d{8}-[0-9a-f]+)\.|^chunks\/..\/([0-9a-f]{24})-/.exec(path) ?? []
-    const owner = backup ?? blob
-    if (!isAlone || owner === undefined) return removed.some(({ name }) => name === owner)
-    return !needed.has(owner) || path.endsWith('.tmp')
+  for (const backup of all) {
+    const blobs = await repository.blobsOf(backup).catch(nullIfDamaged)
+    if (blobs === null) continue
+    if (kept.has(backup)) need(backup.name, blobs)
+    if (hasState(files, backup) && absentChunks(files, blobs).length === 0) whole.push(backup)
+  }
+  for (const one of keptOf(whole)) kept.add(one)
+  const removed = all.filter((one) => !kept.has(one) && (only?.includes(one.name) ?? true))
+  const gone = new Set(removed.map(({ name }) => name))
+  for (const name of names)
+    if (!gone.has(name) && !needed.has(name)) need(name, await repository.blobsOf({ name }))
+  const unused = [...files].filter(([path]) => {
+    const owner = ownerOf(path)
+    if (owner === undefined || path === PATHS.manifest(owner)) return false
+    return isAlone ? !needed.has(owner) || path.endsWith('.tmp') : gone.has(owner)
   })
-  for (const paths of [
-    removed.map(({ name }) => PATHS.manifest(name)),
-    unused.map(([path]) => path),
-  ]) {
-    await inParallel(paths, PARALLEL_CHUNKS, (path) => {
-      signal.throwIfAborted()
-      return target.remove(path)
+  return { removed, unused }
+}
+
+/** Call it with a plan from the same turn of `exclusively`. */
+export async function prune(
+  { target }: Repository,
+  { removed, unused }: PrunePlan,
+  { signal }: Pick<Turn, 'signal'>,
+): Promise<Pruned> {
+  const pruned = { removed: removed.map(({ id }) => id), freedBytes: 0, versionedBytes: 0 }
+  const manifests: PrunePlan['unused'] = removed.map(({ name }) => [PATHS.manifest(name), 0])
+  for (const files of [manifests, unused]) {
+    await inParallel(files, PARALLEL_CHUNKS, async ([path, size]) => {
+      const isFreed = await target.remove(path, signal)
+      pruned[isFreed ? 'freedBytes' : 'versionedBytes'] += size
     })
   }
-  return {
-    removed: removed.map(({ id }) => id),
-    freedBytes: unused.reduce((sum, [, size]) => sum + size, 0),
-  }
+  return pruned
 }

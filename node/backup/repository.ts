@@ -16,13 +16,20 @@ import {
   optional,
   text,
 } from '../../base/pure/shapes.ts'
-import { CHUNK_BYTES, decodeExtents, type Extent } from '../../objects/catalog/records.ts'
+import {
+  CHUNK_BYTES,
+  chunksOfExtent,
+  decodeExtents,
+  type Extent,
+} from '../../objects/catalog/records.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import { FolderTarget } from './folder-target.ts'
-import { masterKeyOf, seal, unseal } from './sealing.ts'
+import { masterKeyOf, SEAL_BYTES, seal, unseal } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
 import { CONFIG_FILE, type Target, type TargetAddress } from './target.ts'
 
 const FORMAT = 1
+export const MISSING_LISTED_MAX = 1000
 /** `owner` is the sealed id of the cluster, in base64. Opening it proves the key. */
 const isConfig = objectOf({
   format: integer(1),
@@ -37,8 +44,10 @@ const isManifest = objectOf({
   stateBytes: integer(1),
   /** The size of the chunks that the state names. */
   chunkBytes: integer(0),
-  /** The chunks of which the cluster had no copy. */
-  missing: listOf(text(64), 1000),
+  /** The chunks of which the cluster had no copy, or the first of them. */
+  missing: listOf(text(64), MISSING_LISTED_MAX),
+  /** Their number. Absent in the backups of 0.4.0, which list all. */
+  missingCount: optional(integer(0)),
   /** The admin tokens that open the secrets of functions, under whichever topic. */
   tokens: listOf(text(200), 1000),
   /** The tick of the schedule that has made it. */
@@ -55,14 +64,54 @@ export const PATHS = {
   chunk: (name: string) => `chunks/${name.slice(0, 2)}/${name}`,
 } as const
 
+/** Returns the name of the backup or the blob to which a file belongs, or undefined. */
+export function ownerOf(path: string): string | undefined {
+  const [, backup, blob] =
+    /^(?:states|backups)\/(\d{8}-[0-9a-f]+)(?:\.|$)|^chunks\/..\/([0-9a-f]{24})-/.exec(path) ?? []
+  return backup ?? blob
+}
+
+/** Whether a listing has the whole state of a backup. */
+export function hasState(
+  files: ReadonlyMap<string, number>,
+  { name, stateBytes }: Pick<StoredBackup, 'name' | 'stateBytes'>,
+): boolean {
+  const pieces = chunksOfExtent({ blob: name, size: stateBytes })
+  return (
+    files.has(PATHS.blobs(name)) &&
+    pieces.every(({ size }, at) => files.get(PATHS.state(name, at)) === size + SEAL_BYTES)
+  )
+}
+
+/** Returns the chunks of these blobs that a listing lacks, or has with a wrong size. */
+export function absentChunks(
+  files: ReadonlyMap<string, number>,
+  blobs: readonly Extent[],
+): ReturnType<typeof chunksOfExtent> {
+  return blobs.flatMap((blob) =>
+    chunksOfExtent(blob).filter(
+      ({ name, size }) => files.get(PATHS.chunk(name)) !== size + SEAL_BYTES,
+    ),
+  )
+}
+
+/** For `catch`: a file that is missing or damaged gives null. One that cannot be read does not. */
+export function nullIfDamaged(error: CommandError): null {
+  if (error.code === 'bad-file' || error.code === 'corrupt-snapshot') return null
+  throw error
+}
+
 /** Where the backups are, and the operator's key; null if they are not encrypted. */
 export interface RepositoryAccess extends TargetAddress {
   readonly key: string | null
 }
 
-export async function targetAt({ location, s3 }: TargetAddress): Promise<Target> {
+export async function targetAt(
+  { location, s3 }: TargetAddress,
+  stop?: AbortSignal,
+): Promise<Target> {
   return s3
-    ? new (await import('./s3-target.ts')).S3Target(location, s3)
+    ? new (await import('./s3-target.ts')).S3Target(location, s3, stop)
     : new FolderTarget(location)
 }
 
@@ -84,10 +133,19 @@ export class Repository {
     this.#config = config
   }
 
-  /** With `newOwner`, a target without backups is prepared for the cluster of that id. */
-  static async open(access: RepositoryAccess, newOwner?: string): Promise<Repository> {
+  /**
+   * With `newOwner`, a target without backups is prepared for the cluster of that id. `stop` ends
+   * all requests to the target.
+   */
+  static async open(
+    access: RepositoryAccess,
+    {
+      newOwner,
+      stop,
+    }: { readonly newOwner?: string; readonly stop?: AbortSignal | undefined } = {},
+  ): Promise<Repository> {
     const { location, key } = access
-    const target = await targetAt(access)
+    const target = await targetAt(access, stop)
     const bytes = await target.read(CONFIG_FILE)
     if (bytes === null) await requireUnused(location, target, newOwner !== undefined)
     const config =
@@ -155,12 +213,14 @@ export class Repository {
       await this.target.write(path, [encodeJson(this.#config)])
   }
 
-  requireOwner(clusterId: string | null): void {
+  requireOwner({ clusterId, isDrill }: Pick<NodeStatus, 'clusterId' | 'isDrill'>): void {
     if (this.owner === clusterId) return
     throw new CommandError(
       'wrong-cluster',
       `${this.location} has the backups of cluster ${this.owner}, but this is cluster ${clusterId}`,
-      'Choose another target. If this cluster replaces that one, as after a restore, add --take-over to backup init or backup schedule',
+      isDrill
+        ? 'This copy is a drill, and leaves that target alone'
+        : 'Choose another target. Only if that cluster is gone for good, as after a restore, add --take-over to backup init or backup schedule',
     )
   }
 
@@ -176,7 +236,7 @@ export class Repository {
     throw new CommandError(
       'bad-file',
       `${path} is ${file === null ? 'missing' : 'damaged'}`,
-      'See what else is damaged with: raft-p2p backup verify',
+      '`backup verify` on this target names all that is damaged',
     )
   }
 
@@ -194,7 +254,22 @@ export class Repository {
     return { ...manifest, name, id: Number(name.slice(0, 8)) }
   }
 
-  async blobsOf({ name }: StoredBackup): Promise<Extent[]> {
+  /** Returns the backups whose manifests are not damaged, the oldest first. */
+  async backups(names: readonly string[]): Promise<StoredBackup[]> {
+    const all: (StoredBackup | null)[] = []
+    for (const name of names) all.push(await this.backup(name).catch(nullIfDamaged))
+    return all.filter((one) => one !== null)
+  }
+
+  /** Returns the size of each file of a backup, by its path. */
+  async files(): Promise<Map<string, number>> {
+    const files = await this.target.list('chunks/')
+    for (const folder of ['states/', 'backups/'])
+      for (const [path, size] of await this.target.list(folder)) files.set(path, size)
+    return files
+  }
+
+  async blobsOf({ name }: Pick<StoredBackup, 'name'>): Promise<Extent[]> {
     return decodeExtents(await this.read(PATHS.blobs(name)))
   }
 
@@ -208,7 +283,11 @@ export class Repository {
   }
 }
 
-async function requireUnused(location: string, target: Target, mayCreate: boolean): Promise<void> {
+export async function requireUnused(
+  location: string,
+  target: Target,
+  mayCreate: boolean,
+): Promise<void> {
   if ((await target.read(`${CONFIG_FILE}.copy`)) !== null)
     throw new CommandError(
       'bad-file',
@@ -219,7 +298,7 @@ async function requireUnused(location: string, target: Target, mayCreate: boolea
     throw new CommandError(
       'not-found',
       `${location} has no ${CONFIG_FILE}, so it is not mounted, or is no target of backups yet`,
-      'Prepare a new target with: raft-p2p backup init',
+      'Mount its disk, or correct the path. Only a target that never had backups needs `backup init`',
     )
   for (const folder of ['backups/', 'states/', 'chunks/']) {
     if ((await target.list(folder)).size > 0)

@@ -8,38 +8,51 @@ import { CommandError } from '../../base/command-error.ts'
 import { inChunks } from '../../base/in-chunks.ts'
 import { encodeJson } from '../../base/json.ts'
 import { RateLimit } from '../../base/pure/rate-limit.ts'
-import type { Client, NodeStatus } from '../../client/client.ts'
+import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import {
   CHUNK_BYTES,
-  chunksOfExtent,
   type Extent,
   encodeExtents,
   ID_DIGITS,
 } from '../../objects/catalog/records.ts'
 import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/host-ports.ts'
-import { POINTS_LEVEL } from '../../protocol/points.ts'
 import {
+  currentStatus,
   holdPoint,
   inParallel,
-  isChunkLost,
+  PARALLEL_CHUNKS,
   persistently,
-  readChunk,
+  reachableChunk,
   whileRenewing,
 } from './cluster-calls.ts'
-import { type Manifest, PATHS, type Repository, type StoredBackup } from './repository.ts'
+import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
+import { refuseOwnBucket } from './own-bucket.ts'
+import {
+  absentChunks,
+  hasState,
+  type Manifest,
+  MISSING_LISTED_MAX,
+  PATHS,
+  type Repository,
+  type StoredBackup,
+} from './repository.ts'
 import { SEAL_BYTES } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
 
-export const PARALLEL_CHUNKS = 6
-/** A few lost chunks must not keep the rest from being saved. More mean that members are down. */
-const MISSING_MAX = 48
-/** This outlasts the lease of a run whose machine has lost power. */
-const LOCK_WAIT_MS = 30_000
 const SNAPSHOT_MS_MAX = 600_000
+/** How often a run begins with a new snapshot, because its hold or its files were removed. */
+const ATTEMPTS_MAX = 3
+/** All chunks without a reachable copy share one wait, which lasts while a member is down. */
+const HOLDER_MS = { step: 2000, max: 60_000 }
+
+/** A state that is on the target. */
+type Copied = Pick<StoredBackup, 'id' | 'name' | 'atMs' | 'clusterId' | 'index' | 'stateBytes'> & {
+  readonly blobs: readonly Extent[]
+}
 
 export interface RunOptions {
-  readonly signal: AbortSignal
+  readonly stop: AbortSignal
   readonly bytesPerSecond?: number | undefined
   readonly tickMs?: number
   /** Shows the progress of one stage. */
@@ -50,57 +63,16 @@ export interface RunOptions {
   ) => Promise<T>
 }
 
-/**
- * Runs `work` while no other run or prune uses the repository. A custom state machine or a full
- * state has no locks: then `isAlone` is false, and a prune leaves all chunks.
- */
-export async function exclusively<T>(
-  client: Client,
-  repository: Repository,
-  work: (signal: AbortSignal, isAlone: boolean) => Promise<T>,
-): Promise<T> {
-  const status = await currentStatus(client)
-  repository.requireOwner(status.clusterId)
-  if (status.machine !== null || status.alarms.some(({ kind }) => kind === 'quota'))
-    return work(client.closed, false)
-  let hasBegun = false
-  const locked = ({ signal }: { signal: AbortSignal }): Promise<T> => {
-    hasBegun = true
-    return work(signal, true)
+/** Returns a function that waits until the rate allows so many bytes. */
+export function pacer(
+  bytesPerSecond: number | undefined,
+): (bytes: number, signal: AbortSignal) => Promise<void> {
+  const limit = new RateLimit()
+  return async (bytes, signal) => {
+    if (bytesPerSecond !== undefined)
+      await sleep(limit.book(bytes, { bytesPerSecond, nowMs: performance.now() }), null, { signal })
+    signal.throwIfAborted()
   }
-  return client
-    .lock(`raft-p2p/backup/${repository.id}`, locked, { waitMs: LOCK_WAIT_MS })
-    .catch((error) => {
-      if (error?.code === 'lock-lost')
-        throw new CommandError(
-          'unreachable',
-          'the cluster has stopped answering',
-          'Earlier backups are unharmed. Run the command again, and it continues',
-        )
-      if (hasBegun || error?.code !== 'timeout') throw error
-      throw new CommandError(
-        'overloaded',
-        `another backup or prune is using ${repository.location}`,
-        'Try again when it has ended',
-      )
-    })
-}
-
-export function currentStatus(client: Client): Promise<NodeStatus> {
-  return persistently(async () => {
-    const status = await client.status()
-    if (status.leaderId === null || status.memberId === null)
-      throw new CommandError(
-        'no-leader',
-        'a backup needs a cluster with a leader, but this node knows none',
-      )
-    if (status.featureLevel >= POINTS_LEVEL) return status
-    throw new CommandError(
-      'unsupported',
-      `a backup needs feature level ${POINTS_LEVEL}, but the cluster uses ${status.featureLevel}`,
-      'Upgrade all members first. Until then there is: raft-p2p snapshot save',
-    )
-  })
 }
 
 export class BackupRun {
@@ -109,69 +81,128 @@ export class BackupRun {
   readonly #repository: Repository
   readonly #options: RunOptions
   readonly #stage: NonNullable<RunOptions['stage']>
-  readonly #limit = new RateLimit()
+  readonly #pace: ReturnType<typeof pacer>
+  /** The point that holds the chunks. A custom state machine has neither. */
+  #hold: string | null = null
 
   constructor(client: Client, repository: Repository, options: RunOptions) {
     this.#client = client
     this.#repository = repository
     this.#options = options
+    this.#pace = pacer(options.bytesPerSecond)
     this.#stage = options.stage ?? ((_label, _total, work) => work(() => {}))
   }
 
-  /** Call it once, within `exclusively`. */
+  /** The backup may lack chunks that the cluster has lost: see `requireWhole`. */
   async run(): Promise<StoredBackup> {
-    const client = this.#client
-    if ((await currentStatus(client)).machine !== null) return this.#copy(async () => [])
-    const blob = randomBytes(ID_DIGITS / 2).toString('hex')
+    const status = await currentStatus(this.#client)
+    this.#repository.requireOwner(status)
+    await refuseOwnBucket(this.#client, this.#repository)
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await (status.machine === null ? this.#copyHeld() : this.#copy(async () => []))
+      } catch (error) {
+        if ((error as CommandError).code !== 'not-found' || attempt === ATTEMPTS_MAX) throw error
+      } finally {
+        await this.release()
+      }
+    }
+  }
+
+  /** Removes the hold. One that cannot be removed expires. */
+  async release(): Promise<void> {
+    const blob = this.#hold
+    if (blob !== null) await askFiles(this.#client, 'removePoint', { blob }).catch(() => {})
+    if (this.#hold === blob) this.#hold = null
+  }
+
+  async #copyHeld(): Promise<StoredBackup> {
+    const [client, blob] = [this.#client, randomBytes(ID_DIGITS / 2).toString('hex')]
     const tokens = async (): Promise<readonly string[]> =>
       ((await persistently(() => client.admin(EARLIER_TOKENS_OPERATION))) as EarlierTokens).trusted
     const before = await tokens()
+    this.#options.stop.throwIfAborted()
+    this.#hold = blob
     await holdPoint(client, blob, 'begin')
     const taken = (): Promise<string[]> =>
       holdPoint(client, blob, 'taken').then(async () => [
         ...new Set([...before, ...(await tokens())]),
       ])
-    // A point that cannot be removed expires.
-    return whileRenewing(client, blob, () => this.#copy(taken)).finally(() =>
-      askFiles(client, 'removePoint', { blob }).catch(() => {}),
-    )
+    return whileRenewing(client, blob, () => this.#copy(taken))
   }
 
-  /** `taken` runs after the snapshot, and returns the manifest's tokens. */
-  async #copy(taken: () => Promise<string[]>): Promise<StoredBackup> {
-    const [repository, { tickMs }] = [this.#repository, this.#options]
-    const id = Number((await repository.names()).at(-1)?.slice(0, 8) ?? 0) + 1
-    const { name, blobs, ...state } = await persistently(() => this.#copyState(id))
-    const tokens = await taken()
-    await this.#send(PATHS.blobs(name), encodeExtents(blobs))
-    const missing = await this.#copyChunks(blobs)
-    const chunkBytes = blobs.reduce((sum, { size }) => sum + size, 0)
+  /**
+   * `taken` runs after the snapshot, and returns the manifest's tokens. After a lost lock the copy
+   * goes on with the state that it has.
+   */
+  #copy(taken: () => Promise<string[]>): Promise<StoredBackup> {
+    const [repository, { tickMs, stop }] = [this.#repository, this.#options]
+    let copied: Copied | undefined
+    let tokens: string[] | undefined
+    return exclusively(this.#client, repository, stop, async (turn) => {
+      if (copied === undefined) {
+        const newest = (await repository.names()).slice(-1)
+        // Another node may have made this tick's backup, and been lost before it could say so.
+        const [last] = await repository.backups(newest).catch(() => [])
+        if (tickMs !== undefined && last?.tickMs === tickMs) return last
+        const id = Number.parseInt(newest[0] ?? '0', 10) + 1
+        copied = await persistently(() => this.#copyState(id, turn.signal), turn)
+      }
+      tokens ??= await taken()
+      return this.#complete(copied, tokens, turn)
+    })
+  }
+
+  async #complete(copied: Copied, tokens: string[], turn: Turn): Promise<StoredBackup> {
+    const [repository, { tickMs }, { signal }] = [this.#repository, this.#options, turn]
+    const { id, name, blobs, ...state } = copied
+    const missing = await this.#copyChunks(blobs, signal)
     const manifest: Manifest = {
       ...state,
-      chunkBytes,
-      missing,
+      chunkBytes: blobs.reduce((sum, { size }) => sum + size, 0),
+      missing: missing.slice(0, MISSING_LISTED_MAX),
+      missingCount: missing.length,
       tokens,
       ...(tickMs !== undefined && { tickMs }),
     }
-    await this.#send(PATHS.manifest(name), encodeJson(manifest))
+    await this.#requireStored(copied, missing)
+    // Another run may have taken the number while this one had no lock.
+    if ((await repository.names()).some((one) => one !== name && Number.parseInt(one, 10) === id))
+      throw new CommandError('not-found', `another run has made backup ${id} meanwhile`)
+    await this.#send(PATHS.manifest(name), encodeJson(manifest), signal)
+    if (!turn.isAlone && this.#hold !== null) {
+      // A prune that began before the manifest was there takes these files for leftovers.
+      await untilUnlocked(this.#client, repository, signal)
+      await this.#requireStored(copied, missing)
+    }
     return { ...manifest, name, id }
   }
 
-  async #copyState(
-    id: number,
-  ): Promise<
-    Pick<StoredBackup, 'name' | 'atMs' | 'clusterId' | 'index' | 'stateBytes'> & { blobs: Extent[] }
-  > {
+  /** Withdraws the backup, and throws `not-found`, unless the target has all that was sent. */
+  async #requireStored(copied: Copied, missing: readonly string[]): Promise<void> {
+    const { location, target } = this.#repository
+    const [files, excused] = [await this.#repository.files(), new Set(missing)]
+    const absent = absentChunks(files, copied.blobs)
+    if (hasState(files, copied) && absent.every(({ name }) => excused.has(name))) return
+    if (files.has(PATHS.manifest(copied.name))) await target.remove(PATHS.manifest(copied.name))
+    throw new CommandError(
+      'not-found',
+      `files of the new backup have vanished from ${location}, so it was not made`,
+      'Earlier backups are unharmed. Check what else deletes there',
+    )
+  }
+
+  async #copyState(id: number, signal: AbortSignal): Promise<Copied> {
     const [name, atMs] = [
       `${`${id}`.padStart(8, '0')}-${randomBytes(4).toString('hex')}`,
       Date.now(),
     ]
     const { clusterId, index, sizeBytes, chunks } = await this.#client.snapshot({
       timeoutMs: SNAPSHOT_MS_MAX,
-      signal: this.#options.signal,
+      signal,
     })
     const send = (piece: number, bytes: Uint8Array): Promise<void> =>
-      this.#send(PATHS.state(name, piece), bytes)
+      this.#send(PATHS.state(name, piece), bytes, signal)
     async function* copied(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
       let piece = 0
       try {
@@ -191,55 +222,47 @@ export class BackupRun {
     const blobs = await this.#stage('copying the state', sizeBytes, (advance) =>
       new StateReader(sizeBytes, () => copied(advance)).blobs(),
     )
-    return { name, atMs, clusterId, index, stateBytes: sizeBytes, blobs }
+    await this.#send(PATHS.blobs(name), encodeExtents(blobs), signal)
+    return { id, name, atMs, clusterId, index, stateBytes: sizeBytes, blobs }
   }
 
   /** Returns the names of the chunks of which the cluster has no copy. */
-  async #copyChunks(blobs: readonly Extent[]): Promise<string[]> {
-    const present = await this.#repository.target.list('chunks/')
-    const wanted = blobs.flatMap((blob) =>
-      chunksOfExtent(blob).filter(
-        ({ name, size }) => present.get(PATHS.chunk(name)) !== size + SEAL_BYTES,
-      ),
-    )
-    const missing: string[] = []
-    const copy = async (name: string): Promise<void> => {
-      const bytes = await readChunk(this.#client, name, this.#options.signal).catch(
-        (error: CommandError) => {
-          if (!isChunkLost(error, name) || missing.push(name) > MISSING_MAX) throw error
-        },
-      )
-      if (bytes) await this.#send(PATHS.chunk(name), bytes)
-    }
-    await this.#stage(
-      'copying files',
-      wanted.reduce((sum, { size }) => sum + size, 0),
-      (advance) =>
-        inParallel(wanted, PARALLEL_CHUNKS, ({ name, size }) =>
-          copy(name).then(() => advance(size)),
-        ),
-    )
-    return missing
+  async #copyChunks(blobs: readonly Extent[], signal: AbortSignal): Promise<string[]> {
+    const wanted = new Set(absentChunks(await this.#repository.target.list('chunks/'), blobs))
+    const totalBytes = [...wanted].reduce((sum, { size }) => sum + size, 0)
+    await this.#stage('copying files', totalBytes, async (advance) => {
+      const pass = (): Promise<void> =>
+        inParallel([...wanted], PARALLEL_CHUNKS, async (chunk) => {
+          const bytes = await reachableChunk(this.#client, chunk.name, signal)
+          if (bytes === null) return
+          await this.#send(PATHS.chunk(chunk.name), bytes, signal)
+          wanted.delete(chunk)
+          advance(chunk.size)
+        })
+      await pass()
+      const endMs = performance.now() + HOLDER_MS.max
+      for (let isAwaited = true; wanted.size > 0 && isAwaited; await pass()) {
+        const { members } = await currentStatus(this.#client)
+        isAwaited = members.some(({ link }) => link === 'down') && performance.now() < endMs
+        await sleep(HOLDER_MS.step, null, { signal })
+      }
+    })
+    return Array.from(wanted, ({ name }) => name)
   }
 
-  async #send(path: string, bytes: Uint8Array): Promise<void> {
-    const { bytesPerSecond, signal } = this.#options
-    if (bytesPerSecond !== undefined) {
-      const waitMs = this.#limit.book(bytes.length, { bytesPerSecond, nowMs: performance.now() })
-      await sleep(waitMs, null, { signal })
-    }
-    signal.throwIfAborted()
+  async #send(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+    await this.#pace(bytes.length, signal)
     await this.#repository.write(path, bytes)
     this.sentBytes += bytes.length + SEAL_BYTES
   }
 }
 
 /** Throws for a backup that was written, but lacks chunks. */
-export function requireWhole({ id, missing }: StoredBackup): void {
-  if (missing.length === 0) return
+export function requireWhole({ id, missing, missingCount = missing.length }: StoredBackup): void {
+  if (missingCount === 0) return
   throw new CommandError(
     'io',
-    `backup ${id} is written, but lacks ${missing.length} of its chunks, of which the cluster has no reachable copy`,
+    `backup ${id} is written, but lacks ${missingCount} of its chunks, of which the cluster has no reachable copy`,
     'List their files with: raft-p2p files check',
   )
 }

@@ -1,12 +1,23 @@
 /** One tick of the schedule of backups. A node loads this only if there is a schedule. */
 import { isAbsolute } from 'node:path'
 import { Cron } from 'croner'
-import { parseRetention, RETENTION_RULE, type Tier } from '../../base/retention.ts'
+import type { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
-import { prune } from './prune.ts'
-import { Repository, type StoredBackup } from './repository.ts'
-import { BackupRun, exclusively, requireWhole } from './run.ts'
-import type { Schedule } from './schedule.ts'
+import { exclusively, type Turn } from './exclusive.ts'
+import { planPrune, prune } from './prune.ts'
+import { readBack } from './read-back.ts'
+import { ownerOf, Repository, type StoredBackup } from './repository.ts'
+import { BackupRun, requireWhole } from './run.ts'
+import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from './schedule.ts'
+import { storeSettings, tiersOf } from './settings.ts'
+
+/** The command that sets a schedule waits for two minutes. */
+const ADOPTING_MS_MAX = 90_000
+
+/** `made` is the whole backup. Without one there is a `failure`. */
+type Result = { -readonly [Name in keyof Outcome]: Outcome[Name] | undefined } & {
+  made?: StoredBackup
+}
 
 /** Throws for a malformed expression. One without further ticks gets a time that never comes. */
 export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): number {
@@ -16,41 +27,78 @@ export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): n
   )
 }
 
-/** Rejects unless this node can run the schedule. */
-export async function checkSchedule(schedule: Schedule): Promise<void> {
+/**
+ * Stores the settings on the target, and returns its id. Rejects unless this node can run the
+ * schedule.
+ */
+export async function adoptTarget(schedule: Schedule): Promise<string> {
   nextTickMs(schedule, schedule.sinceMs)
-  tiersOf(schedule)
+  tiersOf(schedule.keep)
   if (!schedule.s3 && !isAbsolute(schedule.location))
     throw new Error(`the folder must be an absolute path, but is ${schedule.location}`)
-  ;(await Repository.open(schedule)).requireOwner(schedule.clusterId)
+  return (await opened(schedule, AbortSignal.timeout(ADOPTING_MS_MAX))).id
 }
 
+async function opened(schedule: Schedule, stop: AbortSignal): Promise<Repository> {
+  const repository = await Repository.open(schedule, { stop })
+  repository.requireOwner(schedule)
+  // A shorter retention is the way out of a full target. The next run stores it.
+  await storeSettings(repository, schedule).catch((error: CommandError) => {
+    if (error.code !== 'disk-full') throw error
+  })
+  return repository
+}
+
+/** Backs up, reads back and prunes. Each of the three has a failure of its own. */
 export async function runScheduled(
   client: Client,
   schedule: Schedule,
-  tickMs: number,
+  before: Outcome,
   stop: AbortSignal,
-): Promise<StoredBackup> {
-  const repository = await Repository.open(schedule)
-  return exclusively(client, repository, async (lost, isAlone) => {
-    const options = {
-      signal: AbortSignal.any([stop, lost]),
-      bytesPerSecond: schedule.bytesPerSecond,
-      tickMs,
+): Promise<Result> {
+  const result: Result = { ...before, failure: undefined }
+  const { bytesPerSecond } = schedule
+  try {
+    const repository = await opened(schedule, stop)
+    const inTurn = (work: (turn: Turn) => Promise<Error | undefined>) =>
+      exclusively(client, repository, stop, work).then((error) => error && textOf(error), textOf)
+    const pruneOld = async (turn: Turn, isFull = false): Promise<undefined> => {
+      if (schedule.isAppendOnly) return
+      const { damaged = [] } = result.readBack ?? {}
+      const plan = await planPrune(repository, tiersOf(schedule.keep), { ...turn, damaged })
+      // The next run would only send the chunks of this one again.
+      if (isFull && plan.removed.length === 0) return
+      await prune(repository, plan, turn)
+      const left = damaged.filter((path) => !plan.unused.some(([gone]) => gone === path))
+      result.readBack &&= { ...result.readBack, damaged: left }
     }
-    // Another node may have made this tick's backup, and been lost before it could say so.
-    const name = (await repository.names()).at(-1)
-    const last = name === undefined ? null : await repository.backup(name).catch(() => null)
-    const backup =
-      last?.tickMs === tickMs ? last : await new BackupRun(client, repository, options).run()
-    await prune(repository, tiersOf(schedule), options.signal, isAlone)
+    const options = { stop, bytesPerSecond, tickMs: before.nextMs }
+    const backUp = (): Promise<StoredBackup> => new BackupRun(client, repository, options).run()
+    const backup = await backUp().catch(async (error: CommandError) => {
+      if (error.code !== 'disk-full') throw error
+      result.pruneFailure = await inTurn((turn) => pruneOld(turn, true))
+      return backUp()
+    })
+    result.readFailure = await inTurn(async ({ signal }) => {
+      const reading = { before: before.readBack, bytesPerSecond, signal }
+      const { unreadable, ...found } = await readBack(client, repository, reading)
+      result.readBack = found
+      return unreadable
+    })
+    result.pruneFailure = await inTurn(pruneOld)
+    const { damaged = [] } = result.readBack ?? {}
+    result.hasNewDamage = damaged.some(
+      (path) => before.hasNewDamage || !before.readBack?.damaged.includes(path),
+    )
+    if (damaged.some((path) => ownerOf(path) === backup.name))
+      throw new Error(`the target has damaged backup ${backup.id} right after it was written`)
     requireWhole(backup)
-    return backup
-  })
+    return { ...result, made: backup }
+  } catch (error) {
+    return { ...result, failure: textOf(error as Error) }
+  }
 }
 
-function tiersOf({ keep }: Schedule): Tier[] {
-  const tiers = parseRetention(keep)
-  if (tiers === null) throw new Error(`"keep" must be ${RETENTION_RULE}, but is ${keep}`)
-  return tiers
+function textOf({ message }: Error): string {
+  return message.replace(/\.$/, '').slice(0, FAILURE_CHARS_MAX)
 }

@@ -19,9 +19,23 @@ export interface Target {
   read(path: string): Promise<Buffer | null>
   /** Resolves when the file is durable. It is whole or absent at any time. */
   write(path: string, parts: readonly Uint8Array[]): Promise<void>
-  remove(path: string): Promise<void>
+  /**
+   * Returns false if the room stays in use, as in a versioned bucket. An absent file is no error.
+   * Nothing is sent after `signal` has aborted.
+   */
+  remove(path: string, signal?: AbortSignal): Promise<boolean>
   /** Returns the size of each file below a folder, by its path. `folder` ends with a slash. */
   list(folder: string): Promise<Map<string, number>>
 }
 
 export const CONFIG_FILE = 'raft-p2p-backup.json'
+
+export function isSameLocation(one: string, other: string | undefined): boolean {
+  return one.replace(/\/+$/, '') === other?.replace(/\/+$/, '')
+}
+
+/** Splits the URL of an S3 target. The prefix is empty, or ends with a slash. */
+export function bucketAndPrefixOf(location: string): [bucket: string, prefix: string] {
+  const [bucket = '', ...folders] = new URL(location).pathname.split('/').filter(Boolean)
+  return [bucket, folders.map((one) => `${decodeURIComponent(one)}/`).join('')]
+}

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { objectsIn } from '../../../cli/backup/reading.ts'
-import { prune } from '../../../node/backup/prune.ts'
+import { planPrune, prune } from '../../../node/backup/prune.ts'
 import { PATHS, Repository } from '../../../node/backup/repository.ts'
 import { seal, unseal } from '../../../node/backup/sealing.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
@@ -24,8 +24,10 @@ const location = temporaryDirectory()
 const reset = () => cpSync(FIXTURE, location, { recursive: true })
 reset()
 const repository = await Repository.open({ location, key: KEY })
-const pruned = (signal = new AbortController().signal) =>
-  prune(repository, [{ everyMs: 1000, count: 1 }], signal, true)
+const pruned = async (signal = new AbortController().signal) =>
+  prune(repository, await planPrune(repository, [{ everyMs: 1000, count: 1 }], { isAlone: true }), {
+    signal,
+  })
 test.after.each(reset)
 
 async function contents() {

@@ -24,7 +24,7 @@ test('--at takes a number or a time, and no date that does not exist', () => {
 test('a target that looks remote never becomes a folder', () => {
   const keys = { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' }
   const read = (given: string, env: object = keys) =>
-    addressOf({ args: [given], io: { env } } as unknown as Invocation).location
+    addressOf({ io: { env } } as unknown as Invocation, given).location
   assert.equal(
     [
       read('/mnt/a:b/'),

@@ -195,7 +195,12 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     [{ n1: { role: 'learner' }, n3: { role: 'learner' }, leaderId: 2, quorum: { needed: 1, alive: 1 } },
     'healthy 1 single-voter()', 'invite'],
   'a failed backup':
-    [{ backup: { ...BACKUP, failure: 'no room' } }, 'degraded 3 backup-failed()', '--key-file <file>'],
+    [{ backup: { ...BACKUP, failure: 'no room' } }, 'degraded 3 backup-failed()', 'raft-p2p backup schedule'],
+  'a schedule from before a restore':
+    [{ backup: { ...BACKUP, failure: 'old', isInherited: true } }, 'degraded 3 backup-failed()', 'backup schedule --take-over'],
+  'a failed prune': [{ backup: { ...BACKUP, pruneFailure: '403' } }, 'degraded 3 backup-prune-failed()', '--prune off'],
+  'an unreadable target': [{ backup: { ...BACKUP, readFailure: '403' } }, 'degraded 3 backup-unreadable()'],
+  'a damaged target': [{ backup: { ...BACKUP, damagedFiles: 2 } }, 'degraded 3 backup-damaged()', 'backup verify'],
   'a late backup': [{ backup: { ...BACKUP, isLate: true } }, 'degraded 3 backup-late()'],
   'a point was evicted': [
     { points: { schedule: 'on', count: 1, bytes: 9, newestAgeMs: 9, evictedMsAgo: 9 } },

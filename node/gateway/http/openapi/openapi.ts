@@ -217,6 +217,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'zones'
         | 'points'
         | 'backup'
+        | 'isDrill'
         | 'domains'
         | 'alerts'
       >,
@@ -249,6 +250,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         { schedule: orNull(TEXT), count: WHOLE, bytes: WHOLE, newestAgeMs: orNull(WHOLE) },
         { evictedMsAgo: WHOLE },
       ),
+      isDrill: FLAG,
       backup: object(
         { ageMs: orNull(WHOLE) },
         {
@@ -258,6 +260,13 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
           bytesPerSecond: WHOLE,
           isLate: FLAG,
           failure: TEXT,
+          others: list(object({ target: TEXT, ageMs: WHOLE })),
+          memberId: COUNT,
+          isAppendOnly: FLAG,
+          isInherited: FLAG,
+          pruneFailure: TEXT,
+          readFailure: TEXT,
+          damagedFiles: COUNT,
         },
       ),
       zones: list(

@@ -1,0 +1,141 @@
+/** `backup get`: extracts one object to a file, or all at a prefix to a folder. */
+import { lstatSync, mkdirSync, statSync, utimesSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { escapeControls } from '../../base/text/escape.ts'
+import { expandHome } from '../../base/text/read.ts'
+import { sizeText } from '../../diagnosis/finding.ts'
+import { counted } from '../../diagnosis/objects.ts'
+import { isPassing } from '../../node/backup/cluster-calls.ts'
+import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
+import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
+import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import {
+  CommandError,
+  EXIT,
+  type Invocation,
+  type Run,
+  report,
+  UsageError,
+  warn,
+} from '../command.ts'
+import { isFolder, type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
+import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
+import { withProgress } from '../output/progress.ts'
+import { namesKey, openBackup } from './given.ts'
+import { objectsIn } from './reading.ts'
+
+/** FAT and some shares round a file's time by this much. */
+const TIME_STEP_MS = 2000
+
+export const get: Run = async (invocation) => {
+  const { args } = invocation
+  if (args.length < (namesKey(invocation) ? 3 : 2))
+    throw new UsageError(
+      `backup get needs a path and a file, and with a key the target before them, but has ${counted(args.length, 'argument')}`,
+    )
+  const [path, file] = [pathOf(args.at(-2)), expandHome(args.at(-1) ?? '')]
+  const [repository, backup] = await openBackup(invocation, args.slice(0, -2))
+  const state = repository.stateOf(backup)
+  const row = await state.value('catalog', KEYS.object(path.bucket, path.key))
+  const object = row && decodeObject(row)
+  // An empty object whose key ends with a slash only marks a folder.
+  if (object && (object.size > 0 || !isFolder(path) || isStdout(file))) {
+    await extract(invocation, repository, object, file)
+    return reportOutput(invocation, file, { id: backup.id, file, size: object.size }, [
+      `OK ${file}  (${sizeText(object.size)} from backup ${backup.id})`,
+    ])
+  }
+  // A part of a name counts as a prefix only for a folder, so that a mistyped key stays an error.
+  const isIntoFolder =
+    file.endsWith('/') || statSync(file, { throwIfNoEntry: false })?.isDirectory()
+  const prefixes = [
+    ...(isFolder(path) ? [] : [{ ...path, key: `${path.key}/` }]),
+    ...(isFolder(path) || isIntoFolder ? [path] : []),
+  ]
+  for (const prefix of isStdout(file) ? [] : prefixes)
+    if (!(await objectsIn(state, prefix).next()).done)
+      return extractAll(invocation, [repository, backup], prefix, file)
+  throw new CommandError(
+    'not-found',
+    `backup ${backup.id} has no file ${pathText(path)}`,
+    '`backup files` on this target lists them. A prefix is extracted to a folder',
+  )
+}
+
+function extract(
+  invocation: Invocation,
+  repository: Repository,
+  object: StoredObject,
+  file: string,
+): Promise<void> {
+  return withOutput(invocation, file, async (write) => {
+    await write(object.inline)
+    for (const { name } of object.extents.flatMap(chunksOfExtent))
+      await write(await repository.read(PATHS.chunk(name)))
+  })
+}
+
+/** It replaces no file, and one that fails does not keep the others from being extracted. */
+async function extractAll(
+  invocation: Invocation,
+  [repository, backup]: [Repository, StoredBackup],
+  prefix: ObjectPath,
+  folder: string,
+): Promise<number> {
+  const start = prefix.bucket.length + prefix.key.lastIndexOf('/') + 2
+  const counts = { files: 0, size: 0, present: 0 }
+  const failed: { path: string; problem: string }[] = []
+  const extractOne = async (name: string, object: StoredObject): Promise<void> => {
+    const file = placeOf(folder, name, object.size === 0)
+    if (file === null) return
+    const found = lstatSync(file, { throwIfNoEntry: false })
+    if (found?.size === object.size && Math.abs(found.mtimeMs - object.modifiedMs) <= TIME_STEP_MS)
+      return void counts.present++
+    if (found) throw new Error(`${file} exists with another size or time, and is not replaced`)
+    await extract(invocation, repository, object, file)
+    utimesSync(file, new Date(), new Date(object.modifiedMs))
+    counts.files++
+    counts.size += object.size
+  }
+  mkdirSync(folder, { recursive: true })
+  await withProgress(
+    invocation,
+    { label: 'extracting', unit: 'bytes', total: null },
+    async (advance) => {
+      for await (const [path, object] of objectsIn(repository.stateOf(backup), prefix)) {
+        await extractOne(path.slice(start), object).catch((error: Error) => {
+          if (isPassing(error)) throw error
+          failed.push({ path, problem: error.message })
+        })
+        advance(object.size)
+      }
+    },
+  )
+  for (const { path, problem } of failed) warn(invocation.io, escapeControls(`${path}: ${problem}`))
+  const verdict = failed.length === 0 ? 'OK' : `Left out ${counted(failed.length, 'file')} in`
+  const present = counts.present > 0 ? `; ${counts.present} already there` : ''
+  report(invocation, { id: backup.id, folder, ...counts, failed }, [
+    `${verdict} ${folder}  (${counted(counts.files, 'file')}, ${sizeText(counts.size)} from backup ${backup.id}${present})`,
+  ])
+  return failed.length === 0 ? EXIT.ok : EXIT.error
+}
+
+/**
+ * Makes the folders of a key below `folder`, and returns its file, or null for a folder's marker.
+ * Throws if the key or a symbolic link could lead elsewhere.
+ */
+function placeOf(folder: string, key: string, isEmpty: boolean): string | null {
+  const names = key.split('/')
+  const isMarker = isEmpty && names.at(-1) === ''
+  if (names.slice(0, isMarker ? -1 : undefined).some((one) => ['', '.', '..'].includes(one)))
+    throw new Error('its key is no path within a folder, so extract it alone')
+  let place = resolve(folder)
+  for (const name of names.slice(0, -1)) {
+    place = join(place, name)
+    const found = lstatSync(place, { throwIfNoEntry: false })
+    if (found === undefined) mkdirSync(place)
+    else if (!found.isDirectory())
+      throw new Error(`${place} must be a folder, but is a file or a link`)
+  }
+  return isMarker ? null : join(place, `${names.at(-1)}`)
+}

@@ -11,6 +11,7 @@ import './signals.ts'
 import './exact-arguments.ts'
 import './hide-arguments.ts'
 import { CommanderError } from 'commander'
+import { aimOf } from './advice.ts'
 import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
 import { unwritable } from './output/unwritable.ts'
 import { parseCommandLine } from './program.ts'
@@ -40,6 +41,8 @@ async function perform(argv: readonly string[]): Promise<number> {
   const { spec, invocation } = await parseCommandLine(argv, io)
   const run = await spec.load(TABLE)
   if (!('context NAME' in spec.flags)) return run(invocation)
+  // The shell runs a pasted hint on its own cluster, and refuses these flags.
+  if (!io.env[IN_SHELL]) io.aim = aimOf(invocation, TABLE)
   const { withContext } = await import('../locate/saved-contexts.ts')
   return run(withContext(invocation))
 }

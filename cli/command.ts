@@ -3,9 +3,10 @@
  * printed. It must never print a topic, a token or a stack trace by itself.
  */
 
-import { EXIT, failureOf, failureText } from '../base/command-error.ts'
+import { EXIT, type Failure, failureOf, failureText } from '../base/command-error.ts'
 import { escapeControls } from '../base/text/escape.ts'
 import type { ConfigFile } from '../options/config.ts'
+import type { Aim } from './output/types.ts'
 
 export { CommandError, EXIT, failureOf, UsageError } from '../base/command-error.ts'
 export { textFlag, warn } from '../locate/wanted.ts'
@@ -32,6 +33,10 @@ export interface Io {
   readonly stdout: NodeJS.WriteStream
   readonly stderr: NodeJS.WriteStream
   readonly env: Readonly<Record<string, string | undefined>>
+  /** Set once the command line is parsed. */
+  aim?: Aim
+  /** The steps that `markDone` has recorded. */
+  done?: readonly string[]
 }
 
 /** Runs one command. Resolves with the exit code, and throws on failure. */
@@ -46,16 +51,56 @@ export function reportFailure(
   where: { readonly io: Io; readonly json: boolean; readonly debug: boolean },
 ): ExitCode {
   const { io, json, debug } = where
-  const failure = failureOf(error)
+  const { code, message, hint, ...rest } = afterSteps(failureOf(error), io.done ?? [])
+  const failure = { code, message: aimed(io, message), hint: hint && aimed(io, hint), ...rest }
   const { exitCode, ...shown } = failure
   if (json) printJson(io, shown)
-  else io.stderr.write(`raft-p2p: ${escapeControls(failureText(failure), 'layout')}`)
+  else {
+    // The doubt in the text is about the failed step alone.
+    const text = failureText({ ...failure, maybeApplied: failureOf(error).maybeApplied })
+    io.stderr.write(`raft-p2p: ${escapeControls(text, 'layout')}`)
+  }
   if (debug && error instanceof Error) io.stderr.write(`${error.stack}\n`)
   return exitCode
 }
 
+/**
+ * Records a change that stays if a later step of the command fails, such as "version 3 of shop is
+ * stored". The failure then names it, and has `maybeApplied`.
+ */
+export function markDone({ io }: Pick<Invocation, 'io'>, step: string): void {
+  io.done = [...(io.done ?? []), step]
+}
+
+/** An error's "nothing was changed" is true only of the request that has failed. */
+function afterSteps(failure: Failure, done: readonly string[]): Failure & Pick<Io, 'done'> {
+  if (done.length === 0) return failure
+  const corrected = (text: string): string =>
+    text.replace(/(nothing) (was changed)/gi, '$1 more $2')
+  const steps = `Done before this failure: ${done.join('; ')}`
+  const hint = failure.hint === null ? steps : `${steps}\n${corrected(failure.hint)}`
+  return { ...failure, message: corrected(failure.message), hint, maybeApplied: true, done }
+}
+
+export function aimed(io: Io, text: string): string {
+  return io.aim?.(text) ?? text
+}
+
 /** Prints the result of a successful command: `value` with --json, and otherwise `lines`. */
 export function report(
+  invocation: Pick<Invocation, 'io' | 'json'>,
+  value: unknown,
+  lines: readonly string[],
+): ExitCode {
+  return reportData(
+    invocation,
+    value,
+    lines.map((line) => aimed(invocation.io, line)),
+  )
+}
+
+/** Like `report`, for lines with the user's data, in which no command is advice. */
+export function reportData(
   { io, json }: Pick<Invocation, 'io' | 'json'>,
   value: unknown,
   lines: readonly string[],

@@ -3,11 +3,13 @@
  * completion and the shell follow from that. Every start loads all declarations, so they import the
  * code of a command only when it runs.
  */
+
 import type { ClientRole } from '../client/node.ts'
 import type { OperationType, QueryType } from '../protocol/protocol.ts'
-import type { Invocation, Run } from './command.ts'
-import { CLIENT, type Flags } from './flags.ts'
-import type { Action, DotCommands, Work } from './output/types.ts'
+import { CommandError, EXIT, type Invocation, type Run } from './command.ts'
+import { CLIENT, DESTRUCTIVE, type Flags } from './flags.ts'
+import type { Plan } from './output/confirm.ts'
+import type { Action, DotCommands, ShellClient, Work } from './output/types.ts'
 import type { LineReader } from './output/words.ts'
 
 /** A row of the command table. */
@@ -108,21 +110,40 @@ export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load'
   readonly read: (invocation: Invocation) => Given | Promise<Given>
   readonly shell: Omit<ShellSpec, 'load'> & { readonly read: (line: LineReader) => Given }
   readonly run: Action<Given>
+  /** Says what `run` would destroy. It gives the command `--dry-run`, `--yes` and the question. */
+  readonly plan?: (client: ShellClient, given: Given) => Promise<Plan>
 }
 
 /** Builds the declaration of a command whose `run` is shared by the command line and the shell. */
 export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec {
-  const { role, read, run, shell, flags, ...described } = command
-  function workOn(given: Given): Work {
-    return (client, view) => run(client, given, view)
+  const { role, read, run, plan, shell, flags, ...described } = command
+  function inShell(given: Given): Work {
+    return async (client, view) => {
+      const planned = view.confirm && (await plan?.(client, given))
+      if (planned && !planned.isMinor && !(await view.confirm?.(planned.what)))
+        throw new CommandError('not-confirmed', '"yes" was not typed, so nothing was changed')
+      return run(client, given, view)
+    }
   }
   return {
     ...described,
-    flags: { ...flags, ...CLIENT },
+    flags: { ...flags, ...(plan && DESTRUCTIVE), ...CLIENT },
     async load() {
       const { withClient } = await import('./connect/with-client.ts')
-      return async (invocation) => withClient(invocation, role, workOn(await read(invocation)))
+      const { mayProceed, needsPlan } = await import('./output/confirm.ts')
+      return async (invocation) => {
+        const given = await read(invocation)
+        return withClient(invocation, role, async (client, view) => {
+          if (
+            plan &&
+            needsPlan(invocation) &&
+            !(await mayProceed(invocation, await plan(client, given)))
+          )
+            return EXIT.ok
+          return run(client, given, view)
+        })
+      }
     },
-    shell: { ...shell, load: async () => (line) => workOn(shell.read(line)) },
+    shell: { ...shell, load: async () => (line) => inShell(shell.read(line)) },
   }
 }

@@ -13,7 +13,7 @@ const IGNORED: readonly (readonly [command: string, actions: string, flags: stri
   ['members', 'add promote', 'yes'],
   ['points', 'list take', 'yes'],
   ['token', 'rotate', 'role'],
-  ['user', 'list show add grant token', 'yes'],
+  ['user', 'list show add grant', 'yes'],
 ]
 
 /** `name` is the command with its action, such as `members list`. */

@@ -16,7 +16,12 @@ export type Env = Readonly<Record<string, string | undefined>>
 export interface Wanted {
   readonly flags: Readonly<Record<string, unknown>>
   readonly config?: ConfigFile
-  readonly io: { readonly env: Env; readonly stderr?: NodeJS.WriteStream }
+  readonly io: {
+    readonly env: Env
+    readonly stderr?: NodeJS.WriteStream
+    /** Adds the command's cluster flags to the commands that a warning advises. */
+    readonly aim?: (text: string) => string
+  }
 }
 
 /** Returns the value of a flag that takes a text, or null when it was not given. */
@@ -26,8 +31,8 @@ export function textFlag({ flags }: Pick<Wanted, 'flags'>, flag: string): string
 }
 
 /** Prints a warning to `stderr`. Does nothing for the client library, which passes no `stderr`. */
-export function warn({ stderr }: Pick<Wanted['io'], 'stderr'>, text: string): void {
-  stderr?.write(`raft-p2p: warning: ${escapeControls(text)}\n`)
+export function warn({ stderr, aim }: Omit<Wanted['io'], 'env'>, text: string): void {
+  stderr?.write(`raft-p2p: warning: ${escapeControls(aim?.(text) ?? text)}\n`)
 }
 
 export function timeoutOf(wanted: Wanted): number {

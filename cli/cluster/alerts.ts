@@ -1,13 +1,23 @@
 /**
  * `raft-p2p alerts`. It writes the webhook's note, and the nodes send the alerts (node/alerts/).
  */
+
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import { isWebhook, sendAlert, WEBHOOK_NOTE, type Webhook } from '../../protocol/webhook.ts'
-import { CommandError, type Invocation, type Run, report, UsageError } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  type Invocation,
+  type Run,
+  report,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { changeNote, readNote } from '../connect/notes.ts'
 import { durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
+import { mayProceed, needsPlan } from '../output/confirm.ts'
 
 /** A restart or an upgrade takes less than this, and so alerts nobody. */
 const AFTER_MS = 60_000
@@ -18,20 +28,24 @@ export const show: Run = (invocation) => withWebhook(invocation, storedWebhook)
 
 export const set: Run = async (invocation) => {
   const [url = ''] = invocation.args
-  const webhook = {
-    url: url.trim(),
-    afterMs: Math.round(durationOf(invocation, 'after') ?? AFTER_MS),
-  }
+  const afterMs = durationOf(invocation, 'after')
+  const given = { url: url.trim(), afterMs: Math.round(afterMs ?? AFTER_MS) }
   // The error does not quote the URL, because that is a secret.
-  if (!isWebhook(webhook))
+  if (!isWebhook(given))
     throw new UsageError('a webhook must be an http:// or https:// URL of at most 2048 characters')
   return withWebhook(
     invocation,
     async (client) => {
       // A cluster that refuses to read the note would refuse to write it, so no test is sent then.
-      await storedWebhook(client)
+      const before = await storedWebhook(client)
+      const webhook = before && afterMs === undefined ? { ...before, url: given.url } : given
       await sendTest(client, webhook)
       await changeNote(client, WEBHOOK_NOTE, () => JSON.stringify(webhook))
+      if (before && before.url !== webhook.url)
+        warn(
+          invocation.io,
+          `the earlier webhook at ${new URL(before.url).host} gets no more alerts`,
+        )
       return webhook
     },
     [TESTED],
@@ -49,11 +63,21 @@ export const test: Run = (invocation) =>
     [TESTED],
   )
 
-export const off: Run = (invocation) =>
-  withWebhook(invocation, async (client) => {
+export const off: Run = async (invocation) => {
+  if (needsPlan(invocation)) {
+    const webhook = await withClient(invocation, 'admin', storedWebhook, OPERATOR)
+    const what = [
+      webhook
+        ? `This ends the alerts to ${new URL(webhook.url).host}, and forgets the webhook's URL.`
+        : NONE,
+    ]
+    if (!(await mayProceed(invocation, { what, isMinor: webhook === null }))) return EXIT.ok
+  }
+  return withWebhook(invocation, async (client) => {
     await changeNote(client, WEBHOOK_NOTE, () => '')
     return null
   })
+}
 
 /** Runs `work`, and prints the webhook that it returns. */
 async function withWebhook(

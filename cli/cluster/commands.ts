@@ -1,6 +1,7 @@
 /** The commands that show and change the cluster itself. */
+
 import type { CommandGroup, CommandSpec, Entry } from '../declaration.ts'
-import { CLIENT, COMMON, DATA, type Flags, TOPIC, YES } from '../flags.ts'
+import { CLIENT, COMMON, DATA, DESTRUCTIVE, type Flags, TOPIC, YES } from '../flags.ts'
 import type { MemberOperationName } from './changes.ts'
 
 const CHANGE: Flags = {
@@ -195,6 +196,7 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
           'grace D': 'the old tokens stay valid for this time (default: 10m, with --revoke 0)',
           revoke: 'shut out every client with an old token; no client is told the new secret',
           ...REPLACE_KEYS,
+          ...DESTRUCTIVE,
           ...CLIENT,
         },
         load: async () => (await import('./secrets.ts')).rotate,
@@ -230,7 +232,10 @@ export const ALERTS: CommandGroup = {
     {
       usage: 'alerts set <url>',
       help: 'test this webhook of ntfy, Slack or your own, and send the alerts to it',
-      flags: { 'after D': 'how long a finding must last, or be gone (default: 1m)', ...CLIENT },
+      flags: {
+        'after D': 'how long a finding must last, or be gone (default: as before, or 1m)',
+        ...CLIENT,
+      },
       load: async () => (await import('./alerts.ts')).set,
     },
     {
@@ -242,7 +247,7 @@ export const ALERTS: CommandGroup = {
     {
       usage: 'alerts off',
       help: 'send no more alerts',
-      flags: CLIENT,
+      flags: { ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./alerts.ts')).off,
     },
   ],

@@ -3,6 +3,7 @@
  * outlast the cluster's secret. The nodes replace the keys of functions, and the operator decides
  * on the rest.
  */
+
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { isFunctionUser, usersOf } from '../../functions/workerd/account.ts'
@@ -11,6 +12,7 @@ import {
   CommandError,
   failureOf,
   type Invocation,
+  markDone,
   report,
   switchFlag,
   UsageError,
@@ -67,6 +69,7 @@ function exposedText(names: readonly string[]): string {
 
 /** Each token is printed at once, because it is shown only once and the next request may fail. */
 async function replaceKeys(invocation: Invocation, names: readonly string[]): Promise<void> {
+  markDone(invocation, 'the secret is revoked')
   const left = [...names]
   const replace = async (client: Client, view: View): Promise<void> => {
     for (const name of names) {

@@ -7,6 +7,7 @@ import { hostname } from 'node:os'
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
+import { durationText } from '../../diagnosis/finding.ts'
 import { dataRoot, takeDirectory, writeTopic } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import {
@@ -26,6 +27,7 @@ import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../../opti
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import {
   CommandError,
+  EXIT,
   failureOf,
   type Invocation,
   type Run,
@@ -37,6 +39,7 @@ import {
 } from '../command.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { withHint } from './changes.ts'
 import { withRevocation } from './revocation.ts'
 
@@ -160,6 +163,14 @@ export const rotate: Run = async (invocation) => {
   const revoke = switchFlag(invocation, 'revoke')
   const graceMs = durationOf(invocation, 'grace')
   return withRevocation(invocation, async (client) => {
+    const grace = graceMs === undefined ? 'the grace period' : durationText(graceMs)
+    const what = [
+      `This renews the secret of the cluster for good. Its old tokens end ${revoke && !graceMs ? 'at once' : `after ${grace}`}, and new machines then need an invitation.`,
+      ...(switchFlag(invocation, 'replace-keys')
+        ? ['The tokens and S3 keys of all named users end too.']
+        : []),
+    ]
+    if (!(await mayProceed(invocation, { what, wasUnasked: true }))) return EXIT.ok
     await withHint(rotateTokens(client, { revoke, graceMs }), 'members')
     return report(invocation, { rotated: true, revoke }, [
       'The secret of the cluster is renewed. `raft-p2p token` prints the new tokens,',

@@ -21,7 +21,7 @@ import { zoneText } from '../../diagnosis/zones.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
 
-export type Look = Pick<View, 'color' | 'isTerminal' | 'width'>
+export type Look = Pick<View, 'color' | 'isTerminal' | 'width' | 'aim'>
 type Member = NodeStatus['members'][number]
 type Report = NonNullable<NodeStatus['reports']>[number]
 
@@ -72,7 +72,8 @@ export function topScreen(status: NodeStatus, look: Look): string {
     'COMMIT, FSYNC: mean/p99 in ms, over the last ten seconds',
   ]
   const titles = diagnose(status).findings.map((one) => findingTitle(one, look))
-  if (titles.length > 0) titles.push(`What to do: ${paint.cyan('raft-p2p status')}`)
+  if (titles.length > 0)
+    titles.push(`What to do: ${paint.cyan(advice('raft-p2p status', look, 'What to do'))}`)
   return screenOf([
     [verdict(status, look), escapeControls(load)],
     table,
@@ -89,6 +90,10 @@ export function leaderName({ leaderId, members }: NodeStatus): string | null {
 
 export function paintOf({ color }: Look): ReturnType<typeof colors.createColors> {
   return colors.createColors(color)
+}
+
+function advice(text: string, { aim }: Look, lead?: string): string {
+  return escapeControls(aim?.(text, lead) ?? text)
 }
 
 function screenOf(blocks: readonly (readonly string[])[]): string {
@@ -118,6 +123,10 @@ function facts(status: NodeStatus, look: Look): string[] {
   const room = roomText(status)
   const rows = {
     cluster: `${status.clusterId ?? 'not founded yet'}, topic ${status.topic}`,
+    ...(status.isDrill && {
+      drill:
+        'a copy that sends no alerts, orders no certificates, runs no triggers and makes no backups',
+    }),
     node: `${status.name} (${part}), ${status.runtime}, raft-p2p ${status.version}`,
     ...(status.memberId !== null && {
       leader: `${leaderName(status) ?? 'none'}${address}, term ${status.term}`,
@@ -137,7 +146,7 @@ function facts(status: NodeStatus, look: Look): string[] {
   const zones = (status.zones ?? []).map((one) => ['zone', zoneText(status, one)] as const)
   const domains = (status.domains ?? []).map((one) => ['domain', domainText(one)] as const)
   return [...Object.entries(rows), ...zones, ...domains].map(
-    ([label, text]) => `${dim(label.padEnd(8))} ${escapeControls(text)}`,
+    ([label, text]) => `${dim(label.padEnd(8))} ${advice(text, look)}`,
   )
 }
 
@@ -193,7 +202,7 @@ export function stepLines(indent: string, steps: readonly Step[], look: Look): s
   return steps.flatMap(({ text, command }, at) => {
     const start = steps.length > 1 ? `${indent}${at + 1}. ` : indent
     if (command === null) return wrapped(start, `${text}.`, look)
-    const shown = paintOf(look).cyan(escapeControls(command))
+    const shown = paintOf(look).cyan(advice(command, look, text))
     return [...wrapped(start, `${text}:`, look), `${' '.repeat(start.length + 2)}${shown}`]
   })
 }
@@ -204,7 +213,7 @@ export function stepLines(indent: string, steps: readonly Step[], look: Look): s
 export function wrapped(start: string, text: string, look: Look): string[] {
   const columns = Math.min(COLUMNS_MAX, (look.isTerminal && look.width()) || COLUMNS_MAX)
   const lines: string[] = []
-  for (const word of escapeControls(text).split(' ')) {
+  for (const word of advice(text, look).split(' ')) {
     const last = lines.at(-1)
     if (last === undefined) lines.push(start + word)
     else if (last.length + 1 + word.length < columns) lines[lines.length - 1] = `${last} ${word}`

@@ -1,6 +1,7 @@
 /** The declaration of `context`, which saves connection settings under a name. */
+
 import type { CommandGroup } from '../declaration.ts'
-import { CLUSTER, COMMON } from '../flags.ts'
+import { CLUSTER, COMMON, DESTRUCTIVE } from '../flags.ts'
 
 /** `context add` saves only flags, so their help texts name no environment variables. */
 const SAVED = Object.fromEntries(
@@ -35,7 +36,7 @@ export const CONTEXT: CommandGroup = {
     {
       usage: 'context remove <context>',
       help: 'forget a context',
-      flags: COMMON,
+      flags: { ...DESTRUCTIVE, ...COMMON },
       load: async () => (await import('./context.ts')).remove,
     },
   ],

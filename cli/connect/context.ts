@@ -2,6 +2,7 @@
  * `raft-p2p context`: adds, chooses, lists and removes contexts, which are named sets of connection
  * flags. It never prints a topic or a token.
  */
+
 import { resolve } from 'node:path'
 import { connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
 import { namedTopic } from '../../locate/named-topic.ts'
@@ -18,7 +19,8 @@ import {
 } from '../../locate/saved-contexts.ts'
 import { parseTopic } from '../../options/topic.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
-import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
+import { EXIT, type Invocation, type Run, report, textFlag, UsageError, warn } from '../command.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
 const NAME = /^\w[\w.-]{0,63}$/
@@ -26,7 +28,16 @@ const HELP = 'See: raft-p2p context add --help'
 
 export const add: Run = changing(addContext)
 export const use: Run = changing(useContext)
-export const remove: Run = changing(removeContext)
+export const remove: Run = async (invocation) => {
+  const [name = ''] = invocation.args
+  if (name === LOCAL) throw new UsageError(`the context ${LOCAL} is built in and cannot be removed`)
+  // The question comes before the lock, for which other commands would wait.
+  const { flags } = contextCalled(name, loadContexts(invocation.io.env))
+  const isMinor = (flags.topic ?? flags.token) === undefined
+  const what = [`This forgets the context ${name} with its ${flagsText(Object.keys(flags))}.`]
+  if (!(await mayProceed(invocation, { what, isMinor, wasUnasked: true }))) return EXIT.ok
+  return changing(removeContext)(invocation)
+}
 
 function changing(
   change: (invocation: Invocation, saved: SavedContexts, name: string) => number | Promise<number>,
@@ -63,10 +74,29 @@ async function addContext(
   const others = saved.contexts.filter((one) => one.name !== name)
   if (others.length >= CONTEXTS_MAX)
     throw new UsageError(`the limit of ${CONTEXTS_MAX} contexts is reached; remove one first`)
-  const contexts = [...others, { name, flags: await flagsOf(invocation) }]
-  saveContexts(invocation.io.env, { ...saved, contexts })
+  const before = saved.contexts.find((one) => one.name === name)?.flags ?? {}
+  const flags = withKept(await flagsOf(invocation), before)
+  const dropped = Object.keys(before).filter((flag) => !(flag in flags))
+  saveContexts(invocation.io.env, { ...saved, contexts: [...others, { name, flags }] })
+  if (dropped.length > 0)
+    warn(invocation.io, `${name} no longer has its earlier ${flagsText(dropped)}`)
   const line = `Saved ${name}. Give --context ${name}, or choose it: raft-p2p context use ${name}`
   return report(invocation, { added: name }, [line])
+}
+
+/**
+ * Keeps the omitted flags, but only for the same address, because a credential must not reach
+ * another cluster. A new credential replaces the old one of either kind.
+ */
+function withKept(given: Context['flags'], before: Context['flags']): Context['flags'] {
+  const addressOf = ({ data, connect, topic }: Context['flags']) => data ?? connect ?? topic
+  if (addressOf(given) !== addressOf(before)) return given
+  const { token: _, topic: __, ...settings } = before
+  return { ...((given.token ?? given.topic) === undefined ? before : settings), ...given }
+}
+
+function flagsText(names: readonly string[]): string {
+  return names.map((name) => `--${name}`).join(', ')
 }
 
 /**
@@ -111,7 +141,6 @@ function useContext(invocation: Invocation, saved: SavedContexts, name: string):
 }
 
 function removeContext(invocation: Invocation, saved: SavedContexts, name: string): number {
-  if (name === LOCAL) throw new UsageError(`the context ${LOCAL} is built in and cannot be removed`)
   const gone = contextCalled(name, saved)
   const current = saved.current === name ? null : saved.current
   const contexts = saved.contexts.filter((one) => one !== gone)

@@ -9,7 +9,7 @@ import { findCluster, localNodes, type Target } from '../../locate/find-cluster.
 import { stillStarting } from '../../locate/known-cluster.ts'
 import { adminAccess } from '../../locate/local-pass.ts'
 import { timeoutOf } from '../../locate/wanted.ts'
-import { CommandError, type Invocation } from '../command.ts'
+import { aimed, CommandError, type Invocation } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
 import type { View } from '../output/types.ts'
 
@@ -152,7 +152,8 @@ export function viewOf(invocation: Invocation): View {
     color: io.stdout.isTTY === true && !io.env.NO_COLOR,
     width: () => io.stdout.columns,
     print: (text) => new Promise((resolve) => io.stdout.write(text, () => resolve())),
-    remark: (line) => void io.stderr.write(`${line}\n`),
+    remark: (line) => void io.stderr.write(`${aimed(io, line)}\n`),
+    aim: io.aim,
     // A getter, so that stdin is opened only by commands that ask for confirmation.
     get confirm() {
       if (!isAsked(invocation)) return null

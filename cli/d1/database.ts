@@ -1,4 +1,5 @@
 /** Finds the database that a command means, and sends it requests. */
+
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import {
@@ -6,6 +7,7 @@ import {
   type Database,
   type DatabaseRequest,
 } from '../../functions/workerd/database-requests.ts'
+import { quotedWord } from '../advice.ts'
 import { CommandError, type Invocation, textFlag, UsageError } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { withFiles } from '../objects/requests.ts'
@@ -46,30 +48,28 @@ export function withDatabase<T>(
   })
 }
 
-/** Returns the arguments of `deploy`, and this command without its credentials. */
+/** Returns the arguments of `deploy`, and this command without its cluster flags. */
 function commandsOf(invocation: Invocation, verb: string): [project: string, command: string] {
-  const quoted = (word: string): string =>
-    /^[\w./:@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
   const flags = (...names: string[]): string[] =>
     names.flatMap((name) => {
       const value = textFlag(invocation, name)
       return value === null ? [] : [`--${name}`, value]
     })
   const { args } = invocation
-  const cluster = flags('env', 'data', 'context')
+  const environment = flags('env')
   const project = [
     ...flags('function').slice(1),
     (verb === 'migrate' && args[0]) || '.',
-    ...cluster,
+    ...environment,
   ]
   const command = [
     'd1',
     verb,
     ...args,
     ...flags('file', 'command', 'database', 'function'),
-    ...cluster,
+    ...environment,
   ]
-  return [project.map(quoted).join(' '), command.map(quoted).join(' ')]
+  return [project.map(quotedWord).join(' '), command.map(quotedWord).join(' ')]
 }
 
 async function lookUp(

@@ -2,10 +2,11 @@
  * `d1 migrate`. A migration and the row that records it are one transaction, so commands that race
  * or fail apply none twice.
  */
+
 import { join } from 'node:path'
 import { decodeJson } from '../../base/json.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
-import { type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
+import { markDone, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
 import { type Config, configOf } from '../functions/project/config.ts'
 import { isFolder } from '../functions/project/entry.ts'
 import { wranglerFileIn } from '../functions/project/wrangler-file.ts'
@@ -26,6 +27,7 @@ export const migrate: Run = async (invocation) => {
     await withDatabase(invocation, 'migrate', database, owner, async (ask, secure) => {
       for await (const name of applyMigrations(declared, ask, secure, isDryRun)) {
         migrations.push({ database, name })
+        if (!isDryRun) markDone(invocation, `${name} is applied to ${database}`)
         if (!invocation.json)
           report(invocation, null, [`${database}: ${isDryRun ? 'would apply' : 'applied'} ${name}`])
       }

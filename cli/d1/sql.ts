@@ -7,7 +7,7 @@ import {
   EXIT,
   type Invocation,
   type Run,
-  report,
+  reportData,
   switchFlag,
   textFlag,
   UsageError,
@@ -50,7 +50,7 @@ export const execute: Run = async (invocation) => {
           columns.map(textOf),
           rows.map((row) => row.map(textOf)),
         )
-  return report(invocation, value, lines)
+  return reportData(invocation, value, lines)
 }
 
 export const exportDatabase: Run = async (invocation) => {

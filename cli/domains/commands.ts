@@ -1,6 +1,7 @@
 /** The command that serves host names over HTTPS. */
+
 import type { CommandGroup } from '../declaration.ts'
-import { CLIENT } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE } from '../flags.ts'
 
 export const DOMAIN: CommandGroup = {
   usage: 'domain',
@@ -36,7 +37,7 @@ export const DOMAIN: CommandGroup = {
     {
       usage: 'domain remove <name>',
       help: 'stop serving a domain, and delete its certificate',
-      flags: CLIENT,
+      flags: { ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./domain.ts')).remove,
     },
   ],

@@ -1,4 +1,5 @@
 /** `raft-p2p domain`. It writes the domain's note, and the nodes do the rest (node/domains/). */
+
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -7,11 +8,21 @@ import { domainText } from '../../diagnosis/domains.ts'
 import { DOMAIN_NOTE, isDomain } from '../../protocol/domains.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import type { DomainStatus } from '../../protocol/status.ts'
-import { CommandError, type Invocation, type Run, report, UsageError } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  type Invocation,
+  markDone,
+  type Run,
+  report,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { changeNote, readNote } from '../connect/notes.ts'
 import { durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { hostNameIn } from '../functions/addresses.ts'
 import { withAccess } from '../functions/functions.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { sourceOf, targetOf } from './choices.ts'
 
 const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory'
@@ -52,6 +63,7 @@ export const add: Run = async (invocation) => {
     const { client } = access
     const { reports = [], domains = [] } = await client.status()
     let authority: string | undefined
+    let wasAutomatic = false
     await changeNote(client, DOMAIN_NOTE + name, async (text) => {
       if (!reports.some((one) => one.servesHttps))
         throw new CommandError(
@@ -61,13 +73,21 @@ export const add: Run = async (invocation) => {
         )
       const before = noteValue(text, isDomain)
       const target = await targetOf(invocation, access, name, before)
+      wasAutomatic = before?.acme !== undefined
       if (source.certificate) return JSON.stringify({ ...target, ...source })
       const acme =
         source.acme ?? (before === null ? await usualAuthority(client, domains) : before.acme)
       if (acme !== before?.acme) authority = acme
-      const kept = acme === before?.acme ? before : { certificate: before?.certificate }
+      const kept =
+        acme === before?.acme ? before : { certificate: before?.certificate, email: before?.email }
       return JSON.stringify({ ...kept, ...target, ...source, acme, failure: undefined })
     })
+    markDone(invocation, `the domain ${name} is stored`)
+    if (wasAutomatic && source.certificate)
+      warn(
+        invocation.io,
+        `with --cert, the certificate of ${name} is no longer renewed automatically`,
+      )
     if (authority)
       invocation.io.stderr.write(
         `Ordering a certificate from ${new URL(authority).host}, under its terms of service ...\n`,
@@ -118,10 +138,11 @@ async function untilCertified(
 export const remove: Run = async (invocation) => {
   const name = nameIn(invocation)
   return withAccess(invocation, async ({ client }) => {
-    await changeNote(client, DOMAIN_NOTE + name, (text) => {
-      if (text === '') throw new CommandError('not-found', `there is no domain ${name}`)
-      return ''
-    })
+    if ((await readNote(client, DOMAIN_NOTE + name)) === '')
+      throw new CommandError('not-found', `there is no domain ${name}`)
+    const what = [`This stops serving ${name}, and deletes its certificate and private key.`]
+    if (!(await mayProceed(invocation, { what, wasUnasked: true }))) return EXIT.ok
+    await changeNote(client, DOMAIN_NOTE + name, () => '')
     return report(invocation, { name }, [`removed ${name}`])
   })
 }

@@ -1,6 +1,7 @@
 /** The commands for deployed functions. */
+
 import type { Entry } from '../declaration.ts'
-import { CLIENT, COMMON, type Flags } from '../flags.ts'
+import { CLIENT, COMMON, DESTRUCTIVE, DRY_RUN, type Flags } from '../flags.ts'
 
 const PROJECT: Flags = {
   'env NAME': 'use this environment of the wrangler file',
@@ -28,6 +29,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'host NAME,...': 'serve it at the root of these host names on the shared port',
       ...PROJECT,
       rollback: 'without a file: deploy the previous code again',
+      ...DESTRUCTIVE,
       ...CLIENT,
     },
     load: async () => (await import('./deploy.ts')).deploy,
@@ -69,7 +71,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       {
         usage: 'functions rollback <name>',
         help: 'deploy the previous version again',
-        flags: CLIENT,
+        flags: { ...DRY_RUN, ...CLIENT },
         load: async () => (await import('./functions.ts')).rollback,
       },
       {
@@ -81,7 +83,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       {
         usage: 'functions remove <name>',
         help: 'remove a function with all its versions',
-        flags: CLIENT,
+        flags: { ...DESTRUCTIVE, ...CLIENT },
         load: async () => (await import('./functions.ts')).remove,
       },
       {
@@ -100,7 +102,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       {
         usage: 'functions unset <name> <KEY>',
         help: 'remove a setting or a secret',
-        flags: CLIENT,
+        flags: { ...DESTRUCTIVE, ...CLIENT },
         load: async () => (await import('./functions.ts')).unset,
       },
       {

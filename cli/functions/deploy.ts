@@ -1,10 +1,21 @@
 /** `raft-p2p deploy`: builds a project or a module, and runs it on the machines of the cluster. */
+
 import { existsSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { presentOf, unsignedWarning } from '../../functions/store/versions.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
-import { type Invocation, type Run, switchFlag, textFlag, UsageError, warn } from '../command.ts'
+import {
+  EXIT,
+  type Invocation,
+  markDone,
+  type Run,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
 import {
   chooseEngine,
@@ -16,12 +27,13 @@ import {
 import { NO_HOST } from './function-logs.ts'
 import { rollback, withAccess } from './functions.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
+import { deletedClasses, droppedSettings } from './losses.ts'
 import { checkName } from './names.ts'
 import { checkCron } from './project/cron.ts'
 import { namesModule } from './project/entry.ts'
 import { type Plan, planOf } from './project/plan.ts'
 import { type Code, codeFor, type Project, projectOf } from './project/project.ts'
-import { type Choices, release } from './release.ts'
+import { type Choices, checkRelease, release } from './release.ts'
 import { reportVersion, rollout } from './rollout.ts'
 
 /**
@@ -59,7 +71,17 @@ export const deploy: Run = async (invocation) => {
     const project = projectOf(plan, code, present.bindings, kept)
     const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
     printWarnings(invocation, project)
+    for (const text of droppedSettings(present, project, choices)) warn(invocation.io, text)
+    const deleted = deletedClasses(present, project)
+    if (switchFlag(invocation, 'dry-run')) await checkRelease(access, project, choices)
+    const what = [
+      `This deploys ${plan.name}${present.version === 0 ? '' : ` in place of version ${present.version}`}.`,
+      ...deleted.map((one) => `The app loses the Durable Objects of the class ${one}.`),
+    ]
+    if (!(await mayProceed(invocation, { what, isMinor: deleted.length === 0, wasUnasked: true })))
+      return EXIT.ok
     const { record, notes } = await release(access, project, choices, present.bindings)
+    markDone(invocation, `version ${record.version} of ${record.name} is stored`)
     if (unsigned !== null) warn(invocation.io, unsigned)
     // A failure is harmless while the version is deployed, and `functions remove` writes them too.
     await keepClasses(client, record).catch(() => {})

@@ -5,7 +5,7 @@ import type { Access } from '../../functions/host/access.ts'
 import type { LogLine } from '../../functions/host/log-file.ts'
 import { followLogs, type WantedLines } from '../../functions/host/logs.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
-import { EXIT, type Invocation, report, switchFlag, textFlag, UsageError } from '../command.ts'
+import { EXIT, type Invocation, reportData, switchFlag, textFlag, UsageError } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { MOMENT_RULE, momentOf } from '../output/moment.ts'
 import { onEndingSignal } from '../signals.ts'
@@ -42,7 +42,7 @@ export async function printLogs(
   }
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
   all.sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
-  return report(invocation, all, all.map(shown))
+  return reportData(invocation, all, all.map(shown))
 }
 
 async function follow(
@@ -53,7 +53,7 @@ async function follow(
   const end = new AbortController()
   onEndingSignal(() => end.abort())
   for await (const { node, lines } of followLogs(access, wanted, end.signal)) {
-    for (const line of lines) report(invocation, { node, ...line }, [shown({ node, ...line })])
+    for (const line of lines) reportData(invocation, { node, ...line }, [shown({ node, ...line })])
   }
   return EXIT.ok
 }

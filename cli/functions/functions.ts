@@ -2,6 +2,7 @@
  * `raft-p2p functions`: lists and changes the code that runs on the machines of the cluster
  * (functions/).
  */
+
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
 import { HYPERDRIVE, hyperdriveOf } from '../../functions/bindings/hyperdrive.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
@@ -11,6 +12,7 @@ import {
   isBinding,
   keyOf,
   keyOfPending,
+  keyOfVersion,
   stoppedText,
 } from '../../functions/store/record.ts'
 import { storedSecret } from '../../functions/store/secret-value.ts'
@@ -23,8 +25,19 @@ import {
   recordAt,
   unsignedWarning,
 } from '../../functions/store/versions.ts'
-import { CommandError, type Invocation, type Run, report, UsageError, warn } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  type Invocation,
+  markDone,
+  type Run,
+  report,
+  switchFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
+import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
 import { engineNote } from './engine.ts'
 import { printLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
@@ -64,7 +77,7 @@ function onAnyName(action: Action): Run {
   return onName(async (invocation, access, name) => {
     const unsigned = await unsignedWarning(access, name)
     const code = await action(invocation, access, name)
-    if (unsigned) warn(invocation.io, unsigned)
+    if (unsigned && !switchFlag(invocation, 'dry-run')) warn(invocation.io, unsigned)
     return code
   })
 }
@@ -89,10 +102,10 @@ export function withAccess<T>(
 
 /**
  * Whether the function exists, even if it has only secrets so far, or only the files of an
- * interrupted deploy.
+ * interrupted deploy or removal.
  */
 async function exists({ client }: Access, name: string): Promise<boolean> {
-  const prefixes = [keyOfPending(name), blobsPrefix(name)]
+  const prefixes = [keyOfPending(name), blobsPrefix(name), keyOfVersion(name, 0).slice(0, -1)]
   const pages = await Promise.all(
     prefixes.map((one) => client.list(one, { keysOnly: true, limit: 1 })),
   )
@@ -103,7 +116,7 @@ async function exists({ client }: Access, name: string): Promise<boolean> {
 
 /** Deploys the previous code again. Each further rollback goes one more version back. */
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
-  const record = await addVersion(access, name, async (present) => {
+  const rolledBack = async (present: FunctionRecord): Promise<FunctionRecord> => {
     const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
     const { settings, secrets, port, hosts, stopped, allowed, memoryMb } = present
     if (earlier === null)
@@ -115,18 +128,32 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
       )
     }
     return { ...earlier, settings, secrets, port, hosts, stopped, allowed, memoryMb }
+  }
+  if (switchFlag(invocation, 'dry-run')) {
+    const { codeOf } = await rolledBack(await presentOf(access, name))
+    reportsDryRun(invocation, {
+      what: [`This deploys the code of version ${codeOf} of ${name} again.`],
+      value: { name, codeOf },
+    })
+    return EXIT.ok
+  }
+  const record = await addVersion(access, name, rolledBack)
+  const lines = [`${name} is as it was, now version ${record.version}`]
+  return served(invocation, access, record, lines).catch((error) => {
+    const hint = 'Do not repeat the rollback, which would go one more version back'
+    throw Object.assign(error, { hint, retriable: false })
   })
-  return served(invocation, access, record, [`${name} is as it was, now version ${record.version}`])
 }
 
-/** Lets a copy that `undo` has made run. */
+/** Lets a copy that `undo` has made run. A repetition only waits for the hosts. */
 async function startCopy(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const before = await presentOf(access, name)
+  if (before.version === 0) throw new CommandError('bad-request', `${name} must be deployed first`)
+  if (!before.stopped)
+    return reportVersion(invocation, before, await rollout(access, before), [
+      `${name} runs already, as version ${before.version}`,
+    ])
   const record = await addVersion(access, name, async (present) => {
-    if (!present.stopped)
-      throw new CommandError(
-        'bad-request',
-        `only a stopped copy can be started, but ${name} is none`,
-      )
     await checkSharedData(access, present)
     return { ...present, stopped: undefined }
   })
@@ -138,11 +165,15 @@ function setLimit(
 ): Action {
   return async (invocation, access, name) => {
     const change = changeOf(invocation.args[1] ?? '')
+    const { allowed = [] } = await presentOf(access, name)
     const record = await addVersion(access, name, async (present) => {
       if (present.version === 0)
         throw new CommandError('not-found', `${name} must be deployed first`)
       return { ...present, ...change }
     })
+    const dropped = allowed.filter((one) => change.allowed?.includes(one) === false)
+    if (dropped.length > 0)
+      warn(invocation.io, `the list replaces the earlier one, which drops ${dropped.join(', ')}`)
     return served(invocation, access, record, [`${name}  ${summaryOf(record)}`])
   }
 }
@@ -158,6 +189,17 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
       )
     }
     const secret = word === 'secret' ? await givenSecret(invocation) : null
+    const before = await presentOf(access, name)
+    const wasSecret = Object.hasOwn(before.secrets, key)
+    if (word === 'unset') {
+      if (before.version > 0 && !wasSecret && !Object.hasOwn(before.settings, key))
+        throw noVariable(name, key)
+      const what = [
+        `This removes the ${wasSecret ? 'secret' : 'setting'} ${key} of ${name}. A rollback does not bring it back.`,
+      ]
+      if (!(await mayProceed(invocation, { what, isMinor: !wasSecret, wasUnasked: true })))
+        return EXIT.ok
+    }
     const record = await addVersion(access, name, async (present) => {
       const isUnsigned = present.version === 0 && (await access.client.get(keyOf(name))) !== null
       if (isUnsigned)
@@ -183,7 +225,7 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
       if (secret !== null) secrets[key] = storedSecret(secret)
       else if (word === 'set') settings[key] = value
       else if ((oldSetting ?? oldSecret) === undefined) {
-        throw new CommandError('not-found', `the function ${name} has no setting or secret ${key}`)
+        throw noVariable(name, key)
       }
       if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
         throw new UsageError(
@@ -192,6 +234,8 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
       }
       return { ...present, settings, secrets }
     })
+    if (word === 'set' && wasSecret)
+      warn(invocation.io, `${key} was a secret, and is now a setting, whose value is listed`)
     const has = word === 'unset' ? 'has no' : 'has'
     const when = record.version === 0 ? 'once it is deployed' : `now version ${record.version}`
     return served(invocation, access, record, [
@@ -199,6 +243,10 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
       ...(secret instanceof Uint8Array ? [`env.${key} is bytes, not text: a Uint8Array`] : []),
     ])
   }
+}
+
+function noVariable(name: string, key: string): CommandError {
+  return new CommandError('not-found', `the function ${name} has no setting or secret ${key}`)
 }
 
 async function listAll(invocation: Invocation, access: Access): Promise<number> {
@@ -237,6 +285,14 @@ async function removeFunction(
   name: string,
 ): Promise<number> {
   const { client } = access
+  if (needsPlan(invocation)) {
+    const present = await presentOf(access, name)
+    const what = [
+      `This removes ${name} with all its versions, settings and secrets. Its stored data stays.`,
+      `  ${summaryOf(present)}`,
+    ]
+    if (!(await mayProceed(invocation, { what, value: { name } }))) return EXIT.ok
+  }
   await exclusively(access, name, async () => {
     const present = await presentOf(access, name)
     if (present.stopped?.is === 'restoring')
@@ -250,9 +306,11 @@ async function removeFunction(
       warn(invocation.io, `the list of the classes of ${name} could not be kept: ${error.message}`)
     })
     await client.delete(keyOf(name))
-    await client.deleteRange({ prefix: `${keyOf(name)}/` })
+    markDone(invocation, `${name} no longer runs`)
     for (const key of Object.values(keysOfSchedule(keyOf(name)))) await client.delete(key)
     await client.deleteRange({ prefix: keysOfSchedule(`${keyOf(name)}/`).newest })
+    // The versions go last, so that a repetition still finds the function.
+    await client.deleteRange({ prefix: `${keyOf(name)}/` })
     const secrets = Object.keys(present.secrets).join(', ')
     if (secrets !== '')
       warn(invocation.io, `the secrets of ${name} are removed with it: ${secrets}`)
@@ -270,6 +328,7 @@ async function served(
   record: FunctionRecord,
   lines: readonly string[],
 ): Promise<number> {
+  markDone(invocation, `version ${record.version} of ${record.name} is stored`)
   const nodes = record.version === 0 ? [] : await rollout(access, record)
   return reportVersion(invocation, record, nodes, lines)
 }

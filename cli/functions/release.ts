@@ -16,6 +16,7 @@ import { handlersOnWorkerd } from '../../functions/workerd/trial.ts'
 import { UsageError } from '../command.ts'
 import { pointBefore } from '../undo/safety-point.ts'
 import { checkAddressesAreFree } from './addresses.ts'
+import { deletedClasses } from './losses.ts'
 import { haveSameClasses } from './project/classes.ts'
 import type { Project } from './project/project.ts'
 import { checkSharedData } from './shared-data.ts'
@@ -40,7 +41,41 @@ export async function release(
   flags: Choices,
   migrated?: Bindings,
 ): Promise<{ readonly record: FunctionRecord; readonly notes: readonly string[] }> {
-  const { name, config, stored, blobs } = project
+  const { name, stored, blobs } = project
+  const { next, draft, notes } = await checkRelease(access, project, flags)
+  const prepared = async (present: FunctionRecord): Promise<Planned> => {
+    if (
+      migrated &&
+      ![migrated, stored.bindings].some((one) => haveSameClasses(one, present.bindings))
+    ) {
+      throw new UsageError(
+        `another deploy has changed the Durable Object classes of ${name} meanwhile, so nothing was deployed`,
+        'Deploy again, with the migrations of that deploy',
+      )
+    }
+    if (deletedClasses(present, project).length > 0)
+      notes.push(...(await pointBefore(access.client, `the deletion of a class of ${name}`, name)))
+    if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
+    return next(present)
+  }
+  return { record: await addVersion(access, name, prepared, blobs), notes }
+}
+
+type Planned = Omit<FunctionRecord, 'codeOf'>
+
+interface Checked {
+  readonly next: (present: FunctionRecord) => Planned
+  readonly draft: Planned
+  readonly notes: string[]
+}
+
+/** Runs the checks of a release, and changes nothing. */
+export async function checkRelease(
+  access: Access,
+  project: Project,
+  flags: Choices,
+): Promise<Checked> {
+  const { name, config, stored } = project
   const choices = {
     ...(config?.crons && { crons: config.crons }),
     ...(config?.hosts && { hosts: config.hosts }),
@@ -64,26 +99,8 @@ export async function release(
     ...(await checkSharedData(access, draft)),
     ...(await tryOut(project, draft, choices)),
   ]
-  const prepared = async (present: FunctionRecord): Promise<Planned> => {
-    if (
-      migrated &&
-      ![migrated, stored.bindings].some((one) => haveSameClasses(one, present.bindings))
-    ) {
-      throw new UsageError(
-        `another deploy has changed the Durable Object classes of ${name} meanwhile, so nothing was deployed`,
-        'Deploy again, with the migrations of that deploy',
-      )
-    }
-    const remaining = stored.bindings.workerd?.classes.map(({ storageKey }) => storageKey) ?? []
-    if (present.bindings.workerd?.classes.some(({ storageKey }) => !remaining.includes(storageKey)))
-      notes.push(...(await pointBefore(access.client, `the deletion of a class of ${name}`, name)))
-    if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
-    return next(present)
-  }
-  return { record: await addVersion(access, name, prepared, blobs), notes }
+  return { next, draft, notes }
 }
-
-type Planned = Omit<FunctionRecord, 'codeOf'>
 
 function checkVariables({ name, config }: Project, { settings, secrets, bindings }: Planned): void {
   const given = Object.keys({ ...settings, ...secrets })

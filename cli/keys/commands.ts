@@ -79,6 +79,7 @@ export const KEY_COMMANDS: readonly Entry[] = [
     flags: [{ flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' }],
     shellAliases: ['DELETE'],
     operations: ['delete', 'deleteRange'],
+    plan: async (...given) => (await import('./keys.ts')).planDeletion(...given),
     run: async (...given) => (await import('./keys.ts')).del(...given),
   }),
   writeCommand({
@@ -259,6 +260,7 @@ export const KEY_COMMANDS: readonly Entry[] = [
       leaseAction('revoke', 'lease', {
         help: 'end a lease now, and delete its keys',
         operations: ['revokeLease'],
+        plan: async (...given) => (await import('./leases.ts')).planRevocation(...given),
         parse: (text) => wholeNumber(text, 'lease revoke'),
       }),
       clientCommand<unknown>({
@@ -274,7 +276,7 @@ export const KEY_COMMANDS: readonly Entry[] = [
   },
 ]
 
-interface LeaseAction extends Pick<CommandSpec, 'help' | 'operations'> {
+interface LeaseAction extends Pick<ClientCommand<number>, 'help' | 'operations' | 'plan'> {
   readonly parse: (text: string | undefined) => number
 }
 
@@ -297,7 +299,8 @@ function leaseAction(
   })
 }
 
-interface WriteCommand extends Pick<ClientCommand<WriteArguments>, 'help' | 'operations' | 'run'> {
+interface WriteCommand
+  extends Pick<ClientCommand<WriteArguments>, 'help' | 'operations' | 'run' | 'plan'> {
   readonly name: string
   /** The argument after the key, as the usage line shows it. */
   readonly argument?: '<value...>' | '[by]'

@@ -2,12 +2,14 @@
  * The commands for keys, of the command line and the shell. Each prints its result and returns the
  * exit code.
  */
+
 import pc from 'picocolors'
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../../client/client.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
+import type { Plan } from '../output/confirm.ts'
 import { tellingOutages } from '../output/outages.ts'
-import type { Action, View } from '../output/types.ts'
+import type { Action, ShellClient, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
 /**
@@ -15,6 +17,7 @@ import { shown, wordFor } from '../output/words.ts'
  * --json.
  */
 const ECHO_BYTES_MAX = 200
+const EXAMPLES_MAX = 5
 const NEWLINE = Uint8Array.of(10)
 const TAB = Uint8Array.of(9)
 
@@ -101,10 +104,37 @@ export const del: Action<WriteArguments> = async (client, { key, isPrefix }, vie
   return EXIT.ok
 }
 
-const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
-  // An empty variable in a script must not delete everything.
+export async function planDeletion(
+  client: ShellClient,
+  { key, isPrefix }: WriteArguments,
+): Promise<Plan> {
+  const name = wordFor(encodeUtf8(key))
+  if (!isPrefix) {
+    const deleted = (await client.getItem(key)) !== null
+    const what = [deleted ? `This deletes the key ${name}.` : `There is no key ${name}.`]
+    return { what, value: { deleted }, isMinor: true }
+  }
+  checkPrefix(key)
+  const examples: string[] = []
+  let deleted = 0
+  for await (const item of client.listBytes(key, { keysOnly: true }))
+    if (deleted++ < EXAMPLES_MAX) examples.push(`  ${wordFor(item.key)}`)
+  if (deleted > EXAMPLES_MAX) examples.push(`  and ${deleted - EXAMPLES_MAX} more`)
+  const what = [
+    `This deletes ${deleted} ${deleted === 1 ? 'key' : 'keys'} with the prefix ${name}`,
+    ...examples,
+  ]
+  return { what, value: { deleted }, isMinor: deleted === 0 }
+}
+
+/** An empty variable in a script must not delete everything. */
+function checkPrefix(prefix: BytesLike): void {
   if (prefix.length === 0)
     throw new UsageError('--prefix needs a prefix that is not empty, or it would delete every key')
+}
+
+const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
+  checkPrefix(prefix)
   const { deleted, revision } = await client.deleteRange({ prefix }, { signal: view.signal })
   if (view.json) await view.print(jsonLine({ deleted, revision }))
   else if (view.isShell) await view.print(success(view, `Deleted ${deleted} keys`))

@@ -3,6 +3,7 @@
 import { EXIT, UsageError } from '../../base/command-error.ts'
 import type { LeaseInfo } from '../../client/client.ts'
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
+import type { Plan } from '../output/confirm.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { jsonLine, success } from './keys.ts'
 
@@ -22,6 +23,17 @@ export const grant: Action<number> = async (client, ttlMs, view) => {
 export const keepalive: Action<number> = async (client, lease, view) => {
   const { ttlMs } = await client.keepLease(lease, { signal: view.signal })
   return done(view, { lease, ttlMs }, `Lease ${lease} lives for another ${ttlMs} ms`)
+}
+
+export async function planRevocation(client: ShellClient, lease: number): Promise<Plan> {
+  // A named user may end its own lease, but need not have the right to list leases.
+  const page = await client.leases({ after: Math.max(0, lease - 1) }).catch((error) => {
+    if (error?.code !== 'unauthorised') throw error
+  })
+  const keys = page?.leases.find((one) => one.lease === lease)?.keys
+  if (page && keys === undefined) return { what: [`There is no lease ${lease}.`], isMinor: true }
+  const what = [`This ends the lease ${lease}, and deletes its keys${page ? `: ${keys}` : ''}.`]
+  return { what, value: { lease, keys }, isMinor: keys === 0 }
 }
 
 export const revoke: Action<number> = async (client, lease, view) => {

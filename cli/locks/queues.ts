@@ -5,6 +5,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { Claimant, Queue } from '../../client/client.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { jsonLine, success } from '../keys/keys.ts'
+import type { Plan } from '../output/confirm.ts'
 import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'
 
@@ -47,6 +48,34 @@ export async function breakLock(
   view: View,
 ): Promise<number> {
   const { signal } = view
+  const claimant = await claimantOf(client, { name, token }, signal)
+  const shown = `"${escapeControls(name)}"`
+  await client.revokeLease(claimant.lease, { signal }).catch((error) => {
+    if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
+    throw new CommandError(
+      'not-found',
+      `the holder of ${shown} has left by itself, so there is nothing to break`,
+    )
+  })
+  const sentence = `The caller with the token ${claimant.token} has lost ${shown}`
+  if (view.json) await view.print(jsonLine({ name, ...claimant }))
+  else await view.print(view.isShell ? success(view, sentence) : `OK ${sentence}\n`)
+  return EXIT.ok
+}
+
+export async function planBreak(client: ShellClient, given: BreakArguments): Promise<Plan> {
+  const claimant = await claimantOf(client, given)
+  const what = [
+    `This takes "${given.name}" from ${claimant.value}, which has the token ${claimant.token}.`,
+  ]
+  return { what, value: { name: given.name, ...claimant }, isMinor: true }
+}
+
+async function claimantOf(
+  client: ShellClient,
+  { name, token }: BreakArguments,
+  signal?: AbortSignal,
+): Promise<Claimant> {
   const queues = await client.queues({ name, signal })
   const found = queues.flatMap(({ holders, waiters }) =>
     token === null ? holders : [...holders, ...waiters].filter((one) => one.token === token),
@@ -65,15 +94,5 @@ export async function breakLock(
     const tokens = found.slice(0, 10).map((one) => one.token)
     throw new UsageError(`${shown} has ${found.length} holders: add a token (${tokens.join(', ')})`)
   }
-  await client.revokeLease(claimant.lease, { signal }).catch((error) => {
-    if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
-    throw new CommandError(
-      'not-found',
-      `the holder of ${shown} has left by itself, so there is nothing to break`,
-    )
-  })
-  const sentence = `The caller with the token ${claimant.token} has lost ${shown}`
-  if (view.json) await view.print(jsonLine({ name, ...claimant }))
-  else await view.print(view.isShell ? success(view, sentence) : `OK ${sentence}\n`)
-  return EXIT.ok
+  return claimant
 }

@@ -2,6 +2,7 @@
  * `bucket access`: grants a user a bucket or a prefix, and prints a configuration for an S3 client.
  * Only that goes to stdout, so it can be redirected.
  */
+
 import { createHash } from 'node:crypto'
 import { escapeControls } from '../../base/text/escape.ts'
 import { INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
@@ -12,6 +13,7 @@ import { isS3Secret, ROOT_ROLE, S3_SECRET_RULE, type UserInfo } from '../../prot
 import {
   CommandError,
   type Invocation,
+  markDone,
   type Run,
   report,
   switchFlag,
@@ -37,8 +39,18 @@ export const access: Run = async (invocation) => {
   return withFiles(invocation, 'admin', async (client, view) => {
     // A grant on a misspelt bucket would go unnoticed.
     await ask(client, 'list', { bucket, prefix, delimiter: '/', after: '' })
-    const others = await grant(client, user, prefix ? `${bucket}/${prefix}` : bucket, isReadOnly)
-    if (s3Secret !== null) await client.admin('users.secret', { name: user, s3Secret })
+    const others = await grant(
+      invocation,
+      client,
+      user,
+      prefix ? `${bucket}/${prefix}` : bucket,
+      isReadOnly,
+    )
+    markDone(invocation, `the user ${user} has the grant`)
+    if (s3Secret !== null) {
+      await client.admin('users.secret', { name: user, s3Secret })
+      markDone(invocation, 'its secret key is set')
+    }
     const { accessKey, secretKey, endpoints } = await ask(client, 'credentials', { user })
     const granted = `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
     const endpoint = given ?? endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
@@ -46,7 +58,7 @@ export const access: Run = async (invocation) => {
       throw new CommandError(
         'no-s3',
         'an S3 client needs a node that runs with --s3, but no reachable node does',
-        `Restart a node with --s3 added to its join, and repeat this command; raft-p2p files works without it\n${granted}`,
+        `Restart a node with --s3 added to its join, and repeat this command; \`raft-p2p files\` works without it\n${granted}`,
       )
     }
     const keys = { endpoint, accessKey, secretKey }
@@ -80,6 +92,7 @@ function defaultUser({ bucket, key }: ObjectPath, isReadOnly: boolean): string {
 
 /** Adds the user or the grant, and describes the user's other grants. */
 async function grant(
+  invocation: Invocation,
   client: Client,
   name: string,
   bucket: string,
@@ -99,6 +112,12 @@ async function grant(
     name,
     [isReadOnly ? 'read' : 'write']: [{ bucket }],
   })
+  const isSame = (keys: unknown): boolean => JSON.stringify(keys) === JSON.stringify({ bucket })
+  if (isReadOnly && user?.grants.some(({ keys, access }) => isSame(keys) && access !== 'read'))
+    warn(
+      invocation.io,
+      `${name} could write to ${bucket} until now, and --read-only has ended that`,
+    )
   if (user?.roles.includes(ROOT_ROLE)) return ['everything (role root)']
   // Grants on keys do not count, because S3 keys open only buckets.
   return (user?.grants ?? [])

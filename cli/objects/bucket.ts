@@ -4,7 +4,8 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
 import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
-import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
+import { CommandError, EXIT, type Run, report, switchFlag, UsageError } from '../command.ts'
+import { mayProceed, needsPlan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 import { bucketOf, pathOf, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
@@ -83,15 +84,28 @@ export function setPublic(isPublic: boolean): Run {
 
 export const remove: Run = async (invocation) => {
   const bucket = bucketOf(invocation.args[0])
-  await withFiles(invocation, 'write', (client) =>
-    ask(client, 'deleteBucket', { bucket }).catch((error) => {
+  const hint = `See what emptying it would remove: raft-p2p files rm --recursive ${bucket} --dry-run`
+  return withFiles(invocation, 'write', async (client) => {
+    if (needsPlan(invocation)) {
+      const { files } = await ask(client, 'list', { bucket, prefix: '', delimiter: '', after: '' })
+      if (files.length > 0)
+        throw new CommandError(
+          'bad-request',
+          `only an empty bucket can be removed, but ${bucket} has objects`,
+          hint,
+        )
+      const what = [
+        `This removes the empty bucket ${bucket} with its settings, such as quotas and CORS rules.`,
+      ]
+      if (!(await mayProceed(invocation, { what, value: { bucket } }))) return EXIT.ok
+    }
+    await ask(client, 'deleteBucket', { bucket }).catch((error) => {
       // The name is valid, so this code can only mean that the bucket has objects.
       if (error?.code !== 'bad-request') throw error
-      const hint = `Remove them with: raft-p2p files rm --recursive ${bucket}`
       throw new CommandError(error.code, error.message, hint)
-    }),
-  )
-  return report(invocation, { bucket }, [`The bucket ${bucket} is removed.`])
+    })
+    return report(invocation, { bucket }, [`The bucket ${bucket} is removed.`])
+  })
 }
 
 /** Formats a time in UTC, to the second. */

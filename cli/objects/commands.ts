@@ -1,6 +1,7 @@
 /** The commands for buckets and the files in them. */
+
 import type { CommandGroup } from '../declaration.ts'
-import { CLIENT, YES } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE, YES } from '../flags.ts'
 
 const PATH = '<path> is BUCKET/KEY. The key is taken exactly as it is given.'
 const STALL = {
@@ -74,7 +75,7 @@ export const BUCKET: CommandGroup = {
     {
       usage: 'bucket remove <name>',
       help: 'remove an empty bucket',
-      flags: CLIENT,
+      flags: { ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./bucket.ts')).remove,
     },
   ],
@@ -118,7 +119,11 @@ export const FILES: CommandGroup = {
       usage: 'files rm <path>',
       help: 'remove an object',
       notes: [PATH],
-      flags: { recursive: 'remove all objects in BUCKET or BUCKET/FOLDER/', ...YES, ...CLIENT },
+      flags: {
+        recursive: 'remove all objects in BUCKET or BUCKET/FOLDER/',
+        ...DESTRUCTIVE,
+        ...CLIENT,
+      },
       load: async () => (await import('./files.ts')).rm,
     },
     {
@@ -137,7 +142,7 @@ export const FILES: CommandGroup = {
     {
       usage: 'files resume-collection',
       help: 'after a restore or recovery: let the nodes delete the chunks that no object uses',
-      flags: { ...YES, ...CLIENT },
+      flags: { ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./resume-collection.ts')).resumeCollection,
     },
   ],
@@ -181,7 +186,7 @@ export const LAYOUT: CommandGroup = {
     {
       usage: 'layout accept-disk <id>',
       help: "use the disk that has replaced a member's failed one",
-      flags: { ...YES, ...CLIENT },
+      flags: { ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./layout.ts')).acceptNewDisk,
     },
   ],

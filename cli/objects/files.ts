@@ -1,12 +1,23 @@
 /** `files ls` and `files rm`. */
+
 import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
-import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
-import { confirmOnTerminal } from '../output/confirm.ts'
+import {
+  CommandError,
+  EXIT,
+  markDone,
+  type Run,
+  report,
+  switchFlag,
+  UsageError,
+} from '../command.ts'
+import { isAsked, mayProceed, type Plan, reportsDryRun } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
 import { list, timeText } from './bucket.ts'
+import type { ObjectPath } from './paths.ts'
 import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
 import { ask, pagesOf, withFiles } from './requests.ts'
 
@@ -56,15 +67,18 @@ export const ls: Run = async (invocation) => {
 export const rm: Run = async (invocation) => {
   if (switchFlag(invocation, 'recursive')) return removeFolder(invocation)
   const path = objectOf(invocation.args[0], RECURSIVE)
-  await withFiles(invocation, 'write', async (client) => {
+  return withFiles(invocation, 'write', async (client) => {
     // The node accepts the removal of an absent key, which would hide a misspelt one.
     await ask(client, 'where', path).catch((error) => {
       if (error?.code !== 'not-found' || !isFolder(path)) throw error
       throw new CommandError(error.code, error.message, RECURSIVE)
     })
+    const value = { ...path, removed: 1 }
+    if (reportsDryRun(invocation, { what: [`This removes ${pathText(path)}`], value }))
+      return EXIT.ok
     await ask(client, 'remove', { bucket: path.bucket, keys: [path.key] })
+    return report(invocation, value, [`Removed ${pathText(path)}`])
   })
-  return report(invocation, { ...path, removed: 1 }, [`Removed ${pathText(path)}`])
 }
 
 const removeFolder: Run = async (invocation) => {
@@ -75,11 +89,12 @@ const removeFolder: Run = async (invocation) => {
       `--recursive takes BUCKET or BUCKET/FOLDER/, but ${pathText(path)} does not end with /`,
     )
   }
-  await confirmOnTerminal(invocation, [
-    `All objects in ${pathText(path)} are removed. Only a restore point or a backup can bring them back.`,
-  ])
+  if (isAsked(invocation) || switchFlag(invocation, 'dry-run')) {
+    const plan = await withFiles(invocation, 'write', (client) => planRemoval(client, path))
+    if (!(await mayProceed(invocation, plan))) return EXIT.ok
+  }
   let removed = 0
-  await withFiles(invocation, 'write', (client, view) =>
+  await withFiles(invocation, 'write', (client) =>
     withProgress(invocation, { label: 'removing', unit: 'keys', total: null }, async (advance) => {
       for await (const { files } of pagesOf(client, path, '')) {
         if (files.length === 0) continue
@@ -89,11 +104,24 @@ const removeFolder: Run = async (invocation) => {
         advance(files.length)
       }
     }).catch((error) => {
-      if (removed > 0) view.remark(`${removed} objects were removed before this failure:`)
+      if (removed > 0) markDone(invocation, `${removed} objects were removed`)
       throw error
     }),
   )
   return report(invocation, { bucket: path.bucket, prefix: path.key, removed }, [
     `Removed ${counted(removed, 'object')} from ${pathText(path)}`,
   ])
+}
+
+async function planRemoval(client: Client, path: ObjectPath): Promise<Plan> {
+  let [removed, bytes] = [0, 0]
+  for await (const { files } of pagesOf(client, path, '')) {
+    removed += files.length
+    for (const { size } of files) bytes += size
+  }
+  const what = [
+    `This removes ${counted(removed, 'object')} with ${sizeText(bytes)} from ${pathText(path)}`,
+    'Only a restore point or a backup can bring them back.',
+  ]
+  return { what, value: { bucket: path.bucket, prefix: path.key, removed, bytes } }
 }

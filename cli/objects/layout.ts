@@ -1,4 +1,5 @@
 /** `layout`: shows and changes the members' zones and capacities. */
+
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { listed, namesOf, sizeText } from '../../diagnosis/finding.ts'
@@ -6,8 +7,17 @@ import { counted, diskState, roomText } from '../../diagnosis/objects.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
 import { CAPACITY, type Kind, ZONE } from '../../options/kinds.ts'
 import type { LayoutChange, MemberSettings } from '../../protocol/objects.ts'
-import { type Invocation, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
-import { confirmOnTerminal } from '../output/confirm.ts'
+import {
+  EXIT,
+  type Invocation,
+  markDone,
+  type Run,
+  report,
+  switchFlag,
+  textFlag,
+  UsageError,
+} from '../command.ts'
+import { confirmOnTerminal, mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 import { planOf, untilDrained } from './drain.ts'
 import { ask, withFiles } from './requests.ts'
@@ -114,6 +124,7 @@ async function change(
   if (movingBytes > 0 || losses.length > 0)
     await confirmOnTerminal(invocation, invocation.json ? effects : [])
   await ask(client, 'setLayout', { ...wanted, members: memberIds.map(String) })
+  markDone(invocation, `the layout of ${names} is changed`)
   if (wanted.settings.isDraining) await untilDrained(invocation, client, memberIds)
   return report(invocation, { ...plan, dryRun }, [
     wanted.settings.isDraining
@@ -137,9 +148,10 @@ function capacityLines(
 }
 
 async function acceptDisk(invocation: Invocation, client: Client, member: string): Promise<number> {
-  await confirmOnTerminal(invocation, [
+  const what = [
     'The member then writes its share of the chunks into its folder. If the new disk is not mounted there, they fill the disk below.',
-  ])
+  ]
+  if (!(await mayProceed(invocation, { what }))) return EXIT.ok
   const { wasFailed } = await ask(client, 'acceptDisk', { member })
   return report(invocation, { wasFailed }, [
     wasFailed

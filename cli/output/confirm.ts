@@ -1,5 +1,14 @@
 /** Asks for confirmation before a command that no other command can undo. */
-import { CommandError, type Invocation, type Io, report, switchFlag, textFlag } from '../command.ts'
+import { escapeControls } from '../../base/text/escape.ts'
+import {
+  aimed,
+  CommandError,
+  type Invocation,
+  type Io,
+  report,
+  switchFlag,
+  textFlag,
+} from '../command.ts'
 import { IN_SHELL } from '../stdio.ts'
 
 /** What a command is about to do. */
@@ -13,6 +22,8 @@ export interface Plan {
    * must keep working, so such a command does not ask with `--json` or with redirected output.
    */
   readonly wasUnasked?: boolean
+  /** Skips the question, because nothing goes, or only the one item that the user has named. */
+  readonly isMinor?: boolean
 }
 
 /**
@@ -22,15 +33,24 @@ export interface Plan {
  */
 export async function mayProceed(invocation: Invocation, plan: Plan): Promise<boolean> {
   if (reportsDryRun(invocation, plan)) return false
-  const isScript = invocation.json || invocation.io.stdout.isTTY !== true
-  if (!(plan.wasUnasked && isScript)) await confirmOnTerminal(invocation, plan.what)
+  if (plan.isMinor) return true
+  if (!plan.wasUnasked || needsPlan(invocation)) await confirmOnTerminal(invocation, plan.what)
   return true
+}
+
+/** Whether a plan with `wasUnasked` would be shown. A script need not wait for a costly one. */
+export function needsPlan(invocation: Invocation): boolean {
+  if (switchFlag(invocation, 'dry-run')) return true
+  return !invocation.json && invocation.io.stdout.isTTY === true && isAsked(invocation)
 }
 
 /** With `--dry-run`, prints the plan and returns true. It never asks. */
 export function reportsDryRun(invocation: Invocation, { what, value }: Plan): boolean {
   if (!switchFlag(invocation, 'dry-run')) return false
-  report(invocation, { ...value, dryRun: true, plan: what }, [...what, 'Nothing was changed.'])
+  report(invocation, { ...value, dryRun: true, plan: what }, [
+    ...what.map((line) => escapeControls(line, 'layout')),
+    'Nothing was changed.',
+  ])
   return true
 }
 
@@ -104,7 +124,7 @@ async function prompt(io: Io, what: readonly string[], question: string): Promis
     )
   }
   const output = io.stdout.isTTY === true ? io.stdout : io.stderr
-  for (const line of what) output.write(`${line}\n`)
+  for (const line of what) output.write(`${escapeControls(aimed(io, line), 'layout')}\n`)
   // Loaded late: most commands never ask.
   const { createInterface } = await import('node:readline/promises')
   const terminal = createInterface({ input: io.stdin, output })

@@ -61,6 +61,12 @@ export interface ShellOptions {
 export type Confirm = ((what: readonly string[]) => Promise<boolean>) | null
 
 /**
+ * Adds the command's cluster flags to the commands that `text` advises (advice.ts). `lead` is the
+ * sentence that introduces the text.
+ */
+export type Aim = (text: string, lead?: string) => string
+
+/**
  * A command's interface to the user: output, confirmation and cancellation. The command line and
  * the shell each implement it.
  */
@@ -84,6 +90,7 @@ export interface View {
   /** Prints a note for the user to stderr, apart from the result. */
   readonly remark: (line: string) => void
   readonly confirm: Confirm
+  readonly aim?: Aim | undefined
   readonly cluster?: ShellCluster | undefined
   /** Cancels the calls of the command. */
   readonly signal?: AbortSignal | undefined

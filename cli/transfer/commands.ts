@@ -1,6 +1,7 @@
 /** The commands that move keys between a cluster and a file of JSON Lines. */
+
 import type { CommandSpec } from '../declaration.ts'
-import { CLIENT } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE } from '../flags.ts'
 
 export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
   {
@@ -23,6 +24,7 @@ export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
       'namespace ID':
         "the file is wrangler's KV bulk file: load it into the KV namespace of this id",
       'binding NAME': 'the same for the namespace that deployed functions bind under this name',
+      ...DESTRUCTIVE,
       ...CLIENT,
     },
     notes: [

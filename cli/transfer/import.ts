@@ -1,13 +1,24 @@
 /**
  * `raft-p2p import [file]`: reads its input twice, first to check all of it, then to put the keys.
  */
+
 import type { Client } from '../../client/client.ts'
 import { KEY_TTL_LEVEL } from '../../protocol/kv/expiry.ts'
-import { CommandError, failureOf, type Invocation, type Run, report, textFlag } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  failureOf,
+  type Invocation,
+  markDone,
+  type Run,
+  report,
+  textFlag,
+} from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
+import { mayProceed, needsPlan } from '../output/confirm.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import { keysIn, type NumberedKey } from './key-file.ts'
-import { keysText } from './key-lines.ts'
+import { importPlan, keysText } from './key-lines.ts'
 import { openTwice, type TwiceRead } from './twice-read.ts'
 
 /** The puts of one batch are in flight together. A batch ends when it reaches either limit. */
@@ -20,31 +31,39 @@ export const importKeys: Run = async (invocation) => {
   const input = openTwice(invocation.io, file)
   // Connects before reading the input, so that a wrong address or token does not waste a long
   // stream that cannot be read again.
-  const keys = await withClient(invocation, 'write', async (client) => {
-    const { total, ttlLine } = await check(invocation, input)
+  return withClient(invocation, 'write', async (client) => {
+    const isPlanned = needsPlan(invocation)
+    const { total, ttlLine, existing } = await check(invocation, input, isPlanned ? client : null)
     if (ttlLine !== null && (await client.status()).featureLevel < KEY_TTL_LEVEL) {
       const what = `${input.name}, line ${ttlLine}: this cluster has no ttlMs yet. Nothing was imported`
       throw new CommandError('unsupported', what, 'Upgrade all its nodes, or remove that field')
     }
+    if (isPlanned && !(await mayProceed(invocation, importPlan(file, total, existing))))
+      return EXIT.ok
     const task = { label: 'importing', unit: 'keys', total } as const
-    return withProgress(invocation, task, (advance) => putAll(client, input, advance))
+    const keys = await withProgress(invocation, task, (advance) =>
+      putAll(invocation, client, input, advance),
+    )
+    return report(invocation, { file, keys }, [`OK ${file}  (${keysText(keys)})`])
   })
-  return report(invocation, { file, keys }, [`OK ${file}  (${keysText(keys)})`])
 }
 
 /**
  * Validates the whole input. Returns the number of keys, and the line number of the first key with
- * a time to live, or null.
+ * a time to live, or null. With a `client` it also counts the keys that exist.
  */
-function check(invocation: Invocation, input: TwiceRead) {
+function check(invocation: Invocation, input: TwiceRead, client: Client | null) {
   const task = { label: 'checking', unit: 'bytes', total: input.sizeBytes } as const
   return withProgress(invocation, task, async (advance) => {
-    let total = 0
+    let [total, existing] = [0, 0]
     let ttlLine: number | null = null
     try {
-      for await (const { ttlMs, line } of keysIn(input.first(advance), input.name)) {
-        total++
-        if (ttlMs > 0) ttlLine ??= line
+      for await (const batch of batchesOf(keysIn(input.first(advance), input.name))) {
+        total += batch.length
+        ttlLine ??= batch.find(({ ttlMs }) => ttlMs > 0)?.line ?? null
+        if (client === null) continue
+        const found = await Promise.all(batch.map(({ key }) => client.getItem(key).then(Boolean)))
+        existing += found.filter(Boolean).length
       }
     } catch (error) {
       const { code, message, hint } = failureOf(error)
@@ -56,12 +75,17 @@ function check(invocation: Invocation, input: TwiceRead) {
           : hint,
       )
     }
-    return { total, ttlLine }
+    return { total, ttlLine, existing }
   })
 }
 
 /** Returns how many keys were put. Throws after the first batch with a failure. */
-async function putAll(client: Client, input: TwiceRead, advance: Advance): Promise<number> {
+async function putAll(
+  invocation: Invocation,
+  client: Client,
+  input: TwiceRead,
+  advance: Advance,
+): Promise<number> {
   let done = 0
   for await (const batch of batchesOf(keysIn(input.again(), input.name))) {
     const ends = await Promise.allSettled(
@@ -73,6 +97,7 @@ async function putAll(client: Client, input: TwiceRead, advance: Advance): Promi
     for (const [at, end] of ends.entries()) {
       if (end.status === 'fulfilled') continue
       const { code, message, hint, retriable, maybeApplied } = failureOf(end.reason)
+      if (done > 0) markDone(invocation, 'a part of the import')
       const state = `${done} keys are imported, among them all before this line. It is safe to import again`
       const what = `${input.name}, line ${batch[at]?.line}: ${message}`
       const error = new CommandError(code, what, hint === null ? state : `${state}\n${hint}`)

@@ -3,12 +3,14 @@
  * export puts them between a header and a trailer, so that a file that was cut or changed is
  * noticed. A file without header and trailer is valid too.
  */
+
 import { createHash } from 'node:crypto'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { ttlMistake } from '../../protocol/kv/expiry.ts'
 import { isMediaType } from '../../protocol/kv/items.ts'
 import { bytesJson, readFields } from '../../protocol/kv/kv-json.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
+import type { Plan } from '../output/confirm.ts'
 
 export interface KeyRecord {
   readonly key: Uint8Array
@@ -105,5 +107,14 @@ export class Tally {
   /** May be called only once. */
   finish(): Trailer {
     return { count: this.#count, sha256: this.#hash.digest('hex') }
+  }
+}
+
+/** Input from stdin leaves nothing there to answer a question with. */
+export function importPlan(file: string, keys: number, overwritten: number): Plan {
+  return {
+    what: [`This puts ${keysText(keys)}, and so overwrites ${keysText(overwritten)}.`],
+    value: { file, keys, overwritten },
+    isMinor: overwritten === 0 || file === '-',
   }
 }

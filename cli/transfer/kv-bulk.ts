@@ -1,4 +1,5 @@
 /** `import --namespace`: loads the file of `wrangler kv bulk put`, after checking all of it. */
+
 import { isObject } from '../../base/pure/shapes.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
@@ -7,10 +8,20 @@ import { checkKey } from '../../functions/bindings/kv-values.ts'
 import { accessOf } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { inParallel } from '../../node/backup/cluster-calls.ts'
-import { CommandError, failureOf, type Run, report, textFlag, UsageError } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  failureOf,
+  markDone,
+  type Run,
+  report,
+  textFlag,
+  UsageError,
+} from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
+import { mayProceed, needsPlan } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
-import { keysText } from './key-lines.ts'
+import { importPlan, keysText } from './key-lines.ts'
 
 const FIELDS: Readonly<Record<string, string>> = {
   key: 'string',
@@ -48,26 +59,35 @@ export const importBulk: Run = async (invocation) => {
   return withClient(invocation, binding === null ? 'write' : 'admin', async (client) => {
     const namespace = id ?? (await boundAs(client, `${binding}`))
     const kv = new KvNamespace(namespace, () => client)
-    let expired = 0
+    if (needsPlan(invocation)) {
+      const living = entries.filter((one) => optionsOf(one) !== null)
+      let existing = 0
+      await inParallel(living, PUTS_MAX, async ({ key }) => {
+        if ((await kv.get(key)) !== null) existing++
+      })
+      if (!(await mayProceed(invocation, importPlan(file, living.length, existing)))) return EXIT.ok
+    }
+    let [keys, expired] = [0, 0]
     const put = async (entry: BulkEntry): Promise<void> => {
       const options = optionsOf(entry)
       if (options === null) return void expired++
       await kv
         .put(entry.key, Buffer.from(entry.value, entry.base64 ? 'base64' : 'utf8'), options)
         .catch((error) => {
-          throw new CommandError(
+          const failure = new CommandError(
             error.code ? failureOf(error).code : 'too-large',
             `${file}, key ${entry.key}: ${error.message}`,
             'It is safe to import again',
           )
+          throw Object.assign(failure, { maybeApplied: failureOf(error).maybeApplied })
         })
+      if (keys++ === 0) markDone(invocation, 'a part of the import')
     }
     await withProgress(
       invocation,
       { label: 'importing', unit: 'keys', total: entries.length },
       (advance) => inParallel(entries, PUTS_MAX, (one) => put(one).then(() => advance(1))),
     )
-    const keys = entries.length - expired
     return report(invocation, { file, namespace, keys, expired }, [
       `OK ${file}  (${keysText(keys)} in the namespace ${namespace}${expired > 0 ? `; ${expired} had expired` : ''})`,
     ])

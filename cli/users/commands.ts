@@ -1,6 +1,7 @@
 /** The command that manages named users. */
+
 import type { CommandGroup } from '../declaration.ts'
-import { CLIENT, type Flags, YES } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE, type Flags } from '../flags.ts'
 
 const GRANTS: Flags = {
   'read PREFIX': 'read the keys that begin with this',
@@ -50,19 +51,19 @@ export const USER: CommandGroup = {
       usage: 'user revoke <name>',
       help: 'take the grants of the flags away; without flags, lock the user out',
       notes: GRANT_NOTES,
-      flags: { ...GRANTS, ...YES, ...CLIENT },
+      flags: { ...GRANTS, ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./user.ts')).revoke,
     },
     {
       usage: 'user token <name>',
       help: 'print a new token; the old one ends, and a revoked user is readmitted',
-      flags: CLIENT,
+      flags: { ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./user.ts')).token,
     },
     {
       usage: 'user remove <name>',
       help: 'remove a user; its keys stay',
-      flags: { ...YES, ...CLIENT },
+      flags: { ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./user.ts')).remove,
     },
   ],

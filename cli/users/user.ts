@@ -2,12 +2,13 @@
  * `user`: lists and changes named users. A new token is printed with no other text on stdout, so
  * that a script can capture it.
  */
+
 import { escapeControls } from '../../base/text/escape.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { type GrantedKeys, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
-import { type Invocation, type Run, report, UsageError } from '../command.ts'
+import { EXIT, type Invocation, markDone, type Run, report, UsageError } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
-import { confirmOnTerminal } from '../output/confirm.ts'
+import { mayProceed, type Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
 export const list: Run = (invocation) => perform('list', invocation)
@@ -30,15 +31,15 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
     throw new UsageError(
       'user grant needs --read, --write, --read-range, --write-range, --read-bucket or --write-bucket',
     )
-  if (action === 'remove' || (action === 'revoke' && !hasGrants)) {
-    await confirmOnTerminal(invocation, [
-      `The token, the password and the S3 keys of ${name} end for good, and its programs are cut off.`,
-    ])
-  }
   return withClient(
     invocation,
     'admin',
     async (client, view) => {
+      if (['remove', 'revoke', 'token'].includes(action)) {
+        const user = (await client.admin('users.show', { name })) as UserInfo
+        if (!(await mayProceed(invocation, planOf(action, user, [...read, ...write]))))
+          return EXIT.ok
+      }
       const result = (await client.admin(`users.${action}`, {
         name,
         ...(hasGrants && { read, write }),
@@ -50,6 +51,7 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
         if (view.isTerminal && !view.json) view.remark(`This token of ${name} is shown only once:`)
         return report(invocation, result, [result.token])
       }
+      if (action !== 'show') markDone(invocation, `the user ${name} is changed`)
       const info = (
         action === 'show' ? result : await client.admin('users.show', { name })
       ) as UserInfo
@@ -57,6 +59,23 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
     },
     OPERATOR,
   )
+}
+
+function planOf(action: string, user: UserInfo, revoked: readonly GrantedKeys[]): Plan {
+  const { name, hasToken, hasPassword } = user
+  const table = tableOf([user])
+  if (revoked.length > 0) {
+    const keys = revoked.map((one) => JSON.stringify(one)).join(', ')
+    return { what: [...table, `This takes away the grants on ${keys}.`], isMinor: true }
+  }
+  const ending = action === 'token' ? 'The token' : 'The token, the password'
+  return {
+    what: [
+      ...table,
+      `${ending} and the S3 keys of ${name} end for good, and its programs are cut off.`,
+    ],
+    ...(action === 'token' && { wasUnasked: true, isMinor: !hasToken && !hasPassword }),
+  }
 }
 
 function grantsOf(action: string, { flags }: Invocation, access: 'read' | 'write'): GrantedKeys[] {

@@ -90,7 +90,7 @@ for (const subject of Object.keys(CHEAT_SHEETS)) {
     const parts = (await shell('sh', '-ec', marked)).split('@@')
     assert.ok(expected.length > 0)
     for (const [at, text] of expected.entries()) assert.match(parts[2 * at + 1] ?? '', text)
-    assert.equal((await db.list('example')).items, [])
+    assert.equal((await db.list('cheat')).items, [])
   })
 }
 

@@ -117,7 +117,7 @@ transfer('the last line of a key wins, and a refused put names its line', async 
 
 transfer('a terminal shows progress, and a pipe does not', async () => {
   const script =
-    '$R export all && $R import all && $R snapshot save backup && $R snapshot restore backup --yes --data'
+    '$R export all && $R import all --yes && $R snapshot save backup && $R snapshot restore backup --yes --data'
   const screen = await output(`${script} one`, { ...source, onTerminal: true })
   for (const label of ['exporting', 'checking', 'importing', 'saving', 'copying', 'loading']) {
     assert.match(screen, new RegExp(`${label} \\[=+\\] 100%`))

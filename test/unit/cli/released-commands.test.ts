@@ -76,7 +76,7 @@ const ACTIONS: readonly (readonly [line: string, read: string, ignored?: string]
   ['user add a', `${GRANTS} ${CLIENT}`, '--yes'],
   ['user grant a', `${GRANTS} ${CLIENT}`, '--yes'],
   ['user revoke a', `${GRANTS} --yes ${CLIENT}`],
-  ['user token a', CLIENT, '--yes'],
+  ['user token a', `--yes ${CLIENT}`],
   ['user remove a', `--yes ${CLIENT}`],
   ['cheat lock', COMMON],
   ['completion bash', COMMON],
@@ -131,7 +131,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
 /** Ignoring these flags would do something other than what was asked for. */
 const REFUSED = [
   ...['alerts test --after 1s', 'domain remove a --app a', 'functions set f K v --bytes'],
-  ...['layout accept-disk 1 --dry-run', 'layout drain 1 --zone a', 'members add 3 --lose-data'],
+  ...['bucket create a --dry-run', 'layout drain 1 --zone a', 'members add 3 --lose-data'],
   ...['members remove 3 --with 4', 'members replace 3 --revoke', 'token --revoke'],
   ...['undo app a --missing-only', 'user remove a --read a', 'points remove 1 --dry-run'],
   'user add a --write --yes',

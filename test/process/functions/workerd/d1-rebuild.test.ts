@@ -1,11 +1,13 @@
 // timeout: 300 s
 // long
 /** Table rebuilds in D1. Where `sqlite3` is installed, it confirms the expected rows. */
+
 import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
+import { haveRelease, releaseCli } from '../../../support/release.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'
 
 const project = projectOf(
@@ -151,10 +153,38 @@ test('an app that writes meanwhile always has foreign keys', async () => {
   assert.is((await rebuilt).stderr, '')
 })
 
+test('a dump of 50,000 rows is imported', async () => {
+  const rows = Array.from({ length: 50_000 }, (_, at) => `INSERT INTO likes VALUES(${at + 3},1);`)
+  const { stdout, stderr } = await execute(`${OFF} BEGIN; ${rows.join('\n')} COMMIT;`)
+  assert.is(stdout, 'OK, 50000 rows changed\n', stderr)
+})
+
 test('a dry run counts the cascade, and is rolled back', async () => {
   const { stdout } = await execute('DELETE FROM posts; DROP TABLE likes', '--dry-run')
   assert.is(stdout, 'This changes 4 rows.\nIt drops the table likes.\nNothing was changed.\n')
   await expectRows(ALL)
 })
+
+test('the dry run of a deploy names a class that it would delete', async () => {
+  const made = { tag: 'v1', new_sqlite_classes: ['Room'] }
+  const code = 'export class Room {}; export default { fetch: () => new Response() }'
+  await app.raft('deploy', projectOf('chat', code, { migrations: [made] }))
+  const migrations = [made, { tag: 'v2', deleted_classes: ['Room'] }]
+  assert.match(
+    await app.raft('deploy', projectOf('chat', code, { migrations }), '--dry-run'),
+    'of the class Room',
+  )
+  assert.match(await app.raft('functions'), 'chat  version 1')
+})
+
+if (haveRelease('0.4.0'))
+  test('a node of 0.4.0 runs neither a rebuild nor a dry run', async () => {
+    app = (await startApps([{ cli: releaseCli('0.4.0') }]))[0] as AppNode
+    await app.raft('deploy', project)
+    assert.is((await execute(SCHEMA)).code, 0)
+    assert.match((await execute(OFF + USERS)).stderr, 'Upgrade all nodes')
+    assert.match((await execute('DELETE FROM users', '--dry-run')).stderr, 'Upgrade all nodes')
+    await expectRows(ALL)
+  })
 
 test.run()

@@ -1,0 +1,48 @@
+/**
+ * Adds the flags that chose a command's cluster to each command that it advises. Without them, a
+ * hint from `--context staging` would act on the default cluster when it is pasted.
+ */
+import { type Invocation, textFlag } from './command.ts'
+import { type Entry, nameOf } from './declaration.ts'
+import type { Aim } from './output/types.ts'
+import { routeOf } from './route.ts'
+
+const SHOWN = ['context', 'connect', 'data', 'topic-file', 'config', 'bootstrap', 'tls-ca']
+/** These get a placeholder, which a shell refuses. They come last, so that it redirects nothing. */
+const SECRET = ['topic', 'token']
+/** An advised command ends at punctuation, at an operator of the shell, or with its line. */
+const WORD = /(?:'[^']*'|\\'|"[^"\n]*"|<\w[\w -]*>|[^\s'"`<>|&;(),.#]|[,.]+(?=[^\s`)])|(?<= )\.+)+/
+const COMMAND = new RegExp(`(?<=^|[\\s\`(])raft-p2p((?: (?!-- )${WORD.source})+)`, 'g')
+const NEEDS_NO_FLAGS = /^--(help|context|connect|data|topic|topic-file|config)(=|$)/
+/** Advice may send these to another machine, where the flags would be wrong. */
+const OF_A_MACHINE = ['status', 'doctor', 'serve', 'invite', 'token show', 'user list']
+const ELSEWHERE = /\b(on|beside|from a|there|each voter)\b|^\s*$/i
+/** A node that is no member says this, and the flags would lead back to it. */
+const ON_A_MEMBER = /\bon a member\b/i
+
+/** `invocation` must not have the flags of its saved context yet. */
+export function aimOf(invocation: Pick<Invocation, 'flags'>, table: readonly Entry[]): Aim {
+  const flags = [...SHOWN, ...SECRET].flatMap((name) => {
+    const value = textFlag(invocation, name)
+    if (value === null) return []
+    return ` --${name} ${SECRET.includes(name) ? `<${name}>` : quotedWord(value)}`
+  })
+  if (flags.length === 0) return (text) => text
+  return (text, lead = '') =>
+    text.replace(COMMAND, (command, rest: string, at: number) => {
+      const words = rest.trim().split(' ')
+      const spec = routeOf(words, table)?.spec
+      if (spec === undefined || !('context NAME' in spec.flags)) return command
+      const before = lead + text.slice(text.lastIndexOf('\n', at) + 1, at)
+      const isElsewhere = (OF_A_MACHINE.includes(nameOf(spec)) ? ELSEWHERE : ON_A_MEMBER).test(
+        before,
+      )
+      const isWrapped = text[at - 1] === '`' && text[at + command.length] !== '`'
+      if (isElsewhere || isWrapped || words.some((one) => NEEDS_NO_FLAGS.test(one))) return command
+      return command + flags.join('')
+    })
+}
+
+export function quotedWord(word: string): string {
+  return /^[\w./:@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}

@@ -1,0 +1,33 @@
+/** What a deploy takes away from the present version of its function. */
+import type { FunctionRecord } from '../../functions/store/record.ts'
+import type { Project } from './project/project.ts'
+
+export function deletedClasses({ bindings }: FunctionRecord, { stored }: Project): string[] {
+  const remaining = stored.bindings.workerd?.classes.map(({ storageKey }) => storageKey) ?? []
+  return (bindings.workerd?.classes ?? [])
+    .filter(({ storageKey }) => !remaining.includes(storageKey))
+    .map(({ className }) => className)
+}
+
+/** A list in a flag or in the wrangler file replaces the present one. `none` needs no warning. */
+export function droppedSettings(
+  present: FunctionRecord,
+  { config }: Project,
+  flags: Partial<Pick<FunctionRecord, 'hosts' | 'crons'>>,
+): string[] {
+  const texts = (crons: FunctionRecord['crons']): string[] => crons.map(({ text }) => text)
+  const lists = [
+    ['host', flags.hosts, present.hosts, flags.hosts ?? config?.hosts ?? present.hosts],
+    [
+      'cron',
+      flags.crons,
+      texts(present.crons),
+      texts(flags.crons ?? config?.crons ?? present.crons),
+    ],
+  ] as const
+  return lists.flatMap(([flag, given, before, after]) => {
+    const dropped = before.filter((one) => !after.includes(one))
+    if (dropped.length === 0 || given?.length === 0) return []
+    return `${given ? `--${flag}` : 'the wrangler file'} replaces the ${flag}s of ${present.name}, which drops ${dropped.join(', ')}`
+  })
+}

@@ -14,7 +14,14 @@ function validityText(ms: number | null): string {
   return `its certificate ${ms > 0 ? `is valid for ${durationText(ms)}` : 'has expired'}`
 }
 
-export function domainFindings({ domains = [], reports = [], leaderId }: NodeStatus): Finding[] {
+export function domainFindings({
+  domains = [],
+  reports = [],
+  leaderId,
+  isDrill,
+}: NodeStatus): Finding[] {
+  // The domains lead to the living cluster, which also renews their certificates.
+  if (isDrill) return []
   const findings = domains.flatMap(certificateFindings)
   if (domains.length === 0 || leaderId === null || reports.some((one) => one.servesHttps))
     return findings

@@ -14,7 +14,9 @@ import { decodeJson } from '../base/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
 import type { Disk, HostDisk } from './disk.ts'
 import {
+  DRILL_FILE,
   IDENTITY_FILE,
+  INVITATION_FILE,
   LOG_FOLDER,
   RESEEDED_FOLDER,
   RESEEDING_FOLDER,
@@ -298,6 +300,8 @@ export function archive(
     RESEEDED_FOLDER,
     ...programFolders(disk, directory),
     FOLDERS_FILE,
+    INVITATION_FILE,
+    DRILL_FILE,
   ],
 ): string {
   const path = `${directory}/${ARCHIVE_PREFIX}${lastArchive(disk, directory) + 1}`
@@ -309,6 +313,16 @@ export function archive(
     }
   }
   return path
+}
+
+/** Returns the paths of the directory's archives. */
+export function archivesIn(disk: Disk, directory: string): string[] {
+  const names = disk.list(directory).filter((name) => name.startsWith(ARCHIVE_PREFIX))
+  return names.map((name) => `${directory}/${name}`)
+}
+
+export function holdsDrill(disk: Disk, directory: string): boolean {
+  return disk.stat(`${directory}/${DRILL_FILE}`) !== null
 }
 
 /** Returns the number of the newest archive, or 0 when there is none. */

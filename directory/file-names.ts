@@ -23,3 +23,7 @@ export const OBJECTS_NOTES_FILE = 'objects.json'
  * functions' logs, which outlast it.
  */
 export const FUNCTIONS_FOLDER = 'functions.d'
+/** What other machines join with. A restore writes it, and `rejoin` puts one into its archive. */
+export const INVITATION_FILE = 'cluster.invitation'
+/** Marks the directory that `backup restore --drill` has made. */
+export const DRILL_FILE = 'drill.txt'

@@ -115,7 +115,7 @@ export async function liveLockEntry(disk: HostDisk, directory: string): Promise<
 function locked(dataPath: string): StorageError {
   return new StorageError(
     'locked',
-    `Another live process uses the data directory ${dataPath}. Stop it first (\`raft-p2p stop\`), or name another directory ` +
+    `Another live process uses the data directory ${dataPath}. Stop it first (\`raft-p2p stop --data '${dataPath.replaceAll("'", "'\\''")}'\`), or name another directory ` +
       'with --data.',
     { path: dataPath },
   )

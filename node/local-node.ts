@@ -10,6 +10,7 @@ import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { fromHex, toHex } from '../base/pure/hex.ts'
 import type { CallOptions, Client } from '../client/client.ts'
+import { askFiles } from '../client/file-requests.ts'
 import {
   archive,
   type DataDirectory,
@@ -53,6 +54,7 @@ import { handOver } from './local/hand-over.ts'
 import { listenOnPort } from './local/listen.ts'
 import { leaveEndpoint } from './local/local-endpoint.ts'
 import { runNodeOperation } from './local/node-admin.ts'
+import { NodeRestored } from './local/node-restored.ts'
 import { runNoteOperation } from './local/note-admin.ts'
 import { StartError } from './local/start-error.ts'
 import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
@@ -139,7 +141,8 @@ export async function startNode(
     await node.start()
     return node
   } catch (error) {
-    if (error instanceof StorageError) error.message = withRemedy(error, nodeDisk, directory.path)
+    if (error instanceof StorageError || error instanceof StartError)
+      error.message = withRemedy(error, nodeDisk, directory.path)
     await directory.lock.release()
     throw error
   }
@@ -213,7 +216,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       ...(options.name === null ? {} : { name: options.name }),
     })
     const { record } = this.#identity
-    checkInvite(record.clusterId, options.topic)
+    checkInvite(directory.path, record, options.topic)
     if (record.removed) throw new StartError('removed', REMOVED)
     const bootId = toHex(randomBytes(8))
     this.#transport = createTransport({
@@ -523,6 +526,18 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       }),
     )
     features.add(new NodeAlerts({ runtime, node: this, log, directory: this.directory }))
+    features.add(
+      new NodeRestored({
+        runtime,
+        options: this.#options,
+        setLayout: (memberId, settings) =>
+          this.client().then((client) =>
+            askFiles(client, 'setLayout', { members: [`${memberId}`], settings }).finally(() =>
+              client.close(),
+            ),
+          ),
+      }),
+    )
     features.add({ admin: (name, args) => runNoteOperation(runtime, name, args) })
     features.add({
       showAlarms: (alarms) =>

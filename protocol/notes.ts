@@ -18,6 +18,11 @@ export const NOTES_BYTES_MAX = 512 * 1024
 /** `service restart` holds this note, so that one member restarts at a time. */
 export const RESTART_NOTE = 'restart'
 
+/** `backup restore --drill` sets this note, and nothing removes it. */
+export const DRILL_NOTE = 'drill'
+/** A recovery or restore keeps the zones and capacities of the former members in this note. */
+export const FORMER_LAYOUT_NOTE = 'former layout'
+
 /** An absent note has the text ''. With `ifText`, the change fails unless that is its text. */
 export interface NoteChange {
   readonly name: string

@@ -11,6 +11,10 @@ export const RESTORE_ACTIONS: readonly CommandSpec[] = [
     flags: {
       ...KEY,
       ...AT,
+      'take-over':
+        'replace the old cluster: continue its backups, and write an invitation for the other machines',
+      drill:
+        'make a copy with a topic of its own, and without alerts, certificate orders, triggers or backups',
       'objects-dir DIR': "write the data of files here, for join's --objects-dir",
       'state-only': 'leave the data of files to `backup refill`, if it does not fit on one machine',
       ...RESTORE_FLAGS,
@@ -18,7 +22,7 @@ export const RESTORE_ACTIONS: readonly CommandSpec[] = [
     load: async () => (await import('./restore.ts')).restore,
   },
   {
-    usage: 'backup refill <target>',
+    usage: 'backup refill [target]',
     help: 'give a running cluster the chunks of files that it has lost, or has not got yet',
     flags: { ...KEY, ...CLIENT },
     load: async () => (await import('./restore.ts')).refill,

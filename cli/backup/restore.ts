@@ -1,10 +1,9 @@
 /** `backup restore` and `backup refill`. */
 
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { runWhole } from '../../base/pure/slices.ts'
-import { expandHome } from '../../base/text/read.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { CHECK_FILES, counted, RESUME_COLLECTION } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
@@ -12,7 +11,6 @@ import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/for
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { inParallel, PARALLEL_CHUNKS, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
-import type { OldState } from '../../node/snapshots/reseed.ts'
 import { freeBlobs, setHolders } from '../../objects/catalog/blobs.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { BATCH_MAX } from '../../objects/catalog/changes.ts'
@@ -20,6 +18,7 @@ import { changePoint, releaseKept } from '../../objects/catalog/points.ts'
 import type { Chunk } from '../../objects/catalog/records.ts'
 import { ChunkFiles, isDiskFull } from '../../objects/chunks/chunk-files.ts'
 import { pathOf } from '../../objects/chunks/own-copies.ts'
+import { dataFlag } from '../../options/data-flag.ts'
 import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import {
   CommandError,
@@ -28,59 +27,68 @@ import {
   type Run,
   report,
   switchFlag,
-  textFlag,
   warn,
 } from '../command.ts'
-import { restoreFrom } from '../data/snapshot-restore.ts'
+import { type RestoreSource, restoreFrom } from '../data/snapshot-restore.ts'
 import { ask, withFiles } from '../objects/requests.ts'
 import { withProgress } from '../output/progress.ts'
 import { openBackup, openRepository } from './given.ts'
+import { describe, planOf, silenced, targetWords, topicLine, withBackups } from './restore-modes.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
 /** A damaged chunk does not keep the rest from being restored, but makes the exit code 1. */
 export const restore: Run = async (given) => {
   let lostCount = 0
-  const code = await restoreFrom(given, async (invocation) => {
+  const code = await restoreFrom(given, async (invocation, destination) => {
     const [repository, backup] = await openBackup(invocation)
-    const complete = async (old: OldState, path: string): Promise<string[]> => {
-      const catalog = old.applied.changes?.catalog
-      const lines = [
-        'Under a new topic, role tokens and generated S3 keys change.',
-        'The new cluster makes no backups until you repeat `backup schedule` or `backup init` with --take-over.',
+    const { io, json } = invocation
+    const { id, atMs, clusterId, missing } = backup
+    ;(json ? io.stderr : io.stdout).write(`${describe(backup)}\n`)
+    const complete: RestoreSource['complete'] = async (old, made) => {
+      const [catalog, { path, objectsDir, isDrill, invites }] = [
+        old.applied.changes?.catalog,
+        destination,
       ]
-      if (!catalog) return lines
-      setFormerTopics(nodeDisk, path, [
-        ...formerTopics(nodeDisk, path),
-        ...backup.tokens.map((one) => FORMER_TOKEN + one),
-      ])
-      dropPoints(catalog)
-      if (catalog.store === null) return lines
-      const [isStateOnly, apart] = [
-        switchFlag(invocation, 'state-only'),
-        textFlag(invocation, 'objects-dir'),
-      ]
-      const folder = apart === null ? join(path, OBJECTS_FOLDER) : resolve(expandHome(apart))
-      if (!isStateOnly)
+      const [isStateOnly, lines] = [switchFlag(invocation, 'state-only'), [] as string[]]
+      if (catalog) {
+        const tokens = backup.tokens.map((one) => FORMER_TOKEN + one)
+        setFormerTopics(nodeDisk, path, [...formerTopics(nodeDisk, path), ...tokens])
+        dropPoints(catalog)
+        lines.push(await topicLine(invocation, destination, old, backup))
+      }
+      if (catalog?.store && !isStateOnly)
         lostCount = await writeChunks(invocation, [repository, backup], catalog, {
-          folder,
+          folder: objectsDir ?? join(path, OBJECTS_FOLDER),
           member: old.record.configuration.nextMemberId,
         })
-      return [
-        ...(apart === null ? [] : [`Give this node --objects-dir ${folder}`]),
-        `When all machines have joined, run: ${isStateOnly ? 'raft-p2p backup refill, then ' : ''}${CHECK_FILES}, then ${RESUME_COLLECTION}`,
-        ...lines,
+      // After a loss the operator may prefer what the old disks have, so nothing there may go yet.
+      const resumesCollection = invites && lostCount === 0
+      const left = [
+        ...(isStateOnly ? [`raft-p2p backup refill ${targetWords(invocation)}`] : []),
+        ...(resumesCollection ? [] : [CHECK_FILES, RESUME_COLLECTION]),
       ]
+      if (catalog?.store && left.length > 0)
+        lines.push(
+          'When all machines have joined, run:',
+          ...left.map((one) => `  ${one} ${dataFlag(path)}`),
+        )
+      const [state, line] = isDrill
+        ? silenced(old)
+        : await withBackups(invocation, [repository, backup], old, made)
+      return { state, resumesCollection, lines: [line, ...lines] }
     }
     return {
-      snapshot: { name: `backup ${backup.id}`, chunks: repository.snapshotOf(backup) },
+      snapshot: { name: `backup ${id}`, chunks: repository.snapshotOf(backup) },
+      what: planOf(invocation, repository),
+      fields: { backup: { id, atMs, clusterId, isWhole: missing.length === 0 } },
       complete,
     }
   })
   if (lostCount > 0)
     warn(
       given.io,
-      `the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`raft-p2p backup verify\` names the files`,
+      `the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`raft-p2p backup verify ${targetWords(given)}\` names the files`,
     )
   return lostCount > 0 ? EXIT.error : code
 }

@@ -1,7 +1,7 @@
 /** The commands for data directories and snapshot files. */
 import { flagOf, JOIN_FLAGS, REPLICATED_SETTINGS } from '../../options/config.ts'
 import type { CommandGroup, Entry } from '../declaration.ts'
-import { CLIENT, COMMON, DATA, flagsOf, TOPIC, YES } from '../flags.ts'
+import { CLIENT, COMMON, DATA, DESTRUCTIVE, DRY_RUN, flagsOf, TOPIC } from '../flags.ts'
 
 const MACHINE = flagsOf(JOIN_FLAGS.filter(({ flag }) => flag.startsWith('machine')))
 const SETTINGS = flagsOf(
@@ -16,7 +16,7 @@ export const RESTORE_FLAGS = {
   'name NAME': 'name of the node; by default derived from the host name',
   ...REVISIONS,
   ...MACHINE,
-  ...YES,
+  ...DESTRUCTIVE,
   ...TOPIC,
   ...COMMON,
 }
@@ -41,6 +41,7 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
     flags: {
       ...DATA,
       'confirm DIGITS': 'confirm with the first 8 digits of the old clusterId',
+      ...DRY_RUN,
       salvage: 'keep the intact part of a damaged directory; shows first what is lost',
       ...REVISIONS,
       ...MACHINE,
@@ -59,6 +60,7 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         flags: {
           ...DATA,
           'confirm DIGITS': 'confirm with the first 8 digits of the promised clusterId',
+          ...DRY_RUN,
           ...TOPIC,
           ...COMMON,
         },

@@ -157,6 +157,6 @@ export async function topicOf(invocation: Invocation): Promise<string> {
       )
 }
 
-/** It follows the advice to join with the topic and a cluster id. */
+/** It follows the advice for the other machines. */
 export const AFTER_ROTATION =
   'If the secret was ever rotated, they need what `raft-p2p invite` prints here once this node runs.'

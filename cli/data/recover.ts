@@ -4,7 +4,7 @@
  * (a pre-release with another format), and salvages a damaged one. The old data is archived, never
  * deleted.
  */
-import { randomBytes } from 'node:crypto'
+
 import {
   LOG_FOLDER,
   OBJECTS_FOLDER,
@@ -13,6 +13,7 @@ import {
 } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
+import { successorId } from '../../node/founding/succession.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
 import { importDirectory } from '../../node/preview/import.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -24,6 +25,7 @@ import { openWal } from '../../node/storage/wal/wal.ts'
 import { LIMITS } from '../../options/config.ts'
 import {
   CommandError,
+  EXIT,
   type Invocation,
   type Run,
   report,
@@ -32,9 +34,11 @@ import {
   warn,
 } from '../command.ts'
 import { machineFor } from '../node/own-machine.ts'
-import { confirm } from '../output/confirm.ts'
+import { confirm, reportsDryRun } from '../output/confirm.ts'
+import { serviceCommand } from '../service/systemd.ts'
 import { hasObjects, heldCollection } from './held-collection.ts'
-import { AFTER_ROTATION, inStoppedNode, joinCommand } from './local-data.ts'
+import { randomId, withFormerLayout } from './inheritance.ts'
+import { AFTER_ROTATION, inStoppedNode } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 import { type Salvaged, salvage } from './salvage.ts'
 
@@ -55,6 +59,8 @@ export const recover: Run = (invocation) =>
   inStoppedNode(invocation, belongsNowhere, async (path) => {
     const floor = floorOf(invocation)
     if (isReseedOpen(nodeDisk, path)) {
+      const what = [`This finishes the recovery or restore that was interrupted in ${path}.`]
+      if (reportsDryRun(invocation, { what, value: { data: path } })) return EXIT.ok
       finishReseed(nodeDisk, path)
       const identity = readIdentity(nodeDisk, path)
       // The state is not loaded here, so the traces of the chunks tell whether there are objects.
@@ -76,26 +82,34 @@ export const recover: Run = (invocation) =>
     const { identity, old, loss } = await (isSalvage ? salvage : readWhole)(invocation, path)
     const clusterId = identity.clusterId ?? old.record.clusterId
     const what = [summary(clusterId, old), ...loss]
+    if (reportsDryRun(invocation, { what, value: { data: path, clusterId, ...old.last } }))
+      return EXIT.ok
     await confirm(invocation, { word: clusterId.slice(0, DIGITS), what })
+    const [state, layout] = withFormerLayout(old)
     const made = await reseed(
       {
         disk: nodeDisk,
         directory: path,
         identity,
-        clusterId: randomBytes(16).toString('hex'),
+        clusterId: successorId(clusterId, randomId()),
         urls: identity.members.find((one) => one.nodeKey === identity.publicKey)?.urls ?? [],
         reason: `${isPreview ? 'imported' : 'recovered'} from cluster ${clusterId}`,
         floor: floor(),
       },
-      old,
+      state,
     )
     warnOfClock(invocation, made)
     if (isSalvage) warn(invocation.io, loss[0] ?? '')
-    return reportNew(invocation, path, {
-      clusterId: made.record.clusterId,
-      index: made.start.index,
-      isHeld: hasObjects(old),
-    })
+    return reportNew(
+      invocation,
+      path,
+      {
+        clusterId: made.record.clusterId,
+        index: made.start.index,
+        isHeld: hasObjects(old),
+      },
+      layout,
+    )
   })
 
 async function readWhole(invocation: Invocation, path: string): Promise<Salvaged> {
@@ -173,16 +187,18 @@ function reportNew(
     index,
     isHeld,
   }: { readonly clusterId: string; readonly index: number | null; readonly isHeld: boolean },
+  layout: readonly string[] = [],
 ): number {
+  const service = serviceCommand(invocation.io.env, path)
   const held = heldCollection(isHeld)
   return report(invocation, { data: path, clusterId, index, ...held.fields }, [
     `The data of ${path} is now cluster ${clusterId}.`,
-    `Start it with: ${joinCommand(path)}`,
-    // Print the new invitation: the old one has the old cluster's id, so a node started with it
-    // would be refused, and advised to discard this data.
-    `If it was started with an invitation, that is <topic>.${clusterId} now.`,
-    `On the other machines: raft-p2p rejoin, then raft-p2p join <topic>.${clusterId}`,
+    service === null
+      ? 'Start its node with the same command as before.'
+      : `Start it with: ${service} restart`,
+    'On each other machine, stop the node and run `raft-p2p rejoin`, which says how to start it.',
     AFTER_ROTATION,
+    ...layout,
     ...held.lines,
   ])
 }

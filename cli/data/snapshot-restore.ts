@@ -3,35 +3,28 @@
  * file. The directory must be empty, and the file is verified before any of it is used. `-` is
  * stdin.
  */
-import { randomBytes } from 'node:crypto'
+
 import { hostname } from 'node:os'
-import {
-  dataRoot,
-  foreignNames,
-  holdsNode,
-  readTopic,
-  takeDirectory,
-} from '../../directory/directory.ts'
-import { OBJECTS_FOLDER, RESEEDING_FOLDER } from '../../directory/file-names.ts'
-import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
+import { archive, holdsNode, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
-import { derive, topicHere } from '../../locate/find-cluster.ts'
 import { withNodeSettings } from '../../locate/named-cluster.ts'
+import { successorId } from '../../node/founding/succession.ts'
 import { importBackup } from '../../node/preview/import.ts'
 import { isPreviewSnapshot } from '../../node/preview/snapshot.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import { loadSnapshot, type OldState } from '../../node/snapshots/reseed.ts'
-import { isReseedOpen, reseed } from '../../node/snapshots/reseed-directory.ts'
+import { reseed } from '../../node/snapshots/reseed-directory.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
-import { newIdentity, readIdentity } from '../../node/storage/identity.ts'
+import { newIdentity } from '../../node/storage/identity.ts'
 import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
+import { updateStore } from '../../objects/catalog/rows.ts'
 import { LIMITS } from '../../options/config.ts'
 import { newKeyPair } from '../../options/key-pair.ts'
-import { parseTopic } from '../../options/topic.ts'
-import { CommandError, dataFlag, type Invocation, type Run, report, textFlag } from '../command.ts'
+import { DRILL_NOTE } from '../../protocol/notes.ts'
+import { EXIT, type Invocation, type Run, report, switchFlag, textFlag } from '../command.ts'
 import { machineFor } from '../node/own-machine.ts'
-import { confirmOnTerminal } from '../output/confirm.ts'
+import { confirmOnTerminal, reportsDryRun } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
 import { atAnyEnd } from '../signals.ts'
 import {
@@ -42,21 +35,37 @@ import {
   readBackup,
   receiveBackup,
 } from './backup-file.ts'
+import {
+  COPY_FOLDER,
+  type Destination,
+  destinationOf,
+  requireEmpty,
+  settle,
+  startLines,
+} from './destination.ts'
 import { hasObjects, heldCollection } from './held-collection.ts'
+import { randomId, withFormerLayout, withInvitation, withNotes } from './inheritance.ts'
 import { type InputStream, inputStream } from './input-stream.ts'
-import { AFTER_ROTATION } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
-
-/** The temporary folder that holds a copy of the snapshot during the restore. */
-const COPY_FOLDER = 'restoring'
 
 /** Where the snapshot comes from, and what comes with it. */
 export interface RestoreSource {
   readonly snapshot: InputStream | BackupFile
-  /**
-   * Adds to the state and to the directory before they become a node. Returns lines for the user.
-   */
-  readonly complete?: (old: OldState, path: string) => Promise<readonly string[]>
+  /** Further sentences for `--dry-run` and for the question. */
+  readonly what?: readonly string[]
+  /** Further fields for `--json`. */
+  readonly fields?: object
+  /** Adds to the state and to the directory before they become a node. */
+  readonly complete?: (
+    old: OldState,
+    made: Readonly<Record<'path' | 'clusterId', string>>,
+  ) => Promise<Completed>
+}
+
+export interface Completed {
+  readonly state: OldState
+  readonly resumesCollection: boolean
+  readonly lines: readonly string[]
 }
 
 export const restore: Run = (given) =>
@@ -67,111 +76,65 @@ export const restore: Run = (given) =>
 
 export async function restoreFrom(
   given: Invocation,
-  open: (invocation: Invocation) => Promise<RestoreSource>,
+  open: (invocation: Invocation, destination: Destination) => Promise<RestoreSource>,
 ): Promise<number> {
-  const invocation = withNodeSettings(given)
-  const wanted = await wantedDirectory(invocation)
-  const floor = floorOf(invocation)
-  const { snapshot: source, complete } = await open(invocation)
+  const [invocation, destination] = [withNodeSettings(given), await destinationOf(given)]
+  const [{ path, isDrill }, floor] = [destination, floorOf(invocation)]
+  const { snapshot: source, complete, what = [], fields } = await open(invocation, destination)
+  const planFor = (offer: BackupFile['offer'] | null): string[] => [
+    `${path} becomes the first node of a new cluster, with the data of ${offer ? `cluster ${offer.clusterId} at index ${offer.index}` : source.name}.`,
+    'What the old cluster has written since is not in it, and the two never merge.',
+    ...what,
+  ]
   // Check before locking: taking the lock would leave a lock folder in a directory that may belong
   // to another program.
-  if ('data' in wanted && !holdsNode(nodeDisk, wanted.data)) refuseForeign(wanted.data)
-  const directory = await takeDirectory(nodeDisk, wanted)
-  const { path, lock } = directory
+  if (!holdsNode(nodeDisk, path) || switchFlag(invocation, 'dry-run')) requireEmpty(path)
+  const plan = {
+    what: planFor('offer' in source ? source.offer : null),
+    value: { data: path, ...fields },
+  }
+  if (reportsDryRun(invocation, plan)) return EXIT.ok
+  const { lock, left } = await takeDirectory(nodeDisk, { data: path })
   try {
-    if (readIdentity(nodeDisk, path) !== null) {
-      throw new CommandError(
-        'not-empty',
-        `there is a node in ${path} already`,
-        'Name another directory with --data DIR, or archive what is there with: raft-p2p rejoin',
-      )
-    }
-    if (isReseedOpen(nodeDisk, path)) {
-      throw new CommandError(
-        'not-empty',
-        `an earlier restore was cut short in ${path}`,
-        'Finish it with: raft-p2p recover, or name another directory with --data DIR',
-      )
-    }
-    refuseForeign(path)
+    if (left && destination.isSlot) archive(nodeDisk, path)
+    requireEmpty(path)
     const { old, offer } = await load(invocation, source, `${path}/${COPY_FOLDER}`)
-    await confirmOnTerminal(invocation, [
-      `${path} becomes the first node of a new cluster, with the data of cluster ${offer.clusterId} at index ${offer.index}.`,
-      'What that cluster has written since is not in it, and the two never merge.',
-    ])
-    const ownLines = await complete?.(old, path)
+    await confirmOnTerminal(invocation, planFor(offer))
+    // No invitation of the living cluster may ever lead to a drill.
+    const clusterId = isDrill ? randomId() : successorId(offer.clusterId, randomId())
+    const completed = await complete?.(old, { path, clusterId })
+    const marked = withNotes(completed?.state ?? old, { [DRILL_NOTE]: isDrill || null })
+    const [placed, layout] = isDrill ? [marked, []] : withFormerLayout(marked)
+    const [state, key] = destination.invites ? withInvitation(placed) : [placed, null]
     const name = textFlag(invocation, 'name')
     const identity = newIdentity({ makeKeyPair: newKeyPair, host: hostname() })
+    const [catalog, isHeld] = [old.applied.changes?.catalog, !completed?.resumesCollection]
     const parts = {
       disk: nodeDisk,
       directory: path,
       identity: name === null ? identity : { ...identity, name },
-      clusterId: randomBytes(16).toString('hex'),
+      clusterId,
       urls: [],
       reason: `restored from cluster ${offer.clusterId} at index ${offer.index}`,
       floor: floor(),
+      // An eviction was caused by the old cluster's disks.
+      amend: () => catalog && updateStore(catalog, { isHeld, evictedMs: undefined as never }),
     }
-    await keepTopics(invocation, path)
+    const invitationFile = await settle(invocation, destination, { clusterId, key })
     const task = { label: 'writing the data directory', unit: 'bytes', total: null } as const
-    const made = await withProgress(invocation, task, () => reseed(parts, old))
+    const made = await withProgress(invocation, task, () => reseed(parts, state))
     warnOfClock(invocation, made)
-    const { clusterId } = made.record
-    const held = heldCollection(hasObjects(old))
-    return report(invocation, { data: path, clusterId, index: made.start.index, ...held.fields }, [
+    const held = heldCollection(isHeld && hasObjects(old))
+    const value = { data: path, clusterId, index: made.start.index, invitationFile }
+    return report(invocation, { ...value, ...held.fields, ...fields }, [
       `${path} now holds cluster ${clusterId}, restored from the ${complete === undefined ? 'snapshot' : 'backup'}.`,
-      `Start it with: raft-p2p join <topic> ${dataFlag(path)}`,
-      `On other machines: raft-p2p join <topic>.${clusterId}`,
-      AFTER_ROTATION,
-      'A machine with old data keeps its directory, and first runs: raft-p2p rejoin',
-      ...(ownLines ?? held.lines),
+      ...(completed?.lines ?? held.lines),
+      ...layout,
+      ...startLines(invocation, destination, clusterId),
     ])
   } finally {
     await lock.release()
   }
-}
-
-/**
- * Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`,
- * where the user may have stored the snapshot itself. The chunks of objects may be there, because
- * the snapshot lacks them.
- */
-function refuseForeign(path: string): void {
-  const [name] = foreignNames(nodeDisk, path, [RESEEDING_FOLDER, COPY_FOLDER, OBJECTS_FOLDER])
-  if (name === undefined) return
-  throw new CommandError(
-    'not-empty',
-    `${path} is not empty: there is ${name} in it`,
-    'Name a directory with --data DIR that is empty or does not exist yet',
-  )
-}
-
-/**
- * The node may start under a new topic, and then needs the old one for the secrets of functions.
- * That is the directory's, or the one that the command names.
- */
-async function keepTopics(invocation: Invocation, path: string): Promise<void> {
-  const named = await topicHere(invocation)
-  const known = [readTopic(nodeDisk, path), named && parseTopic(named).text]
-  const topics = [...formerTopics(nodeDisk, path), ...known.filter((one) => one !== null)]
-  setFormerTopics(nodeDisk, path, topics)
-}
-
-async function wantedDirectory(
-  invocation: Invocation,
-): Promise<{ data: string } | { dataRoot: string; discoveryKey: string }> {
-  const data = textFlag(invocation, 'data')
-  // Read the topic first, so that a malformed one is an error even when `--data` names the
-  // directory.
-  const topic = await topicHere(invocation)
-  if (data !== null) return { data }
-  if (topic === null) {
-    throw new CommandError(
-      'usage',
-      'name the directory with --data DIR, or the topic with --topic T',
-    )
-  }
-  const { discoveryKey } = await derive(topic, invocation.io.env)
-  return { dataRoot: dataRoot(), discoveryKey: Buffer.from(discoveryKey).toString('hex') }
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The commands that run, stop or retire the node of this machine. */
 import { JOIN_FLAGS } from '../../options/config.ts'
 import type { CommandSpec } from '../declaration.ts'
-import { COMMON, DATA, flagsOf, TIMEOUT, TOPIC, YES } from '../flags.ts'
+import { COMMON, DATA, DESTRUCTIVE, flagsOf, TIMEOUT, TOPIC } from '../flags.ts'
 
 export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
   'Topic and settings': [
@@ -56,7 +56,7 @@ export const JOIN: CommandSpec = {
 export const REJOIN: CommandSpec = {
   usage: 'rejoin [name]',
   help: "archive the data of this machine's stopped node; its next start enters as a new member",
-  flags: { ...DATA, ...YES, ...TOPIC, ...COMMON },
+  flags: { ...DATA, ...DESTRUCTIVE, ...TOPIC, ...COMMON },
   load: async () => (await import('./own-node.ts')).rejoin,
 }
 
@@ -67,7 +67,7 @@ export const ENDING_COMMANDS: readonly CommandSpec[] = [
     flags: {
       drain: "first move the node's chunks to the other members",
       ...DATA,
-      ...YES,
+      ...DESTRUCTIVE,
       ...TIMEOUT,
       ...TOPIC,
       ...COMMON,

@@ -2,20 +2,39 @@
  * `stop`, `leave` and `rejoin`: stop this machine's node, or end its membership. Data is archived,
  * never deleted.
  */
+
 import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
-import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
+import {
+  archive,
+  hasLeft,
+  type NodeDirectory,
+  readTopic,
+  takeDirectory,
+} from '../../directory/directory.ts'
+import { writeInvitation } from '../../directory/invitation-file.ts'
 import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { localNodes } from '../../locate/find-cluster.ts'
 import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
+import { dataFlag, pastable } from '../../options/data-flag.ts'
 import { withHint } from '../cluster/changes.ts'
-import { CommandError, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
-import { drainBeforeLeaving } from '../objects/drain.ts'
-import { confirmOnTerminal } from '../output/confirm.ts'
+import { drainBeforeLeaving, undrainedText } from '../objects/drain.ts'
+import { mayProceed } from '../output/confirm.ts'
+import { serviceCommand } from '../service/systemd.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
@@ -85,10 +104,12 @@ async function waitUntilStopped(
 export const leave: Run = async (invocation) => {
   const node = await theDirectory(invocation, 'running node', (slot) => slot.live)
   const { path } = node
-  await confirmOnTerminal(invocation, [
+  const what = [
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
-    'To stop it and keep it a member: raft-p2p stop',
-  ])
+    `To stop it and keep it a member: raft-p2p stop ${dataFlag(path)}`,
+    ...(switchFlag(invocation, 'dry-run') ? await tryLeaving(invocation, node) : []),
+  ]
+  if (!(await mayProceed(invocation, { what, value: { data: path } }))) return EXIT.ok
   const client = await openNode(node, timeoutOf(invocation))
   await drainBeforeLeaving(invocation, client).finally(() => client.close())
   await askToLeave(node, timeoutOf(invocation))
@@ -100,6 +121,26 @@ export const leave: Run = async (invocation) => {
     `The node of ${path} has left${clusterId === null ? '' : ` ${clusterId}`}.`,
     `Its data now lies in ${archived}; the same join starts blank.`,
   ])
+}
+
+/** Throws if the cluster would refuse the removal. Returns what becomes of the node's chunks. */
+async function tryLeaving(invocation: Invocation, node: NodeDirectory): Promise<string[]> {
+  const client = await openNode(node, timeoutOf(invocation))
+  try {
+    const [status, isDrained] = [await client.status(), switchFlag(invocation, 'drain')]
+    const id = status.memberId ?? 0
+    // A drain moves the last copies away first, so they are no obstacle.
+    await withHint(
+      client.admin('members.remove', { id, dryRun: true, loseData: isDrained }),
+      'leader',
+    )
+    const chunks = undrainedText(status, [id])
+    return chunks === null
+      ? []
+      : [isDrained ? 'Its chunks move to the other members first.' : chunks]
+  } finally {
+    client.close()
+  }
 }
 
 async function askToLeave(node: NodeDirectory, timeoutMs: number): Promise<void> {
@@ -153,11 +194,12 @@ export const rejoin: Run = (invocation) =>
   inStoppedNode(invocation, nothingArchived, async (path) => {
     const identity = identityOf(path)
     const isLastCopy = identity !== null && isOnlyMember(identity)
-    await confirmOnTerminal(invocation, [
+    const what = [
       `${identity?.name ?? 'The node'}, the node of ${path}, gives up its membership in its cluster. Its data is archived in the same directory.`,
       isLastCopy ? LAST_COPY : 'Its next start enters as a new member, without that data.',
-    ])
+    ]
     const clusterId = identity?.clusterId ?? null
+    if (!(await mayProceed(invocation, { what, value: { data: path, clusterId } }))) return EXIT.ok
     const isPreview = isPreviewDirectory(nodeDisk, path)
     const archived = archive(nodeDisk, path)
     if (isPreview) {
@@ -174,19 +216,35 @@ export const rejoin: Run = (invocation) =>
         `Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
       ])
     }
-    // Suggest `<topic>.<clusterId>`, which only joins that cluster. A blank node with the bare
-    // topic could take part in founding a second one.
-    const topic = clusterId === null ? '<topic>' : `<topic>.${clusterId}`
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path} now lies in ${archived}.`,
-      `Enter again as a new member with: ${joinCommand(path, topic)}`,
-      ...(clusterId === null
-        ? []
-        : [
-            'If the secret was rotated, or to enter another cluster, such as one that `recover` made, use what `raft-p2p invite` prints on its members.',
-          ]),
+      ...inviteAgain(invocation, { path, archived }, clusterId),
     ])
   })
+
+/**
+ * Writes an invitation into the archive, and says how to start with it. A blank node with the bare
+ * topic could take part in founding a second cluster.
+ */
+function inviteAgain(
+  { io }: Invocation,
+  { path, archived }: Readonly<Record<'path' | 'archived', string>>,
+  clusterId: string | null,
+): string[] {
+  const [topic, service] = [readTopic(nodeDisk, path), serviceCommand(io.env, path)]
+  if (topic === null || clusterId === null)
+    return [
+      'To enter a cluster, start the node with its usual flags and what `raft-p2p invite` prints on a member.',
+    ]
+  const flag = `--topic-file ${pastable(writeInvitation(nodeDisk, archived, `${topic}.${clusterId}`))}`
+  return [
+    service === null
+      ? `Start the node with its usual flags, and in place of its topic: ${flag}`
+      : `Start it with: ${service} install ${flag}`,
+    'It enters the same cluster as a new member, or the one that a recovery or restore has made from it.',
+    'For another cluster or topic, or if the secret was rotated, use what `raft-p2p invite` prints on a member.',
+  ]
+}
 
 function nothingArchived(path: string): CommandError {
   return new CommandError(

@@ -1,10 +1,10 @@
 /** The service manager of the caller: the system's for root, and otherwise the user's own. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { homeFolder } from '../../base/files/home.ts'
 import { CommandError, type Io } from '../command.ts'
-import { type Installed, installedIn } from './unit.ts'
+import { type Installed, installedIn, type Unit, unitIn } from './unit.ts'
 
 export const UNIT = 'raft-p2p.service'
 const SYSTEM_UNIT = `/etc/systemd/system/${UNIT}`
@@ -20,6 +20,34 @@ function configFolderOf(env: Io['env']): string {
 
 export function textAt(path: string): string | null {
   return existsSync(path) ? readFileSync(path, 'utf8') : null
+}
+
+/** Returns the unit as systemd runs it, with the changes of `systemctl edit`. */
+export function unitAt(path: string): Unit | null {
+  const names = existsSync(`${path}.d`) ? readdirSync(`${path}.d`).sort() : []
+  const dropIns = names.filter((one) => one.endsWith('.conf')).map((one) => `${path}.d/${one}`)
+  return unitIn([path, ...dropIns].map(textAt).join('\n'))
+}
+
+/** Returns the services of this user and of the system, as far as this user may read them. */
+export function installedServices(env: Io['env']): Unit[] {
+  return [() => userUnitOf(env), () => SYSTEM_UNIT].flatMap((pathOf) => {
+    try {
+      return unitAt(pathOf()) ?? []
+    } catch {
+      return []
+    }
+  })
+}
+
+export function commandFor({ isSystem }: Pick<Unit, 'isSystem'>): string {
+  return `${isSystem ? 'sudo ' : ''}raft-p2p service`
+}
+
+/** Returns the first words of a command for the service that has this data, or null if none has. */
+export function serviceCommand(env: Io['env'], data: string): string | null {
+  const unit = installedServices(env).find((one) => one.data === data)
+  return unit === undefined ? null : commandFor(unit)
 }
 
 /** Returns the program's output. Throws CommandError with its message. */

@@ -1,6 +1,8 @@
 /** The text of the systemd unit. It holds no secret, because every user can read it. */
+
 import { decodeJson } from '../../base/json.ts'
 import { type Checked, objectOf, text } from '../../base/pure/shapes.ts'
+import { JOIN_FLAGS } from '../../options/config.ts'
 import { UsageError } from '../command.ts'
 
 const isInstalled = objectOf({ data: text(4096), user: text(256) })
@@ -67,6 +69,62 @@ export function installedIn(unit: string): Installed | null {
   const line = unit.split('\n').find((one) => one.startsWith(OWN_KEY)) ?? ''
   const value = decodeJson(Buffer.from(line.slice(OWN_KEY.length)))
   return isInstalled(value) ? value : null
+}
+
+/**
+ * Reads back what `unitText` has written, in this or an earlier version. Of repeated settings the
+ * last one counts, so the text may continue with that of drop-in files.
+ */
+export function unitIn(unit: string): Unit | null {
+  const installed = installedIn(unit)
+  if (installed === null) return null
+  const lines = unit
+    .replaceAll('\\\n', ' ')
+    .replaceAll('%%', '%')
+    .split('\n')
+    .map((one) => one.trim())
+  const valuesOf = (key: string): string[] =>
+    lines.filter((one) => one.startsWith(`${key}=`)).map((one) => one.slice(key.length + 1))
+  return {
+    ...isInstalled.pick(installed),
+    isSystem: valuesOf('User').length > 0,
+    command: wordsIn(valuesOf('ExecStart').at(-1) ?? '').map((one) => one.replaceAll('$$', '$')),
+    env: Object.fromEntries(
+      valuesOf('Environment')
+        .flatMap(wordsIn)
+        .map((one) => one.split(/=(.*)/, 2)),
+    ),
+    workingDirectory: valuesOf('WorkingDirectory').at(-1) || null,
+    hasLowPort: valuesOf('AmbientCapabilities').length > 0,
+  }
+}
+
+/** Returns the runtime, its flags and the script. */
+export function programOf({ command }: Unit): readonly string[] {
+  return command.slice(0, Math.max(1, command.indexOf('join')))
+}
+
+/** Returns the flags of the unit's `join` by name. A switch has the text `true`. */
+export function joinFlagsOf(unit: Unit): Record<string, string> {
+  const [words, flags] = [unit.command.slice(programOf(unit).length), {} as Record<string, string>]
+  for (const [at, one] of words.entries()) {
+    const [, name, value] = /^--([^=]+)(?:=(.*))?$/.exec(one) ?? []
+    if (name === undefined) continue
+    // An operator's own edit may have a space in place of `=`, and may repeat the flag of a list.
+    const given = value ?? (/^[^-]/.test(words[at + 1] ?? '') ? `${words[at + 1]}` : 'true')
+    const isList = JOIN_FLAGS.some(({ flag, takes }) => flag === name && takes?.endsWith(',...'))
+    flags[name] = isList && name in flags ? `${flags[name]},${given}` : given
+  }
+  return flags
+}
+
+function wordsIn(line: string): string[] {
+  return (line.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|[^\s"'])+/g) ?? []).map((one) =>
+    one.replace(
+      /"((?:\\.|[^"\\])*)"|'([^']*)'/g,
+      (_, double, single) => single ?? double.replace(/\\(.)/g, '$1'),
+    ),
+  )
 }
 
 /** Quotes by the rules of systemd.syntax(7). */

@@ -39,6 +39,8 @@ export interface FunctionSettings {
 
 export interface FunctionParts extends FunctionSettings {
   readonly engine: WorkerdEngine
+  /** In a drill a function only answers requests. */
+  readonly isDrill: boolean
   /**
    * Takes over a caller's idle connection from a process that is retiring, that is, finishing its
    * work before it exits.
@@ -129,7 +131,7 @@ export class DeployedFunction {
     this.#newest = { record: deployment.record, revision: deployment.revision, packed: null }
     if (isNew || deployment.record.stopped) void this.#tryUntilServed(this.#newest)
     else this.#serve(this.#newest)
-    void this.#keepRunning()
+    if (!parts.isDrill) void this.#keepRunning()
   }
 
   /** The record whose port and host names apply: the served version's, or else the newest. */
@@ -380,7 +382,7 @@ export class DeployedFunction {
 
   #listen(): void {
     this.#triggers.abort()
-    if (this.#served === null) return
+    if (this.#served === null || this.#parts.isDrill) return
     this.#triggers = new AbortController()
     const { signal } = this.#triggers
     const { record, revision } = this.#served

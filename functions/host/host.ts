@@ -61,6 +61,7 @@ export class FunctionHost {
   #statuses: Readonly<Record<string, FunctionStatus>> = {}
   #wakeReporter = (): void => {}
   #isLoaded = false
+  #isDrill = false
   #markLoaded = (): void => {}
   readonly #loaded = new Promise<void>((resolve) => {
     this.#markLoaded = resolve
@@ -247,11 +248,10 @@ export class FunctionHost {
   ): Promise<void> {
     const { client } = access
     const revision = await announce(access, { ...presence, functions: this.#statuses }, lease)
-    for (const name of new Set([
-      ...this.#functions.keys(),
-      ...this.#unsigned,
-      ...(await functionNames(access)),
-    ])) {
+    const names = await functionNames(access)
+    // A node that has just started knows its notes only once it has served a read.
+    this.#isDrill = (await client.status()).isDrill === true
+    for (const name of new Set([...this.#functions.keys(), ...this.#unsigned, ...names])) {
       await this.#load(name, access, signal)
     }
     this.#isLoaded = true
@@ -305,6 +305,7 @@ export class FunctionHost {
       const parts = {
         ...this.#parts,
         engine: this.#engine,
+        isDrill: this.#isDrill,
         log: this.#log.bind(this),
         adopt: this.#router.adopt.bind(this.#router),
         changed: () => this.#changed(),

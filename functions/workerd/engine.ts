@@ -58,7 +58,10 @@ export class WorkerdEngine {
       (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, (id) =>
         loadBlob(link.admin(), name, id),
       ))
-    const plan = planOf(record, source, assetSettings ?? '')
+    // An object that a request wakes may run its alarm, which workerd cannot be told to skip. So in
+    // a drill nothing that a stateful function does may leave the cluster.
+    const isDrill = isStateful(bindings.workerd) && (await link.admin().status()).isDrill === true
+    const plan = planOf(record, source, assetSettings ?? '', isDrill)
     const membership = isStateful(bindings.workerd) ? await this.#membershipOf(record, child) : null
     const close = await serveBindings(join(child.folder.shortPath, HOST_SOCKET), {
       name,
@@ -70,7 +73,9 @@ export class WorkerdEngine {
     })
     void child.ended.then(close)
     const cluster =
-      membership === null ? undefined : await this.#clusterOf(name, child, membership, output)
+      membership === null
+        ? undefined
+        : await this.#clusterOf({ name, isDrill }, child, membership, output)
     await child.start({ binary, plan, cluster, output })
     this.#folders.tend(record, child, output)
     await membership?.ready()
@@ -121,7 +126,7 @@ export class WorkerdEngine {
   }
 
   async #clusterOf(
-    name: string,
+    { name, isDrill }: { readonly name: string; readonly isDrill: boolean },
     child: WorkerdChild,
     membership: Membership,
     output: Output,
@@ -137,6 +142,7 @@ export class WorkerdEngine {
       port: s3,
       child,
       gate: membership.gate,
+      hidesAlarms: isDrill,
       unlisted: () => membership.unlisted,
     })
     return {

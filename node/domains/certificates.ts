@@ -2,8 +2,10 @@
  * Orders and renews certificates, one at a time. Leadership is the lock, and a compare-and-swap of
  * the domain's note fences a former leader: an order is finalised only after it is in the note.
  */
+
 import type { Log } from '../../options/log.ts'
 import { DOMAIN_NOTE, type Domain, FAILURE_CHARS_MAX, validityOf } from '../../protocol/domains.ts'
+import { DRILL_NOTE } from '../../protocol/notes.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { DomainTable, KnownDomain } from './domain-table.ts'
 import { isDue, isExposed, isOld } from './renewal.ts'
@@ -28,7 +30,7 @@ export class Certificates {
 
   /** Call it about once a second. */
   tick(): void {
-    if (!this.#runtime.isLeader) return this.stop()
+    if (!this.#runtime.isLeader || DRILL_NOTE in this.#runtime.notes) return this.stop()
     if (
       this.#running !== null ||
       performance.now() < this.#pausedUntilMs ||

@@ -34,7 +34,8 @@ import {
   type Settings,
   sameDisk,
 } from './record.ts'
-import { boundRecord, type Decision, decide, type View } from './rules.ts'
+import { boundRecord, type Decision, decide, type View, visibleClusters } from './rules.ts'
+import { invitedAmong } from './succession.ts'
 
 /** A blank node repeats its message at this interval, so that a lost one does no lasting harm. */
 const RESEND_MS = 500
@@ -207,7 +208,7 @@ export class Founding {
     if (this.#sinceSendMs >= RESEND_MS) this.#tellAll()
     this.#sinceReviewMs += ms
     if (this.#sinceReviewMs >= REVIEW_MS) this.#review()
-    if (this.#mayPropose()) this.#changed = true
+    if (this.#mayPropose() || this.#invited() !== this.#mode.inviteClusterId) this.#changed = true
   }
 
   linkUp(nodeKey: string, hello: PeerHello): void {
@@ -350,7 +351,7 @@ export class Founding {
   }
 
   #view(): View {
-    const { self, size, founders, mayFound, inviteClusterId } = this.#mode
+    const { self, size, founders, mayFound } = this.#mode
     const { records, peers, claims } = this.#knowledge
     const { randomId, settings } = this.#options
     const offered = this.#mayPropose() ? this.#candidates : null
@@ -359,7 +360,7 @@ export class Founding {
       expect: size,
       founders,
       mayFound,
-      inviteClusterId,
+      inviteClusterId: this.#invited(),
       others: records,
       reachable: peers,
       claims,
@@ -391,12 +392,20 @@ export class Founding {
    * back-off (F10) are over.
    */
   #mayPropose(): boolean {
-    return (
-      this.#candidates !== null &&
-      this.#stableMs >= STABLE_MS &&
-      this.#backOffMs === 0 &&
-      (this.#swept || this.#sweepMs >= SWEEP_MS_MAX)
-    )
+    return this.#candidates !== null && this.#backOffMs === 0 && this.#hasLooked()
+  }
+
+  /** Whether the waiting period of F9 is over. */
+  #hasLooked(): boolean {
+    return this.#stableMs >= STABLE_MS && (this.#swept || this.#sweepMs >= SWEEP_MS_MAX)
+  }
+
+  /** A successor counts only after the search, because the invited cluster may still run. */
+  #invited(): string | null {
+    const { inviteClusterId } = this.#mode
+    if (inviteClusterId === null || !this.#hasLooked()) return inviteClusterId
+    const { records: others, claims } = this.#knowledge
+    return invitedAmong(visibleClusters({ others, claims }), inviteClusterId)
   }
 
   #message(): FoundingMessage {

@@ -2,12 +2,14 @@
  * What a node that is not bound yet tells its operator. Pure. A notice is repeated only when its
  * content changes, so that a node can wait for a week without filling the log.
  */
+
 import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import { firstClique, unlinkedPairs } from './candidates.ts'
 import type { Knowledge, Mode } from './knowledge.ts'
 import { type FoundingRecord, foundersOf, type Settings } from './record.ts'
 import { hasPledged, joinable, type View, visibleClusters } from './rules.ts'
+import { invitedAmong } from './succession.ts'
 
 const PAIRS_SHOWN_MAX = 3
 
@@ -162,7 +164,11 @@ function clusterConditions(view: View): Condition[] {
       return [condition('info', 'cluster-seen', text)]
     }
     case 'none': {
-      const text = `Cluster ${seen} is on this topic, but the invitation is for another cluster.`
+      if (ids.includes(invitedAmong(ids, view.inviteClusterId ?? ''))) {
+        const text = `Cluster ${seen} was made from the invited one. This node joins it unless the invited one still runs.`
+        return [condition('info', 'cluster-seen', text)]
+      }
+      const text = `Cluster ${seen} is on this topic, but the invitation is for another cluster. To join it, start this node with what \`raft-p2p invite\` prints on one of its members.`
       return [alarm('other-cluster', text)]
     }
   }

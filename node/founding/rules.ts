@@ -195,7 +195,7 @@ function findContradiction(own: FoundingRecord, view: View): string | null {
 }
 
 /** The ids of all clusters that other disks' records name, or that peers said they belong to. */
-export function visibleClusters(view: View): readonly string[] {
+export function visibleClusters(view: Pick<View, 'claims' | 'others'>): readonly string[] {
   const ids = new Set(view.claims.map((claim) => claim.clusterId))
   for (const known of view.others) {
     if (known.record.bound !== null) ids.add(known.record.bound.clusterId)

@@ -19,20 +19,27 @@ export function salvageCommand(directory: string): string {
   return `raft-p2p recover --salvage ${dataFlag(directory)}`
 }
 
-/** The message of a failure, followed by a remedy if it reports damage and names none. */
+/**
+ * The message of a failure, followed by a remedy if it reports damage and names none. Its commands
+ * name the directory, because without that they may take another node of this machine.
+ */
 export function withRemedy(
   { code, message }: { readonly code: string; readonly message: string },
   disk: Disk,
   directory: string,
 ): string {
-  if (!DAMAGE_CODES.includes(code) || message.includes('`raft-p2p ')) return message
+  if (!DAMAGE_CODES.includes(code) || message.includes('`raft-p2p '))
+    return message.replace(
+      /`raft-p2p (rejoin|recover)(?=`)/g,
+      (bare) => `${bare} ${dataFlag(directory)}`,
+    )
   const alone =
     'restore a backup with `raft-p2p backup restore <target> --key-file <file> --data <new directory>`, or a snapshot file with ' +
     '`raft-p2p snapshot restore <file> --data <new directory>`, or keep the intact part with ' +
     `\`${salvageCommand(directory)}\`, which first shows what is lost`
   const remedy = isAloneIn(disk, directory)
     ? `This node is the only member of its cluster, so no other node has the data: ${alone}.`
-    : 'If the other members have a quorum, `raft-p2p rejoin` archives this data, and the node enters as a new member. If they have ' +
+    : `If the other members have a quorum, \`raft-p2p rejoin ${dataFlag(directory)}\` archives this data, and the node enters as a new member. If they have ` +
       `none, run \`raft-p2p recover\` on one of them. If no other node has the data, ${alone}.`
   return `${message.replace(/\.$/, '')}. ${remedy}`
 }

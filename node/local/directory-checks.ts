@@ -3,43 +3,94 @@
  * started with another.
  */
 
-import { holdsNode, readTopic, writeTopic } from '../../directory/directory.ts'
+import {
+  archivesIn,
+  holdsDrill,
+  holdsNode,
+  readTopic,
+  writeTopic,
+} from '../../directory/directory.ts'
+import { INVITATION_FILE } from '../../directory/file-names.ts'
 import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
+import { moveInvitation } from '../../directory/invitation-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { dataFlag, pastable } from '../../options/data-flag.ts'
 import { parseTopic } from '../../options/topic.ts'
+import { succeeds } from '../founding/succession.ts'
+import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
+import { isOnlyMember } from './damage-remedy.ts'
 import { StartError } from './start-error.ts'
 
 /**
  * A directory may take another topic while it holds no node, as after `rejoin`. So may a restored
- * one before its first start: `snapshot restore` lists its topic among the former ones.
+ * one before its first start: a restore lists its topic among the former ones, except for a drill.
  */
+export function checkTopic(path: string, topic: string): void {
+  const known = readTopic(nodeDisk, path)
+  if (known === null || known === parseTopic(topic).text || !holdsNode(nodeDisk, path)) return
+  if (!formerTopics(nodeDisk, path).includes(known))
+    throw new StartError('wrong-cluster', otherTopicText(path))
+}
+
 export function claimTopic(path: string, topic: string): void {
+  checkTopic(path, topic)
   const { text } = parseTopic(topic)
   const [known, former] = [readTopic(nodeDisk, path), formerTopics(nodeDisk, path)]
-  if (known !== null && known !== text && !former.includes(known)) {
-    if (holdsNode(nodeDisk, path)) throw new StartError('wrong-cluster', otherTopicText(path))
-    setFormerTopics(nodeDisk, path, [...former, known])
+  if (known !== text) {
+    if (known !== null) setFormerTopics(nodeDisk, path, [...former, known])
+    moveInvitation(nodeDisk, path, text)
+    writeTopic(nodeDisk, path, text)
   }
-  if (known !== text) writeTopic(nodeDisk, path, text)
   if (!former.includes(text)) return
   const others = formerTopics(nodeDisk, path).filter((one) => one !== text)
   setFormerTopics(nodeDisk, path, others)
 }
 
 function otherTopicText(path: string): string {
+  if (holdsDrill(nodeDisk, path))
+    return `The data in ${path} is a drill. It has a topic of its own, so that it never meets the living cluster. Start it with: ${drillCommand(path)}`
   return (
     `The data in ${path} belongs to another topic. Start it with that topic, or name another ` +
-    'directory with --data. If its cluster was restored under this topic, keep this directory, ' +
-    'which has the data of files, and first run: raft-p2p rejoin'
+    'directory with --data. If its cluster was restored on another machine under this topic, keep ' +
+    `this directory, which has the data of files, and first run: raft-p2p rejoin ${dataFlag(path)}`
   )
 }
 
-export function checkInvite(clusterId: string | null, topic: string): void {
-  const invited = parseTopic(topic).clusterId
+/** A drill takes a free port, because programs expect the living cluster on the usual one. */
+export function drillCommand(path: string): string {
+  return `raft-p2p join --topic-file ${pastable(`${path}/${INVITATION_FILE}`)} ${dataFlag(path)} --listen 127.0.0.1:0`
+}
+
+/** An invitation also fits the clusters that were made from the invited one. */
+export function checkInvite(path: string, identity: IdentityRecord, topic: string): void {
+  const [{ clusterId }, invited] = [identity, parseTopic(topic).clusterId]
   if (invited === null || clusterId === null || invited === clusterId) return
+  if (succeeds(clusterId, invited) || hasReplaced(path, identity, invited)) return
+  const rejoin = `raft-p2p rejoin ${dataFlag(path)}`
+  const keep = `To keep this data, start the node with what \`raft-p2p invite ${dataFlag(path)}\` prints.`
+  const remedy = succeeds(invited, clusterId)
+    ? `That cluster was made from this one by a recovery or restore. To archive this data and join it, first run: ${rejoin}`
+    : isOnlyMember(identity)
+      ? `No other node has this data. ${keep} To join the other cluster, name another directory with --data.`
+      : `${keep} To archive it and join the other cluster, first run: ${rejoin}`
   throw new StartError(
     'wrong-cluster',
-    `This data directory belongs to cluster ${clusterId}, but the invitation is to ${invited}. ` +
-      'Name another directory with --data, or archive this data and join that cluster with: raft-p2p rejoin',
+    `This data directory belongs to cluster ${clusterId}, but the invitation is to ${invited}. ${remedy}`,
   )
+}
+
+/**
+ * Whether a recovery or restore in this directory has replaced the invited cluster. The ids do not
+ * show that after a recovery by 0.4.0, or after the restore of a backup that is older than it.
+ */
+function hasReplaced(path: string, identity: IdentityRecord, invited: string): boolean {
+  const { bound } = identity.founding
+  if (bound?.how !== 'joined' || `${bound.foundingSet}` !== identity.publicKey) return false
+  return archivesIn(nodeDisk, path).some((archive) => {
+    try {
+      return readIdentity(nodeDisk, archive)?.clusterId === invited
+    } catch {
+      return false
+    }
+  })
 }

@@ -8,6 +8,7 @@ import {
   type DataDirectory,
   dataRoot,
   type Endpoint,
+  holdsDrill,
   writeEndpoint,
 } from '../../directory/directory.ts'
 import { recordDirectory } from '../../directory/local-nodes.ts'
@@ -41,7 +42,8 @@ export function leaveEndpoint({ path, slot, lock }: DataDirectory, left: LocalEn
     ...endpoint,
   }
   sideFiles.write('endpoint.json', () => writeEndpoint(nodeDisk, path, own))
-  if (slot !== null) return
+  // Commands without --data must go on finding the living cluster, and never a drill beside it.
+  if (slot !== null || holdsDrill(nodeDisk, path)) return
   const record = (): void => {
     try {
       recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })

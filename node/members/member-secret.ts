@@ -40,7 +40,13 @@ export function makeFirstSecret(
   const { record } = raft.log.configuration ?? {}
   if (record === undefined || record.access !== undefined) return
   if (record.configuration.votersOutgoing.length > 0) return
-  const access: AccessRecord = {
+  const access = firstAccess(randomId)
+  const reason = 'a secret for the members'
+  raft.changeConfiguration(NO_TICKET, [{ type: 'access', access }], { ifIndex: null, reason })
+}
+
+export function firstAccess(randomId: () => string): AccessRecord {
+  return {
     epoch: 0,
     secret: newSecret(randomId),
     earlier: [],
@@ -49,8 +55,6 @@ export function makeFirstSecret(
     revoked: false,
     invites: [],
   }
-  const reason = 'a secret for the members'
-  raft.changeConfiguration(NO_TICKET, [{ type: 'access', access }], { ifIndex: null, reason })
 }
 
 type Moment = Readonly<Record<'nowMs' | 'level', number>>

@@ -54,7 +54,7 @@ const TIMEOUT_MS = 10_000
  * invitation is valid.
  */
 const GRACE_MS = 10 * 60_000
-const INVITATION_MS = 24 * 3_600_000
+export const INVITATION_MS = 24 * 3_600_000
 const RETRY_MS = 250
 const ATTEMPTS_MAX = 30
 /**

@@ -17,14 +17,14 @@ import { featureLevelOf } from '../members/feature-level.ts'
 import { type IdentityRecord, readIdentity, writeIdentity } from '../storage/identity.ts'
 import { openSnapshots } from '../storage/snapshots/snapshot-folder.ts'
 import { createWal } from '../storage/wal/wal.ts'
-import { type NewCluster, type OldState, writeCluster } from './reseed.ts'
+import { type NewCluster, type NewClusterParts, type OldState, writeCluster } from './reseed.ts'
 
 /** The folder that holds the new files until the old ones are archived. */
 const WRITING = RESEEDING_FOLDER
 /** The folder that holds the new files while they are moved into the data directory. */
 const MOVING = RESEEDED_FOLDER
 
-export interface ReseedParts {
+export interface ReseedParts extends Pick<NewClusterParts, 'amend'> {
   readonly disk: Disk
   readonly directory: string
   /** The node's identity; its cluster and members are replaced. */
@@ -60,6 +60,7 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
       self,
       reason,
       floor,
+      amend: parts.amend,
     },
     old,
   )

@@ -119,6 +119,8 @@ export interface NewClusterParts {
    * Revisions and ids continue above it (revision-floor.ts). Without it they rise by REVISION_GAP.
    */
   readonly floor?: number | undefined
+  /** Makes the last changes to the state, after its numbers have jumped and collection is held. */
+  readonly amend?: (() => void) | undefined
 }
 
 export interface NewCluster {
@@ -159,6 +161,7 @@ export async function writeCluster(parts: NewClusterParts, old: OldState): Promi
   const payload = encodeConfigurationRecord(record)
   const entry: Entry = { term: start.term, index: start.index, kind: 'configuration', payload }
   const isAtFloor = old.applied.skip(REVISION_GAP, parts.floor)
+  parts.amend?.()
   old.applied.apply(entry)
   await writeSnapshot(parts.snapshots, old.applied, { clusterId, entry })
   await writeFirstBatch(parts.createLog(), start)

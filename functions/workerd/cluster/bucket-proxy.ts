@@ -16,11 +16,14 @@ export interface BucketProxyParts {
   readonly child: Pick<WorkerdChild, 'files' | 'failed' | 'ended'>
   /** Returns the keys of the instances' records that listings omit. */
   readonly unlisted: () => readonly string[]
+  /** Whether the index of alarms seems empty, so that no alarm, queue or Workflow is taken over. */
+  readonly hidesAlarms?: boolean
 }
 
 const LOOPBACK = '127.0.0.1'
 /** workerd would run the code under this prefix, which no administrator has signed. */
 const DEPLOYS_PREFIX = 'v1/deploy/'
+const ALARMS_LISTING = `prefix=${encodeURIComponent('v1/alarms/')}`
 const NO_SUCH_KEY = { status: 404, text: '<Error><Code>NoSuchKey</Code></Error>' }
 const OBJECT_FILE = /^v1\/do\/[^/]+\/([^/]+)\/(leader\.json$)?/
 const RECORDS_LISTING = `prefix=${encodeURIComponent(RECORDS_PREFIX)}`
@@ -31,6 +34,7 @@ export async function serveBucket({
   child,
   gate,
   unlisted,
+  hidesAlarms,
 }: BucketProxyParts): Promise<string> {
   const judge = async (method: string, url: string): Promise<Verdict> => {
     const key = url.slice(url.indexOf('/', 1) + 1)
@@ -41,6 +45,8 @@ export async function serveBucket({
       return (record) => withExpiry(record, Number.MAX_SAFE_INTEGER)
     if (method === 'GET' && key.startsWith('?') && key.includes(RECORDS_LISTING))
       return (listing) => without(listing, unlisted())
+    if (hidesAlarms && method === 'GET' && key.startsWith('?') && key.includes(ALARMS_LISTING))
+      return (listing) => listing.replace(/<(Contents|CommonPrefixes)>.*?<\/\1>/gs, '')
     const [, id, claim] = (method === 'PUT' && OBJECT_FILE.exec(key)) || []
     if (id !== undefined) await (claim ? child.files.claimed(id) : child.files.confirm(id))
     // A restore brings back the epoch of a former owner, whose late write would then count.

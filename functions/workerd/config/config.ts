@@ -44,8 +44,15 @@ export function queueEntry(queue: string): string {
   return `:queue ${queue}`
 }
 
-/** `assetSettings` come from `writeAssets`. */
-export function planOf(version: Version, source: WorkerdSource, assetSettings: string): Plan {
+/**
+ * `assetSettings` come from `writeAssets`. With `isOffline` the function can connect to nothing.
+ */
+export function planOf(
+  version: Version,
+  source: WorkerdSource,
+  assetSettings: string,
+  isOffline = false,
+): Plan {
   const bindings = version.bindings.workerd as WorkerdBindings
   const targets = new Map<string, Target>()
   const env = envOf(version, (target) => {
@@ -53,7 +60,7 @@ export function planOf(version: Version, source: WorkerdSource, assetSettings: s
     targets.set(name, target)
     return name
   })
-  const allowed = allowedOf(version)
+  const allowed = isOffline ? { services: [], bindings: [] } : allowedOf(version)
   const classes = [...bindings.classes, ...bindings.workflows].map(({ className }) => className)
   const entrypoints = source.exports.filter((name) => name !== 'default' && !classes.includes(name))
   const entries = [
@@ -86,7 +93,7 @@ export function planOf(version: Version, source: WorkerdSource, assetSettings: s
           ...settingsOf(version, bindings),
         },
       },
-      { name: 'internet', network: outboundNetwork() },
+      { name: 'internet', network: { ...outboundNetwork(), ...(isOffline && { allow: [] }) } },
       { name: 'do-storage', disk: { path: FOLDERS.objects, writable: true } },
       { name: 'cache', cache: { path: FOLDERS.cache } },
       ...(version.bindings.assets === null ? [] : [assets]),

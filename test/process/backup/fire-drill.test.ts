@@ -2,9 +2,9 @@
 // long
 /**
  * All machines are lost, and the cluster is rebuilt from MinIO and the key, by
- * docs/operating/backups.md.
+ * docs/operating/restore.md.
  */
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
@@ -92,16 +92,19 @@ drill('a backup under load and across a leader kill restores one instant', async
 
   assert.match((await raft(['backup', 'verify', ...target], { env })).stdout, /^OK 1 backup/)
   const data = temporaryDirectory()
-  const restored = await raft(['backup', 'restore', ...target, '--data', data, '--json'], { env })
+  const restored = await raft(
+    ['backup', 'restore', ...target, '--data', data, '--take-over', '--json'],
+    { env },
+  )
   assert.is(restored.code, 0, restored.stdout + restored.stderr)
-  const topic = (await raft(['topic'])).stdout.trim()
-  const invited = `${topic}.${JSON.parse(restored.stdout).clusterId}`
+  const topic = readFileSync(JSON.parse(restored.stdout).invitationFile, 'utf8').trim()
   const [, fresh] = (await startApps([
     { topic, data },
-    { ...(await withS3()), topic: invited },
+    { ...(await withS3()), topic, env },
   ])) as [AppNode, AppNode]
   await fresh.raft('files', 'check')
-  await fresh.raft('files', 'resume-collection')
+  assert.is((await fresh.node.status()).objects?.isCollectionHeld, false)
+  await fresh.raft('backup', 'run', ...target)
   const { head } = await asAdmin(fresh.node, (admin) =>
     askFiles(admin, 'credentials', { user: 'restic' }),
   )

@@ -42,6 +42,7 @@ abandon('archives a stopped node with a pledge, after a confirmation, and no oth
   assert.is((await run('--confirm', 'cccccccc')).code, 'locked')
   await node.stop()
   assert.is((await run()).code, 'not-confirmed')
+  assert.is((await run('--dry-run', '--confirm', 'cccccccc')).dryRun, true)
   const typed = await onTerminal(['founding', 'abandon', '--data', data], 'yes', 'cccccccc')
   assert.is(typed.exit?.code, 1, typed.tail())
   assert.is((await run('--confirm', 'cccccccc')).archived, `${data}/archive-1`)

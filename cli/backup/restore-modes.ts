@@ -1,0 +1,126 @@
+/** What `backup restore` says about a backup, and what `--take-over` and `--drill` change in it. */
+
+import { escapeControls } from '../../base/text/escape.ts'
+import { sizeText } from '../../diagnosis/finding.ts'
+import { derive } from '../../locate/find-cluster.ts'
+import { nullIfDamaged, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
+import { BACKUP_NOTES, isSchedule } from '../../node/backup/schedule.ts'
+import { settingsOn } from '../../node/backup/settings.ts'
+import { isSameLocation } from '../../node/backup/target.ts'
+import { knownEpochs } from '../../node/members/member-secret.ts'
+import type { OldState } from '../../node/snapshots/reseed.ts'
+import { dataFlag, pastable } from '../../options/data-flag.ts'
+import { FORMER_LAYOUT_NOTE, noteValue } from '../../protocol/notes.ts'
+import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
+import { type Invocation, switchFlag } from '../command.ts'
+import type { Destination } from '../data/destination.ts'
+import { withNotes } from '../data/inheritance.ts'
+import { addressOf, keyFileOf } from './given.ts'
+
+const DRILL =
+  'It is a drill: it sends no alerts, orders no certificates, runs no triggers and makes no backups.'
+
+export function describe({
+  id,
+  atMs,
+  clusterId,
+  stateBytes,
+  chunkBytes,
+  missing,
+}: StoredBackup): string {
+  const taken = new Date(atMs).toISOString().replace(/\.\d+/, '')
+  const state =
+    missing.length === 0
+      ? 'whole when it was made'
+      : 'NOT whole, because the cluster had lost chunks'
+  return `Backup ${id} of ${taken}, of cluster ${clusterId}: ${sizeText(stateBytes + chunkBytes)}, ${state}.`
+}
+
+export function planOf(invocation: Invocation, { location, owner }: Repository): string[] {
+  if (switchFlag(invocation, 'drill')) return [DRILL]
+  if (!switchFlag(invocation, 'take-over'))
+    return ['It sends alerts and runs triggers. For a copy beside the living cluster, add --drill.']
+  return [
+    `It takes ${location} over: cluster ${owner} can back up there no more, and its backups expire by the retention.`,
+    'Old disks that join lose the chunks of files that are not in this backup.',
+  ]
+}
+
+/** Returns the target and its key as words of another command. */
+export function targetWords(invocation: Invocation): string {
+  const file = keyFileOf(invocation)
+  return `${pastable(addressOf(invocation, invocation.args[0]).location)} ${file === null ? '--no-encryption' : `--key-file ${pastable(file)}`}`
+}
+
+/** A backup lacks the topic, but has the admin token that is derived from it. */
+export async function topicLine(
+  { io }: Invocation,
+  { topic, isDrill }: Destination,
+  old: OldState,
+  { tokens }: StoredBackup,
+): Promise<string> {
+  const keys = 'role tokens and generated S3 keys'
+  if (isDrill) return `It has a topic of its own, and so other ${keys}.`
+  if (topic === null) return `Under the old topic, ${keys} stay valid. Under a new one they change.`
+  const derived = await derive(topic, io.env)
+  return knownEpochs(old.record.access).some(({ epoch, secret }) =>
+    tokens.includes(derived.tokens('admin', epoch, secret)),
+  )
+    ? `It has the old topic, so ${keys} stay valid.`
+    : `It has a NEW topic, so ${keys} change. To keep them, give its first start the old topic.`
+}
+
+export function silenced(old: OldState): [OldState, line: string] {
+  const names = [WEBHOOK_NOTE, FORMER_LAYOUT_NOTE, ...Object.values(BACKUP_NOTES)]
+  return [withNotes(old, Object.fromEntries(names.map((name) => [name, null]))), DRILL]
+}
+
+/** With `--take-over`, gives the target and its schedule to the new cluster. */
+export async function withBackups(
+  invocation: Invocation,
+  [repository, backup]: [Repository, StoredBackup],
+  old: OldState,
+  { path, clusterId }: Readonly<Record<'path' | 'clusterId', string>>,
+): Promise<[OldState, line: string]> {
+  const schedule = noteValue(old.record.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
+  const { location, s3 } = addressOf(invocation, invocation.args[0])
+  // A schedule of 0.4.0 names no repository, but only its own backups have a tick.
+  const isOfTarget =
+    schedule !== null &&
+    (schedule.repository === repository.id ||
+      isSameLocation(location, schedule.location) ||
+      backup.tickMs !== undefined)
+  if (!switchFlag(invocation, 'take-over')) {
+    const command = `raft-p2p backup ${isOfTarget ? 'schedule' : 'init'} ${targetWords(invocation)} --take-over ${dataFlag(path)}`
+    return [
+      old,
+      `It makes no backups. If it replaces the old cluster, run once it has started: ${command}`,
+    ]
+  }
+  // The target has the newest settings. Those of an older backup might prune what these keep.
+  const settings = isOfTarget
+    ? await settingsOn(repository).then((stored) => stored ?? schedule, nullIfDamaged)
+    : null
+  await repository.giveTo(clusterId)
+  if (schedule === null)
+    return [old, `It has taken ${location} over. The old cluster had no schedule of backups.`]
+  if (settings === null)
+    return [
+      old,
+      `It has taken ${location} over, but not the schedule for ${escapeControls(schedule.location)}. \`raft-p2p status ${dataFlag(path)}\` will say how to resume that.`,
+    ]
+  const renewed = {
+    ...settings,
+    key: schedule.key,
+    location,
+    s3,
+    repository: repository.id,
+    clusterId,
+    member: old.record.configuration.nextMemberId,
+    sinceMs: Date.now(),
+  }
+  return [
+    withNotes(old, { [BACKUP_NOTES.schedule]: renewed }),
+    `It backs up to ${location} at its start and then by "${escapeControls(settings.cron)}", and keeps ${escapeControls(settings.keep)}.`,
+  ]
+}

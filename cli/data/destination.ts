@@ -1,0 +1,267 @@
+/** The data directory that a restore fills: which it is, its topic, and how its node is started. */
+
+import { statSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { toHex } from '../../base/pure/hex.ts'
+import {
+  dataRoot,
+  foreignNames,
+  holdsDrill,
+  listSlots,
+  RETIRED_PREFIX,
+  readTopic,
+  slotsFolder,
+  writeTopic,
+} from '../../directory/directory.ts'
+import {
+  DRILL_FILE,
+  INVITATION_FILE,
+  OBJECTS_FOLDER,
+  RESEEDING_FOLDER,
+} from '../../directory/file-names.ts'
+import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
+import { writeInvitation } from '../../directory/invitation-file.ts'
+import { recordDirectory } from '../../directory/local-nodes.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { derive, topicHere, topicNamed } from '../../locate/find-cluster.ts'
+import {
+  clusterOfSettings,
+  existing,
+  givenOptions,
+  withNodeSettings,
+} from '../../locate/named-cluster.ts'
+import { drillCommand } from '../../node/local/directory-checks.ts'
+import { isReseedOpen } from '../../node/snapshots/reseed-directory.ts'
+import { readIdentity } from '../../node/storage/identity.ts'
+import { dataFlag, pastable } from '../../options/data-flag.ts'
+import { inviteOf, parseTopic, randomTopic } from '../../options/topic.ts'
+import {
+  CommandError,
+  type Invocation,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
+import { installedServices, serviceCommand } from '../service/systemd.ts'
+import { joinFlagsOf, type Unit } from '../service/unit.ts'
+import { AFTER_ROTATION } from './local-data.ts'
+
+/** The temporary folder that holds a copy of the snapshot during the restore. */
+export const COPY_FOLDER = 'restoring'
+
+export interface Destination {
+  readonly path: string
+  readonly isSlot: boolean
+  readonly objectsDir: string | null
+  /** It is null if only the node's first start will tell. */
+  readonly topic: string | null
+  readonly isDrill: boolean
+  /** Whether the restore stores the topic and writes an invitation: for a take-over and a drill. */
+  readonly invites: boolean
+}
+
+/** It changes nothing. */
+export async function destinationOf(given: Invocation): Promise<Destination> {
+  if (switchFlag(given, 'drill')) return drillDestination(given)
+  const [invocation, invites, { env }] = [
+    withNodeSettings(given),
+    switchFlag(given, 'take-over'),
+    given.io,
+  ]
+  // Read the topic first, so that a malformed one is an error even when `--data` names the
+  // directory.
+  const named = (await topicHere(invocation)) ?? (invites ? await topicOfSettings(given) : null)
+  const [service] = invites ? installedServices(env) : []
+  const data = textFlag(invocation, 'data') ?? service?.data ?? null
+  const ofService = data !== null && resolve(data) === service?.data ? service : undefined
+  const isThere = data !== null && nodeDisk.stat(data)?.kind === 'directory'
+  const known =
+    named ??
+    (isThere ? readTopic(nodeDisk, data) : null) ??
+    (await topicOfService(given, ofService))
+  const topic = known === null ? (invites ? randomTopic() : null) : parseTopic(known).text
+  const apart =
+    givenOptions(given, given.flags).get('objects-dir')?.text ??
+    (ofService && joinFlagsOf(ofService)['objects-dir'])
+  const rest = { objectsDir: apart ? resolve(apart) : null, topic, isDrill: false, invites }
+  if (data !== null) return { path: resolve(data), isSlot: false, ...rest }
+  if (topic === null)
+    throw new CommandError(
+      'usage',
+      'name the directory with --data DIR, or the topic with --topic T',
+    )
+  return {
+    path: await freeSlot(toHex((await derive(topic, env)).discoveryKey)),
+    isSlot: true,
+    ...rest,
+  }
+}
+
+async function topicOfSettings(given: Invocation): Promise<string | null> {
+  return (await topicNamed(given, existing(clusterOfSettings(given).topic)))?.here() ?? null
+}
+
+async function topicOfService(
+  given: Invocation,
+  service: Unit | undefined,
+): Promise<string | null> {
+  const value = service && joinFlagsOf(service)['topic-file']
+  return value
+    ? ((await topicNamed(given, existing({ kind: 'default-file', value })))?.here() ?? null)
+    : null
+}
+
+/** Returns the slot that `join` would take. */
+async function freeSlot(discoveryKey: string): Promise<string> {
+  const taken = (await listSlots(nodeDisk, dataRoot(), discoveryKey)).filter(
+    ({ live, path }) => live || nodeDisk.list(path).some((name) => name.startsWith(RETIRED_PREFIX)),
+  )
+  let slot = 1
+  while (taken.some((one) => one.slot === slot)) slot++
+  return join(slotsFolder(dataRoot(), discoveryKey), `${slot}`)
+}
+
+/** The environment and the config file describe the living node, so only flags count here. */
+function drillDestination(given: Invocation): Destination {
+  const [data, apart] = [textFlag(given, 'data'), textFlag(given, 'objects-dir')]
+  if (switchFlag(given, 'take-over'))
+    throw new UsageError('--drill and --take-over exclude each other')
+  if (data === null)
+    throw new UsageError('a drill needs a directory of its own, but --data DIR is not given')
+  const path = resolve(data)
+  const isOfNode =
+    (readTopic(nodeDisk, path) !== null && !holdsDrill(nodeDisk, path)) ||
+    serviceCommand(given.io.env, path) !== null
+  const used = isOfNode
+    ? path
+    : apart !== null && nodeDisk.list(apart).some((name) => name !== 'lost+found') && apart
+  if (used)
+    throw new CommandError(
+      'not-empty',
+      `a drill needs directories of its own, but ${used} is in use`,
+      'Name one that is empty or does not exist yet',
+    )
+  if ((textFlag(given, 'topic') ?? textFlag(given, 'topic-file')) !== null)
+    warn(given.io, 'the given topic is not used: a drill gets one of its own')
+  return {
+    path,
+    isSlot: false,
+    objectsDir: apart && resolve(apart),
+    topic: randomTopic(),
+    isDrill: true,
+    invites: true,
+  }
+}
+
+/**
+ * Also refuses a directory with unrelated files. The restore replaces subfolders such as
+ * `snapshots`, where the user may have stored the snapshot itself. The chunks of objects may be
+ * there, because a snapshot lacks them.
+ */
+export function requireEmpty(path: string): void {
+  if (readIdentity(nodeDisk, path) !== null)
+    throw new CommandError(
+      'not-empty',
+      `there is a node in ${path} already`,
+      `Name another directory with --data DIR, or archive what is there with: raft-p2p rejoin ${dataFlag(path)}`,
+    )
+  if (isReseedOpen(nodeDisk, path))
+    throw new CommandError(
+      'not-empty',
+      `an earlier restore was cut short in ${path}`,
+      `Name another directory with --data DIR, or finish it with: raft-p2p recover ${dataFlag(path)}`,
+    )
+  const [name] = foreignNames(nodeDisk, path, [
+    RESEEDING_FOLDER,
+    COPY_FOLDER,
+    OBJECTS_FOLDER,
+    INVITATION_FILE,
+    DRILL_FILE,
+  ])
+  if (name === undefined) return
+  throw new CommandError(
+    'not-empty',
+    `${path} is not empty: there is ${name} in it`,
+    'Name a directory with --data DIR that is empty or does not exist yet',
+  )
+}
+
+/** Writes what the directory needs beside the state. Returns the path of the invitation, if any. */
+export async function settle(
+  { io }: Invocation,
+  { path, topic, isDrill, isSlot, invites }: Destination,
+  { clusterId, key }: { readonly clusterId: string; readonly key: string | null },
+): Promise<string | undefined> {
+  // An interrupted attempt may have had other flags.
+  for (const name of [DRILL_FILE, INVITATION_FILE]) nodeDisk.remove(join(path, name))
+  if (isDrill)
+    nodeDisk.replace(
+      join(path, DRILL_FILE),
+      Buffer.from('This is a drill. Stop its node, and delete this directory.\n'),
+    )
+  else {
+    // The node may start under a new topic, and then needs the old one for the secrets of
+    // functions.
+    const known = [readTopic(nodeDisk, path), topic].filter((one) => one !== null)
+    setFormerTopics(nodeDisk, path, [...formerTopics(nodeDisk, path), ...known])
+  }
+  if (!invites || topic === null) return
+  writeTopic(nodeDisk, path, topic)
+  const discoveryKey = toHex((await derive(topic, io.env)).discoveryKey)
+  try {
+    if (!isDrill && !isSlot) recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })
+  } catch {
+    // Without a home folder `service install` needs --data, which the printed command has.
+  }
+  return writeInvitation(nodeDisk, path, inviteOf(topic, clusterId, key))
+}
+
+/** Says how to start the restored node, and those of the other machines. */
+export function startLines(
+  invocation: Invocation,
+  destination: Destination,
+  clusterId: string,
+): string[] {
+  const [{ path, objectsDir, isDrill, invites }, { env }] = [destination, invocation.io]
+  const given: Invocation['flags'] = {
+    ...invocation.flags,
+    'objects-dir': objectsDir,
+    ...(isDrill && { config: null }),
+  }
+  const flags = ['objects-dir', 'config', 'machine', 'machine-exec', 'machine-timeout']
+    .map((flag) => (given[flag] ? ` --${flag} ${pastable(`${given[flag]}`)}` : ''))
+    .join('')
+  if (isDrill)
+    return [
+      'Start it, with --functions 127.0.0.1:0 for its apps:',
+      `  ${drillCommand(path)}${flags}`,
+      `Commands reach it only with ${dataFlag(path)}. At the end, stop it and delete that directory.`,
+    ]
+  const service = serviceCommand(env, path)
+  const oldData =
+    'A machine with old data keeps its directory, and first stops its node and runs `raft-p2p rejoin`.'
+  if (!invites)
+    return [
+      service === null
+        ? `Start it with its usual flags: raft-p2p join <topic> ${dataFlag(path)}${flags}`
+        : `Start it with: ${service} install${flags}`,
+      `On other machines: raft-p2p join <topic>.${clusterId}`,
+      AFTER_ROTATION,
+      oldData,
+    ]
+  // sudo drops the variable, without which the nodes would not trust the target.
+  const authorities = env.NODE_EXTRA_CA_CERTS
+    ? `NODE_EXTRA_CA_CERTS=${pastable(resolve(env.NODE_EXTRA_CA_CERTS))} `
+    : ''
+  const fresh = `sudo ${authorities}raft-p2p service`
+  const owner =
+    service === null && env.SUDO_USER && statSync(path).uid === 0 ? ' --run-as root' : ''
+  return [
+    'Start this node. Add its usual flags, such as --s3, --functions and --https; `join` takes the same:',
+    `  ${service ?? fresh} install --topic-file ${pastable(join(path, INVITATION_FILE))} ${dataFlag(path)}${flags}${owner}`,
+    `Copy that ${INVITATION_FILE} to each other machine, and run there, with its usual flags:`,
+    `  ${fresh} install --topic-file ${INVITATION_FILE}`,
+    oldData,
+  ]
+}

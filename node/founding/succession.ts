@@ -1,0 +1,35 @@
+/**
+ * A cluster that `recover` or a restore makes is the *successor* of the old one, and its id shows
+ * that: the first half is random, and the second is the old one's plus a constant. So invitations
+ * in units and scripts stay usable, also on a machine that has no data. An id grants no access.
+ */
+
+const HALF = 16
+const STEP = 0x9e3779b97f4a7c15n
+/** With this limit, two unrelated ids seem related once in 2^56 times. */
+const GENERATIONS_MAX = 256
+
+/** `randomId` has 32 hex digits, like every cluster id. */
+export function successorId(clusterId: string, randomId: string): string {
+  const next = BigInt.asUintN(64, BigInt(`0x0${clusterId.slice(HALF)}`) + STEP)
+  return randomId.slice(0, HALF) + next.toString(16).padStart(HALF, '0')
+}
+
+/** Whether `later` was made from `earlier`, by one or more recoveries and restores. */
+export function succeeds(later: string, earlier: string): boolean {
+  for (let [id, count] = [earlier, 0]; count < GENERATIONS_MAX; count++) {
+    id = successorId(id, later)
+    if (id === later) return true
+  }
+  return false
+}
+
+/**
+ * Returns the cluster to which an invitation leads: the invited one if that is visible, or else its
+ * successor. Between two successors only the operator can choose.
+ */
+export function invitedAmong(visible: readonly string[], invited: string): string {
+  if (visible.includes(invited)) return invited
+  const [only = invited, ...others] = visible.filter((id) => succeeds(id, invited))
+  return others.length === 0 ? only : invited
+}

@@ -1,4 +1,5 @@
 /** `doctor`: checks this machine, its nodes and their cluster. It changes nothing. */
+
 import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { NodeStatus } from '../../client/client.ts'
@@ -12,6 +13,9 @@ import { runtimeName } from '../../options/version.ts'
 import { CommandError, EXIT, failureOf, type Invocation, type Run, report } from '../command.ts'
 import { openNode, timeoutOf, viewOf, withClientAt } from '../connect/with-client.ts'
 import { identityOf, joinCommand } from '../data/local-data.ts'
+import { missingFile } from '../service/startable.ts'
+import { commandFor, installedServices, serviceCommand } from '../service/systemd.ts'
+import type { Unit } from '../service/unit.ts'
 import {
   type Check,
   check,
@@ -46,6 +50,7 @@ export const doctor: Run = async (invocation) => {
     ...(await checkNativeCode()),
     await checkUdp(),
     await checkMulticast(runtimeName()),
+    ...installedServices(invocation.io.env).map(checkService),
   ]
   for (const directory of onePerDisk(nodes, dataRoot(invocation.io.env))) {
     checks.push(await checkRoom(directory), await checkFsync(directory))
@@ -75,6 +80,20 @@ export const doctor: Run = async (invocation) => {
   return ok ? EXIT.ok : EXIT.error
 }
 
+function checkService(unit: Unit): Check {
+  const [missing, authorities] = [missingFile(unit), unit.env.NODE_EXTRA_CA_CERTS]
+  if (missing !== null) {
+    const renew = step(
+      'Bring it back. If Node or raft-p2p has moved, renew the unit, which keeps its settings',
+      `${commandFor(unit)} install`,
+    )
+    return check('service', 'warning', `the service will not start again: ${missing}`, renew)
+  }
+  return authorities && !existsSync(authorities)
+    ? check('service', 'warning', `the service's NODE_EXTRA_CA_CERTS ${authorities} does not exist`)
+    : check('service', 'ok', 'the files that its unit names exist')
+}
+
 /**
  * Returns one directory for each disk that holds a node. Without nodes, returns one on the disk
  * that `join` would use.
@@ -90,7 +109,7 @@ async function askNodes(invocation: Invocation, nodes: readonly NodeDirectory[])
   const own = nodes.filter(({ path, left }) => !left && holdsNode(nodeDisk, path))
   const isElsewhere =
     namesAddresses(invocation) || (own.length === 0 && wantedTopic(invocation) !== null)
-  if (!isElsewhere) return Promise.all(own.map((node) => askOwnNode(node, timeoutMs)))
+  if (!isElsewhere) return Promise.all(own.map((node) => askOwnNode(invocation, node)))
   try {
     const how = { role: 'read', timeoutMs, followLeader: false, operator: true } as const
     const target = { ...(await findCluster(invocation)), ...how }
@@ -105,7 +124,7 @@ async function askNodes(invocation: Invocation, nodes: readonly NodeDirectory[])
   }
 }
 
-async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked> {
+async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<Asked> {
   const { path, live, endpoint } = node
   const name = identityOf(path)?.name ?? path
   if (isPreviewDirectory(nodeDisk, path)) {
@@ -116,10 +135,14 @@ async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked
     const detail = `${name} has data of the preview, which this version must import`
     return { check: check('node', 'failed', detail, ...steps), status: null }
   }
-  const start = step('Start it as before', joinCommand(path))
+  const service = serviceCommand(invocation.io.env, path)
+  const start = step(
+    'Start it as before',
+    service ? `${service} restart` : `${joinCommand(path)} <its usual flags>`,
+  )
   if (!live) return { check: check('node', 'warning', `${name} is stopped`, start), status: null }
   try {
-    const client = await openNode(node, timeoutMs)
+    const client = await openNode(node, timeoutOf(invocation))
     return answered(await client.status().finally(() => client.close()))
   } catch (error) {
     const { message } = error as Error

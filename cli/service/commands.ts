@@ -1,7 +1,7 @@
 /** The commands that run this machine's node under systemd. */
 import { JOIN_FLAGS } from '../../options/config.ts'
 import type { CommandGroup } from '../declaration.ts'
-import { COMMON, flagsOf } from '../flags.ts'
+import { COMMON, DESTRUCTIVE, DRY_RUN, flagsOf } from '../flags.ts'
 import { JOIN_HEADINGS } from '../node/commands.ts'
 
 const SCOPE = 'As root or with sudo it is a service of the system, and otherwise one of your user.'
@@ -16,12 +16,18 @@ export const SERVICE: CommandGroup = {
       flags: {
         print: 'print the unit, and change nothing',
         'run-as USER': "the user of the system's service (default: the one who called sudo)",
+        'without NAME,...':
+          'remove these flags or variables from the service, such as s3 or NODE_EXTRA_CA_CERTS',
+        ...DESTRUCTIVE,
         'config FILE': 'the node reads further options from this file at each start',
         json: COMMON.json as string,
         ...flagsOf(JOIN_FLAGS.filter(({ flag }) => flag !== 'repl')),
       },
-      flagHeadings: { 'The service': ['print', 'run-as'], ...JOIN_HEADINGS },
-      notes: [SCOPE, 'To change a flag, run it again with all flags.'],
+      flagHeadings: {
+        'The service': ['print', 'run-as', 'without', 'dry-run', 'yes'],
+        ...JOIN_HEADINGS,
+      },
+      notes: [SCOPE, 'To change a flag, run it again with that flag. The others stay.'],
       load: async () => (await import('./install.ts')).install,
     },
     {
@@ -34,7 +40,7 @@ export const SERVICE: CommandGroup = {
     {
       usage: 'service uninstall',
       help: 'stop the service and remove its unit; the node keeps its data, and stays a member',
-      flags: COMMON,
+      flags: { ...DRY_RUN, ...COMMON },
       notes: [SCOPE],
       load: async () => (await import('./install.ts')).uninstall,
     },

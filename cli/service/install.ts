@@ -1,12 +1,16 @@
 /** `service install` and `service uninstall`. Neither moves or deletes any data. */
+
 import { spawnSync } from 'node:child_process'
 import { chmodSync, chownSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { pastable } from '../../options/data-flag.ts'
+import { parseTopic } from '../../options/topic.ts'
 import {
   CommandError,
   dataFlag,
+  EXIT,
   type Invocation,
   type Run,
   report,
@@ -14,10 +18,13 @@ import {
   warn,
 } from '../command.ts'
 import { markIn } from '../node/stay-left.ts'
-import { lowestPortOf, OWN_FLAGS, type Plan, planOf } from './plan.ts'
+import { mayProceed, reportsDryRun } from '../output/confirm.ts'
+import { droppedFrom, OWN_FLAGS, settingsOf } from './kept.ts'
+import { lowestPortOf, type Plan, planOf } from './plan.ts'
 import { Service } from './restart.ts'
+import { missingFile } from './startable.ts'
 import { runProgram, Systemd, textAt, UNIT } from './systemd.ts'
-import { unitText } from './unit.ts'
+import { type Unit, unitIn, unitText } from './unit.ts'
 
 export const install: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
@@ -30,8 +37,28 @@ export const install: Run = async (invocation) => {
   systemd.find()
   systemd.refuseOther(data, plan.account.env)
   if (systemd.isSystem) checkAccount(plan)
-  else prepareUser(invocation, plan)
+  else checkPorts(plan)
+  const missing = missingFile(plan.unit, systemd.topicPath)
+  if (missing !== null)
+    throw new CommandError(
+      'service',
+      `the service would not start, so nothing was changed: ${missing}`,
+      'Name another file, or remove the flag with --without',
+    )
   const service = new Service(invocation, systemd, data)
+  const settings = [...settingsOf(plan.unit).values()].join(' ') || 'no further flags'
+  const dropped = await droppedBy(plan, systemd, service)
+  const shown = {
+    what: [`The node of ${data} runs as a service of ${user}, with ${settings}.`, ...dropped],
+    value: { unit: systemd.unitPath, data, user },
+    wasUnasked: true,
+  }
+  if (
+    dropped.length > 0 ? !(await mayProceed(invocation, shown)) : reportsDryRun(invocation, shown)
+  )
+    return EXIT.ok
+  for (const line of dropped) warn(invocation.io, line)
+  if (!systemd.isSystem) enableLinger(invocation, plan)
   const topic = `${plan.options.topic}\n`
   const isSame =
     systemd.pid() === (await service.node()).endpoint?.pid &&
@@ -39,7 +66,6 @@ export const install: Run = async (invocation) => {
     textAt(systemd.topicPath) === topic
   if (isSame) systemd.control('enable', UNIT)
   else {
-    await warnOfDroppedFlags(invocation, service, plan)
     // A node without a leader serves nobody, and new flags may be what it needs.
     const isServing = await service
       .ask(async (client) => (await client.status()).leaderId !== null)
@@ -61,6 +87,7 @@ export const install: Run = async (invocation) => {
     `${escapeControls(name)} ${isSame ? 'already runs' : 'runs'} as a service, under the user ${user}.`,
     `  unit  ${systemd.unitPath}`,
     `  data  ${data}`,
+    `  with  ${settings}`,
     `  log   ${systemd.logCommand}`,
     `${clusterId === null ? 'It looks for the other nodes. ' : ''}As ${user}, see: raft-p2p status`,
   ])
@@ -69,6 +96,18 @@ export const install: Run = async (invocation) => {
 export const uninstall: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
   const { data, user } = systemd.require()
+  const words = [...settingsOf(unitIn(textAt(systemd.unitPath) ?? '') as Unit).values()]
+  const [env, flags] = [false, true].map((is) => words.filter((one) => one.startsWith('--') === is))
+  const commandOf = (action: string): string =>
+    [env, `raft-p2p ${action} --topic-file ${pastable(systemd.topicPath)}`, dataFlag(data), flags]
+      .flat()
+      .join(' ')
+  const again = `To install it again: ${systemd.isSystem ? `sudo ${commandOf('service install')} --run-as ${pastable(user)}` : commandOf('service install')}`
+  const what = [
+    `This stops the node of ${data}, and removes ${systemd.unitPath}. The data stays.`,
+    again,
+  ]
+  if (reportsDryRun(invocation, { what, value: { data } })) return EXIT.ok
   systemd.control('disable', '--now', UNIT)
   rmSync(systemd.unitPath)
   systemd.control('daemon-reload')
@@ -76,7 +115,8 @@ export const uninstall: Run = async (invocation) => {
     return report(invocation, { data }, ['The service is removed. Its node had left the cluster.'])
   return report(invocation, { data }, [
     'The service is removed. The node has stopped, and keeps its data and its membership.',
-    `To start it by hand as ${user}, add its flags to: raft-p2p join --topic-file ${systemd.topicPath} ${dataFlag(data)}`,
+    `To start it by hand as ${user}: ${commandOf('join')}`,
+    again,
   ])
 }
 
@@ -112,7 +152,7 @@ function checkAccount({ unit: { command, data }, account: { name, uid, gid } }: 
   )
 }
 
-function prepareUser({ io }: Invocation, { options, account }: Plan): void {
+function checkPorts({ options }: Plan): void {
   const port = lowestPortOf(options)
   if (port < Number(textAt('/proc/sys/net/ipv4/ip_unprivileged_port_start') ?? 1024))
     throw new CommandError(
@@ -120,6 +160,9 @@ function prepareUser({ io }: Invocation, { options, account }: Plan): void {
       `port ${port} needs a service of the system`,
       'Run this with sudo',
     )
+}
+
+function enableLinger({ io }: Invocation, { account }: Plan): void {
   try {
     if (!existsSync(`/var/lib/systemd/linger/${account.name}`))
       runProgram('loginctl', '--no-ask-password', 'enable-linger', account.name)
@@ -131,18 +174,29 @@ function prepareUser({ io }: Invocation, { options, account }: Plan): void {
   }
 }
 
-async function warnOfDroppedFlags(
-  { io }: Invocation,
+/**
+ * Names the settings that end: those of the installed unit, or of a node that was started by hand.
+ */
+async function droppedBy(
+  { options, unit }: Plan,
+  systemd: Systemd,
   service: Service,
-  { options }: Plan,
-): Promise<void> {
-  const flags = (await service.ask((client) => client.admin('flags')).catch(() => [])) as string[]
-  const dropped = flags.filter(
+): Promise<string[]> {
+  const before = textAt(systemd.unitPath)
+  const ofUnit = droppedFrom(before ?? '', unit)
+  const wasInvited = before !== null && /\.[\da-f]{32}/.test(textAt(systemd.topicPath) ?? '')
+  if (wasInvited && parseTopic(options.topic).clusterId === null)
+    ofUnit.push('its invitation, which keeps a blank node from founding a cluster')
+  const isByHand = systemd.pid() !== (await service.node()).endpoint?.pid
+  const flags = isByHand
+    ? ((await service.ask((client) => client.admin('flags')).catch(() => [])) as string[])
+    : []
+  const ofNode = flags.filter(
     (one) => !options.explicit.has(one) && ![...OWN_FLAGS, 'name', 'log'].includes(one),
   )
-  if (dropped.length > 0)
-    warn(
-      io,
-      `the node ran with --${dropped.join(', --')}, and the service does not. To keep a flag, run this again with it`,
-    )
+  return [
+    ofUnit.length > 0 && `the service drops ${ofUnit.join(', ')}`,
+    ofNode.length > 0 &&
+      `the node ran with --${ofNode.join(', --')}, and the service does not. To keep a flag, run this again with it`,
+  ].filter((line) => line !== false)
 }

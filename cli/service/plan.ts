@@ -1,29 +1,35 @@
 /** Decides what `service install` sets up: whose node, with which data, topic and flags. */
+import { existsSync } from 'node:fs'
 import { type UserInfo, userInfo } from 'node:os'
-import { join, resolve } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import type { Owner } from '../../base/files/owner.ts'
 import { toHex } from '../../base/pure/hex.ts'
-import { dataRoot, holdsNode, readTopic, slotsFolder } from '../../directory/directory.ts'
+import { dataRoot, hasLeft, holdsNode, readTopic, slotsFolder } from '../../directory/directory.ts'
+import { INVITATION_FILE } from '../../directory/file-names.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { settleTopic } from '../../directory/settle-topic.ts'
 import { pathsOf } from '../../locate/find-cluster.ts'
 import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
 import { topicFrom } from '../../locate/named-topic.ts'
+import { checkInvite, checkTopic } from '../../node/local/directory-checks.ts'
 import {
   type GivenOptions,
   JOIN_FLAGS,
   type NodeOptions,
   resolveOptions,
 } from '../../options/config.ts'
+import { loadConfigFile } from '../../options/given-options.ts'
 import { refuseGuessable } from '../../options/guessable.ts'
 import { SWITCH } from '../../options/kinds.ts'
 import { deriveTopic, parseTopic } from '../../options/topic.ts'
 import { type Invocation, type Io, textFlag, UsageError } from '../command.ts'
+import { identityOf } from '../data/local-data.ts'
 import { serveFlags } from '../node/serve-beside.ts'
 import { ownCommand } from '../own-command.ts'
+import { keptOf, OWN_FLAGS } from './kept.ts'
 import { runProgram, type Systemd, textAt } from './systemd.ts'
-import { type Installed, installedIn, type Unit } from './unit.ts'
+import { type Installed, programOf, type Unit, unitIn } from './unit.ts'
 
 export interface Account extends Owner {
   readonly name: string
@@ -36,17 +42,22 @@ export interface Plan {
   readonly unit: Unit
 }
 
-/** The unit sets these itself, or has no use for them. */
-export const OWN_FLAGS = ['data', 'topic-file', 'default-topic-file', 'stay-left', 'repl']
-
 /** It changes nothing. Throws for flags that `join` would refuse. */
 export async function planOf(invocation: Invocation, systemd: Systemd): Promise<Plan> {
-  const { flags, io, config } = invocation
-  const before = installedIn(textAt(systemd.unitPath) ?? '')
+  const { io } = invocation
+  const before = unitIn(textAt(systemd.unitPath) ?? '')
   const account = accountOf(invocation, systemd, before)
-  const root = dataRoot(account.env)
-  const given = givenOptions(invocation, flags)
-  const { data, topic } = await nodeOf(invocation, given, {
+  const kept = keptOf(invocation, before)
+  const isMoved = before?.user !== account.name || io.env.RAFT_P2P_DATA_ROOT
+  const root = (!isMoved && kept.env.RAFT_P2P_DATA_ROOT) || dataRoot(account.env)
+  const config = kept.flags.config ? await loadConfigFile(kept.flags.config) : invocation.config
+  const flags = { ...invocation.flags, ...kept.flags }
+  const given = new Map(givenOptions({ flags, io, ...(config && { config }) }, flags))
+  for (const [flag, text] of Object.entries(kept.flags)) {
+    if (given.has(flag))
+      given.set(flag, { text, origin: `the service's --${flag} (--without ${flag} removes it)` })
+  }
+  const { data, topic } = await nodeOf(invocation, givenOptions(invocation, invocation.flags), {
     root,
     before,
     topicPath: systemd.topicPath,
@@ -56,18 +67,30 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
   if (isPhrase) refuseGuessable(options)
   if (options.functions) serveFlags(options)
   const command = [
-    ...program(),
+    ...program(before),
     ...['join', `--topic-file=${systemd.topicPath}`, `--data=${data}`, '--stay-left'],
     ...(config ? [`--config=${resolve(config.path)}`] : []),
     ...wordsOf(givenOptions({ flags, io }, flags)),
   ]
   const { NODE_EXTRA_CA_CERTS: authorities, PATH } = io.env
-  const env = {
-    RAFT_P2P_DATA_ROOT: root,
-    ...(authorities && { NODE_EXTRA_CA_CERTS: resolve(authorities) }),
-    ...(options.machineExec && PATH && { PATH }),
+  const isTrusted = authorities && !textFlag(invocation, 'without')?.includes('NODE_EXTRA_CA_CERTS')
+  // Relative paths in a config file or a command keep their meaning until one of the two changes.
+  const isAsBefore = (flag: string): boolean => {
+    const [old, now] = [before?.command, command].map((words) =>
+      words?.find((one) => one.startsWith(`--${flag}=`)),
+    )
+    return now === undefined || now === old
   }
-  const workingDirectory = config || options.machineExec ? process.cwd() : null
+  const env = {
+    ...kept.env,
+    RAFT_P2P_DATA_ROOT: root,
+    ...(isTrusted && { NODE_EXTRA_CA_CERTS: resolve(authorities) }),
+    ...(options.machineExec &&
+      PATH && { PATH: [...new Set(`${PATH}:${kept.env.PATH ?? PATH}`.split(':'))].join(':') }),
+  }
+  const earlier = ['config', 'machine-exec'].every(isAsBefore) ? before?.workingDirectory : null
+  const workingDirectory =
+    earlier && existsSync(earlier) ? earlier : config || options.machineExec ? process.cwd() : null
   const hasLowPort = lowestPortOf(options) < 1024
   return {
     account,
@@ -106,7 +129,7 @@ function ownUser(): UserInfo<string> {
 }
 
 /** The node keeps its user, so that its data need not move, and that user's commands find it. */
-function accountOf(
+export function accountOf(
   invocation: Invocation,
   { isSystem }: Systemd,
   before: Installed | null,
@@ -139,10 +162,13 @@ async function nodeOf(
   const source =
     topicOfFlags(invocation) ??
     clusterOfSettings(invocation, given).topic ??
-    (before && ({ kind: 'file', value: topicPath } as const))
+    (before && !isJustRestored(before.data) ? ({ kind: 'file', value: topicPath } as const) : null)
   const wanted =
     source && (await settleTopic(topicFrom(source), { data: named, dataRoot: root })).topic
-  const data = named === null ? await usualDirectory(root, wanted) : resolve(named)
+  const data =
+    named === null
+      ? await usualDirectory([root, dataRoot(invocation.io.env)], wanted)
+      : resolve(named)
   const stored = data && readTopic(nodeDisk, data)
   const topic = wanted ?? stored
   if (data === null || topic === null)
@@ -155,17 +181,32 @@ async function nodeOf(
       `the service must keep its data in ${before.data}, but --data is ${data}`,
       'To replace it, first run: raft-p2p service uninstall',
     )
-  if (stored !== null && stored !== parseTopic(topic).text)
-    throw new UsageError(`the node in ${data} has another topic than the given one`)
+  try {
+    checkTopic(data, topic)
+  } catch (error) {
+    throw new UsageError(
+      `the node in ${data} has another topic than the given one`,
+      (error as Error).message,
+    )
+  }
+  const identity = hasLeft(nodeDisk, data) ? null : identityOf(data)
+  if (identity !== null) checkInvite(data, identity, topic)
   return { data, topic }
 }
 
 /** Returns the directory of the user's only node, or else the one that `join` would take. */
-async function usualDirectory(root: string, topic: string | null): Promise<string | null> {
+async function usualDirectory(
+  [root, callersRoot]: readonly [string, string],
+  topic: string | null,
+): Promise<string | null> {
   const key = topic === null ? undefined : toHex((await deriveTopic(topic)).discoveryKey)
   const all = (await listNodes(nodeDisk, root, key)).filter(
     ({ path, left }) => !left && holdsNode(nodeDisk, path),
   )
+  // A restored directory that has never run takes any topic, and `sudo` may have made it. A blank
+  // node beside it would found an empty cluster.
+  for (const one of all.length === 0 ? new Set([root, callersRoot]) : [])
+    all.push(...(await listNodes(nodeDisk, one)).filter(({ path }) => isJustRestored(path)))
   const nodes = all.some(({ live }) => live) ? all.filter(({ live }) => live) : all
   if (nodes.length > 1)
     throw new UsageError(
@@ -174,8 +215,12 @@ async function usualDirectory(root: string, topic: string | null): Promise<strin
   return nodes[0]?.path ?? (key === undefined ? null : join(slotsFolder(root, key), '1'))
 }
 
+function isJustRestored(path: string): boolean {
+  return existsSync(join(path, INVITATION_FILE)) && identityOf(path)?.bootCounter === 0
+}
+
 /** The unit names the command as it was called, because an upgrade keeps that path. */
-function program(): string[] {
+function program(before: Unit | null): string[] {
   const [runtime, args] = ownCommand()
   const script = resolve(process.argv[1] ?? '')
   if (/\/(_npx|dlx|bunx-[^/]*)\//.test(script))
@@ -183,7 +228,9 @@ function program(): string[] {
       `a service needs an installed raft-p2p, but this one is in a cache: ${script}`,
       'Install it with npm install -g',
     )
-  return [runtime, ...args.slice(0, -1), script]
+  const [earlier = '', ...earlierArgs] = before ? programOf(before) : []
+  const isKept = args.length === 1 && basename(earlier) === basename(runtime)
+  return [runtime, ...(isKept ? earlierArgs : args).slice(0, -1), script]
 }
 
 function wordsOf(given: GivenOptions): string[] {

@@ -14,7 +14,10 @@ import { readNote } from '../connect/notes.ts'
 import { durationOf, openNode } from '../connect/with-client.ts'
 import { stopNode } from '../node/own-node.ts'
 import { markIn } from '../node/stay-left.ts'
-import { Systemd, UNIT } from './systemd.ts'
+import { accountOf } from './plan.ts'
+import { failedTrial, missingFile } from './startable.ts'
+import { commandFor, Systemd, UNIT, unitAt } from './systemd.ts'
+import type { Unit } from './unit.ts'
 
 const WAIT_MS = 600_000
 const LISTEN_MS_MAX = 60_000
@@ -33,6 +36,14 @@ export const restart: Run = async (invocation) => {
       'the node has left its cluster, so the service only idles',
       '`service install` joins as a new member, and `service uninstall` removes the service',
     )
+  const unit = unitAt(systemd.unitPath) as Unit
+  const problem = missingFile(unit) ?? failedTrial(unit, accountOf(invocation, systemd, unit))
+  if (problem !== null)
+    throw new CommandError(
+      'service',
+      `the service would not start again, so nothing was changed: ${problem}`,
+      `Repair that. If Node or raft-p2p has moved, this renews the unit and keeps its settings: ${commandFor(unit)} install`,
+    )
   const service = new Service(invocation, systemd, data)
   await service.takeTurn()
   await service.restart()
@@ -40,7 +51,7 @@ export const restart: Run = async (invocation) => {
   if (version !== VERSION)
     warn(
       invocation.io,
-      `the unit starts raft-p2p ${version}, but this is ${VERSION}: run \`service install\` again`,
+      `the unit starts raft-p2p ${version}, but this is ${VERSION}: run \`${commandFor(unit)} install\`, which keeps its settings`,
     )
   return report(invocation, { name, version }, [
     `${escapeControls(name)} runs raft-p2p ${version}, and has caught up`,

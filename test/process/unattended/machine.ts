@@ -2,12 +2,20 @@
  * A container that boots systemd. It has an empty root folder, this machine's programs read-only,
  * and the network of the test, which must be the test's own.
  */
+
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, copyFileSync, existsSync, mkdirSync, symlinkSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import * as assert from 'uvu/assert'
-import { eventually, ROOT, Running, temporaryDirectory } from '../../support/process/harness.ts'
+import { BUILD } from '../../support/process/disk-cluster.ts'
+import {
+  CLI,
+  eventually,
+  ROOT,
+  Running,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { childrenOf } from '../functions/function-node.ts'
 
@@ -38,7 +46,7 @@ export class Machine {
     })
     for (const folder of ['usr', 'home/ops', 'opt/bin']) mkdirSync(at(folder), { recursive: true })
     for (const folder of ['bin', 'sbin', 'lib', 'lib64']) symlinkSync(`usr/${folder}`, at(folder))
-    symlinkSync('/opt/raft-p2p/dist/node/raft-p2p.cjs', at('opt/bin/raft-p2p'))
+    symlinkSync(join('/opt/raft-p2p', relative(ROOT, BUILD.cli ?? CLI)), at('opt/bin/raft-p2p'))
     copyFileSync('/etc/os-release', at('etc/os-release'))
     chownSync(at('home/ops'), 1000, 1000)
     chmodSync(this.root, 0o755)

@@ -1,0 +1,56 @@
+/** Finds out whether a unit would start, while its node still runs. */
+import { spawnSync } from 'node:child_process'
+import { statSync } from 'node:fs'
+import { isAbsolute } from 'node:path'
+import type { Owner } from '../../base/files/owner.ts'
+import { JOIN_FLAGS } from '../../options/config.ts'
+import { joinFlagsOf, programOf, type Unit } from './unit.ts'
+
+const FILE_FLAGS = [
+  'config',
+  ...JOIN_FLAGS.filter(({ takes }) => takes === 'FILE').map(({ flag }) => flag),
+]
+const TRIAL_MS_MAX = 60_000
+
+/** Names a file that the unit needs and that is gone, or returns null. It runs nothing. */
+export function missingFile(unit: Unit, except = ''): string | null {
+  const [[runtime, ...args], flags] = [programOf(unit), joinFlagsOf(unit)]
+  const needed = [
+    ['runtime', runtime],
+    ['script', args.at(-1)],
+    ['working directory', unit.workingDirectory],
+    ...FILE_FLAGS.map((flag) => [`--${flag}`, flags[flag]]),
+  ]
+  const [what, path] = needed.find(([, one]) => one && one !== except && isGone(one)) ?? []
+  return path ? `its ${what} ${path} does not exist` : null
+}
+
+/** Lets the unit's own program check its flags, topic and config file. Returns why that fails. */
+export function failedTrial(unit: Unit, { uid, gid }: Owner): string | null {
+  // Only systemd can expand the specifiers and variables that an operator may have added.
+  if (
+    !unit.command.includes('join') ||
+    unit.command.some((one) => /^[-@+!:]\/|%[a-z]|\$/i.test(one))
+  )
+    return null
+  const [runtime = '', ...args] = unit.command
+  const { status, stderr, error } = spawnSync(runtime, [...args, '--print-config'], {
+    ...(unit.isSystem && { uid, gid }),
+    cwd: unit.workingDirectory ?? '/',
+    env: { PATH: process.env.PATH, ...unit.env },
+    encoding: 'utf8',
+    timeout: TRIAL_MS_MAX,
+  })
+  // The trial lacks the supplementary groups of the service's user, which may open a file.
+  if (status === 0 || /EACCES|permission|may not/i.test(stderr ?? '')) return null
+  return `a trial of its command has failed: ${error?.message ?? (stderr.trim() || `exit code ${status}`)}`
+}
+
+/** A file that this user may not see, or whose path has a specifier of systemd, may well exist. */
+function isGone(path: string): boolean {
+  try {
+    return isAbsolute(path) && !/%[a-z]/i.test(path) && !statSync(path, { throwIfNoEntry: false })
+  } catch {
+    return false
+  }
+}

@@ -1,6 +1,17 @@
 /** Findings from the alarms of all members. An alarm of an unknown kind is shown as it is. */
 import type { Alarm, NodeStatus } from '../protocol/status.ts'
-import { type Finding, finding, listed, memberOf, REJOIN, type Step, step } from './finding.ts'
+import {
+  type Finding,
+  finding,
+  JOIN_INVITED,
+  listed,
+  memberOf,
+  nodeWords,
+  raiseStateStep,
+  rejoinCommand,
+  type Step,
+  step,
+} from './finding.ts'
 import { DISK_ALARMS } from './hosts.ts'
 import { type AlarmKind, specOf } from './kinds.ts'
 import { isUnlinked, leaderElsewhere } from './links.ts'
@@ -59,7 +70,7 @@ function findingOf(status: NodeStatus, alarm: Raised): Finding {
 
 export const ADD_VOTER: readonly Step[] = [
   step('Print an invitation', 'raft-p2p invite'),
-  step('On each new machine', 'raft-p2p join <invitation>'),
+  step('On each new machine', JOIN_INVITED),
 ]
 
 type Advised = Partial<Pick<Finding, 'members' | 'problem' | 'steps'>>
@@ -75,11 +86,11 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
       },
     unreachable,
     clone: copied,
-    'refused-copy': (_, { name }) => ({
+    'refused-copy': (status, { name }) => ({
       problem:
         `The members refuse this process of ${name}: another one has taken part with its identity ` +
         'since this data directory was copied. This directory may lack acknowledged writes.',
-      steps: [RETIRE_COPY, NAME_COPY],
+      steps: [retireCopy(name === status.name ? nodeWords(status, name) : undefined), NAME_COPY],
     }),
     'second-cluster': (_, { name, detail }) => ({
       problem:
@@ -94,7 +105,8 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
           'raft-p2p snapshot save <file>',
         ),
         step('On a member of the cluster to keep', 'raft-p2p invite'),
-        step('On each machine of the other one', `${REJOIN} && raft-p2p join <invitation>`),
+        step('On each machine of the other one', rejoinCommand('--data <its directory>')),
+        step('Start each with its usual flags, and the invitation in place of its topic'),
       ],
     }),
     certificate: (_, { name }) => ({
@@ -119,20 +131,31 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
       ],
     }),
-    'restored-copy': () => ({
-      steps: [step('On that member, archive the data, and start the node as before', REJOIN)],
-    }),
-    divergence: () => ({
+    'restored-copy': (status, { detail }) => {
+      const name = memberOf(status, Number(/^Member (\d+)/.exec(detail)?.[1]))?.name
+      const words = name === undefined ? '<name>' : nodeWords(status, name)
+      return {
+        steps: [
+          step(
+            `On ${name ?? 'that member'}, archive the data, and start the node as before`,
+            rejoinCommand(words),
+          ),
+          step('It enters as a new member. Then see how to replace the old one', 'raft-p2p status'),
+        ],
+      }
+    },
+    // Members with the right state raise this alarm too, and must keep their data.
+    divergence: (status, { name, detail }) => ({
       steps: [
         step(
           'On the member whose state differs, archive the data, and start the node as before',
-          REJOIN,
+          rejoinCommand(
+            detail.startsWith('the state of this node') ? nodeWords(status, name) : '<name>',
+          ),
         ),
       ],
     }),
-    quota: () => ({
-      steps: [step('Delete keys, or raise the limit', 'raft-p2p config set max-state=<size>')],
-    }),
+    quota: (status) => ({ steps: [raiseStateStep(status, 'Delete keys')] }),
     'even-voters': () => ({ steps: ADD_VOTER }),
     'applicants-waiting': () => ({
       steps: [
@@ -143,11 +166,13 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
   } satisfies Partial<Record<AlarmKind, Advice>>),
 )
 
-const RETIRE_COPY = step(
-  'On the machine of the copy, stop it and archive the copied data. If the original runs there ' +
-    'too, add --data with the directory of the copy to both commands',
-  REJOIN,
-)
+/** The original has the same name, and only the copy itself knows its directory. */
+function retireCopy(words = '--data <its directory>'): Step {
+  return step(
+    'On the machine of the copy, stop it and archive the copied data',
+    rejoinCommand(words),
+  )
+}
 
 const NAME_COPY = step(
   'To make that machine a member, start its node again with a --name of its own',
@@ -161,7 +186,7 @@ function copied(status: NodeStatus, { name, detail }: Raised): Advised {
       problem: `The data directory of ${name} was copied, and this process may be the copy.`,
       steps: [
         step('Another member tells which process it refuses. Ask there', 'raft-p2p status'),
-        RETIRE_COPY,
+        retireCopy(),
       ],
     }
   }
@@ -169,7 +194,7 @@ function copied(status: NodeStatus, { name, detail }: Raised): Advised {
     problem:
       `A node was started from a copy of a data directory. ${name} reports: ${detail} ` +
       'The members refuse that copy. This finding ends a minute after the copy has stopped.',
-    steps: [RETIRE_COPY, NAME_COPY],
+    steps: [retireCopy(), NAME_COPY],
   }
 }
 
@@ -208,7 +233,7 @@ function quorumLost(status: NodeStatus): Advised {
   }
   if (lost?.isFinal === true) {
     const problem = `The quorum is lost, and no node can be admitted. ${absenceText(lost)}`
-    return { members: lost.lostDisks, problem, steps: recoverSteps(lost) }
+    return { members: lost.lostDisks, problem, steps: recoverSteps(status, lost) }
   }
   const missing = members.filter(({ role, link }) => role === 'voter' && link === 'down')
   const names = listed(lost?.missing ?? missing.map((member) => member.name))
@@ -228,7 +253,7 @@ function quorumLost(status: NodeStatus): Advised {
   const recover = step(
     'Only if the missing machines are destroyed: stop all nodes, and make a new cluster from ' +
       'the survivor with the longest log. Writes that only the others had are lost',
-    'raft-p2p recover',
+    `raft-p2p recover ${lost?.survivor ? nodeWords(status, lost.survivor) : '<name>'}`,
   )
   const back = step(`Bring ${names} back. Then writes work again, and none is lost`)
   return { problem, steps: [back, ask, recover] }

@@ -152,7 +152,7 @@ function startFindings(status: NodeStatus): Finding[] {
         step('On a member', 'raft-p2p invite'),
         step(
           `Stop ${name}, and start it with that in place of the topic`,
-          'raft-p2p join <invitation>',
+          'raft-p2p join <invitation> <its usual flags>',
         ),
       ]
       return [finding('awaits-admission', { severity: 'warning', members: [name], problem, steps })]

@@ -49,7 +49,33 @@ export function step(text: string, command: string | null = null): Step {
 }
 
 export const JOIN = 'raft-p2p join <topic>'
-export const REJOIN = 'raft-p2p stop && raft-p2p rejoin'
+/** With the bare topic, new machines that do not reach the cluster could found a second one. */
+export const JOIN_INVITED = 'raft-p2p join <invitation>'
+
+/**
+ * Returns the words that select a member's node on its machine. With them a command fails on the
+ * wrong machine, and takes no other node on the right one.
+ */
+export function nodeWords(status: NodeStatus, name: string): string {
+  const directories = (status.reports ?? [])
+    .filter(({ memberId }) => memberOf(status, memberId)?.name === name)
+    .map(({ directory }) => ` --data ${shellWord(directory, '<data directory>')}`)
+  return shellWord(name, '<name>') + (directories.length === 1 ? directories[0] : '')
+}
+
+/** `words` select the node. */
+export function rejoinCommand(words: string): string {
+  return `raft-p2p stop ${words} && raft-p2p rejoin ${words}`
+}
+
+/** The step that doubles `max-state`. `first` names the alternative. */
+export function raiseStateStep({ state }: NodeStatus, first: string): Step {
+  const size = state === null ? '<size>' : `${Math.ceil(state.bytesMax / 2 ** 19)}MiB`
+  return step(
+    `${first}, or raise the limit if every member has the memory`,
+    `raft-p2p config set max-state=${size}`,
+  )
+}
 
 /**
  * Returns the command that admits a node. It uses the whole key: a stranger can take any name, and

@@ -9,7 +9,8 @@ import {
   finding,
   listed,
   memberOf,
-  REJOIN,
+  nodeWords,
+  rejoinCommand,
   shellWord,
   sizeText,
   step,
@@ -126,8 +127,14 @@ function stuckFinding(
     members: [name],
     problem: `${name} hears the leader, but has applied no write for ${durationText(stalledMs)}.`,
     steps: [
-      step(`On ${name}, stop the node, and start it as before`, 'raft-p2p stop'),
-      step('If it stays stuck, archive its data, and start it as a new member', REJOIN),
+      step(
+        `On ${name}, stop the node, and start it as before`,
+        `raft-p2p stop ${nodeWords(status, name)}`,
+      ),
+      step(
+        'If it stays stuck, archive its data, and start it as a new member',
+        rejoinCommand(nodeWords(status, name)),
+      ),
     ],
   })
 }

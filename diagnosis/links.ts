@@ -9,6 +9,8 @@ import {
   JOIN,
   listed,
   type Step,
+  shellWord,
+  sizeText,
   step,
 } from './finding.ts'
 import { successorsOf } from './lost-disks.ts'
@@ -45,7 +47,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     }
     const heir = heirOf(status, member)
     const dial = missingLink(status, { from: status, to: member })?.dial ?? null
-    if (heir !== undefined) findings.push(diskLost(member, heir))
+    if (heir !== undefined) findings.push(diskLost(status, member, heir))
     else if (unreached !== undefined) elsewhere.push(member)
     else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
   }
@@ -109,7 +111,15 @@ function heirOf({ members }: NodeStatus, old: MemberStatus): MemberStatus | unde
   })
 }
 
-function diskLost(old: MemberStatus, heir: MemberStatus): Finding {
+function diskLost(status: NodeStatus, old: MemberStatus, heir: MemberStatus): Finding {
+  const [zone, own] = [old, heir].map(
+    ({ memberId }) => status.zones?.find((one) => one.memberIds.includes(memberId))?.name,
+  )
+  const rezone = `raft-p2p layout set ${heir.memberId} --zone ${shellWord(zone ?? '', '<zone>')}`
+  // The status does not tell a capacity that was set from the size of a disk.
+  const [before, now = 0] = [old, heir].map(
+    ({ memberId }) => status.objects?.disks.find((one) => one.memberId === memberId)?.capacityBytes,
+  )
   const hasVote = old.role === 'voter'
   const change = hasVote
     ? `replace ${old.memberId} --with ${heir.memberId}`
@@ -126,6 +136,14 @@ function diskLost(old: MemberStatus, heir: MemberStatus): Finding {
         `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
         `raft-p2p members ${change}`,
       ),
+      ...(zone && !own ? [step('Give the new member the zone of the old one', rezone)] : []),
+      ...(before !== undefined && before < 0.9 * now
+        ? [
+            step(
+              `The old member had a capacity of ${sizeText(before)}. If you had set that, set it again with \`raft-p2p layout set\``,
+            ),
+          ]
+        : []),
     ],
   })
 }
@@ -163,7 +181,7 @@ function outOfReach(
   const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
   const start = step(
     `On ${names}, start the node as before: by \`raft-p2p service restart\`, or by hand with the same topic, flags and data`,
-    JOIN,
+    `${JOIN} <its usual flags>`,
   )
   if (dial === 'silent') {
     const steps = [

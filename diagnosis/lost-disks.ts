@@ -2,8 +2,8 @@
  * Texts and steps for members that have come back with empty disks. A node puts the same words into
  * its alarms and errors.
  */
-import type { LostQuorum, MemberStatus } from '../protocol/status.ts'
-import { listed, type Step, step } from './finding.ts'
+import type { LostQuorum, MemberStatus, NodeStatus } from '../protocol/status.ts'
+import { listed, nodeWords, type Step, shellWord, step } from './finding.ts'
 
 type Node = Pick<MemberStatus, 'nodeId' | 'name' | 'url'>
 
@@ -55,7 +55,7 @@ export function lostQuorumText(lost: LostQuorum): string {
 }
 
 /** Returns the steps for a quorum that cannot come back. */
-export function recoverSteps(lost: LostQuorum): Step[] {
+export function recoverSteps(status: NodeStatus, lost: LostQuorum): Step[] {
   const { lostDisks, missing, survivor } = lost
   const steps = [
     step(
@@ -63,13 +63,16 @@ export function recoverSteps(lost: LostQuorum): Step[] {
     ),
     step(
       `Otherwise stop all nodes, and make a new cluster on ${survivorText(lost)}. Writes that only the lost disks had are gone`,
-      'raft-p2p recover',
+      `raft-p2p recover ${survivor === null ? '<name>' : nodeWords(status, survivor)}`,
     ),
-    step(
-      `Start ${survivor ?? 'that node'} as before, and there print an invitation`,
-      'raft-p2p invite',
+    step(`Start ${survivor ?? 'that node'} as before`),
+    ...[...lostDisks, ...missing].map((name) =>
+      step(
+        `On ${name}, archive the data, and start the node as this says`,
+        `raft-p2p rejoin ${shellWord(name, '<name>')}`,
+      ),
     ),
-    step('On each other machine', 'raft-p2p rejoin && raft-p2p join <invitation>'),
+    step('Do the same on any further machine'),
   ]
   if (missing.length === 0) return steps
   return [

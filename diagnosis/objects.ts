@@ -8,10 +8,11 @@ import {
   type Finding,
   finding,
   idOf,
-  JOIN,
+  JOIN_INVITED,
   listed,
   memberOf,
   namesOf,
+  raiseStateStep,
   type Step,
   sizeText,
   step,
@@ -159,7 +160,7 @@ function fullState(status: NodeStatus, { room }: ObjectsStatus): Finding[] {
   }
   if (room?.metadataBytes !== 0) return []
   const problem = `The metadata of files has filled its share of max-state. ${effect}`
-  const steps = [step('Delete objects, or raise the limit', 'raft-p2p config set max-state=SIZE')]
+  const steps = [raiseStateStep(status, 'Delete objects')]
   return [finding('objects-state-full', { problem, steps })]
 }
 
@@ -176,12 +177,12 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
       ? step(`Bring ${listed(absent)} back`)
       : step(
           'If a former member still has the folder objects.d, let it join with that data directory',
-          JOIN,
+          `${JOIN_INVITED} --data <its directory>`,
         ),
     step('List the damaged objects', CHECK_FILES),
     step(
       'If you have a backup, it may have the chunks',
-      'raft-p2p backup refill <target> --key-file <file>',
+      `raft-p2p backup refill${status.backup?.target ? '' : ' <target> --key-file <file>'}`,
     ),
     step('If their copies are gone for good, upload those objects again, or delete them'),
     ...(status.points?.count
@@ -212,7 +213,9 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const canRepair = usableCount(objects) - absent.length >= copiesWanted
   const steps: Step[] = [
     step(`Bring ${listed(absent.map(({ name }) => name))} back`),
-    ...(canRepair ? [] : [step('Or give repair another machine', JOIN)]),
+    ...(canRepair
+      ? []
+      : [step('Or give repair another machine, with what `raft-p2p invite` prints', JOIN_INVITED)]),
     ...absent.map((member) =>
       step(
         `Repair replaces the copies of ${member.name} after repair-after, or as soon as it is removed`,
@@ -245,7 +248,10 @@ function fullDisks({ members }: NodeStatus, objects: ObjectsStatus): Finding[] {
         step(
           'Enlarge the disk or the capacity, or delete objects. Never delete files in objects.d',
         ),
-        step('Or add a machine, which takes over a share of the chunks', JOIN),
+        step(
+          'Or give a share to another machine, with what `raft-p2p invite` prints',
+          JOIN_INVITED,
+        ),
       ],
     }),
   ]

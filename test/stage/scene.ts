@@ -81,7 +81,10 @@ export class Scene {
     const commands = steps.flatMap(({ command }) => command?.split(' && ') ?? [])
     const command = commands.find((one) => one.startsWith(`raft-p2p ${words}`))
     if (command === undefined) throw new Error(`no step says "${words}": ${commands.join('; ')}`)
-    return this.#succeed(name, command.slice('raft-p2p '.length))
+    return this.#succeed(
+      name,
+      command.slice('raft-p2p '.length).replace('<its directory>', this.directory(name)),
+    )
   }
 
   /** Saves the dashboard of this node as a PNG, while a client tries to write. */

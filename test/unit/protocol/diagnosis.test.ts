@@ -111,9 +111,9 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'third copies are on their way': [stores(ONE_SHORT), 'healthy 3 copies-missing()'],
   'a chunk has one copy': [stores({ fewestCopies: 1, missingCopies: 2 }), 'degraded 3 copies-missing()'],
   'a holder has ended':
-    [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'join <topic>'],
+    [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'join <invitation>'],
   'a chunk has no copy': [stores(ONE_LOST), 'degraded 3 objects-unreadable()', 'files check'],
-  'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'join <topic>'],
+  'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'join <invitation>'],
   'a restored cluster':
     [stores({ isCollectionHeld: true }), 'degraded 3 collection-held()', 'files resume-collection'],
   'a node that is no member does not judge copies':
@@ -127,10 +127,10 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     [{ n2: lacks(3, null, 1000), n3: DOWN }, 'degraded 3 member-down(n3)'],
   'n1 has not noticed the return yet': [{ n1: lacks(3) }, 'healthy 2'],
   'lost quorum':
-    [{ ...ALONE, n2: raises('no-quorum') }, 'down 1 no-quorum() member-down(n1,n3)', 'recover'],
+    [{ ...ALONE, n2: raises('no-quorum') }, 'down 1 no-quorum() member-down(n1,n3)', 'recover <name>'],
   'a paused process':
     [{ ...N3_GONE, n2: lacks(3, 'silent') }, 'degraded 2 member-stuck(n3)', 'doctor'],
-  'no progress': [{ n3: { stalledMs: 10_000 } }, 'degraded 2 member-stuck(n3)', 'stop'],
+  'no progress': [{ n3: { stalledMs: 10_000 } }, 'degraded 2 member-stuck(n3)', 'stop n3 --data /data'],
   'a voter is behind': [{ n1: behind(3) }, 'degraded 3 member-behind(n3)', 'members replace n3'],
   'a stand-by is behind': [{ n1: behind(4), n4: {} }, 'healthy 3 member-behind(n4)'],
   'a large entry on a slow line':
@@ -139,7 +139,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     { n2: { ...raises('disk-full'), isLogFull: false }, n3: { ...raises('disk-full'), isLogFull: false } },
     'degraded 3 disk-full(n2) disk-full(n3)'],
   'a refused copy':
-    [{ ...ALONE, n2: raises('clone', 'refused-copy') }, 'down 1 refused-copy(n2)', 'rejoin'],
+    [{ ...ALONE, n2: raises('clone', 'refused-copy') }, 'down 1 refused-copy(n2)', 'rejoin n2 --data /data'],
   'a lost disk that waits for approval': [
     { ...N3_GONE, applicants: [{ nodeId: 'a'.repeat(64), name: 'n3', url: null }] },
     'degraded 2 disk-lost(n3)', `members add ${'a'.repeat(64)}`],
@@ -174,7 +174,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     'degraded 3 disk-lost(n3)', 'members remove 3'],
   'another stand-by': [{ ...N3_GONE, n4: lacks(3) }, 'degraded 2 member-down(n3)'],
   'the worst comes first':
-    [{ n1: raises('certificate', 'clone') }, 'degraded 3 clone() certificate(n1)', 'rejoin'],
+    [{ n1: raises('certificate', 'clone') }, 'degraded 3 clone() certificate(n1)', 'rejoin --data <its directory>'],
   'an unknown alarm': [{ n3: raises('constructor') }, 'degraded 3 constructor(n3)'],
   'a notice is no fault': [{ n2: raises('even-voters') }, 'healthy 3 even-voters()', 'invite'],
   'without reports': [{ n2: raises('disk-full'), reports: [] }, 'degraded 3 disk-full(n2)'],
@@ -374,6 +374,15 @@ diagnosis('a link shows its carrier, and that of an older node is direct', () =>
   }
   const links = clusterChecks(statusOf(situation)).find(({ name }) => name === 'links')
   assert.is(links?.detail, 'from n2: n1 punched, n3 relayed via n1, n4 direct')
+})
+
+diagnosis('a step that stops a node or archives its data says which node', () => {
+  const commands = Object.values(TABLE).flatMap(([situation]) => commandsOf(situation))
+  const local = commands
+    .flatMap((one) => one.split(' && '))
+    .filter((one) => /^raft-p2p (stop|rejoin|recover)/.test(one))
+  assert.ok(local.length > 5)
+  for (const one of local) assert.match(one, /^raft-p2p \w+ (n\d|<name>|--data <)/)
 })
 
 diagnosis('a copy does not blame its original', () => {

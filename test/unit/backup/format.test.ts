@@ -7,7 +7,9 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { objectsIn } from '../../../cli/backup/reading.ts'
 import { planPrune, prune } from '../../../node/backup/prune.ts'
+import { readBack } from '../../../node/backup/read-back.ts'
 import { PATHS, Repository } from '../../../node/backup/repository.ts'
+import type { ReadBack } from '../../../node/backup/schedule.ts'
 import { seal, unseal } from '../../../node/backup/sealing.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
@@ -119,6 +121,35 @@ test('a prune removes nothing if it cannot read what stays', async () => {
   rmSync(join(location, PATHS.blobs(`${(await repository.names())[1]}`)))
   assert.match(await pruned().then(String, String), 'is missing')
   assert.equal(await contents(), CONTENTS)
+})
+
+test('a backup that has lost a file does not displace the last whole one', async () => {
+  const newest = await repository.backup(`${(await repository.names())[1]}`)
+  const [chunk] = (await repository.blobsOf(newest)).flatMap(chunksOfExtent)
+  for (const path of [
+    PATHS.state(newest.name, 0),
+    PATHS.chunk(`${chunk?.name}`),
+    PATHS.manifest(newest.name),
+  ]) {
+    writeFileSync(join(location, path), 'cut off')
+    assert.equal(await pruned(), { removed: [], freedBytes: 0, versionedBytes: 0 })
+    reset()
+  }
+})
+
+test('reading back takes a share each time, and comes round to every file', async () => {
+  const paths = [...(await repository.files()).keys()].filter((path) => /^backups|\.0$/.test(path))
+  for (const path of paths) writeFileSync(join(location, path), 'changed')
+  const [counts, { signal }] = [[] as number[], new AbortController()]
+  const chunks = [...(await repository.target.list('chunks/')).keys()]
+  for (const path of chunks) await repository.write(path, Buffer.alloc(33 * 1024 * 1024))
+  for (let before: ReadBack | undefined; counts.length < 3; counts.push(before.damaged.length))
+    before = await readBack(null as never, repository, {
+      before,
+      bytesPerSecond: undefined,
+      signal,
+    })
+  assert.equal(counts, [2, 2, 4])
 })
 
 test.run()

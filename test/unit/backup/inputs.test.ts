@@ -1,7 +1,13 @@
 /** How times, targets and retentions are read. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseRetention } from '../../../base/retention.ts'
+import {
+  joinedRetention,
+  parseRetention,
+  portableRetention,
+  retained,
+  retentionWarning,
+} from '../../../base/retention.ts'
 import { addressOf } from '../../../cli/backup/given.ts'
 import type { Invocation } from '../../../cli/command.ts'
 import { whenOf } from '../../../cli/undo/when.ts'
@@ -52,6 +58,34 @@ test('a retention keeps at least one of each period, and at most 500', () => {
   ])
   for (const text of ['', '7', '1d:1h', '1h:1d,', '1h:1d:2d', '1s:1d', '0s:1d', '24:7'])
     assert.is(parseRetention(text), null, text)
+})
+
+test('weeks, months and years are stored as days, and a bare m gets a warning', () => {
+  assert.is(portableRetention('1w:1y, 1mo : 2 Years,30m:2weeks'), '7d:365d, 30d: 730d,30m:14d')
+  assert.equal(
+    parseRetention('1w:1y,1mo:1y')?.map(({ count }) => count),
+    [52, 12],
+  )
+  assert.is(parseRetention('1M:12M'), null)
+  const warned = (text: string) => retentionWarning(text) !== null
+  assert.equal(['1m:12m', '1d:7d,1m:6m', '15m:1d', '1min:12min', '1mo:12mo'].filter(warned), [
+    '1m:12m',
+    '1d:7d,1m:6m',
+  ])
+})
+
+test('two retentions are joined within the limits', () => {
+  assert.is(joinedRetention('1d:14d,7d:84d', '24h:7d,7d:700d,1h:1d'), '1d:14d,7d:700d,1h:1d')
+  assert.is(joinedRetention('1d:14d', '7d:3500d'), '7d:3500d')
+})
+
+test('a clock that jumps back and forth pushes out one period at most', () => {
+  const items = [1, 2, 3, 11, 3, 11, 3, 11, 3].map((day) => ({ day }))
+  const kept = retained(items, [{ everyMs: 1, count: 3 }], ({ day }) => day)
+  assert.equal(
+    items.filter((one) => !kept.has(one)),
+    [{ day: 1 }],
+  )
 })
 
 test.run()

@@ -18,6 +18,7 @@ import {
   CommandError,
   EXIT,
   type Invocation,
+  markDone,
   type Run,
   report,
   switchFlag,
@@ -112,6 +113,8 @@ export async function findTarget(
     const opened = repository ?? (await Repository.open(access(), { newOwner: clusterId }))
     if (isTakeOver) await opened.giveTo(clusterId)
     opened.requireOwner(status)
+    if (repository === null || isTakeOver)
+      markDone(invocation, `${location} belongs to this cluster`)
     return access()
   }
   return { location, schedule, repository, losses, prepare }

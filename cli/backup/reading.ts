@@ -8,7 +8,7 @@ import { CONFIG_FILE } from '../../node/backup/target.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
 import { KEYS } from '../../objects/catalog/records.ts'
 import { isBucketName } from '../../protocol/objects.ts'
-import { CommandError, type Run, report, warn } from '../command.ts'
+import { CommandError, type Run, report, reportData, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
 import { alignedLines } from '../output/tables.ts'
@@ -75,7 +75,7 @@ export const ls: Run = async (invocation) => {
     files.push({ path, size, etag, modifiedMs })
   if (at && files.length === 0)
     throw new CommandError('not-found', `backup ${backup.id} has no files at ${pathText(at)}`)
-  return report(
+  return reportData(
     invocation,
     { id: backup.id, files },
     files.map(

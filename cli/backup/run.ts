@@ -1,38 +1,41 @@
 /** `backup run`. */
+
+import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { persistently } from '../../node/backup/cluster-calls.ts'
 import { BackupRun, type RunOptions, requireWhole } from '../../node/backup/run.ts'
 import { settingsOn } from '../../node/backup/settings.ts'
 import { BACKUP_DONE_OPERATION } from '../../protocol/points.ts'
-import { type Run, report, warn } from '../command.ts'
-import { withFiles } from '../objects/requests.ts'
+import { type Invocation, type Run, report, warn } from '../command.ts'
+import { OPERATOR, withClient } from '../connect/with-client.ts'
 import { withProgress } from '../output/progress.ts'
 import { atAnyEnd } from '../signals.ts'
 import { openRepository } from './given.ts'
 import { givenSettings } from './settings.ts'
 
 export const run: Run = (invocation) =>
-  withFiles(invocation, 'admin', async (client) => {
-    const given = givenSettings(invocation)
-    const repository = await openRepository(invocation, invocation.args[0], client)
-    // Settings that cannot be read must not prevent a backup.
-    const { bytesPerSecond } = { ...(await settingsOn(repository).catch(() => null)), ...given }
-    const stage: RunOptions['stage'] = (label, total, work) =>
-      withProgress(invocation, { label, unit: 'bytes', total }, work)
-    const running = new BackupRun(client, repository, {
-      stop: client.closed,
-      bytesPerSecond,
-      stage,
-    })
-    const backup = await running.run().finally(atAnyEnd(() => running.release()))
-    requireWhole(backup)
-    const [{ id, atMs, index, stateBytes, chunkBytes }, { sentBytes }] = [backup, running]
-    const done = { atMs, location: repository.location, repository: repository.id }
-    await persistently(() => client.admin(BACKUP_DONE_OPERATION, done)).catch(
-      ({ message }: Error) =>
-        warn(invocation.io, `the backup is whole, but status will not show it: ${message}`),
-    )
-    return report(invocation, { id, atMs, index, stateBytes, chunkBytes, sentBytes }, [
-      `OK backup ${id}  (${sizeText(stateBytes)} of state and ${sizeText(chunkBytes)} of larger files, ${sizeText(sentBytes)} sent)`,
-    ])
+  withClient(invocation, 'admin', (client) => runWith(invocation, client), OPERATOR)
+
+async function runWith(invocation: Invocation, client: Client): Promise<number> {
+  const given = givenSettings(invocation)
+  const repository = await openRepository(invocation, invocation.args[0], client)
+  // Settings that cannot be read must not prevent a backup.
+  const { bytesPerSecond } = { ...(await settingsOn(repository).catch(() => null)), ...given }
+  const stage: RunOptions['stage'] = (label, total, work) =>
+    withProgress(invocation, { label, unit: 'bytes', total }, work)
+  const running = new BackupRun(client, repository, {
+    stop: client.closed,
+    bytesPerSecond,
+    stage,
   })
+  const backup = await running.run().finally(atAnyEnd(() => running.release()))
+  requireWhole(backup)
+  const [{ id, atMs, index, stateBytes, chunkBytes }, { sentBytes }] = [backup, running]
+  const done = { atMs, location: repository.location, repository: repository.id }
+  await persistently(() => client.admin(BACKUP_DONE_OPERATION, done)).catch(({ message }: Error) =>
+    warn(invocation.io, `the backup is whole, but status will not show it: ${message}`),
+  )
+  return report(invocation, { id, atMs, index, stateBytes, chunkBytes, sentBytes }, [
+    `OK backup ${id}  (${sizeText(stateBytes)} of state and ${sizeText(chunkBytes)} of larger files, ${sizeText(sentBytes)} sent)`,
+  ])
+}

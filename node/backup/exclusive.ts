@@ -37,13 +37,18 @@ export async function exclusively<T>(
         isLost = signal.aborted
       })
     }
+    // A claim is retried for all of its wait, even if the state refuses it.
+    const isFull = failedClaims === 0 && status.alarms.some(({ kind }) => kind === 'quota')
     try {
-      return await client.lock(lockOf(repository), locked, { waitMs: LOCK_WAIT_MS, signal: stop })
+      return await client.lock(lockOf(repository), locked, {
+        waitMs: isFull ? 1 : LOCK_WAIT_MS,
+        signal: stop,
+      })
     } catch (error) {
       stop.throwIfAborted()
-      const { code } = error as CommandError
+      const { code, cause } = error as { code?: string; cause?: { code?: string } }
       if (isLost || code === 'lock-lost') continue
-      if (!hasBegun && code === 'quota') return work({ signal: stop, isAlone: false })
+      if (!hasBegun && cause?.code === 'quota') return work({ signal: stop, isAlone: false })
       if (hasBegun || !isPassing(error) || ++failedClaims > FAILED_CLAIMS_MAX) throw error
       // The first wait may have passed in an outage, after which this run's old claim lingers.
       if (failedClaims > 1 && (await isLocked(client, repository))) throw inUse(repository)

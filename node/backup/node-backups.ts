@@ -126,7 +126,8 @@ export class NodeBackups implements Feature {
     }
   }
 
-  tick(): void {
+  /** Resolves when a run that it starts has ended. It never rejects. */
+  async tick(): Promise<void> {
     const [{ runtime, memberId }, { schedule, outcome }, nowMs] = [
       this.#parts,
       this.#stored,
@@ -143,7 +144,7 @@ export class NodeBackups implements Feature {
     const stop = new AbortController()
     this.#running = { sinceMs: schedule.sinceMs, stop }
     // If the outcome cannot be noted, the next try finds the backup of this tick on the target.
-    void this.#run(schedule, outcome, stop.signal)
+    await this.#run(schedule, outcome, stop.signal)
       .catch(() => {})
       .finally(() => {
         this.#running = null

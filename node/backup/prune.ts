@@ -1,4 +1,5 @@
 /** Removes old backups, and then the files that no remaining backup names. */
+import { CommandError } from '../../base/command-error.ts'
 import { retained, type Tier } from '../../base/retention.ts'
 import { inParallel, PARALLEL_CHUNKS } from './cluster-calls.ts'
 import type { Turn } from './exclusive.ts'
@@ -92,10 +93,20 @@ export async function prune(
 ): Promise<Pruned> {
   const pruned = { removed: removed.map(({ id }) => id), freedBytes: 0, versionedBytes: 0 }
   const manifests: PrunePlan['unused'] = removed.map(({ name }) => [PATHS.manifest(name), 0])
+  const gone: number[] = []
   for (const files of [manifests, unused]) {
     await inParallel(files, PARALLEL_CHUNKS, async ([path, size]) => {
       const isFreed = await target.remove(path, signal)
       pruned[isFreed ? 'freedBytes' : 'versionedBytes'] += size
+      if (files === manifests)
+        gone.push(...removed.filter(({ name }) => name === ownerOf(path)).map(({ id }) => id))
+    }).catch((error: CommandError) => {
+      if (gone.length === 0) throw error
+      throw new CommandError(
+        error.code,
+        `the prune has stopped after it removed backup ${gone.join(', ')}: ${error.message}`,
+        error.hint,
+      )
     })
   }
   return pruned

@@ -10,6 +10,11 @@ import { MockS3 } from '../support/mock-s3.ts'
 import { temporaryDirectory } from '../support/storage/storage.ts'
 import { targetContract } from './backup-target.ts'
 
+const file = await open(temporaryDirectory())
+const handles = Object.getPrototypeOf(file)
+const { sync } = handles
+await file.close()
+
 async function folder() {
   const root = join(temporaryDirectory(), 'my disk')
   const withdraw = () => {
@@ -41,10 +46,6 @@ targetContract('a bucket behind a bad line', () =>
   bucket({ fault: () => ++requests % 7 === 0 && FAULTS[requests % FAULTS.length] }),
 ).run()
 
-const file = await open(temporaryDirectory())
-const handles = Object.getPrototypeOf(file)
-const { sync } = handles
-await file.close()
 const share = targetContract('a share whose fsync gives EINVAL', folder)
 share.before(() => {
   handles.sync = () => Promise.reject(Object.assign(new Error('EINVAL'), { code: 'EINVAL' }))

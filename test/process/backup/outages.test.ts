@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { removeAll } from '../../support/process/disk-cluster.ts'
-import { eventually } from '../../support/process/harness.ts'
+import { eventually, TOPIC } from '../../support/process/harness.ts'
+import { leading } from '../../support/process/leading.ts'
 import { asAdmin, chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { SETTINGS, Site } from './site.ts'
 
@@ -19,7 +20,7 @@ async function prepared(nodes: Parameters<typeof Site.of>[1] = [{}]): Promise<Si
 }
 
 /** Starts a run, and holds its writes to a folder of the target back until `resume`. */
-async function pausedAt(site: Site, folder: string) {
+async function pausedAt(site: Site, folder: string, env = {}) {
   let [isPaused, resume] = [false, () => {}]
   const resumed = new Promise<void>((resolve) => {
     resume = resolve
@@ -29,7 +30,7 @@ async function pausedAt(site: Site, folder: string) {
     isPaused = true
     return resumed
   }
-  const running = site.start('backup run T')
+  const running = site.start('backup run T', env)
   await eventually(
     () => `a write to ${folder}: ${running.tail()}`,
     () => isPaused,
@@ -68,8 +69,15 @@ test('a run goes on at another node, also in the middle of the state', async () 
     for (const key of 'abcde') await admin.put(key, Buffer.alloc(1e6))
   })
   await site.cluster.settled()
-  const { running, resume } = await pausedAt(site, 'states/')
-  await site.cluster.n(1).kill()
+  // With --data a command waits for that node.
+  const leader = await leading(site.cluster.nodes)
+  const env = {
+    RAFT_P2P_DATA: undefined,
+    RAFT_P2P_TOPIC: TOPIC,
+    RAFT_P2P_CONNECT: await leader.url(),
+  }
+  const { running, resume } = await pausedAt(site, 'states/', env)
+  await leader.kill()
   resume()
   await site.run(running)
   assert.match(await site.run('backup verify T'), 'OK 1 backup and 12 chunks')

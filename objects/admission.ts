@@ -7,10 +7,13 @@ import type { Catalog } from './catalog/catalog.ts'
 import type { Change } from './catalog/changes.ts'
 import { type Destination, exceedsQuota } from './catalog/limits.ts'
 import { isAppState } from './catalog/public.ts'
+import { CHUNK_BYTES, KEYS } from './catalog/records.ts'
 import { type Layout, layoutOf } from './chunks/placement.ts'
+import { dataThatFits } from './chunks/ranking.ts'
 import { errorOfOutcome, found, ObjectError } from './errors.ts'
 import type { Host } from './host.ts'
 import { requireZones } from './second-zone.ts'
+import { SIZE_TOLERANCE } from './upkeep/member-marks.ts'
 
 /** The catalog may take this share of what the keys leave of `max-state`. */
 const CATALOG_SHARE = 3 / 4
@@ -34,6 +37,33 @@ export function isQuorumCramped({ members }: Layout, cramped: readonly number[])
   return (
     cramped.length > 0 &&
     2 * voters.filter((one) => cramped.includes(one.memberId)).length >= voters.length
+  )
+}
+
+/** Returns the size of the points' snapshots and of the deleted blobs that they keep. */
+export function bytesOfPoints(catalog: Catalog): number {
+  const keptBytes = catalog.counter(KEYS.keptUsage).bytes
+  return catalog.points().reduce((sum, { stored }) => sum + (stored?.size ?? 0), keptBytes)
+}
+
+/**
+ * Throws for a file that would not fit even without restore points. Its upload would fill the
+ * disks, and points would be evicted for nothing.
+ */
+export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, size: number): void {
+  if (size <= CHUNK_BYTES || !catalog.has(KEYS.horizon)) return
+  if (isAppState(catalog, to) || catalog.garbage('', 1).length > 0) return
+  const [layout, pointBytes] = [layoutOf(catalog, host), bytesOfPoints(catalog)]
+  const rooms = layout.members.map(({ memberId, capacity, diskBytes }) => {
+    const ofDisk = (1 + SIZE_TOLERANCE) * (diskBytes || Number.POSITIVE_INFINITY)
+    const liveBytes = Math.max(0, catalog.bytesOn(memberId) - pointBytes)
+    return Math.max(0, (typeof capacity === 'number' ? capacity : ofDisk) - liveBytes)
+  })
+  const roomBytes = Math.floor(dataThatFits(rooms, layout.copiesRequired(false)))
+  if (size <= roomBytes) return
+  throw new ObjectError(
+    'InsufficientStorage',
+    `the file has ${size} bytes, but the members' capacity leaves at most ${roomBytes}; see \`raft-p2p layout\``,
   )
 }
 

@@ -30,6 +30,8 @@ export interface DiskSpace {
   readonly sizeBytes: number
   /** How much the chunks of files may still take. */
   readonly roomBytes: number
+  /** How much must be freed before there is any room, as after another program filled the disk. */
+  readonly lackBytes?: number
   /** Whether the folder has just been taken into use, as after it was deleted. */
   readonly isNew?: boolean
 }
@@ -67,6 +69,15 @@ export interface ScrubPosition {
 /** What a node remembers over a restart. It is not on the disk of the chunks. */
 export interface Notes {
   scrubbed: ScrubPosition | undefined
+  /** For how long this node has run since it first saw each restore point. */
+  points?: readonly { readonly blob: string; readonly ms: number }[] | undefined
+}
+
+export interface LogRoom {
+  /** What the disk of the log lacks for a larger state. The member is cramped if it is positive. */
+  readonly lackBytes: number
+  /** Whether the chunks are on that disk too. */
+  readonly isShared: boolean
 }
 
 export interface StateRoom {
@@ -89,6 +100,8 @@ export interface HostSettings {
   readonly initial: MemberSettings
   /** The limit on the data of all inline objects. */
   readonly shareBytes: number
+  /** The setting `max-state`. */
+  readonly stateBytesMax: number
   readonly repairBytesPerSecond: number
   readonly scrubIntervalMs: number
   /** The setting `restore-points`, or null if the cluster has none. */
@@ -101,6 +114,7 @@ export interface Host {
   readonly notes: Notes
   view(): ClusterView
   stateRoom(): StateRoom
+  logRoom(): LogRoom
   settings(): HostSettings
   /**
    * Resolves when this node has applied every change that was acknowledged before the call. Rejects

@@ -5,7 +5,7 @@
 
 import { Semaphore } from '../base/semaphore.ts'
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
-import { admitChange } from './admission.ts'
+import { admitChange, refuseHopeless } from './admission.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
   type BlobFields,
@@ -207,6 +207,9 @@ export class ObjectStore {
         : failureOf(request.condition, catalog.summary(request.bucket, request.key)),
     )
     requireDone(failure ?? 'done')
+    await this.host.read((catalog) =>
+      refuseHopeless(this.host, catalog, request, payload.size ?? 0),
+    )
     const commit = async (written: BlobFields): Promise<Content> => {
       const content = contentOf()
       await this.change(caller, { type: 'putBlob', ...request, content, ...written })

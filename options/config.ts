@@ -6,7 +6,7 @@
  */
 
 import { UsageError } from '../base/command-error.ts'
-import { parseRetention, RETENTION_RULE } from '../base/retention.ts'
+import { parseRetention, portableRetention, RETENTION_RULE } from '../base/retention.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
 import { parseHostPort, parseNodeUrl } from './addresses.ts'
 import {
@@ -365,7 +365,7 @@ const OPTIONS = {
   objectsDir: {
     flag: 'objects-dir',
     ...text('DIR'),
-    help: 'folder for the data of files; without it objects.d in the data directory',
+    help: 'folder for the data of files, and for restore points, which hold all keys and secrets unencrypted; without it objects.d in the data directory',
   },
   zone: {
     flag: 'zone',
@@ -403,7 +403,7 @@ const OPTIONS = {
     read: (given: string) => {
       const isOn = SWITCH.read(given)
       if (isOn !== null) return isOn ? RESTORE_POINTS : 'off'
-      return parseRetention(given) && given.replaceAll(' ', '')
+      return parseRetention(given) && portableRetention(given).replaceAll(' ', '')
     },
     absent: 'off' as string,
     help: 'how often restore points are taken, and for how long they are kept; or off',

@@ -20,12 +20,29 @@ export interface PointInfo {
   readonly size: number
 }
 
+/** Returns the name by which an operator knows a point that has no snapshot, and so no number. */
+export function holdName(blob: string): string {
+  return `hold-${blob.slice(0, 8)}`
+}
+
 export type Revival = 'same' | 'added' | 'changed'
 
 /** These are requests of FILES_OPERATION, and need the admin role. */
 export interface PointRequests {
   /** Lists the points, the oldest first. */
   points: [object, readonly PointInfo[]]
+  /** Lists the ids of the points that only hold chunks. A node of 0.4.0 lacks it. */
+  holds: [object, readonly string[]]
+  /**
+   * Names the points that other values of `restore-points` and `restore-points-share` would remove:
+   * at once, or when they are a week old. A node of 0.4.0 lacks it.
+   */
+  planPoints: [
+    { readonly schedule?: string | undefined; readonly percent?: number | undefined },
+    Readonly<Record<'atOnce' | 'later', readonly number[]>>,
+  ]
+  /** Ends the warning that a point was evicted. A node of 0.4.0 lacks it. */
+  acknowledgeEviction: [object, null]
   takePoint: [{ readonly reason: string }, PointInfo]
   removePoint: [{ readonly blob: string }, null]
   /**
@@ -50,6 +67,14 @@ export interface PointRequests {
       readonly isMissingOnly: boolean
     },
     readonly Revival[],
+  ]
+  /**
+   * Begins the upload of an object of a backup, whose row is the request's body. `write` and
+   * `commit` follow, as after `create`. A node of 0.4.0 lacks it.
+   */
+  importFile: [
+    { readonly bucket: string; readonly key: string; readonly isMissingOnly: boolean },
+    null,
   ]
   /** Lists a page of the chunks without a reachable copy. */
   lostChunks: [

@@ -6,6 +6,7 @@ import {
   flag,
   hex,
   integer,
+  listOf,
   objectOf,
   optional,
   orNull,
@@ -26,6 +27,7 @@ export type KnownDisk = Checked<typeof isKnownDisk>
 const isContent = objectOf({
   disk: optional(isKnownDisk),
   scrubbed: optional(objectOf({ startedMs: integer(0), after: orNull(text(64)) })),
+  points: optional(listOf(objectOf({ blob: text(64), ms: integer(0) }), Number.POSITIVE_INFINITY)),
 })
 
 /** A damaged file counts as absent, so that the disk is checked as at its first use. */
@@ -54,6 +56,14 @@ export class DiskNotes implements Notes {
 
   set scrubbed(scrubbed: ScrubPosition) {
     this.#save({ ...this.#content, scrubbed })
+  }
+
+  get points(): Notes['points'] {
+    return this.#content.points
+  }
+
+  set points(points: NonNullable<Notes['points']>) {
+    this.#save({ ...this.#content, points })
   }
 
   #save(content: Checked<typeof isContent>): void {

@@ -3,6 +3,7 @@ import type { StatsFs } from 'node:fs'
 import { readdir, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
+import type { LogRoom } from '../../objects/host.ts'
 import { LIMITS } from '../../options/limits.ts'
 
 const MIB = 1024 * 1024
@@ -39,18 +40,22 @@ export class LogReserve {
   readonly #stateSize: () => StateSize
   #sample: { disk: StatsFs; readonly device: number; readonly usedBytes: number } | null = null
   #sampling: Promise<void> | null = null
+  #isShared = true
 
   constructor(directory: string, stateSize: () => StateSize) {
     this.#directory = directory
     this.#stateSize = stateSize
   }
 
-  /** Whether the disk has no room for a larger state. It follows the state between two samples. */
-  get isCramped(): boolean {
-    const disk = this.#sample?.disk
-    if (disk === undefined || !(disk.blocks > 0)) return false
+  /** It follows the state between two samples. */
+  get room(): LogRoom {
+    const [disk, isShared] = [this.#sample?.disk, this.#isShared]
+    if (disk === undefined || !(disk.blocks > 0)) return { lackBytes: 0, isShared }
     const marginBytes = Math.min(CRAMPED_MARGIN_BYTES_MAX, 2 * spareBytesOf(disk))
-    return disk.bavail * disk.bsize < this.#unusedBytes(disk, 0) + marginBytes
+    return {
+      lackBytes: this.#unusedBytes(disk, 0) + marginBytes - disk.bavail * disk.bsize,
+      isShared,
+    }
   }
 
   /**
@@ -62,7 +67,8 @@ export class LogReserve {
     const sample = this.#sample
     const isPooled = disk.type === sample?.disk.type && POOLED_TYPES.includes(disk.type >>> 0)
     if (sample?.device === device) sample.disk = disk
-    else if (sample !== null && !isPooled) return 0
+    this.#isShared = sample === null || sample.device === device || isPooled
+    if (!this.#isShared) return 0
     const { bytesMax, historyBytes } = this.#stateSize()
     const growthBytes = Math.min(
       diskBytesFor(bytesMax, historyBytes),

@@ -140,7 +140,8 @@ export class MarkedDisk implements ChunkDisk {
       return { sizeBytes: 0, roomBytes: 2 ** 50 }
     const reserved =
       (await this.#reserve.bytesOn(disk, this.#device)) + (isAppState ? 0 : spareBytesOf(disk))
-    return { sizeBytes, roomBytes: Math.max(0, disk.bavail * disk.bsize - reserved) }
+    const leftBytes = disk.bavail * disk.bsize - reserved
+    return { sizeBytes, roomBytes: Math.max(0, leftBytes), lackBytes: Math.max(0, -leftBytes) }
   }
 }
 

@@ -8,6 +8,7 @@ import type {
   ClusterView,
   Host,
   HostSettings,
+  LogRoom,
   Notes,
   StateRoom,
 } from '../../objects/host.ts'
@@ -49,7 +50,7 @@ export interface NodeHostParts {
   readonly options: NodeOptions
   readonly disk: ChunkDisk
   readonly notes: Notes
-  readonly isCramped: () => boolean
+  readonly logRoom: () => LogRoom
   readonly keysFingerprint: Host['keysFingerprint']
   readonly calls: MemberCalls
   readonly view: () => ClusterView
@@ -92,6 +93,7 @@ export class NodeHost implements Host {
         (awayMs === DEFAULT_AWAY_MS ? GONE_MS : awayMs),
       initial: { ...(zone !== null && { zone }), ...(capacity !== null && { capacity }) },
       shareBytes: Math.floor(maxStateOf(settings) / INLINE_SHARE),
+      stateBytesMax: maxStateOf(settings),
       repairBytesPerSecond: options.repairBytesPerSecond,
       scrubIntervalMs: options.scrubIntervalMs,
       restorePoints: typeof settings.restorePoints === 'string' ? settings.restorePoints : null,
@@ -100,9 +102,17 @@ export class NodeHost implements Host {
   }
 
   stateRoom(): StateRoom {
-    const { runtime, isCramped } = this.#parts
+    const { runtime } = this.#parts
     const { bytes = 0, bytesMax = 0 } = runtime.replica?.quota.size ?? {}
-    return { freeBytes: bytesMax - bytes, isCramped: isCramped(), isLogFull: runtime.isLogFull }
+    return {
+      freeBytes: bytesMax - bytes,
+      isCramped: this.logRoom().lackBytes > 0,
+      isLogFull: runtime.isLogFull,
+    }
+  }
+
+  logRoom(): LogRoom {
+    return this.#parts.logRoom()
   }
 
   async catchUpDurably(): Promise<void> {

@@ -41,7 +41,7 @@ const ENDPOINT_PROTOCOL = 'raft-p2p/s3-endpoint'
 const RESERVE_TICKS = 3
 const REMOVALS = ['leave', 'members.remove', 'members.replace']
 
-interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls' | 'notes' | 'isCramped'> {
+interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls' | 'notes' | 'logRoom'> {
   readonly node: StreamingNode
   readonly directory: string
   readonly meter: S3Meter
@@ -86,7 +86,7 @@ export class NodeObjects implements Feature {
       calls: this.#calls,
       notes,
       disk: new MarkedDisk({ directory, objectsDir }, notes, this.#reserve),
-      isCramped: () => this.#reserve.isCramped,
+      logRoom: () => this.#reserve.room,
     })
     this.#store = new ObjectStore(this.#host)
     this.#schedule = new PointSchedule(this.#store)
@@ -163,7 +163,8 @@ export class NodeObjects implements Feature {
     const isUsed = this.#catalog?.has(KEYS.store) || this.#catalog?.has(KEYS.era)
     if (!isUsed && (zone ?? capacity ?? objectsDir) === null) return
     this.#upkeep ??= runUpkeep(this.#store)
-    if (this.#ticks++ % RESERVE_TICKS === 0 || this.#reserve.isCramped) void this.#reserve.refresh()
+    if (this.#ticks++ % RESERVE_TICKS === 0 || this.#reserve.room.lackBytes > 0)
+      void this.#reserve.refresh()
     if (!this.#hasComparedFlags && this.#parts.runtime.readiness().ready) this.#warnOfOverruled()
   }
 

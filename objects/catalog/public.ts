@@ -51,6 +51,10 @@ export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
   return WORKERD_PREFIXES.some((one) => path.key.startsWith(one)) || isAppInternal(catalog, path)
 }
 
+export function isDatabaseFile(key: string): boolean {
+  return key.startsWith(WORKERD_PREFIXES[1])
+}
+
 export function isInstanceRecord({ bucket, key }: ObjectPath): boolean {
   return bucket.startsWith(APP_BUCKET_PREFIX) && key.startsWith(WORKERD_PREFIXES[0])
 }

@@ -218,7 +218,10 @@ export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
    * a capacity, so that an upgrade moves no data.
    */
   readonly isWeighted?: boolean
-  /** When a restore point was last removed to make room, by the leader's wall clock. */
+  /**
+   * When a restore point was last removed to make room, by the leader's wall clock. It is 0 once
+   * that is acknowledged.
+   */
   readonly evictedMs?: number
 }
 

@@ -15,7 +15,7 @@ import { BATCH_MAX } from '../catalog/changes.ts'
 import { CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
-import { type ChunkFile, checked, OwnCopies } from './own-copies.ts'
+import { type ChunkFile, checked, type MemberRoom, OwnCopies } from './own-copies.ts'
 import { Pins } from './pins.ts'
 import { type Layout, reachableIds } from './placement.ts'
 import { ranked } from './ranking.ts'
@@ -82,6 +82,11 @@ export class Copies {
   /** Whether the member answers that it has its copies (`OwnCopies.isConfirmed`). */
   isConfirmed(member: number): Promise<boolean> {
     return this.#query<boolean>(member, { type: 'confirm' }).catch(() => false)
+  }
+
+  /** Returns null if the member does not answer, as one of 0.4.0. */
+  roomOn(member: number): Promise<MemberRoom | null> {
+    return this.#query<MemberRoom>(member, { type: 'room' }).catch(() => null)
   }
 
   /** Whether the member is still sending a copy of a new chunk. */
@@ -194,6 +199,7 @@ export class Copies {
     if (isSending(head)) return [...this.#sending].some(({ name }) => name === head.name)
     const type = isObject(head) && head.type
     if (type === 'confirm') return this.own.disk.examineAnew().then(() => this.own.isConfirmed)
+    if (type === 'room') return this.own.room()
     if (type === 'sync') return host.catchUpDurably()
     if (type === 'accept') return this.own.disk.accept()
     throw new Error('a request for chunks is malformed; run the same version on all members')

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib'
 import { mark } from '../../base/pure/marks.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { type Chunk, isChunkName } from '../catalog/records.ts'
-import type { Host } from '../host.ts'
+import type { Host, LogRoom } from '../host.ts'
 import { isDiskFull } from './chunk-files.ts'
 import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
 
@@ -23,6 +23,14 @@ const SHARDS = 256
 export interface ChunkFile extends Pick<Chunk, 'name' | 'size' | 'crc'> {
   readonly store: string
   readonly isAppState?: boolean
+}
+
+export interface MemberRoom {
+  /** What chunks may still take. It is negative if the member is beyond its limit. */
+  readonly bytes: number
+  /** How long ago a chunk last found no room. */
+  readonly refusedMsAgo: number | null
+  readonly log: LogRoom
 }
 
 /** The chunks are spread over 256 folders, the *shards*, by the first two digits of their names. */
@@ -56,6 +64,21 @@ export class OwnCopies {
   /** Whether, as far as this node can tell, it has every copy that the catalog lists for it. */
   get isConfirmed(): boolean {
     return this.comparedGeneration === this.disk.generation && this.suspects.size === 0
+  }
+
+  async room(): Promise<MemberRoom> {
+    const host = this.#host
+    const { self } = host.view()
+    const { roomBytes = 0, lackBytes = 0 } = this.disk.space ?? {}
+    const leftBytes = await host.read((catalog) => {
+      const { capacity } = catalog.member(self)
+      return typeof capacity === 'number' ? capacity - catalog.bytesOn(self) : roomBytes
+    })
+    return {
+      bytes: Math.min(leftBytes, roomBytes - lackBytes),
+      refusedMsAgo: Number.isFinite(this.refusedMs) ? host.nowMs() - this.refusedMs : null,
+      log: host.logRoom(),
+    }
   }
 
   /** The caller has checked the bytes. */

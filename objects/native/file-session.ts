@@ -85,6 +85,8 @@ const FIELDS = {
   start: ['a number of bytes', (value: unknown) => value === undefined || integer(0)(value)],
   md5: ['an MD5 in hex', hex(32)],
   reason: ['text of 1 to 200 characters', (value: unknown) => text(200)(value) && value !== ''],
+  schedule: ['a value of restore-points', optional(text(200))],
+  percent: ['a whole number from 1 to 100', optional(integer(1, 100))],
   blob: ['24 hex digits', isId],
   chunk: ['the name of a chunk', isChunkName],
   step: ['begin, taken or renew', oneOf(['begin', 'taken', 'renew'])],
@@ -127,6 +129,10 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   setLayout: ['members', 'settings'],
   acceptDisk: ['member'],
   points: [],
+  holds: [],
+  acknowledgeEviction: [],
+  planPoints: ['schedule', 'percent'],
+  importFile: ['bucket', 'key', 'isMissingOnly'],
   takePoint: ['reason'],
   removePoint: ['blob'],
   holdPoint: ['blob', 'step'],
@@ -308,6 +314,8 @@ export class FileSession {
         return setLayout(host, request.members.map(memberIdOf), request.settings)
       case 'acceptDisk':
         return acceptDisk(store, memberIdOf(request.member))
+      case 'importFile':
+        return this.#begin(await this.#points.beginImport(request, body))
       default:
         return this.#points.run(request as PointRequest, body)
     }

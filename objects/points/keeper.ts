@@ -1,59 +1,70 @@
 /**
  * On the leader, removes the points that have expired or must make room, and releases their blobs.
  */
-import { parseRetention, retained } from '../../base/retention.ts'
-import { POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
+import { holdName, POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
 import type { PointsStatus } from '../../protocol/status.ts'
-import { catalogBytesMax, crampedOf, isQuorumCramped } from '../admission.ts'
+import { bytesOfPoints, crampedOf } from '../admission.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { isNamedBy } from '../catalog/points.ts'
 import { KEYS, type Point } from '../catalog/records.ts'
-import { layoutOf } from '../chunks/placement.ts'
-import { dataThatFits } from '../chunks/ranking.ts'
+import type { Copies } from '../chunks/copies.ts'
+import { type Layout, layoutOf } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'
 import { DAY_MS } from '../upkeep/expiry.ts'
+import { REFUSING_MS } from '../upkeep/member-marks.ts'
+import { fewestOf, holdingsOf } from './holdings.ts'
+import { PointAges, wantedOf } from './retention.ts'
+import { beyondShare, type Shortage, shareBytesOf, shortagesOf } from './shortages.ts'
 import { storedPoints } from './taking.ts'
 
 const UNUSED_MS = 10 * RENEW_MS
-/** Points that were asked for stay for at least this long, unless there are too many. */
-const REQUESTED = { ms: 7 * DAY_MS, countMax: 50 }
 /**
  * A shortage must last this long after the last release, because the members first delete the
  * files and measure their disks. It is longer while garbage waits.
  */
 const SHORTAGE_MS = { min: 5000, max: 60_000 }
+/** After it has measured the points in vain, the keeper rests this many times as long. */
+const REST_FACTOR = 20
 
 export class PointKeeper {
   readonly #host: Host
+  readonly #copies: Pick<Copies, 'roomOn'>
+  readonly #ages: PointAges
   /** For each point, when this node last saw its renewals change. */
   #seen = new Map<string, { readonly renewals: number; readonly atMs: number }>()
   /** The era and the points at the last look at the kept blobs. */
   #released = ''
   #calmMs = 0
+  #evictedMs = Number.NEGATIVE_INFINITY
 
-  constructor(host: Host) {
+  constructor(host: Host, copies: Pick<Copies, 'roomOn'>) {
     this.#host = host
+    this.#copies = copies
+    this.#ages = new PointAges(host)
   }
 
   async run(): Promise<void> {
     const host = this.#host
-    if (!host.view().isLeader) {
-      this.#calmMs = host.nowMs()
-      return
-    }
     const [points, era] = await host.read(
       (catalog) => [catalog.points(), catalog.counter(KEYS.era).count] as const,
     )
-    if (era === 0) return
+    this.#ages.observe(points)
+    if (!host.view().isLeader || era === 0) {
+      this.#calmMs = host.nowMs()
+      // Nobody can renew a point while there is no leader.
+      this.#seen.clear()
+      return
+    }
     const unused = this.#unusedOf(points)
-    const wanted = wantedOf(points, host)
-    for (const { blob, renewals } of unused.filter((one) => !wanted.has(one)))
+    const wanted = wantedOf(points, host.settings().restorePoints, this.#ages.isYoung)
+    const expired = unused.filter((one) => !wanted.has(one))
+    for (const { blob, renewals } of expired)
       await propose(host, { type: 'removePoint', point: blob, renewals })
     const state = `${era} ${points.map(({ from }) => from)}`
     if (state !== this.#released) await this.#releaseBlobs()
     this.#released = state
-    await this.#makeRoom(unused[0] ?? points[0])
+    if (expired.length === 0) await this.#makeRoom(points, unused)
   }
 
   #unusedOf(points: readonly Point[]): Point[] {
@@ -87,69 +98,64 @@ export class PointKeeper {
     }
   }
 
-  async #makeRoom(oldest: Point | undefined): Promise<void> {
+  async #makeRoom(points: readonly Point[], unused: readonly Point[]): Promise<void> {
     const host = this.#host
-    const [shortage, hasGarbage] = await host.read(
-      (catalog) => [shortageOf(host, catalog), catalog.garbage('', 1).length > 0] as const,
-    )
-    if (shortage !== null && oldest !== undefined) {
-      if (host.nowMs() < this.#calmMs + SHORTAGE_MS[hasGarbage ? 'max' : 'min']) return
-      await propose(host, {
-        type: 'removePoint',
-        point: oldest.blob,
-        evictedMs: host.wallClockMs(),
-      })
-      host.warn('the oldest restore point is removed early', shortage)
-    }
-    this.#calmMs = host.nowMs()
+    const { layout, bytes, hasGarbage } = await host.read((catalog) => ({
+      layout: layoutOf(catalog, host),
+      bytes: bytesOfPoints(catalog),
+      hasGarbage: catalog.garbage('', 1).length > 0,
+    }))
+    const { members, store } = layout
+    const isAwaited = members.some((one) => !one.isReachable && !store.away.includes(one.memberId))
+    const canFree = bytes > 0 && !store.isHeld && !isAwaited
+    const shortages = canFree ? await this.#shortages(layout) : []
+    const shareBytes = shareBytesOf(layout, host.settings().pointsPercent)
+    const startMs = host.nowMs()
+    if (shortages.length === 0 && !(canFree && bytes > shareBytes)) this.#calmMs = startMs
+    if (startMs < this.#calmMs + SHORTAGE_MS[hasGarbage ? 'max' : 'min']) return
+    const holdings = await holdingsOf(host, points)
+    const ranked = [...new Set([...unused, ...points])]
+    const plan = [
+      {
+        text: 'the points exceed restore-points-share',
+        going: beyondShare(unused, holdings, shareBytes),
+      },
+      ...shortages.map(({ text, isEndedBy }) => ({
+        text,
+        going: fewestOf(ranked, holdings, isEndedBy),
+      })),
+    ].find(({ going }) => going.length > 0)
+    this.#calmMs = host.nowMs() + (plan ? 0 : REST_FACTOR * (host.nowMs() - startMs))
+    if (plan) await this.#evict(plan.going, plan.text)
   }
-}
 
-function wantedOf(points: readonly Point[], host: Host): Set<Point> {
-  const tiers = parseRetention(host.settings().restorePoints ?? '')
-  const timeOf = ({ stored }: Point): number => stored?.atMs ?? 0
-  const scheduled = points.filter(({ stored }) => tiers !== null && stored?.reason === '')
-  const wanted = retained(scheduled, tiers ?? [], timeOf)
-  const oldest = Math.min(...Array.from(wanted, ({ from }) => from))
-  const others = points
-    .filter((one) => one.stored && !scheduled.includes(one))
-    .slice(-REQUESTED.countMax)
-  for (const one of others)
-    if (one.from > oldest || host.wallClockMs() < timeOf(one) + REQUESTED.ms) wanted.add(one)
-  return wanted
-}
+  async #shortages(layout: Layout): Promise<Shortage[]> {
+    const host = this.#host
+    const marked = [...new Set([...layout.store.full, ...crampedOf(host, layout)])]
+    const rooms = await Promise.all(
+      marked
+        .filter((one) => layout.isSound(one))
+        .map(async (one) => [one, await this.#copies.roomOn(one)] as const),
+    )
+    // A chunk that was refused before the last eviction took effect asks for no further one.
+    const refusalMs = Math.min(REFUSING_MS, host.nowMs() - this.#evictedMs - SHORTAGE_MS.min)
+    return host.read((catalog) => shortagesOf(host, catalog, new Map(rooms), refusalMs))
+  }
 
-function bytesOfPoints(catalog: Catalog): number {
-  return storedPoints(catalog).reduce(
-    (sum, { size }) => sum + size,
-    catalog.counter(KEYS.keptUsage).bytes,
-  )
-}
-
-/**
- * Returns why the points must shrink, or null if they need not, or if that would free nothing now.
- */
-function shortageOf(host: Host, catalog: Catalog): string | null {
-  const [layout, bytes] = [layoutOf(catalog, host), bytesOfPoints(catalog)]
-  const { keepers, store, members } = layout
-  const isAwaited = members.some(
-    ({ memberId, isReachable }) => !isReachable && !store.away.includes(memberId),
-  )
-  if (bytes === 0 || store.isHeld || isAwaited) return null
-  const copies = Math.min(layout.copiesWanted(), keepers.length)
-  if (keepers.filter((one) => !store.full.includes(one)).length < copies)
-    return 'the disks are full'
-  const isStateFull =
-    catalog.table.bytes >= catalogBytesMax(host, catalog) ||
-    isQuorumCramped(layout, crampedOf(host, layout))
-  if (isStateFull && catalog.has(KEYS.keptUsage)) return 'the state has no room for metadata'
-  const capacity = dataThatFits(
-    keepers.map((one) => layout.capacityOf(one) ?? Number.POSITIVE_INFINITY),
-    copies,
-  )
-  return bytes > (capacity * host.settings().pointsPercent) / 100
-    ? 'the points exceed restore-points-share'
-    : null
+  async #evict(points: readonly Point[], why: string): Promise<void> {
+    const host = this.#host
+    const names: (number | string)[] = []
+    for (const { blob: point, renewals, stored } of points) {
+      const evictedMs = host.wallClockMs()
+      // The plan does not hold any more if one of its points has come into use.
+      if ((await propose(host, { type: 'removePoint', point, renewals, evictedMs })) !== 'done')
+        break
+      names.push(stored?.id ?? holdName(point))
+      this.#evictedMs = host.nowMs()
+    }
+    if (names.length > 0)
+      host.warn('restore points are removed early', `${names.join(', ')}: ${why}`)
+  }
 }
 
 export function pointsStatusOf(host: Host, catalog: Catalog): { points?: PointsStatus } {

@@ -3,6 +3,8 @@ import { crc32 } from 'node:zlib'
 import { Semaphore } from '../../base/semaphore.ts'
 import { ByteReader, orNull } from '../../protocol/bytes.ts'
 import type { PointRequests, Revival } from '../../protocol/points.ts'
+import { catalogBytesMax } from '../admission.ts'
+import { isAvailable } from '../catalog/blobs.ts'
 import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
 import type { ObjectPath } from '../catalog/objects.ts'
 import {
@@ -18,12 +20,15 @@ import { Spreader } from '../chunks/spreader.ts'
 import { invalid, ObjectError } from '../errors.ts'
 import { type Caller, propose } from '../host.ts'
 import { requireLevel } from '../native/layout-requests.ts'
-import type { ObjectStore } from '../store.ts'
+import { PiecewiseUpload } from '../native/pieces.ts'
+import type { ObjectStore, PutRequest } from '../store.ts'
+import { importObject } from './importing.ts'
+import { planPoints } from './retention.ts'
 import { changePoint, pointGone, storedPoints, takePoint } from './taking.ts'
 
 export type PointRequest = {
   [Type in keyof PointRequests]: { readonly type: Type } & PointRequests[Type][0]
-}[keyof PointRequests]
+}[Exclude<keyof PointRequests, 'importFile'>]
 
 const PAGE_CHUNKS = 2000
 const REVIVALS_MAX = 64
@@ -46,6 +51,18 @@ export class PointSession {
     switch (request.type) {
       case 'points':
         return host.read(storedPoints)
+      case 'holds':
+        return host.read((catalog) =>
+          catalog.points().flatMap((one) => (one.stored ? [] : one.blob)),
+        )
+      case 'planPoints':
+        return planPoints(host, request)
+      case 'acknowledgeEviction': {
+        // At feature level 4, only the removal of a point can set that time.
+        const point = host.randomId()
+        await changePoint(host, { type: 'beginPoint', point })
+        return changePoint(host, { type: 'removePoint', point, evictedMs: 0 })
+      }
       case 'takePoint':
         return takePoint(this.#store, request.reason)
       case 'removePoint':
@@ -97,6 +114,19 @@ export class PointSession {
     }
   }
 
+  async beginImport(
+    { bucket, key, isMissingOnly }: PointRequests['importFile'][0],
+    row: Uint8Array,
+  ): Promise<PiecewiseUpload> {
+    requireLevel(this.#store.host)
+    const old = objectIn(row, key)
+    const request = putOf({ bucket, key }, old, isMissingOnly)
+    if (!isMissingOnly) await this.#makeWay({ bucket, key }, old)
+    return new PiecewiseUpload({ key, size: old.size }, ({ bytes }) =>
+      importObject(this.#store, this.#caller, request, { old, bytes }),
+    )
+  }
+
   #find(
     name: string,
   ): Promise<{ layout: ReturnType<typeof layoutOf>; file: Chunk & { store: string } }> {
@@ -125,15 +155,18 @@ export class PointSession {
       .settled
   }
 
-  #reviveAll(request: PointRequests['reviveFiles'][0], rows: ByteReader): Promise<Revival[]> {
+  async #reviveAll(request: PointRequests['reviveFiles'][0], rows: ByteReader): Promise<Revival[]> {
     const { bucket, keys, isDryRun, isMissingOnly } = request
-    const objects = keys.map((key) => {
-      const row = orNull(() => rows.bytes())
-      const object = row && isContent(headOf(row)) && orNull(() => decodeObject(row))
-      if (!object || !isAttributes(object.attributes))
-        throw invalid('the row of a key', 'that of an object', key)
-      return [key, object] as const
-    })
+    const objects = keys.map(
+      (key) =>
+        [
+          key,
+          objectIn(
+            orNull(() => rows.bytes()),
+            key,
+          ),
+        ] as const,
+    )
     const workers = new Semaphore(REVIVALS_MAX)
     const revive = async (key: string, old: StoredObject): Promise<Revival> => {
       const present = await this.#store.host.read((catalog) => catalog.object(bucket, key))
@@ -142,17 +175,35 @@ export class PointSession {
       if (!isDryRun) await this.#revive({ bucket, key }, old, isMissingOnly)
       return present === null ? 'added' : 'changed'
     }
-    return Promise.all(objects.map(([key, old]) => workers.run(() => revive(key, old))))
+    const revivals = objects.map(([key, old]) => workers.run(() => revive(key, old)))
+    // No write may go on after the answer, also if that is an error.
+    await Promise.allSettled(revivals)
+    return Promise.all(revivals)
+  }
+
+  /**
+   * A full catalog refuses even a smaller object in place of a larger, so that is deleted first.
+   */
+  async #makeWay({ bucket, key }: ObjectPath, old: StoredObject): Promise<void> {
+    const { host } = this.#store
+    const present = await host.read((catalog) =>
+      catalog.table.bytes < catalogBytesMax(host, catalog) ? null : catalog.object(bucket, key),
+    )
+    const sizeOf = (one: StoredObject): number => one.inline.length + described(one).length
+    if (present === null || sizeOf(present) <= sizeOf(old)) return
+    await this.#store.change(this.#caller, {
+      type: 'delete',
+      bucket,
+      objects: [{ key, condition: {} }],
+    })
   }
 
   async #revive(path: ObjectPath, old: StoredObject, isMissingOnly: boolean): Promise<void> {
-    const content = isContent.pick(old)
-    const request = {
-      ...path,
-      attributes: old.attributes,
-      condition: isMissingOnly ? { noneMatch: ['*'] } : {},
-    }
+    const [content, request] = [isContent.pick(old), putOf(path, old, isMissingOnly)]
     const extents = old.extents.filter(({ size }) => size > 0)
+    if (await this.#store.host.read((catalog) => extents.some((one) => !isAvailable(catalog, one))))
+      throw pointGone()
+    if (!isMissingOnly) await this.#makeWay(path, old)
     const written =
       extents.length > 0
         ? this.#store.change(this.#caller, { type: 'revive', ...request, content, extents })
@@ -165,6 +216,16 @@ export class PointSession {
       if (error.code !== 'PreconditionFailed') throw error
     })
   }
+}
+
+function objectIn(row: Uint8Array | null, key: string): StoredObject {
+  const object = row && isContent(headOf(row)) && orNull(() => decodeObject(row))
+  if (object && isAttributes(object.attributes)) return object
+  throw invalid('the row of a key', 'that of an object', key)
+}
+
+function putOf(path: ObjectPath, { attributes }: StoredObject, isMissingOnly: boolean): PutRequest {
+  return { ...path, attributes, condition: isMissingOnly ? { noneMatch: ['*'] } : {} }
 }
 
 function described({ size, etag, modifiedMs, attributes }: StoredObject): string {

@@ -21,11 +21,11 @@ import { type Host, propose } from '../host.ts'
 const LEAVING_MS_MAX = 60_000
 
 /** A smaller change of a disk's size is not reported, because pooled file systems vary in size. */
-const SIZE_TOLERANCE = 0.1
+export const SIZE_TOLERANCE = 0.1
 /** The mark `full` ends only with this much room, because each change of it causes a review. */
 const REFILL = { share: 0.01, bytesMin: 4 * CHUNK_BYTES, bytesMax: 1024 ** 3 }
 
-const REFUSING_MS = 10_000
+export const REFUSING_MS = 10_000
 
 interface News {
   readonly initial: MemberSettings

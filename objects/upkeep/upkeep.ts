@@ -29,7 +29,7 @@ export async function runUpkeep({ host, copies, transfers }: ObjectStore): Promi
   const throttle = new Throttle(host)
   const { disk } = copies.own
   const marks = new MemberMarks(host, copies.own)
-  const points = new PointKeeper(host)
+  const points = new PointKeeper(host, copies)
   const asMember =
     (work: (store: StoreRecord | null) => Promise<void> | null) => async (): Promise<void> => {
       if (host.view().self === 0 || host.settings().featureLevel < OBJECTS_LEVEL) return

@@ -98,6 +98,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/catalog/catalog.ts#decodeObject': "the catalog's own rows: unit/objects/catalog.test.ts",
   'objects/catalog/points.ts#isNamedBy': 'compares numbers',
   'objects/catalog/public.ts#isAppState': 'looks at the catalog',
+  'objects/catalog/public.ts#isDatabaseFile': 'compares prefixes',
   'objects/catalog/public.ts#isInstanceRecord': 'compares prefixes',
   'functions/workerd/binary.ts#findWorkerd': 'looks for a package',
   'functions/workerd/cluster/sleep.ts': 'digits that have matched a pattern',

@@ -14,7 +14,8 @@ import type { Runtime } from '../../../node/runtime/runtime.ts'
 import type { SimProcess } from '../../../node/testing/sim-machine.ts'
 import { MemberStreams } from '../../../node/transport/member-streams.ts'
 import type { Transport } from '../../../node/transport/transport.ts'
-import { ID_DIGITS } from '../../../objects/catalog/records.ts'
+import { type Change, decodeChange } from '../../../objects/catalog/changes.ts'
+import { ID_DIGITS, KEYS } from '../../../objects/catalog/records.ts'
 import { clusterError } from '../../../objects/errors.ts'
 import type { ChunkDisk, Notes } from '../../../objects/host.ts'
 import { ObjectStore } from '../../../objects/store.ts'
@@ -26,6 +27,7 @@ import { errorBody } from '../../../protocol/protocol.ts'
 import { App } from '../apps/app.ts'
 import { pause } from '../apps/app-context.ts'
 import type { BusyWorld } from '../busy-cluster.ts'
+import { wrong } from '../failure.ts'
 
 export type ObjectOptions = Pick<
   NodeOptions,
@@ -52,11 +54,15 @@ class SimHost extends NodeHost {
   latePpm = 0
   /** The number of writes that are held back, or not answered since. */
   lateWrites = 0
+  /** How far the wall clock is ahead. */
+  aheadMs = 0
   readonly #world: BusyWorld
+  readonly #runtime: Runtime
 
   constructor(parts: NodeHostParts, world: BusyWorld) {
     super(parts)
     this.#world = world
+    this.#runtime = parts.runtime
   }
 
   override randomId(): string {
@@ -64,7 +70,28 @@ class SimHost extends NodeHost {
     return dice.pick(SHARDS) + dice.hex(ID_DIGITS - 2)
   }
 
+  override wallClockMs(): number {
+    return super.wallClockMs() + this.aheadMs
+  }
+
+  /** No run lasts for a week, so the keeper may remove a stored point only to free files. */
+  #checkRemoval({ point, renewals, evictedMs }: Change<'removePoint'>): void {
+    const catalog = this.#runtime.replica?.keyHistory?.catalog
+    if (evictedMs === undefined) {
+      if (renewals !== undefined && catalog?.point(point)?.stored)
+        wrong('point', `point ${point} expires early`)
+    } else if (catalog?.counter(KEYS.keptUsage).bytes === 0)
+      wrong('point', `point ${point} is evicted, although points keep no file`)
+  }
+
   override write(operation: Uint8Array): Promise<Uint8Array> {
+    const change = decodeChange(operation)?.head
+    try {
+      if (change?.type === 'removePoint') this.#checkRemoval(change)
+    } catch (error) {
+      // The upkeep would take a rejection for a passing fault.
+      this.#world.failed(error)
+    }
     const { dice, count } = this.#world
     if (!dice.chance(this.latePpm)) return super.write(operation)
     this.lateWrites++
@@ -127,7 +154,7 @@ export class ObjectNode {
           clusterViewOf(process.runtime as Runtime, process.identity.record, transport.links),
         notes,
         keysFingerprint: async () => '',
-        isCramped: () => false,
+        logRoom: () => ({ lackBytes: 0, isShared: false }),
         log: warn as Log,
       },
       world,

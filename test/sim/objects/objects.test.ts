@@ -30,6 +30,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 6, troubles: ['zones', 'new member', 'drain', 'replaced disk'] },
   { seed: 1, troubles: ['restore points', 'backups', 'flipped bits'] },
   { seed: 2, troubles: ['restore points', 'backups', 'kill of the leader', 'removal', 'restore'] },
+  { seed: 3, troubles: ['restore points', 'backups', 'wrong clocks', 'full disk'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length

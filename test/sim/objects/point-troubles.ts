@@ -9,6 +9,7 @@ import { ObjectError } from '../../../objects/errors.ts'
 import { propose } from '../../../objects/host.ts'
 import { PointSession } from '../../../objects/points/requests.ts'
 import { takePoint } from '../../../objects/points/taking.ts'
+import { DAY_MS } from '../../../objects/upkeep/expiry.ts'
 import { pause } from '../apps/app-context.ts'
 import type { ObjectNode } from './object-node.ts'
 import { chunksOf } from './oracle.ts'
@@ -48,6 +49,18 @@ export const POINT_TROUBLES: Readonly<Record<string, Trouble>> = {
         })
         if (wasDeleted) count('a deleted object is revived')
       }
+    }),
+
+  /** The wall clocks are days or years ahead, also while points are taken. */
+  'wrong clocks': (site) =>
+    repeat(site, async () => {
+      const { dice, count } = site.world
+      const hosts = site.nodes.map(({ host }) => host)
+      await pause(dice.between(1, 3000))
+      for (const host of hosts) host.aheadMs = dice.pick([8, 3650]) * DAY_MS
+      await pause(8000)
+      for (const host of hosts) host.aheadMs = 0
+      count('the clocks were wrong')
     }),
 
   /** A backup holds a point without a stored snapshot, and may be slow between its steps. */

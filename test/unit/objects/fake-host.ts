@@ -28,6 +28,7 @@ export class FakeHost implements Host {
     restorePoints: null,
     pointsPercent: 50,
     shareBytes: 2 ** 20,
+    stateBytesMax: 2 ** 22,
     repairBytesPerSecond: 2 ** 20,
     scrubIntervalMs: 2 ** 40,
   }
@@ -88,6 +89,8 @@ export class FakeHost implements Host {
   settings(): HostSettings {
     return this.limits
   }
+
+  logRoom = () => ({ lackBytes: 0, isShared: false })
 
   keysFingerprint = async () => ''
 

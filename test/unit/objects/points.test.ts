@@ -4,14 +4,18 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Dice } from '../../../node/testing/dice.ts'
+import { refuseHopeless } from '../../../objects/admission.ts'
 import { type Change, decodeOutcomes, encodeChange } from '../../../objects/catalog/changes.ts'
 import { blobOf, KEYS } from '../../../objects/catalog/records.ts'
+import type { MemberRoom } from '../../../objects/chunks/own-copies.ts'
 import { PointKeeper } from '../../../objects/points/keeper.ts'
 import { storedPoints } from '../../../objects/points/taking.ts'
 import { SEED } from '../../support/seed.ts'
 import { FakeHost } from './fake-host.ts'
+import { beginBlob, createBucket, deleteFile, putFile } from './point-changes.ts'
 
 const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
 const OBJECT = {
   bucket: 'bucket',
   condition: {},
@@ -21,17 +25,8 @@ const OBJECT = {
 
 function start() {
   const host = new FakeHost()
-  host.change({
-    type: 'createBucket',
-    bucket: 'bucket',
-    store: host.randomId(),
-    createdMs: 0,
-    settings: {},
-  })
-  const newBlob = (id = host.randomId()) => {
-    host.change({ type: 'beginBlob', blob: id, writer: 1 })
-    return { id, chunks: [{ crc: 0, holders: [1] }] }
-  }
+  createBucket(host)
+  const newBlob = () => beginBlob(host)
   const take = (reason = '') => {
     const blob = newBlob()
     host.change({ type: 'beginPoint', point: blob.id })
@@ -43,13 +38,18 @@ function start() {
     })
     return blob.id
   }
-  const keeper = new PointKeeper(host)
+  const rooms = new Map<number, MemberRoom>()
+  const copies = { roomOn: async (member: number) => rooms.get(member) ?? null }
+  let keeper = new PointKeeper(host, copies)
+  const restart = () => {
+    keeper = new PointKeeper(host, copies)
+  }
   const idsAfter = async (ms: number) => {
     await host.run(ms)
     await Promise.all([keeper.run(), host.run(1)])
     return storedPoints(host.catalog).map(({ id }) => id)
   }
-  return { host, newBlob, take, idsAfter }
+  return { host, newBlob, take, idsAfter, rooms, restart }
 }
 
 for (const revives of [false, true]) {
@@ -118,9 +118,11 @@ test('the schedule keeps its periods, also when the clock jumps ten years', asyn
 
 test('a point in use outlasts its time, and an abandoned backup expires', async () => {
   const { host, take, idsAfter } = start()
-  host.change({ type: 'renewPoint', point: take('on request'), isTaken: false })
+  const point = take('on request')
+  await idsAfter(0)
+  await host.run(8 * DAY_MS)
+  host.change({ type: 'renewPoint', point, isTaken: false })
   host.change({ type: 'beginPoint', point: host.randomId() })
-  host.wallMs += 8 * 24 * HOUR_MS
   assert.equal(
     [await idsAfter(0), await idsAfter(590_000), host.catalog.points().length],
     [[1], [1], 2],
@@ -128,23 +130,167 @@ test('a point in use outlasts its time, and an abandoned backup expires', async 
   assert.equal([await idsAfter(10_000), host.catalog.points()], [[], []])
 })
 
-test('full disks take one point at a time, and none while a member is awaited', async () => {
-  const { host, take, idsAfter } = start()
-  for (const reason of 'abc') take(reason)
-  host.change({ type: 'mark', member: 1, mark: 'full', isSet: true })
-  assert.equal(
-    [await idsAfter(6000), await idsAfter(6000)],
-    [
-      [2, 3],
-      [2, 3],
-    ],
-  )
-  assert.equal(host.warnings, ['the oldest restore point is removed early: the disks are full'])
+test('a requested point stays for a week of running time, whatever the wall clock says', async () => {
+  const { host, take, idsAfter, restart } = start()
+  take('on request')
+  host.wallMs += 8 * DAY_MS
+  take('while the clock is ahead')
+  assert.equal(await idsAfter(8000), [1, 2])
+  for (let day = 1; day <= 7; day++) {
+    host.cluster = { ...host.cluster, isLeader: day % 2 === 1 }
+    host.wallMs = (day % 3) * 3650 * DAY_MS
+    assert.equal(await idsAfter(DAY_MS), day < 7 ? [1, 2] : [])
+    restart()
+  }
+})
+
+/** Three members of 100 MB. Points 2 and 3 keep a file of 5 MB, and point 4 keeps another. */
+function withDeletedFiles(holders = [1, 2, 3]) {
+  const world = start()
+  const { host, take, rooms } = world
+  const members = [1, 2, 3]
   host.cluster = {
     ...host.cluster,
-    members: [...host.cluster.members, { memberId: 2, isReachable: false }],
+    members: members.map((memberId) => ({ memberId, isReachable: true, isVoter: true })),
   }
-  assert.equal(await idsAfter(100_000), [2, 3])
+  const describe = (members: number[], fields: Change<'describeMembers'>['fields']) =>
+    host.change({ type: 'describeMembers', members, fields })
+  describe(members, { capacity: 100e6 })
+  take('1')
+  for (const reasons of ['23', '4']) {
+    putFile(host, 'file', 5e6, holders)
+    for (const reason of reasons) take(reason)
+    deleteFile(host, 'file')
+  }
+  const setRoom = (member: number, room: Partial<MemberRoom>) =>
+    rooms.set(member, { bytes: 0, refusedMsAgo: null, log: host.logRoom(), ...room })
+  const fill = (full: number[], room: Partial<MemberRoom> = {}) => {
+    for (const member of full) {
+      host.change({ type: 'mark', member, mark: 'full', isSet: true })
+      setRoom(member, room)
+    }
+  }
+  const cramp = (log: MemberRoom['log']) => {
+    describe([2, 3], { isCramped: true })
+    for (const member of [2, 3]) setRoom(member, { log })
+  }
+  return { ...world, describe, fill, cramp }
+}
+
+type Situation = readonly [
+  name: string,
+  staying: number[],
+  arrange: (world: ReturnType<typeof withDeletedFiles>) => unknown,
+  holders?: number[],
+]
+const ALL = [1, 2, 3, 4]
+const SITUATIONS: readonly Situation[] = [
+  ['one full member of three', ALL, ({ fill }) => fill([3])],
+  ['one small member of three', ALL, ({ describe }) => describe([3], { capacity: 12e6 })],
+  ['two full members', [1, 4], ({ fill }) => fill([2, 3])],
+  ['two full members of 0.4.0', [1, 4], ({ fill, rooms }) => [fill([2, 3]), rooms.clear()]],
+  ['full members without a kept copy', ALL, ({ fill }) => fill([2, 3]), [1]],
+  ['marked members that have room again', ALL, ({ fill }) => fill([2, 3], { bytes: 5e6 })],
+  ['a refused upload', [1, 4], ({ fill }) => fill([2, 3], { bytes: 5e6, refusedMsAgo: 6000 })],
+  ['members 6 MB beyond their limit', [1], ({ fill }) => fill([2, 3], { bytes: -6e6 })],
+  ['members 60 MB beyond their limit', ALL, ({ fill }) => fill([2, 3], { bytes: -60e6 })],
+  [
+    'a full and a failed disk',
+    [1, 4],
+    ({ fill, describe }) => [fill([3]), describe([2], { fault: 'EIO' })],
+  ],
+  [
+    'a full zone that a bucket requires',
+    [1, 4],
+    ({ host, fill, describe }) => {
+      describe([1, 2], { zone: 'a' })
+      describe([3], { zone: 'b' })
+      host.change({ type: 'configureBucket', bucket: 'bucket', settings: { zonesMin: 2 } })
+      fill([3])
+    },
+  ],
+  [
+    'full members while another is awaited',
+    ALL,
+    ({ host, fill }) => {
+      fill([2, 3])
+      host.cluster = {
+        ...host.cluster,
+        members: [...host.cluster.members, { memberId: 4, isReachable: false }],
+      }
+    },
+  ],
+  [
+    'full members during an undo',
+    [1, 2, 3],
+    ({ host, fill }) => {
+      fill([2, 3])
+      host.change({
+        type: 'renewPoint',
+        point: `${host.catalog.points()[1]?.blob}`,
+        isTaken: false,
+      })
+    },
+  ],
+  [
+    'cramped logs beside the chunks',
+    [1, 4],
+    ({ cramp }) => cramp({ lackBytes: 1e6, isShared: true }),
+  ],
+  ['cramped logs on other disks', ALL, ({ cramp }) => cramp({ lackBytes: 1e6, isShared: false })],
+  ['a state that is full of keys', ALL, ({ host }) => Object.assign(host.room, { freeBytes: 0 })],
+  [
+    'a state that is full of what point 5 keeps',
+    ALL,
+    ({ host, take }) => {
+      putFile(host, 'huge', 2e9)
+      take('5')
+      deleteFile(host, 'huge')
+      host.change({ type: 'describeMembers', members: [1, 2, 3], fields: { capacity: 1e12 } })
+      host.room.freeBytes = host.catalog.table.bytes / 3
+    },
+  ],
+  ['an exceeded share', [1, 4], ({ host }) => Object.assign(host.limits, { pointsPercent: 6 })],
+]
+
+for (const [name, staying, arrange, holders] of SITUATIONS) {
+  test(`with ${name}, the points ${staying} stay`, async () => {
+    const world = withDeletedFiles(holders)
+    arrange(world)
+    const { length } = await world.idsAfter(0)
+    assert.equal(await world.idsAfter(6000), staying)
+    assert.is(world.host.catalog.store?.evictedMs !== undefined, staying.length < length)
+  })
+}
+
+test('a running backup outlasts the share, and yields only to full disks, as the last', async () => {
+  const { host, idsAfter, fill } = withDeletedFiles()
+  const point = host.randomId()
+  putFile(host, 'large', 80e6, [1, 2, 3])
+  host.change({ type: 'beginPoint', point })
+  deleteFile(host, 'large')
+  const left = async () => [
+    await idsAfter(0).then(() => idsAfter(61_000)),
+    host.catalog.point(point) !== null,
+  ]
+  assert.equal(await left(), [ALL, true])
+  fill([2, 3])
+  assert.equal(
+    [await left(), await left(), await left()],
+    [
+      [[1, 4], true],
+      [[1], true],
+      [[1], false],
+    ],
+  )
+})
+
+test('a file that no eviction would make room for is refused before it fills the disks', () => {
+  const { host } = withDeletedFiles()
+  const check = (size: number) =>
+    refuseHopeless(host, host.catalog, { bucket: 'bucket', key: 'k' }, size)
+  check(150e6)
+  assert.throws(() => check(151e6), /leaves at most 150000000/)
 })
 
 test.run()

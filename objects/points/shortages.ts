@@ -1,0 +1,109 @@
+/** Finds the shortages that block writes, and what would end each. It also judges the share. */
+import { catalogBytesMax, crampedOf, isQuorumCramped } from '../admission.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import { CHUNK_BYTES, type Point } from '../catalog/records.ts'
+import type { MemberRoom } from '../chunks/own-copies.ts'
+import { type Layout, layoutOf } from '../chunks/placement.ts'
+import { dataThatFits } from '../chunks/ranking.ts'
+import type { Host } from '../host.ts'
+import { type Amount, fewestOf, type Holding, sumOf } from './holdings.ts'
+
+/**
+ * Less room than this is no relief. A writer that fills a disk or the state would otherwise trade
+ * each point for a few more kilobytes.
+ */
+const RELIEF = { diskBytes: CHUNK_BYTES, stateShare: 0.01 }
+/** With less room than this in the state, writes of ordinary keys fail. */
+const KEY_BYTES = 4096
+/** The disk of the log keeps room for this many snapshots of the state. */
+const SNAPSHOTS = 3
+/** A member of 0.4.0 does not tell its room, so its marks are taken at their word. */
+const UNKNOWN: MemberRoom = { bytes: 0, refusedMsAgo: null, log: { lackBytes: 0, isShared: true } }
+
+export interface Shortage {
+  readonly text: string
+  readonly isEndedBy: (freed: Amount) => boolean
+}
+
+/**
+ * `rooms` has the answers of the members that are marked as full or cramped. A refused chunk counts
+ * for `refusalMs`.
+ */
+export function shortagesOf(
+  host: Host,
+  catalog: Catalog,
+  rooms: ReadonlyMap<number, MemberRoom | null>,
+  refusalMs: number,
+): Shortage[] {
+  const layout = layoutOf(catalog, host)
+  const writable = (freed: Amount): number[] =>
+    layout.members
+      .filter(({ memberId, capacity }) => {
+        if (capacity === 0 || !layout.isSound(memberId)) return false
+        if (!layout.store.full.includes(memberId)) return true
+        // The mark lasts until there is ample room, but a required copy is written in spite of it.
+        const { bytes, refusedMsAgo } = rooms.get(memberId) ?? UNKNOWN
+        if (bytes >= CHUNK_BYTES && (refusedMsAgo ?? refusalMs) >= refusalMs) return true
+        return (freed.on.get(memberId) ?? 0) + Math.min(0, bytes) >= RELIEF.diskBytes
+      })
+      .map(({ memberId }) => memberId)
+  const cramped = (freed: Amount): number[] =>
+    crampedOf(host, layout).filter((one) => {
+      const { lackBytes, isShared } = (rooms.get(one) ?? UNKNOWN).log
+      const bytes = SNAPSHOTS * freed.stateBytes + (isShared ? (freed.on.get(one) ?? 0) : 0)
+      return bytes < lackBytes + RELIEF.diskBytes
+    })
+  const needsZones =
+    layout.store.full.length > 0 && catalog.buckets().some(({ zonesMin }) => zonesMin === 2)
+  const stateBytes = stateBytesNeeded(host, catalog)
+  const possible: Shortage[] = [
+    {
+      text: 'the disks are full',
+      isEndedBy: (freed) => writable(freed).length >= layout.copiesRequired(false),
+    },
+    {
+      text: 'the disks of a required zone are full',
+      isEndedBy: (freed) => !needsZones || layout.zonesOf(writable(freed)).size >= 2,
+    },
+    {
+      text: 'the disks have no room for the log',
+      isEndedBy: (freed) => !isQuorumCramped(layout, cramped(freed)),
+    },
+    {
+      text: 'the state has no room for metadata',
+      isEndedBy: (freed) => freed.stateBytes >= stateBytes,
+    },
+  ]
+  return possible.filter(({ isEndedBy }) => !isEndedBy(sumOf([])))
+}
+
+function stateBytesNeeded(host: Host, catalog: Catalog): number {
+  const { freeBytes } = host.stateRoom()
+  const lackBytes =
+    freeBytes < KEY_BYTES
+      ? KEY_BYTES - freeBytes
+      : catalog.table.bytes - catalogBytesMax(host, catalog)
+  return lackBytes < 0 ? 0 : lackBytes + RELIEF.stateShare * host.settings().stateBytesMax
+}
+
+/** One small member of three does not set the capacity, because files are written without it. */
+export function shareBytesOf(layout: Layout, percent: number): number {
+  const sizes = layout.keepers.map((one) => layout.capacityOf(one) ?? Number.POSITIVE_INFINITY)
+  const capacity = Math.max(
+    dataThatFits(sizes, Math.min(layout.copiesWanted(), sizes.length)),
+    sizes.toSorted((a, b) => b - a)[layout.copiesRequired(false) - 1] ?? 0,
+  )
+  return (capacity * percent) / 100
+}
+
+/** What a point outside `removable` keeps does not count, since no removal would free it. */
+export function beyondShare(
+  removable: readonly Point[],
+  holdings: readonly Holding[],
+  shareBytes: number,
+): Point[] {
+  const all = new Set(removable)
+  const counted = holdings.filter(({ points }) => [...points].every((one) => all.has(one)))
+  const excessBytes = sumOf(counted).bytes - shareBytes
+  return fewestOf(removable, counted, ({ bytes }) => bytes >= excessBytes)
+}

@@ -90,13 +90,14 @@ export function backupFindings(status: NodeStatus): Finding[] {
   const { backup, points } = status
   const findings = backup ? scheduleFindings(status, backup) : []
   if (points?.evictedMsAgo !== undefined) {
-    const problem = `A restore point was removed early ${durationText(points.evictedMsAgo)} ago, because the disks or restore-points-share had no room. Undo reaches less far back.`
+    const problem = `A restore point was removed early ${durationText(points.evictedMsAgo)} ago, because the disks, max-state or restore-points-share had no room. Undo reaches less far back.`
     findings.push(
       finding('points-evicted', {
         problem,
         steps: [
           step('See which are left', 'raft-p2p points'),
-          step('Add room, or keep fewer points. This warning ends after a day'),
+          step('So that no more go, add room or raise restore-points-share'),
+          step('End this warning, which otherwise lasts for a day', 'raft-p2p points acknowledge'),
         ],
       }),
     )

@@ -3,6 +3,7 @@
  */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
+import { retentionWarning } from '../../base/retention.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import {
   addMember,
@@ -17,10 +18,11 @@ import {
 } from '../../client/admin.ts'
 import type { ChangeResult } from '../../client/client.ts'
 import { pick } from '../../node/members/membership.ts'
-import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
+import { readSettings, SETTING_FLAGS, settingOf } from '../../options/settings.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { undrainedText } from '../objects/drain.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
+import type { PointLoss } from '../undo/settings.ts'
 import { printLeader } from './status.ts'
 import { leaderName } from './status-screen.ts'
 
@@ -204,13 +206,39 @@ interface SettingsArguments {
 export const changeSettings: Action<SettingsArguments> = async (client, given, view) => {
   const { settings, options } = given
   const wanted = { signal: view.signal, ...options }
-  const result = await withHint(setConfig(client, settings, wanted), 'settings')
+  const ofPoints = Object.entries(settings).filter(([name]) => /^restore-?points/i.test(name))
+  const set = (how: ChangeOptions): Promise<ChangeResult> =>
+    withHint(setConfig(client, settings, { ...wanted, ...how }), 'settings')
+  let loss: PointLoss | undefined
+  if (ofPoints.length > 0) {
+    // The cluster judges the values before anybody is asked.
+    await set({ dryRun: true })
+    for (const warning of ofPoints.flatMap(([, text]) => retentionWarning(text) ?? []))
+      view.remark(warning)
+    const { pointLossOf } = await import('../undo/settings.ts')
+    loss = await pointLossOf(client, readSettings(Object.fromEntries(ofPoints), {}))
+    await showLoss(loss, options, view)
+  }
+  const result = { ...(await set({})), ...(loss && { removedPoints: loss.ids }) }
   await printChange(result, view)
   const late = Object.keys(settings).filter((name) => /^(heartbeat|election)(Ms)?$/.test(name))
   if (late.length > 0 && !view.json && !result.dryRun) {
     await view.print(`Each node takes ${late.join(' and ')} at its next start.\n`)
   }
   return EXIT.ok
+}
+
+/** A script that was started on a terminal is not asked, as in the releases. */
+async function showLoss(
+  { lines }: PointLoss,
+  { dryRun }: ChangeOptions,
+  view: View,
+): Promise<void> {
+  if (lines.length === 0 || view.json) return
+  if (dryRun || !view.isTerminal || view.confirm === null)
+    return view.print(`${lines.join('\n')}\n`)
+  if (await view.confirm(lines)) return
+  throw new CommandError('not-confirmed', 'the setting was not confirmed, so nothing was changed')
 }
 
 async function printChange(result: ChangeResult, view: View): Promise<number> {

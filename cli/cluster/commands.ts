@@ -140,7 +140,7 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
       {
         usage: 'config set <name=value...>',
         help: 'change settings; `join --help` describes them',
-        flags: { ...CHANGE, ...CLIENT },
+        flags: { ...CHANGE, ...YES, ...CLIENT },
         load: async () => (await import('./cluster.ts')).setConfig,
       },
     ],

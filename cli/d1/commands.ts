@@ -24,6 +24,7 @@ export const D1: CommandGroup = {
         'function NAME': 'the name under which the project is deployed (default: its own)',
         'env NAME': 'use this environment of the wrangler file',
         'dry-run': 'only list the migrations that are not applied',
+        'without-point': 'take no restore point first, as on full disks',
         ...CLIENT,
         ...WAIT,
       },

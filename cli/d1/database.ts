@@ -8,7 +8,7 @@ import {
   type DatabaseRequest,
 } from '../../functions/workerd/database-requests.ts'
 import { quotedWord } from '../advice.ts'
-import { CommandError, type Invocation, textFlag, UsageError } from '../command.ts'
+import { CommandError, type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { withFiles } from '../objects/requests.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
@@ -42,6 +42,7 @@ export function withDatabase<T>(
         : send()
     }
     return work(ask, async (what) => {
+      if (switchFlag(invocation, 'without-point')) return
       for (const line of await pointBefore(client, what, database.name))
         if (view.isTerminal) view.remark(line)
     })

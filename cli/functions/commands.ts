@@ -28,6 +28,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'port N': 'serve it at the root of this port on every machine',
       'host NAME,...': 'serve it at the root of these host names on the shared port',
       ...PROJECT,
+      'without-point': 'take no restore point before a Durable Object class is deleted',
       rollback: 'without a file: deploy the previous code again',
       ...DESTRUCTIVE,
       ...CLIENT,

@@ -80,7 +80,8 @@ export const deploy: Run = async (invocation) => {
     ]
     if (!(await mayProceed(invocation, { what, isMinor: deleted.length === 0, wasUnasked: true })))
       return EXIT.ok
-    const { record, notes } = await release(access, project, choices, present.bindings)
+    const takesPoint = !switchFlag(invocation, 'without-point')
+    const { record, notes } = await release(access, project, choices, present.bindings, takesPoint)
     markDone(invocation, `version ${record.version} of ${record.name} is stored`)
     if (unsigned !== null) warn(invocation.io, unsigned)
     // A failure is harmless while the version is deployed, and `functions remove` writes them too.

@@ -40,6 +40,7 @@ export async function release(
   project: Project,
   flags: Choices,
   migrated?: Bindings,
+  takesPoint = true,
 ): Promise<{ readonly record: FunctionRecord; readonly notes: readonly string[] }> {
   const { name, stored, blobs } = project
   const { next, draft, notes } = await checkRelease(access, project, flags)
@@ -53,7 +54,7 @@ export async function release(
         'Deploy again, with the migrations of that deploy',
       )
     }
-    if (deletedClasses(present, project).length > 0)
+    if (takesPoint && deletedClasses(present, project).length > 0)
       notes.push(...(await pointBefore(access.client, `the deletion of a class of ${name}`, name)))
     if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
     return next(present)

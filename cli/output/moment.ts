@@ -1,15 +1,24 @@
 /** Reads a point in time from the command line. */
+
+import { UsageError } from '../../base/command-error.ts'
 import { parseDurationMs } from '../../base/duration.ts'
 
+/** These may be a date in either order, a time of day, or a duration that lacks its unit. */
+const AMBIGUOUS = /^(\d+([.,:]\d+)+\.?|\d\d?[/-]\d\d?|[\d.]+ *ago)$/i
 const TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?)?$/
 
 export const MOMENT_RULE = 'a time such as 2027-01-31T14:00, or a duration such as 2h'
 
 /**
  * Returns the start or the end of the given day or second, or null. A time without a zone is local,
- * and a duration counts back from now.
+ * and a duration counts back from now. Throws UsageError for a text such as `31.12`.
  */
 export function momentOf(text: string, edge: 'start' | 'end'): number | null {
+  if (AMBIGUOUS.test(text))
+    throw new UsageError(
+      `${JSON.stringify(text)} is ambiguous: it may be a date, a time of day, or a duration without its unit`,
+      'Write a date as 2027-12-31, a time as 2027-12-31T14:30, and a duration as 1.5h',
+    )
   const agoMs = /^\d+$/.test(text) ? null : parseDurationMs(text.replace(/\s*ago$/i, ''))
   if (agoMs !== null) return Date.now() - agoMs
   const [, date, time = edge === 'end' ? '23:59:59' : '00:00', zone = ''] =

@@ -23,19 +23,39 @@ import {
 } from '../../functions/store/versions.ts'
 import { bucketOf, ownPrefixOf, prepareAccount } from '../../functions/workerd/account.ts'
 import { Registry } from '../../functions/workerd/cluster/registry.ts'
-import type { StateReader } from '../../node/backup/state-reader.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
+import { isDatabaseFile } from '../../objects/catalog/public.ts'
 import { HOST_PORTS_OPERATION, type HostPorts } from '../../protocol/host-ports.ts'
-import { CommandError } from '../command.ts'
+import { R2_PREFIX } from '../../protocol/objects.ts'
+import { CommandError, failureOf } from '../command.ts'
 import { checkAddressesAreFree } from '../functions/addresses.ts'
+import type { ObjectPath } from '../objects/paths.ts'
 import type { Pass } from './differences.ts'
 import { undoFiles } from './files.ts'
 import { undoKeys } from './keys.ts'
+import { NoPointError } from './safety-point.ts'
+import type { Source } from './sources.ts'
 
 const STOP_MS_MAX = 60_000
+/** The codes with which the loss of the lock ends a call or a pause. */
+const LOCK_ENDS = ['lock-lost', 'aborted', 'ABORT_ERR']
+
+type Steps = readonly [
+  restoring: Stopped & { is: 'restoring' },
+  secure: () => Promise<void>,
+  write: (signal: AbortSignal) => Promise<void>,
+]
+
+class StillRunningError extends CommandError {}
 
 export class AppUndo {
   /** What the user should know before agreeing. */
   readonly notes: string[] = []
+  /** Whether `run` may have left the function stopped. */
+  mayBeStopped = false
+  #isWritten = false
+  /** Whether the function runs, and with the code that it had then. */
+  #hasOldCode = false
   readonly #access: Access
   readonly #old: FunctionRecord
   readonly #name: string
@@ -49,9 +69,12 @@ export class AppUndo {
     this.#namespaces = new Set(Object.values(old.bindings.kv))
   }
 
-  static async of(access: Access, state: StateReader, from: string, to: string): Promise<AppUndo> {
-    const undo = new AppUndo(access, await recordIn(state, access, from), to)
+  static async of(access: Access, source: Source, from: string, to: string): Promise<AppUndo> {
+    const undo = new AppUndo(access, await recordIn(source, access, from), to)
     const present = await recordAt(access, to)
+    const codeOf = (one: FunctionRecord): string =>
+      JSON.stringify([one.code, one.bundle, one.bindings])
+    undo.#hasOldCode = present !== null && !present.stopped && codeOf(present) === codeOf(undo.#old)
     if (from !== to && present !== null && !present.stopped)
       throw new CommandError('not-empty', `a copy needs a free name, but the function ${to} exists`)
     if (present === null)
@@ -82,21 +105,48 @@ export class AppUndo {
       const [olds, news] = [prefixesOfNamespace(id), prefixesOfNamespace(this.#namespaceFor(id))]
       for (const at of [0, 1] as const) await undoKeys(pass, olds[at], news[at])
     }
-    if (this.#old.bindings.workerd)
-      await undoFiles(pass, { bucket: bucketOf(from), key: '' }, { bucket: bucketOf(to), key: '' })
+    const { tally } = pass
+    tally.isOpaque = !this.#hasOldCode
+    if (!this.#old.bindings.workerd) return
+    const whole = (name: string): ObjectPath => ({ bucket: bucketOf(name), key: '' })
+    await undoFiles(pass, whole(from), whole(to), (kind, key) => {
+      tally.note(kind, key, key.startsWith(R2_PREFIX))
+      tally.isOpaque ||= kind !== 'same' && isDatabaseFile(key)
+    })
   }
 
-  /** `secure` takes the point from which this restore can be undone, and `write` runs the pass. */
-  run(
-    restoring: Stopped & { is: 'restoring' },
-    secure: () => Promise<void>,
-    write: (signal: AbortSignal) => Promise<void>,
-  ): Promise<FunctionRecord> {
+  /**
+   * `secure` takes the point from which this restore can be undone, and `write` runs the pass. An
+   * outage ends the deploy lock, so both may be called again under a new one.
+   */
+  run(...steps: Steps): Promise<FunctionRecord> {
+    const attempt = (): Promise<FunctionRecord> =>
+      this.#attempt(...steps).catch((error) => {
+        if (!LOCK_ENDS.includes(failureOf(error).code)) throw error
+        throw new CommandError('unreachable', 'the cluster has stopped answering')
+      })
+    // These two have waited already, and each repetition would stop the function again.
+    const givesUp = (error: Error): boolean =>
+      error instanceof StillRunningError || error instanceof NoPointError
+    return persistently(attempt, { givesUp })
+  }
+
+  #attempt(...[restoring, secure, write]: Steps): Promise<FunctionRecord> {
     const [access, name] = [this.#access, this.#name]
     return exclusively(access, name, async (signal) => {
-      const store = (draft: Draft): Promise<FunctionRecord> =>
-        writeVersion(access, name, () => draft, signal)
+      const store = async (draft: Draft): Promise<FunctionRecord> => {
+        const wasStopped = this.mayBeStopped
+        this.mayBeStopped = true
+        const record = await writeVersion(access, name, () => draft, signal).catch((error) => {
+          this.mayBeStopped = wasStopped || failureOf(error).maybeApplied
+          throw error
+        })
+        this.mayBeStopped = record.stopped?.is === 'restoring'
+        return record
+      }
       const present = await recordAt(access, name)
+      // Only the answer to the last write was lost, and the function may have new data by now.
+      if (this.#isWritten && present && present.stopped?.is !== 'restoring') return present
       const draft = this.#draftOver(present)
       const before = present?.stopped
       if (present === null || before?.is === 'copy') await secure()
@@ -114,6 +164,7 @@ export class AppUndo {
       await untilStopped(access, name)
       await write(signal)
       if (draft.bindings.workerd) await prepareAccount(access.client, { ...draft, name })
+      this.#isWritten = true
       return store(draft)
     })
   }
@@ -143,13 +194,14 @@ export class AppUndo {
 }
 
 /** The record must be signed with a token that counted at the point's time, or later. */
-async function recordIn(state: StateReader, access: Access, name: string): Promise<FunctionRecord> {
+async function recordIn(source: Source, access: Access, name: string): Promise<FunctionRecord> {
+  const { state, noun, id } = source
   const sealed = await state.value('keys', keyOf(name))
   if (sealed === null)
     throw new CommandError(
       'not-found',
-      `the restore point has no function ${name}`,
-      'Choose an earlier one with --at: raft-p2p points',
+      `${noun} ${id} has no function ${name}`,
+      `Choose an earlier one with --at${noun === 'point' ? ': raft-p2p points' : ''}`,
     )
   const { epoch } = (await access.client.admin('token')) as { readonly epoch: number }
   const { retired, trusted } = await earlierTokensOf(access)
@@ -157,16 +209,20 @@ async function recordIn(state: StateReader, access: Access, name: string): Promi
   const tokens = [...retired, ...trusted].slice(
     (then?.rekeying?.sinceEpoch ?? then?.epoch ?? 0) - epoch - 1,
   )
-  const record = openWithAny(name, decodeRecordText(sealed), [...trusted, ...tokens])
+  const record = openWithAny(
+    name,
+    decodeRecordText(sealed),
+    noun === 'backup' ? source.tokens : [...trusted, ...tokens],
+  )
   if (record !== null && record.stopped?.is !== 'restoring') return record
   if (record?.stopped?.is === 'restoring' && record.stopped.isWhole)
     return { ...record, stopped: undefined }
   throw new CommandError(
     'unsafe',
     record
-      ? `${name} was in the middle of a restore at that point`
-      : `no token of this cluster has signed ${name} in that point`,
-    'Choose another point with --at',
+      ? `${name} was in the middle of a restore at that ${noun}`
+      : `no token of its cluster has signed ${name} in that ${noun}`,
+    `Choose another ${noun} with --at`,
   )
 }
 
@@ -180,7 +236,7 @@ async function untilStopped(access: Access, name: string): Promise<void> {
     )
     if (!isServed && !(await registry.list()).instances.some((one) => one.name === name)) return
   }
-  throw new CommandError(
+  throw new StillRunningError(
     'timeout',
     `${name} must stop on all machines, but still runs after ${STOP_MS_MAX / 1000} s`,
   )

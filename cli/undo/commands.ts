@@ -1,7 +1,9 @@
 /** The commands for restore points. */
+
+import { KEY } from '../backup/flags.ts'
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
-import { CLIENT, DRY_RUN, type Flags, YES } from '../flags.ts'
-import type { UndoKind } from './undo.ts'
+import { CLIENT, DESTRUCTIVE, type Flags } from '../flags.ts'
+import type { UndoKind } from './wanted.ts'
 
 const MISSING_ONLY: Flags = {
   'missing-only': 'only add what is missing, and change or remove nothing',
@@ -14,7 +16,7 @@ export const UNDO_COMMANDS: readonly CommandGroup[] = [
     actions: [
       {
         usage: 'points list',
-        help: 'list the restore points',
+        help: 'list the restore points, and the holds of backups',
         isDefault: true,
         flags: CLIENT,
         load: async () => (await import('./points.ts')).list,
@@ -27,15 +29,21 @@ export const UNDO_COMMANDS: readonly CommandGroup[] = [
       },
       {
         usage: 'points remove <numbers...>',
-        help: 'remove these restore points, or with `all` every one, for good',
-        flags: { ...YES, ...CLIENT },
+        help: 'remove these restore points or holds, or with `all` every one, for good',
+        flags: { ...DESTRUCTIVE, ...CLIENT },
         load: async () => (await import('./points.ts')).remove,
+      },
+      {
+        usage: 'points acknowledge',
+        help: 'end the warning that a point was removed early',
+        flags: CLIENT,
+        load: async () => (await import('./points.ts')).acknowledge,
       },
     ],
   },
   {
     usage: 'undo',
-    help: 'bring keys, files or an app back as they were at a restore point',
+    help: 'bring keys, files or an app back as they were at a restore point or a backup',
     actions: [
       {
         usage: 'undo keys <prefix>',
@@ -66,13 +74,16 @@ function undoOf(kind: UndoKind, flags: Flags): Pick<CommandSpec, 'notes' | 'flag
   return {
     notes: [
       "WHEN is a point's number, a time such as 2027-01-31T14:00, or a duration before now such as 2h.",
+      'Without --at, a scheduled point that would only remove something is not used. The points are listed instead.',
     ],
     flags: {
-      'at WHEN': 'use the last point up to then (default: the newest)',
+      'at WHEN': 'use the last point or backup up to then (default: the newest)',
       ...flags,
+      'from TARGET':
+        'restore from a backup in this folder or at this URL; `backup` is the scheduled target',
+      ...KEY,
       'without-point': 'take no point first, as on full disks. The undo cannot be undone then',
-      ...DRY_RUN,
-      ...YES,
+      ...DESTRUCTIVE,
       ...CLIENT,
     },
     load: async () => (await import('./undo.ts')).undo(kind),

@@ -1,14 +1,25 @@
 /** Compares a point with the present, and counts what differs. Both are read as sorted streams. */
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
-import type { StateReader } from '../../node/backup/state-reader.ts'
 import type { Revival } from '../../protocol/points.ts'
+import { failureOf } from '../command.ts'
+import type { Source } from './sources.ts'
 
 const EXAMPLES_MAX = 5
 const SIGNS = { added: '+', changed: '~', removed: '-' } as const
 
+export type Counts = Record<Revival | 'removed', number>
+
 export class Tally {
-  readonly counts = { added: 0, changed: 0, removed: 0, same: 0 }
+  readonly counts: Counts = { added: 0, changed: 0, removed: 0, same: 0 }
+  /** The counts without the files that workerd keeps for an app. */
+  readonly visible: Counts = { ...this.counts }
+  /** Whether an app's code or databases differ. No count says what returns with those. */
+  isOpaque = false
+  /** The files whose data cannot be read from the backup. */
+  readonly damaged: string[] = []
+  /** The error of a write that has found no room. */
+  refusal: unknown = null
   readonly examples: string[] = []
   readonly #advance: (count: number) => void
 
@@ -20,7 +31,14 @@ export class Tally {
     return this.counts.added + this.counts.changed + this.counts.removed + this.counts.same
   }
 
-  note(kind: Revival | 'removed', name: string): void {
+  /** Throws the error unless it is for lack of room, which the rest of the pass may make. */
+  readonly defer = (error: unknown): void => {
+    if (!['quota', 'disk-full'].includes(failureOf(error).code)) throw error
+    this.refusal = error
+  }
+
+  note(kind: keyof Counts, name: string, isVisible = true): void {
+    if (isVisible) this.visible[kind]++
     this.#advance(1)
     if (this.counts[kind]++ < EXAMPLES_MAX && kind !== 'same')
       this.examples.push(`  ${SIGNS[kind]} ${escapeControls(name)}`)
@@ -33,9 +51,11 @@ export class Tally {
  */
 export interface Pass {
   readonly client: Client
-  readonly state: StateReader
+  readonly source: Source
   readonly tally: Tally
   readonly isDryRun: boolean
+  /** Whether a dry run reads the data that it would send, to find damage. */
+  readonly readsData?: boolean
   readonly isMissingOnly: boolean
   readonly signal?: AbortSignal
 }

@@ -1,5 +1,7 @@
 /** Brings keys back by ordinary writes, so revisions only rise and watches see each change. */
+import type { Client } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
 import { isLasting, JOB_PREFIXES, keyText } from '../../node/backup/user-keys.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
@@ -13,20 +15,25 @@ const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
  * are. So do those of jobs and functions, unless `to` lies within their prefix.
  */
 export async function undoKeys(pass: Pass, from: string, to: string): Promise<void> {
-  const { client, state, tally, isDryRun, isMissingOnly, signal } = pass
-  const { logTimeMs = 0 } = await client.status()
+  const { client, source, tally, isDryRun, isMissingOnly, signal } = pass
+  const logTimeMs = await source.logTimeMs()
   const spared = [...JOB_PREFIXES, FUNCTIONS_PREFIX].filter((one) => !to.startsWith(one))
   const ttlOf = ({ lease }: KvItem): number =>
     Math.min(KEY_TTL_MS_MAX, Math.floor(deadlineOf(lease) - logTimeMs))
   let [writes, bytes]: [(() => Promise<unknown>)[], number] = [[], 0]
   const flush = async (): Promise<void> => {
     signal?.throwIfAborted()
-    if (!isDryRun) await Promise.all(writes.map((write) => write()))
+    const running = isDryRun
+      ? []
+      : writes.map((one) => persistently(one, { signal }).catch(tally.defer))
+    // No write may go on after the pass has failed.
+    await Promise.allSettled(running)
+    await Promise.all(running)
     ;[writes, bytes] = [[], 0]
   }
   for await (const [rest, was, now] of merged(
-    below(from, state.items('keys', from)),
-    below(to, client.listBytes(to)),
+    below(from, source.state.items('keys', from)),
+    below(to, present(client, to)),
   )) {
     const key = Buffer.concat([Buffer.from(to), rest])
     if (spared.some((one) => keyText(key).startsWith(one)) || (now && !isLasting(now))) continue
@@ -50,6 +57,15 @@ export async function undoKeys(pass: Pass, from: string, to: string): Promise<vo
     if (writes.length >= BATCH.keys || bytes >= BATCH.bytes) await flush()
   }
   await flush()
+}
+
+async function* present(client: Client, prefix: string): AsyncGenerator<KvItem> {
+  for (let after: Uint8Array | undefined; ; ) {
+    const { items, more } = await persistently(() => client.listBytes(prefix, { after }))
+    yield* items
+    if (!more) return
+    after = items.at(-1)?.key
+  }
 }
 
 function isEqual(old: KvItem, now: KvItem): boolean {

@@ -1,14 +1,16 @@
 /** `points`: lists, takes and removes restore points. */
 import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import type { PointInfo } from '../../protocol/points.ts'
-import { CommandError, type Run, report } from '../command.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
+import { holdName, type PointInfo } from '../../protocol/points.ts'
+import { CommandError, EXIT, failureOf, type Run, report, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
-import { ask, withFiles } from '../objects/requests.ts'
-import { confirmOnTerminal } from '../output/confirm.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
+import { ifKnown, insist, withPoints } from './calls.ts'
 import { takePoint } from './safety-point.ts'
 
 export function reasonOf({ reason }: PointInfo): string {
@@ -19,46 +21,94 @@ function shown({ id, atMs, reason, objects, size }: PointInfo): object {
   return { id, atMs, reason: reason || 'scheduled', objects, stateBytes: size }
 }
 
-export const list: Run = (invocation) =>
-  withFiles(invocation, 'admin', async (client) => {
-    const all = await ask(client, 'points', {})
-    const { points: summary } = await client.status()
-    const rows = all.map((one) => [
+export function pointLines(points: readonly PointInfo[], holds: readonly string[] = []): string[] {
+  const rows = [
+    ...points.map((one) => [
       `${one.id}`,
       timeText(one.atMs),
       `${one.objects}`,
       sizeText(one.size),
       reasonOf(one),
-    ])
-    return report(invocation, { points: all.map(shown) }, [
-      ...(rows.length > 0
-        ? alignedLines(['POINT', 'TAKEN', 'OBJECTS', 'STATE', 'REASON'], rows)
-        : []),
+    ]),
+    ...holds.map((blob) => [
+      holdName(blob),
+      '-',
+      '-',
+      '-',
+      'a backup or a point, running or interrupted',
+    ]),
+  ]
+  return rows.length > 0 ? alignedLines(['POINT', 'TAKEN', 'OBJECTS', 'STATE', 'REASON'], rows) : []
+}
+
+function holdsOf(client: Client): Promise<readonly string[] | null> {
+  return ifKnown(insist(client, 'holds', {}))
+}
+
+export const list: Run = (invocation) =>
+  withPoints(invocation, async (client, all) => {
+    const holds = await holdsOf(client)
+    const { points: summary } = await persistently(() => client.status())
+    return report(invocation, { points: all.map(shown), holds: holds?.map(holdName) }, [
+      ...pointLines(all, holds ?? []),
       ...(summary ? [pointsText(summary)] : []),
     ])
   })
 
 export const take: Run = (invocation) =>
-  withFiles(invocation, 'admin', async (client) => {
+  withPoints(invocation, async (client) => {
     const point = await takePoint(client, invocation.args.join(' ') || 'on request')
     return report(invocation, shown(point), [`Restore point ${point.id} is taken.`])
   })
 
+export const acknowledge: Run = (invocation) =>
+  withPoints(invocation, async (client) => {
+    if ((await ifKnown(insist(client, 'acknowledgeEviction', {}).then(() => true))) === null)
+      throw new CommandError(
+        'unsupported',
+        'this needs a node that is newer than 0.4.0, but this one is not',
+        'The warning also ends by itself after a day',
+      )
+    return report(invocation, { acknowledged: true }, [
+      'The warning about evicted points ends until the next eviction.',
+    ])
+  })
+
 export const remove: Run = (invocation) =>
-  withFiles(invocation, 'admin', async (client) => {
-    const [all, words] = [await ask(client, 'points', {}), invocation.args]
-    const unknown = words.find((word) => word !== 'all' && !all.some(({ id }) => `${id}` === word))
+  withPoints(invocation, async (client, all) => {
+    const [allHolds, words] = [await holdsOf(client), invocation.args]
+    const names = ['all', ...all.map(({ id }) => `${id}`), ...(allHolds ?? []).map(holdName)]
+    const unknown = words.find((word) => !names.includes(word))
     if (unknown !== undefined)
       throw new CommandError(
         'not-found',
         `there is no restore point ${unknown}`,
         'List them with: raft-p2p points',
       )
-    const meant = all.filter(({ id }) => words.includes('all') || words.includes(`${id}`))
-    const count = counted(meant.length, 'restore point')
-    await confirmOnTerminal(invocation, [
+    if (allHolds === null && words.includes('all'))
+      warn(
+        invocation.io,
+        'a node of 0.4.0 cannot list holds; that of an interrupted backup ends after ten minutes',
+      )
+    const isMeant = (name: string): boolean => words.includes('all') || words.includes(name)
+    const points = all.filter(({ id }) => isMeant(`${id}`))
+    const holds = (allHolds ?? []).filter((blob) => isMeant(holdName(blob)))
+    const count =
+      counted(points.length, 'restore point') +
+      (holds.length > 0 ? ` and ${counted(holds.length, 'hold')}` : '')
+    const value = { removed: points.map(({ id }) => id), removedHolds: holds.map(holdName) }
+    const what = [
+      ...pointLines(points, holds),
       `This removes ${count}. Deleted data that no other point has is erased for good.`,
-    ])
-    for (const { blob } of meant) await ask(client, 'removePoint', { blob })
-    return report(invocation, { removed: meant.map(({ id }) => id) }, [`Removed ${count}.`])
+      ...(holds.length > 0 ? ['A running backup may fail without its hold.'] : []),
+    ]
+    if (!(await mayProceed(invocation, { what, value }))) return EXIT.ok
+    for (const [done, blob] of [...points.map((one) => one.blob), ...holds].entries())
+      await insist(client, 'removePoint', { blob }).catch((error) => {
+        const { code, message } = failureOf(error)
+        const text = `the removal of ${count} has stopped after ${done}: ${message}`
+        const failure = new CommandError(code, text, 'See which are left with: raft-p2p points')
+        throw Object.assign(failure, { maybeApplied: true })
+      })
+    return report(invocation, value, [`Removed ${count}.`])
   })

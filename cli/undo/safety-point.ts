@@ -1,37 +1,52 @@
 /** The restore points that are taken before a step that destroys data. */
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { CommandError, failureOf } from '../command.ts'
+import { insist } from './calls.ts'
 
 /** A large state takes this long on slow disks and lines. */
 const TAKING_MS_MAX = 1_800_000
+const REFUSED_MS_MAX = 20_000
+
+export class NoPointError extends CommandError {}
 
 /** `hint` says how to go on without the point. */
 export async function takePoint(
   client: Client,
-  reason: string,
+  note: string,
   hint: string | null = null,
 ): Promise<PointInfo> {
-  try {
+  const reason = note.slice(0, 200)
+  let lastId: number | undefined
+  const attempt = async (): Promise<PointInfo> => {
+    const all = await insist(client, 'points', {})
+    lastId ??= Math.max(0, ...all.map(({ id }) => id))
+    // An earlier attempt may have lost only its answer.
+    const taken = all.find((one) => one.id > Number(lastId) && one.reason === reason)
     return (
-      await askFiles(
-        client,
-        'takePoint',
-        { reason: reason.slice(0, 200) },
-        { timeoutMs: TAKING_MS_MAX },
-      )
-    ).head
-  } catch (error) {
-    const { code, message } = failureOf(error)
-    throw new CommandError(code, `no restore point could be taken: ${message}`, hint)
+      taken ?? (await askFiles(client, 'takePoint', { reason }, { timeoutMs: TAKING_MS_MAX })).head
+    )
   }
+  // A node that answers, but cannot write the copies, has failed disks or members.
+  const givesUp = (error: Error, failingMs: number): boolean =>
+    failureOf(error).code === 'overloaded' && failingMs > REFUSED_MS_MAX
+  return persistently(attempt, { givesUp }).catch((error) => {
+    const { code, message } = failureOf(error)
+    throw new NoPointError(code, `no restore point could be taken: ${message}`, hint)
+  })
+}
+
+/** Takes the point before a command that has `--without-point`, and returns its number. */
+export async function safetyPoint(client: Client, reason: string): Promise<number> {
+  const hint = 'Nothing was changed. To go on without one, add --without-point'
+  return (await takePoint(client, reason, hint)).id
 }
 
 /** Takes a point if the cluster has them turned on, and returns what to tell the user. */
 export async function pointBefore(client: Client, what: string, app: string): Promise<string[]> {
   if (((await client.status()).points?.schedule ?? 'off') === 'off') return []
-  const hint = 'Nothing was changed. To go on without one: raft-p2p config set restore-points=off'
-  const { id } = await takePoint(client, `before ${what}`, hint)
+  const id = await safetyPoint(client, `before ${what}`)
   return [`To go back to before ${what}: raft-p2p undo app ${app} --at ${id}`]
 }

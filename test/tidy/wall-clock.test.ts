@@ -16,6 +16,7 @@ const STAMP = /\bnew Date\(\)\.to\w*String\(/g
 const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/data/new-revisions.ts': [1, 'revisions after a restore must exceed those of a lost cluster'],
   'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
+  'cli/undo/sources.ts': [1, "the age of another cluster's backup counts against its TTLs"],
   'cli/output/moment.ts': [
     1,
     'a duration before now is compared with the times of points and logs',

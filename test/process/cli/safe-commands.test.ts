@@ -108,6 +108,7 @@ test('each dry run says what would go, and adds nothing to the log', async () =>
     'domain remove a.test': 'private key',
     'alerts off': 'alerts to 127.0.0.1',
     'context remove prod': '--connect, --token',
+    'points remove all': 'erased for good',
     'undo keys a/': '1 to change',
     'undo files full': '1 to change',
   }

@@ -1,0 +1,74 @@
+/**
+ * Judges the default of `--at`. A delete is often noticed after the next scheduled point, and an
+ * undo to that point would then only destroy newer work.
+ */
+import { failureOf } from '../command.ts'
+import { timeText } from '../objects/bucket.ts'
+import { alignedLines } from '../output/tables.ts'
+import type { Counts } from './differences.ts'
+import type { Source } from './sources.ts'
+import type { Wanted } from './wanted.ts'
+
+/** Each comparison reads a snapshot, so the list ends after this time. */
+const LISTING_MS = 30_000
+
+export interface Choices {
+  /** Whether the undo must change nothing. */
+  readonly isRefused: boolean
+  /** The sources with what each brings back, and the commands to go on with. */
+  readonly lines: readonly string[]
+}
+
+/**
+ * `source` is the default, which brings nothing deleted back.
+ *
+ *   it would               it is refused
+ *   only remove            always
+ *   remove and change      if any earlier source brings something back
+ *   only change            if the source before it brings something back
+ */
+export async function choicesOf(
+  wanted: Wanted,
+  source: Source,
+  own: Counts,
+  compare: (source: Source) => Promise<Counts>,
+): Promise<Choices> {
+  const { noun } = source
+  const [rows, notes] = [[rowOf(source, own)], [] as string[]]
+  const endMs = performance.now() + LISTING_MS
+  let better: Source | undefined
+  for await (const one of source.earlier()) {
+    if (performance.now() > endMs) {
+      notes.push(`Compare ${noun} ${one.id} and earlier ones with --at and --dry-run.`)
+      break
+    }
+    const counts = await compare(one).catch((error) => failureOf(error).message)
+    rows.unshift(rowOf(one, counts))
+    if (typeof counts !== 'string' && counts.added > 0) better ??= one
+    if (own.changed > 0 && own.removed === 0 && !better) break
+  }
+  const head = [noun.toUpperCase(), 'TAKEN', 'BRINGS BACK', 'CHANGES', 'REMOVES', 'NOTE']
+  if (better === undefined) notes.push(`None of these ${noun}s brings anything back.`)
+  else if (wanted.kind === 'app')
+    notes.push(`To see what would return: ${wanted.commandAt(better.id)} --dry-run`)
+  else
+    notes.push(
+      `To bring back what was deleted, and touch nothing else: ${wanted.commandAt(better.id, { 'missing-only': true })}`,
+    )
+  return {
+    isRefused: own.changed > 0 ? better !== undefined : own.removed > 0,
+    lines: [
+      ...alignedLines(head, rows),
+      ...notes,
+      `To go back to a ${noun} entirely, name it with --at.`,
+    ],
+  }
+}
+
+function rowOf({ id, atMs, reason }: Source, counts: Counts | string): string[] {
+  const cells =
+    typeof counts === 'string'
+      ? ['-', '-', '-', counts]
+      : [counts.added, counts.changed, counts.removed, reason]
+  return [id, timeText(atMs), ...cells].map(String)
+}

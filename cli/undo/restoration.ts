@@ -1,0 +1,167 @@
+/** One undo from one source: it compares, takes a point, and writes the differences. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { counted } from '../../diagnosis/objects.ts'
+import type { Access } from '../../functions/host/access.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
+import { CommandError, failureOf, type Invocation, switchFlag, warn } from '../command.ts'
+import { rollout } from '../functions/rollout.ts'
+import { pathOf } from '../objects/paths.ts'
+import { withProgress } from '../output/progress.ts'
+import { atAnyEnd } from '../signals.ts'
+import { AppUndo } from './app.ts'
+import { insist } from './calls.ts'
+import { type Counts, type Pass, Tally } from './differences.ts'
+import { undoFiles } from './files.ts'
+import { undoKeys } from './keys.ts'
+import { safetyPoint } from './safety-point.ts'
+import type { Source } from './sources.ts'
+import type { Wanted } from './wanted.ts'
+
+export const BEFORE_UNDO = 'before undo'
+/** The number in the record of an app that is being restored from a backup. */
+export const NO_POINT = 0
+/**
+ * The pauses before the further passes, which repeat the writes that have found no room. By then
+ * the removals are done, then what shrinks, and at last the leader has had time to evict points.
+ */
+const ROOM_PAUSES_MS = [0, 0, 12_000]
+const NAMES_MAX = 10
+const OTHER_BACKUP = 'Take what is damaged from another backup, with its path and --at'
+
+export interface Job {
+  readonly invocation: Invocation
+  readonly access: Access
+  readonly wanted: Wanted
+}
+
+export class Restoration {
+  readonly app: AppUndo | null
+  /** What differs. */
+  plan = new Tally(() => {})
+  readonly #job: Job
+  readonly #source: Source
+  #pointBefore: number | null = null
+  /** What the first pass that wrote has found, if it came to its end. */
+  #written: Counts | undefined
+  #passes = 0
+
+  private constructor(job: Job, source: Source, app: AppUndo | null) {
+    this.#job = job
+    this.#source = source
+    this.app = app
+  }
+
+  /** It changes nothing. */
+  static async of(job: Job, source: Source): Promise<Restoration> {
+    const { kind, from, to } = job.wanted
+    const app =
+      kind === 'app' ? await persistently(() => AppUndo.of(job.access, source, from, to)) : null
+    const restoration = new Restoration(job, source, app)
+    restoration.plan = await restoration.#pass('comparing', { isDryRun: true })
+    return restoration
+  }
+
+  get wayBack(): string {
+    const id = this.#pointBefore
+    return id === null ? '' : ` Point ${id} has the state from just before.`
+  }
+
+  async run(): Promise<Partial<Counts> & { readonly pointBefore: number | null }> {
+    const { invocation, access, wanted } = this.#job
+    const [{ app }, { noun, id }] = [this, this.#source]
+    const command = wanted.commandAt(id)
+    // An app cannot run on a part of its data, so it is not stopped for a damaged backup.
+    if (app !== null && noun === 'backup')
+      this.#requireWhole(await this.#pass('checking', { isDryRun: true, readsData: true }))
+    let isRunning = true
+    const hasBegun = (): boolean => this.#passes > 0 || app?.mayBeStopped === true
+    const advice = (): string => `${this.wayBack} Finish it with: ${command}`.trim()
+    const forget = atAnyEnd(() => {
+      if (isRunning && hasBegun()) warn(invocation.io, `the restore is not finished. ${advice()}`)
+    })
+    const restoring = { is: 'restoring', point: noun === 'point' ? id : NO_POINT, command } as const
+    const work =
+      app?.run(restoring, this.#secure, this.#write) ?? this.#secure().then(() => this.#write())
+    const record = await work
+      .catch((error) => {
+        if (!hasBegun()) throw error
+        const { code, message } = failureOf(error)
+        const hint =
+          code === 'bad-file' && app === null ? `${this.wayBack} ${OTHER_BACKUP}`.trim() : advice()
+        const failure = new CommandError(code, `the restore is not finished: ${message}`, hint)
+        throw Object.assign(failure, { maybeApplied: true })
+      })
+      .finally(() => {
+        isRunning = false
+        forget()
+      })
+    try {
+      for (const { node, reason } of record
+        ? await persistently(() => rollout(access, record))
+        : [])
+        if (reason) warn(invocation.io, `${wanted.to} does not run on ${node}: ${reason}`)
+      await this.#checkPointBefore()
+    } catch (error) {
+      warn(
+        invocation.io,
+        `all is written, but the checks afterwards failed: ${failureOf(error).message}`,
+      )
+    }
+    return { ...this.#written, pointBefore: this.#pointBefore }
+  }
+
+  readonly #secure = async (): Promise<void> => {
+    const { invocation, access, wanted } = this.#job
+    if (switchFlag(invocation, 'without-point')) return
+    this.#pointBefore ??= await safetyPoint(
+      access.client,
+      `${BEFORE_UNDO} ${wanted.kind} ${wanted.to}`,
+    )
+  }
+
+  readonly #write = async (signal = this.#job.access.client.closed): Promise<void> => {
+    for (const pauseMs of [...ROOM_PAUSES_MS, null]) {
+      const isFirst = this.#passes++ === 0
+      const tally = await this.#pass('restoring', { isDryRun: false, signal })
+      if (isFirst) this.#written = tally.counts
+      if (tally.refusal === null) return this.#requireWhole(tally)
+      if (pauseMs === null) throw tally.refusal
+      await sleep(pauseMs)
+    }
+  }
+
+  #pass(label: string, how: Pick<Pass, 'isDryRun' | 'readsData' | 'signal'>): Promise<Tally> {
+    const { invocation, access, wanted } = this.#job
+    const { kind, from, to, isMissingOnly } = wanted
+    const task = { label, unit: 'keys', total: this.plan.total || null } as const
+    return withProgress(invocation, task, async (advance) => {
+      const tally = new Tally(advance)
+      const pass = { client: access.client, source: this.#source, tally, isMissingOnly, ...how }
+      await (this.app?.pass(pass) ??
+        (kind === 'keys' ? undoKeys(pass, from, to) : undoFiles(pass, pathOf(from), pathOf(to))))
+      return tally
+    })
+  }
+
+  #requireWhole({ damaged }: Tally): void {
+    if (damaged.length === 0) return
+    const names =
+      damaged.slice(0, NAMES_MAX).join(', ') + (damaged.length > NAMES_MAX ? ', ...' : '')
+    throw new CommandError(
+      'bad-file',
+      `backup ${this.#source.id} has missing or damaged data for ${counted(damaged.length, 'file')}: ${names}`,
+      'Nothing was changed. Choose another backup with --at',
+    )
+  }
+
+  async #checkPointBefore(): Promise<void> {
+    const [{ invocation, access }, id] = [this.#job, this.#pointBefore]
+    if (id === null || (await insist(access.client, 'points', {})).some((one) => one.id === id))
+      return
+    this.#pointBefore = null
+    warn(
+      invocation.io,
+      `point ${id}, with the state from just before, was removed or had to make room`,
+    )
+  }
+}

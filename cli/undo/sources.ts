@@ -1,0 +1,87 @@
+/** What an undo restores from: a restore point, or a backup. */
+import { decodeJsonObject } from '../../base/json.ts'
+import type { Client } from '../../client/client.ts'
+import { persistently, readChunk } from '../../node/backup/cluster-calls.ts'
+import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
+import { StateReader } from '../../node/backup/state-reader.ts'
+import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts'
+import { chunksOfExtent } from '../../objects/catalog/records.ts'
+import type { PointInfo } from '../../protocol/points.ts'
+import { reasonOf } from './points.ts'
+
+export interface Source {
+  readonly noun: 'point' | 'backup'
+  readonly id: number
+  readonly atMs: number
+  readonly reason: string
+  /** Whether it is a point that somebody has asked for, and so has probably meant. */
+  readonly isRequested: boolean
+  readonly state: StateReader
+  /** Only a backup has it. The chunks of a point are in the cluster. */
+  readonly readChunk?: (name: string) => Promise<Uint8Array>
+  /** The admin tokens that may have signed the functions of a backup. */
+  readonly tokens: readonly string[]
+  /** Returns the present time on the clock by which its keys expire. */
+  logTimeMs(): Promise<number>
+  /** Yields the sources before it, the newest first. */
+  earlier(): AsyncIterable<Source> | Iterable<Source>
+}
+
+export function pointSource(client: Client, all: readonly PointInfo[], point: PointInfo): Source {
+  return {
+    noun: 'point',
+    id: point.id,
+    atMs: point.atMs,
+    reason: reasonOf(point),
+    isRequested: point.reason !== '',
+    state: new StateReader(point.size, async function* () {
+      for (const { name } of chunksOfExtent(point)) yield await readChunk(client, name)
+    }),
+    tokens: [],
+    logTimeMs: async () => (await persistently(() => client.status())).logTimeMs ?? 0,
+    earlier: () =>
+      all
+        .slice(0, all.indexOf(point))
+        .map((one) => pointSource(client, all, one))
+        .reverse(),
+  }
+}
+
+export function backupSource(client: Client, repository: Repository, backup: StoredBackup): Source {
+  return {
+    noun: 'backup',
+    id: backup.id,
+    atMs: backup.atMs,
+    reason: `cluster ${backup.clusterId.slice(0, 8)}`,
+    isRequested: false,
+    state: repository.stateOf(backup),
+    readChunk: (name) => repository.read(PATHS.chunk(name)),
+    tokens: backup.tokens,
+    async logTimeMs() {
+      const { clusterId, logTimeMs = 0 } = await persistently(() => client.status())
+      if (clusterId === backup.clusterId) return logTimeMs
+      // Each cluster has a log time of its own.
+      return (await logTimeIn(repository, backup)) + Math.max(0, Date.now() - backup.atMs)
+    },
+    async *earlier() {
+      for (const name of (await repository.names()).filter((one) => one < backup.name).reverse()) {
+        // A damaged manifest must not hide the backups before it.
+        const one = await repository.backup(name).catch(() => null)
+        if (one !== null) yield backupSource(client, repository, one)
+      }
+    },
+  }
+}
+
+/** The first piece of a snapshot is a type byte and its metadata (applied-state.ts). */
+async function logTimeIn(repository: Repository, backup: StoredBackup): Promise<number> {
+  const reading = new SnapshotReading(backup.stateBytes)
+  let logTimeMs: number | undefined
+  for await (const bytes of repository.snapshotOf(backup)) {
+    reading.push(bytes, (piece) => {
+      logTimeMs ??= Number(decodeJsonObject(piece.subarray(1))?.logTimeMs)
+    })
+    if (logTimeMs !== undefined) break
+  }
+  return logTimeMs ?? 0
+}

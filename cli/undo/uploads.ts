@@ -1,0 +1,59 @@
+/** Sends the data of a backup's objects to the cluster. */
+import { createHash } from 'node:crypto'
+import { Semaphore } from '../../base/semaphore.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { inParallel, PARALLEL_CHUNKS, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
+import { decodeObject } from '../../objects/catalog/catalog.ts'
+import { chunksOfExtent } from '../../objects/catalog/records.ts'
+import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
+import { failureOf } from '../command.ts'
+import type { Pass } from './differences.ts'
+
+/** The key that an object gets, and its row in the source. */
+export type OldFile = readonly [key: string, row: Uint8Array]
+
+/** A dry run only reads the data. A file with a damaged chunk is noted, and the rest goes on. */
+export function uploadAll(
+  { client, tally, isDryRun, isMissingOnly, signal }: Pass,
+  bucket: string,
+  files: readonly OldFile[],
+  readChunk: (name: string) => Promise<Uint8Array>,
+): Promise<void> {
+  // A connection carries one upload at a time. Meanwhile the next files' first chunks are read.
+  const connection = new Semaphore(1)
+  const upload = async ([key, row]: OldFile): Promise<void> => {
+    const [first = '', ...rest] = chunksOf(row)
+    const head = await readChunk(first)
+    async function* chunks(): AsyncGenerator<Uint8Array> {
+      yield head
+      for (const name of rest) yield await readChunk(name)
+    }
+    const send = async (): Promise<void> => {
+      const md5 = createHash('md5')
+      await askFiles(client, 'importFile', { bucket, key, isMissingOnly }, { body: row })
+      for await (const bytes of chunks()) {
+        md5.update(bytes)
+        for (let at = 0; at < bytes.length; at += FILE_PIECE_BYTES) {
+          const body = bytes.subarray(at, at + FILE_PIECE_BYTES)
+          await askFiles(client, 'write', {}, { ...SLOW, body })
+        }
+      }
+      signal?.throwIfAborted()
+      await askFiles(client, 'commit', { md5: md5.digest('hex') }, SLOW)
+    }
+    if (isDryRun) for (const name of rest) await readChunk(name)
+    else await connection.run(() => persistently(send, { signal }))
+  }
+  return inParallel(files, PARALLEL_CHUNKS, (file) =>
+    upload(file).catch((error) => {
+      const { code } = failureOf(error)
+      if (code === 'bad-file') tally.damaged.push(`${bucket}/${file[0]}`)
+      // With --missing-only, the comparison fails for a file that has been written meanwhile.
+      else if (code !== 'compare-failed') tally.defer(error)
+    }),
+  )
+}
+
+export function chunksOf(row: Uint8Array): string[] {
+  return decodeObject(row).extents.flatMap((one) => chunksOfExtent(one).map(({ name }) => name))
+}

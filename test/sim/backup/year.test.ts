@@ -93,7 +93,7 @@ FolderTarget.prototype.remove = async function (path, signal) {
 /** The schedule runs only when the test lets it, so that a seed always plays the same year. */
 let backups: NodeBackups | undefined
 const { tick } = NodeBackups.prototype
-NodeBackups.prototype.tick = function () {
+NodeBackups.prototype.tick = async function () {
   backups = this
 }
 

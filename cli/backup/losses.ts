@@ -3,7 +3,7 @@ import { counted } from '../../diagnosis/objects.ts'
 import type { StoredBackup } from '../../node/backup/repository.ts'
 import { type Invocation, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
-import { isAsked, mayProceed, type Plan, reportsDryRun } from '../output/confirm.ts'
+import { mayProceed, needsPlan, type Plan, reportsDryRun } from '../output/confirm.ts'
 
 /** It asks only if something is lost. A script is not asked, and gets the losses on stderr. */
 export async function isAgreed(
@@ -13,8 +13,7 @@ export async function isAgreed(
   if (losses.length === 0) return !reportsDryRun(invocation, plan)
   const what = [...plan.what, ...losses]
   if (!(await mayProceed(invocation, { ...plan, what, wasUnasked: true }))) return false
-  const { io, json } = invocation
-  if (json || !io.stdout.isTTY || !isAsked(invocation)) for (const one of losses) warn(io, one)
+  if (!needsPlan(invocation)) for (const one of losses) warn(invocation.io, one)
   return true
 }
 

@@ -9,7 +9,7 @@ import { planPrune, prune as pruneBy } from '../../node/backup/prune.ts'
 import { storeSettings, tiersOf } from '../../node/backup/settings.ts'
 import { EXIT, type Invocation, markDone, type Run, report, warn } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
-import { mayProceed, reportsDryRun } from '../output/confirm.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { DEFAULTS } from './defaults.ts'
 import { openRepository, storedOf } from './given.ts'
 import { backupsText } from './losses.ts'
@@ -32,11 +32,9 @@ async function pruneWith(invocation: Invocation, client: Client): Promise<number
     what: [`The retention ${keep} removes ${backupsText(removed)}.`],
     value: { keep, removed: removed.map(({ id }) => id) },
     wasUnasked: true,
+    isMinor: removed.length === 0,
   }
-  if (
-    removed.length === 0 ? reportsDryRun(invocation, plan) : !(await mayProceed(invocation, plan))
-  )
-    return EXIT.ok
+  if (!(await mayProceed(invocation, plan))) return EXIT.ok
 
   // A shorter --keep applies once. What a longer one keeps, a later prune without it keeps too.
   const longer = joinedRetention(stored.keep, keep)

@@ -12,7 +12,7 @@ import type { OldState } from '../../node/snapshots/reseed.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'
 import { FORMER_LAYOUT_NOTE, noteValue } from '../../protocol/notes.ts'
 import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
-import { type Invocation, switchFlag } from '../command.ts'
+import { type Invocation, markDone, switchFlag } from '../command.ts'
 import type { Destination } from '../data/destination.ts'
 import { withNotes } from '../data/inheritance.ts'
 import { addressOf, keyFileOf } from './given.ts'
@@ -102,6 +102,7 @@ export async function withBackups(
     ? await settingsOn(repository).then((stored) => stored ?? schedule, nullIfDamaged)
     : null
   await repository.giveTo(clusterId)
+  markDone(invocation, `${location} is taken from the old cluster`)
   if (schedule === null)
     return [old, `It has taken ${location} over. The old cluster had no schedule of backups.`]
   if (settings === null)

@@ -11,6 +11,9 @@ import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/for
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { inParallel, PARALLEL_CHUNKS, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
+import { DiskNotes } from '../../node/objects/disk-notes.ts'
+import { LogReserve } from '../../node/objects/log-reserve.ts'
+import { MarkedDisk } from '../../node/objects/marked-disk.ts'
 import { freeBlobs, setHolders } from '../../objects/catalog/blobs.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { BATCH_MAX } from '../../objects/catalog/changes.ts'
@@ -62,6 +65,8 @@ export const restore: Run = async (given) => {
           folder: objectsDir ?? join(path, OBJECTS_FOLDER),
           member: old.record.configuration.nextMemberId,
         })
+      if (invites && objectsDir !== null && catalog?.store && !isStateOnly)
+        await markFolder(path, objectsDir, catalog.store.id)
       // After a loss the operator may prefer what the old disks have, so nothing there may go yet.
       const resumesCollection = invites && lostCount === 0
       const left = [
@@ -91,6 +96,19 @@ export const restore: Run = async (given) => {
       `the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`raft-p2p backup verify ${targetWords(given)}\` names the files`,
     )
   return lostCount > 0 ? EXIT.error : code
+}
+
+/**
+ * Lets the data directory remember the folder of its chunks, so that `service install` finds it. A
+ * folder with other contents may be that of another node, and is left to the node's own check.
+ */
+async function markFolder(directory: string, objectsDir: string, store: string): Promise<void> {
+  const others = (): string[] =>
+    nodeDisk.list(objectsDir).filter((name) => ![store, 'lost+found'].includes(name))
+  if (others().length > 0) return
+  const reserve = new LogReserve(directory, () => ({ bytes: 0, bytesMax: 0, historyBytes: 0 }))
+  await new MarkedDisk({ directory, objectsDir }, new DiskNotes(directory), reserve).accept()
+  for (const marker of others()) inheritOwner(join(objectsDir, marker))
 }
 
 /** A backup has neither the restore points nor the deleted files that they keep. */

@@ -82,7 +82,8 @@ export async function destinationOf(given: Invocation): Promise<Destination> {
     (await topicOfService(given, ofService))
   const topic = known === null ? (invites ? randomTopic() : null) : parseTopic(known).text
   const apart =
-    givenOptions(given, given.flags).get('objects-dir')?.text ??
+    textFlag(given, 'objects-dir') ??
+    (invites ? givenOptions(given).get('objects-dir')?.text : null) ??
     (ofService && joinFlagsOf(ofService)['objects-dir'])
   const rest = { objectsDir: apart ? resolve(apart) : null, topic, isDrill: false, invites }
   if (data !== null) return { path: resolve(data), isSlot: false, ...rest }

@@ -232,11 +232,17 @@ function inviteAgain(
   clusterId: string | null,
 ): string[] {
   const [topic, service] = [readTopic(nodeDisk, path), serviceCommand(io.env, path)]
-  if (topic === null || clusterId === null)
+  let file: string | null = null
+  try {
+    file = topic && clusterId && writeInvitation(nodeDisk, archived, `${topic}.${clusterId}`)
+  } catch {
+    // The data is archived all the same, even if the disk is full.
+  }
+  if (file === null)
     return [
       'To enter a cluster, start the node with its usual flags and what `raft-p2p invite` prints on a member.',
     ]
-  const flag = `--topic-file ${pastable(writeInvitation(nodeDisk, archived, `${topic}.${clusterId}`))}`
+  const flag = `--topic-file ${pastable(file)}`
   return [
     service === null
       ? `Start the node with its usual flags, and in place of its topic: ${flag}`

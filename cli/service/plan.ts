@@ -1,4 +1,5 @@
 /** Decides what `service install` sets up: whose node, with which data, topic and flags. */
+
 import { existsSync } from 'node:fs'
 import { type UserInfo, userInfo } from 'node:os'
 import { basename, join, resolve } from 'node:path'
@@ -13,6 +14,7 @@ import { pathsOf } from '../../locate/find-cluster.ts'
 import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
 import { topicFrom } from '../../locate/named-topic.ts'
 import { checkInvite, checkTopic } from '../../node/local/directory-checks.ts'
+import { DiskNotes } from '../../node/objects/disk-notes.ts'
 import {
   type GivenOptions,
   JOIN_FLAGS,
@@ -62,6 +64,8 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
     before,
     topicPath: systemd.topicPath,
   })
+  const disk = isJustRestored(data) ? new DiskNotes(data).disk : undefined
+  if (disk?.isApart && !given.has('objects-dir')) flags['objects-dir'] = disk.path
   const { isPhrase } = parseTopic(topic)
   const options = resolveOptions(given, { topic, isPhrase, isTty: false })
   if (isPhrase) refuseGuessable(options)

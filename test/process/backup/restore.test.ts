@@ -151,6 +151,18 @@ test('a take-over needs no further command, also after a rotation and from a mov
   )
 })
 
+test('a restored cluster does not inherit points-evicted', async () => {
+  const { ops, node } = await living('--capacity 10MB --restore-points-share 1')
+  await ops.run('raft-p2p points take && raft-p2p files rm films/one')
+  await ops.until('a', ({ findings }) => findings.some(({ kind }) => kind === 'points-evicted'))
+  await backUp(ops)
+  await node.stop()
+  await ops.run(`raft-p2p backup restore ${TARGET} --data b`)
+  await ops.join('raft-p2p join --topic-file topic --data b')
+  const { findings } = await ops.until('b', ({ objects, leaderId }) => objects && leaderId)
+  assert.not.match(findings.map(({ kind }) => kind).join(), 'points-evicted')
+})
+
 /** Each trigger counts itself in a key, and the alarm and the consumer repeat themselves. */
 const APP = `import { DurableObject } from 'cloudflare:workers'
 export class Clock extends DurableObject {

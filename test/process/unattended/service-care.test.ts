@@ -118,12 +118,12 @@ withSystemd(
     await shows(attic, 'backup list vault --key-file key', /^1\s/m)
     await attic.run('sudo', 'raft-p2p service uninstall && rm -r .local /etc/raft-p2p')
 
-    // The topic is named only at the start, which must still find the restored directory.
+    // The topic is named only at the start, which must still find the restored directories.
     const { invitationFile } = JSON.parse(
       (
         await attic.attempt(
           'user',
-          'raft-p2p backup restore vault --key-file key --take-over --json',
+          'raft-p2p backup restore vault --key-file key --take-over --objects-dir hdd --json',
         )
       ).stdout,
     )

@@ -45,6 +45,8 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_LOCK_TOKEN: 'Set by `lock` for the command that it runs: the fencing token.',
   RAFT_P2P_ELECT_TOKEN: 'Set by `elect` for the command that it runs: the fencing token.',
   RAFT_P2P_DEMO_FOLDER: null,
+  NODE_EXTRA_CA_CERTS:
+    "Node's file of further certificate authorities. `service install` keeps it in the unit.",
   SUDO_USER: 'The default of `service install --run-as`.',
   XDG_CONFIG_HOME:
     "The folder for the unit and the topic of a user's service. Default: `~/.config`.",

@@ -44,6 +44,7 @@ export const DECODERS: readonly AnyRow[] = [
 
 /** Why an export with the name of a decoder, or a file that reads JSON or text, needs no row. */
 export const EXEMPT: Readonly<Record<string, string>> = {
+  'directory/invitation-file.ts': 'takes only hex digits, by a pattern, from a file of its own',
   'functions/store/workerd-bindings.ts#isStateful': 'looks at a signed record',
   'functions/workerd/account.ts#isFunctionUser': 'looks at a user that a node has listed',
   'functions/workerd/files.ts#findFile': 'returns the bytes of an object unread',

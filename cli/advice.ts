@@ -2,6 +2,7 @@
  * Adds the flags that chose a command's cluster to each command that it advises. Without them, a
  * hint from `--context staging` would act on the default cluster when it is pasted.
  */
+import { pastable } from '../options/data-flag.ts'
 import { type Invocation, textFlag } from './command.ts'
 import { type Entry, nameOf } from './declaration.ts'
 import type { Aim } from './output/types.ts'
@@ -25,7 +26,7 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, table: readonly Ent
   const flags = [...SHOWN, ...SECRET].flatMap((name) => {
     const value = textFlag(invocation, name)
     if (value === null) return []
-    return ` --${name} ${SECRET.includes(name) ? `<${name}>` : quotedWord(value)}`
+    return ` --${name} ${SECRET.includes(name) ? `<${name}>` : pastable(value)}`
   })
   if (flags.length === 0) return (text) => text
   return (text, lead = '') =>
@@ -43,6 +44,4 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, table: readonly Ent
     })
 }
 
-export function quotedWord(word: string): string {
-  return /^[\w./:@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
-}
+export { pastable as quotedWord }

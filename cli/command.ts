@@ -78,7 +78,7 @@ function afterSteps(failure: Failure, done: readonly string[]): Failure & Pick<I
   const corrected = (text: string): string =>
     text.replace(/(nothing) (was changed)/gi, '$1 more $2')
   const steps = `Done before this failure: ${done.join('; ')}`
-  const hint = failure.hint === null ? steps : `${steps}\n${corrected(failure.hint)}`
+  const hint = failure.hint === null ? steps : `${corrected(failure.hint)}\n${steps}`
   return { ...failure, message: corrected(failure.message), hint, maybeApplied: true, done }
 }
 

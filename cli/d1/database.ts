@@ -7,7 +7,7 @@ import {
   type Database,
   type DatabaseRequest,
 } from '../../functions/workerd/database-requests.ts'
-import { quotedWord } from '../advice.ts'
+import { pastable } from '../../options/data-flag.ts'
 import { CommandError, type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { withFiles } from '../objects/requests.ts'
@@ -70,7 +70,7 @@ function commandsOf(invocation: Invocation, verb: string): [project: string, com
     ...flags('file', 'command', 'database', 'function'),
     ...environment,
   ]
-  return [project.map(quotedWord).join(' '), command.map(quotedWord).join(' ')]
+  return [project.map(pastable).join(' '), command.map(pastable).join(' ')]
 }
 
 async function lookUp(

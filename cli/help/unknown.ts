@@ -8,7 +8,7 @@ import { type Entry, nameOf, wordOf } from '../declaration.ts'
  * These remove data, a member or a credential, or stop a node. They are never suggested, because
  * users run suggestions without checking.
  */
-const NEVER_SUGGESTED = new Set([
+export const NEVER_SUGGESTED = new Set([
   ...['del', 'leave', 'recover', 'rejoin', 'stop', 'abandon', 'break', 'off', 'prune', 'remove'],
   ...['replace', 'restore', 'revoke', 'rm', 'rotate', 'uninstall', 'unset', 'user token'],
 ])

@@ -1,10 +1,11 @@
 /** Plans a change of the layout, and follows a drain, for `layout` and `leave`. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { listed, sizeText } from '../../diagnosis/finding.ts'
 import { diskState } from '../../diagnosis/objects.ts'
 import type { FileRequests, LayoutChange } from '../../protocol/objects.ts'
-import { CommandError, failureOf, type Invocation, switchFlag, warn } from '../command.ts'
+import { CommandError, failureOf, type Invocation, markDone, switchFlag, warn } from '../command.ts'
 import { isAsked, offer } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
 import { ask } from './requests.ts'
@@ -95,6 +96,7 @@ export async function drainBeforeLeaving(invocation: Invocation, client: Client)
     if (!(await offer(invocation, warning, 'Move them to the other members first?'))) return
   }
   await ask(client, 'setLayout', change)
+  markDone(invocation, 'the member is set to drain')
   await untilDrained(invocation, client, members)
 }
 

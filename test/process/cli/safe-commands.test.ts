@@ -1,21 +1,25 @@
 // timeout: 300 s
 // long
 /** Dry runs, questions, repeated commands, pasted hints, and commands that are cut off. */
+
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createConnection, createServer } from 'node:net'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { changeNote } from '../../../cli/connect/notes.ts'
+import { changeNote, readNote } from '../../../cli/connect/notes.ts'
 import { commandsOf, nameOf } from '../../../cli/declaration.ts'
+import { ask } from '../../../cli/objects/requests.ts'
 import { TABLE } from '../../../cli/table.ts'
+import { getConfig } from '../../../client/admin.ts'
 import { type Client, connect } from '../../../client/node.ts'
 import { accessOf } from '../../../functions/host/access.ts'
 import { keyOf } from '../../../functions/store/record.ts'
 import { addVersion } from '../../../functions/store/versions.ts'
 import { loadContexts } from '../../../locate/saved-contexts.ts'
 import { DOMAIN_NOTE } from '../../../protocol/domains.ts'
+import { WEBHOOK_NOTE } from '../../../protocol/webhook.ts'
 import {
   CLI,
   cleanUp,
@@ -49,6 +53,22 @@ async function said(line: string): Promise<string> {
   return stdout + stderr
 }
 
+/** The index of the log would not do, because a node also appends entries of its own. */
+async function state(): Promise<unknown[]> {
+  return Promise.all([
+    db.list('').then(({ items }) => items),
+    db.admin('users.list'),
+    db.admin('token', { role: 'admin' }),
+    db.status().then(({ zones }) => zones),
+    getConfig(db),
+    ask(db, 'credentials', { user: 'ada' }),
+    ask(db, 'buckets', {}),
+    ask(db, 'points', {}).then((all) => all.map(({ id }) => id)),
+    ...[WEBHOOK_NOTE, `${DOMAIN_NOTE}a.test`].map((name) => readNote(db, name)),
+    loadContexts(env),
+  ])
+}
+
 const test = suite('safe commands')
 test.before(async () => {
   const node = new NodeProcess({ data, args: ['--expect', '1', '--no-lan', '--dht', 'off'] })
@@ -73,7 +93,7 @@ test.after(async () => {
   await cleanUp()
 })
 
-test('each dry run says what would go, and adds nothing to the log', async () => {
+test('each dry run says what would go, and changes nothing', async () => {
   await said('points take')
   await said('files put keys.json full/app.js')
   const { lease } = await db.grantLease(3_600_000)
@@ -122,16 +142,11 @@ test('each dry run says what would go, and adds nothing to the log', async () =>
     names.filter((name) => !isTested(name)),
     [],
   )
-  // An undo holds its point while it reads, which takes entries of the log.
-  const state = async (line: string) =>
-    line.startsWith('undo')
-      ? [await db.get('a/2'), await said('files get full/app.js -')]
-      : [(await db.status()).lastIndex, loadContexts(env)]
   for (const [line, plan] of Object.entries(plans)) {
-    const before = await state(line)
+    const before = await state()
     const output = await said(`${line} --dry-run`)
     assert.match(output, plan, `${line}: ${output}`)
-    assert.equal(await state(line), before, line)
+    assert.equal(await state(), before, line)
   }
   await office.resign()
 })

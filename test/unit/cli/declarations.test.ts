@@ -1,8 +1,10 @@
 /** What the declarations of all commands must have in common. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { commandsOf, type Entry, nameOf, wordOf } from '../../../cli/declaration.ts'
 import { flagName, flagSections } from '../../../cli/flags.ts'
+import { NEVER_SUGGESTED } from '../../../cli/help/unknown.ts'
 import { SHELL_COMMANDS, nameOf as shellNameOf } from '../../../cli/shell/dispatch.ts'
 import { PASSED_COMMANDS } from '../../../cli/shell/table.ts'
 import { TABLE } from '../../../cli/table.ts'
@@ -83,6 +85,21 @@ declarations('each flag of join stands under one heading', () => {
     Object.values(join.flagHeadings).flat().sort(),
     Object.keys(join.flags).map(flagName).sort(),
   )
+})
+
+declarations('each command that destroys something has --dry-run', () => {
+  // An acknowledgement only ends a finding, a stopped node starts again, and `bench` removes only
+  // its own keys.
+  const harmless = ['points acknowledge', 'stop', 'bench']
+  const lacking = COMMANDS.filter((spec) => {
+    const flags = Object.keys(spec.flags).map(flagName)
+    const destroys =
+      [wordOf(spec), nameOf(spec)].some((one) => NEVER_SUGGESTED.has(one)) ||
+      ['yes', 'confirm'].some((one) => flags.includes(one)) ||
+      /\b(remove|delete|erase|forget|overwrit|for good)/.test(spec.help)
+    return destroys && !flags.includes('dry-run') && !spec.usage.startsWith('cheat')
+  })
+  assert.equal(lacking.map(nameOf), harmless, 'declare DESTRUCTIVE, and call mayProceed')
 })
 
 declarations.run()

@@ -43,5 +43,3 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, table: readonly Ent
       return command + flags.join('')
     })
 }
-
-export { pastable as quotedWord }

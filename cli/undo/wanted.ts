@@ -1,6 +1,6 @@
 /** Reads what `undo` is to restore from the command line, and writes that command again. */
 import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
-import { quotedWord } from '../advice.ts'
+import { pastable } from '../../options/data-flag.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { checkName } from '../functions/names.ts'
 import { pathOf } from '../objects/paths.ts'
@@ -37,9 +37,9 @@ export function wantedOf(kind: UndoKind, invocation: Invocation): Wanted {
     const flags = REPEATED_FLAGS.map((flag) => {
       const value = moreFlags?.[flag] ?? invocation.flags[flag]
       if (typeof value !== 'string') return value ? ` --${flag}` : ''
-      return ` --${flag}${value.startsWith('-') ? '=' : ' '}${quotedWord(value)}`
+      return ` --${flag}${value.startsWith('-') ? '=' : ' '}${pastable(value)}`
     })
-    const [name, rest] = [quotedWord(from), `--at ${id}${flags.join('')}`]
+    const [name, rest] = [pastable(from), `--at ${id}${flags.join('')}`]
     return `raft-p2p undo ${kind} ${from.startsWith('-') ? `${rest} -- ${name}` : `${name} ${rest}`}`
   }
   const isMissingOnly = switchFlag(invocation, 'missing-only')

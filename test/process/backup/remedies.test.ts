@@ -34,6 +34,17 @@ const refusing = (method: string, folder: string) => (site: Site) => {
 }
 
 const TABLE: Record<string, Row> = {
+  'a delete of more than the share of points': {
+    kind: 'points-evicted',
+    target: 'folder',
+    async provoke(site) {
+      await site.run('layout set n1 --capacity 100MB')
+      await site.run('config set restore-points-share=2')
+      await site.cluster.put('film', 3e6)
+      await site.run('points take')
+      await site.cluster.put('film', 1)
+    },
+  },
   'an unmounted disk': {
     kind: 'backup-failed',
     target: 'folder',

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
-import type { Diagnosis } from '../../diagnosis/diagnosis.ts'
+import { type Diagnosis, diagnose } from '../../diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { BUILD } from '../support/process/disk-cluster.ts'
 import {
@@ -55,9 +55,10 @@ export class Operator {
     let last = ''
     const look = async (): Promise<Seen | false> => {
       last = await this.run(`raft-p2p status --json --data '${data}'`, null)
-      return last.includes('"uptimeMs"') && holds(JSON.parse(last))
-        ? JSON.parse(last)
-        : sleep(1000, false)
+      const status = last.includes('"uptimeMs"') && JSON.parse(last)
+      // 0.4.0 prints no findings with --json.
+      const seen = status && { ...diagnose(status), ...status }
+      return seen && holds(seen) ? seen : sleep(1000, false)
     }
     return eventually(() => `${holds}: ${last.slice(-2500)}`, look, 4 * DEADLINE_MS)
   }

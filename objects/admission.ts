@@ -2,6 +2,7 @@
  * Refuses the files for which there is no room in the replicated state, before they reach the log.
  * So files never stop keys, locks or apps. Deletes and the state of apps are never refused.
  */
+import { encodeJson } from '../base/json.ts'
 import { APP_BUCKET_PREFIX, LAYOUT_LEVEL } from '../protocol/objects.ts'
 import type { Catalog } from './catalog/catalog.ts'
 import type { Change } from './catalog/changes.ts'
@@ -88,7 +89,8 @@ export function admitData(
  */
 export function admitChange(host: Host, catalog: Catalog, change: Change): Change | null {
   const bounds: { catalogBytesMax?: number; zones?: number } = {}
-  if (growsCatalog(catalog, change)) {
+  if (relievesFullCatalog(host, catalog, change)) bounds.catalogBytesMax = catalog.table.bytes + 1
+  else if (growsCatalog(catalog, change)) {
     const cramped = requireRoom(host, catalog, layoutOf(catalog, host))
     if (cramped.length > 0 && change.type === 'putInline' && change.content.size > 0) return null
     if ('key' in change) bounds.catalogBytesMax = catalogBytesMax(host, catalog)
@@ -98,6 +100,20 @@ export function admitChange(host: Host, catalog: Catalog, change: Change): Chang
     bounds.zones = 2
   }
   return host.settings().featureLevel < LAYOUT_LEVEL ? change : Object.assign(bounds, change)
+}
+
+/** A smaller row may replace a larger one, so that an undo can take back what has filled it. */
+function relievesFullCatalog(host: Host, catalog: Catalog, change: Change): boolean {
+  if (change.type !== 'putInline' && change.type !== 'revive') return false
+  if (catalog.table.bytes < catalogBytesMax(host, catalog) || isAppState(catalog, change))
+    return false
+  const present = catalog.object(change.bucket, change.key)
+  const sizeOf = (value: object): number => encodeJson(value).length
+  const dataBytes = change.type === 'putInline' ? change.content.size : sizeOf(change.extents)
+  return (
+    present !== null &&
+    dataBytes + sizeOf(change.attributes) < present.inline.length + sizeOf(present.attributes)
+  )
 }
 
 function growsCatalog(catalog: Catalog, change: Change): boolean {

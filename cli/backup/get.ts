@@ -93,7 +93,7 @@ async function extractAll(
       return void counts.present++
     if (found) throw new Error(`${file} exists with another size or time, and is not replaced`)
     await extract(invocation, repository, object, file)
-    utimesSync(file, new Date(), new Date(object.modifiedMs))
+    utimesSync(file, object.modifiedMs / 1000, object.modifiedMs / 1000)
     counts.files++
     counts.size += object.size
   }

@@ -4,12 +4,12 @@ import type { Client } from '../../client/client.ts'
 import { memberOf, sizeText } from '../../diagnosis/finding.ts'
 import { currentStatus, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
 import { planPrune } from '../../node/backup/prune.ts'
-import type { Repository } from '../../node/backup/repository.ts'
+import { Repository } from '../../node/backup/repository.ts'
 import { BACKUP_STORED_OPERATION, isSettings, type Settings } from '../../node/backup/schedule.ts'
-import { tiersOf } from '../../node/backup/settings.ts'
+import { storeSettings, tiersOf } from '../../node/backup/settings.ts'
 import { isSameLocation } from '../../node/backup/target.ts'
 import { BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
-import { EXIT, type Invocation, type Run, report } from '../command.ts'
+import { EXIT, type Invocation, type Run, report, warn } from '../command.ts'
 import { checkCron } from '../functions/project/cron.ts'
 import { withFiles } from '../objects/requests.ts'
 import { DEFAULTS } from './defaults.ts'
@@ -71,6 +71,11 @@ async function begin(invocation: Invocation, client: Client): Promise<number> {
 
   const wanted = { ...(await found.prepare()), ...settings, member }
   await persistently(() => client.admin(BACKUP_SCHEDULE_OPERATION, { schedule: wanted }, SLOW))
+  // A node of 0.4.0 does not store them. A newer one has, unless the target is full.
+  await storeSettings(repository ?? (await Repository.open(wanted)), settings).catch(
+    ({ message }: Error) =>
+      warn(invocation.io, `the settings are not stored on the target yet: ${message}`),
+  )
   return report(invocation, value, [
     ...what,
     ...(before === null ? [KEEP_OUTSIDE] : []),

@@ -1,5 +1,6 @@
 /** Reads `--keep`, `--rate` and `--prune`, and finds what applies where a command omits them. */
 import {
+  joinedRetention,
   parseRetention,
   portableRetention,
   RETENTION_RULE,
@@ -7,9 +8,10 @@ import {
 } from '../../base/retention.ts'
 import { parseBytes } from '../../base/text/numbers.ts'
 import { nullIfDamaged, type Repository } from '../../node/backup/repository.ts'
-import type { Schedule, Settings } from '../../node/backup/schedule.ts'
-import { settingsOn } from '../../node/backup/settings.ts'
+import { isSameTarget, type Schedule, type Settings } from '../../node/backup/schedule.ts'
+import { settingsInBackup, settingsOn } from '../../node/backup/settings.ts'
 import { isSameLocation } from '../../node/backup/target.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import { type Invocation, textFlag, UsageError, warn } from '../command.ts'
 
 const RATE_MIN = 1024
@@ -52,12 +54,26 @@ function rateOf(text: string): number | undefined {
 export async function settingsOf(
   repository: Repository,
   schedule: Schedule | null,
-  { clusterId, keep }: { readonly clusterId: string | null; readonly keep?: string | undefined },
+  { clusterId, backup, keep }: Pick<NodeStatus, 'clusterId' | 'backup'> & Partial<Settings>,
 ): Promise<Settings | null> {
-  const isHere = schedule?.repository
-    ? schedule.repository === repository.id
-    : isSameLocation(repository.location, schedule?.location)
-  if (isHere && schedule?.clusterId === clusterId) return schedule
-  const stored = settingsOn(repository)
-  return (await (keep ? stored.catch(nullIfDamaged) : stored)) ?? (isHere ? schedule : null)
+  const isHere =
+    schedule && isSameTarget(schedule, { location: repository.location, repository: repository.id })
+  if (isHere && schedule.clusterId === clusterId) return schedule
+  const read = (from: typeof settingsOn) =>
+    keep ? from(repository).catch(nullIfDamaged) : from(repository)
+  const stored = await read(settingsOn)
+  if (schedule !== null || !isSameLocation(repository.location, backup?.target))
+    return stored ?? (isHere ? schedule : null)
+  // A node of 0.4.0 neither tells its schedule nor stores it on the target.
+  const last = (await read(settingsInBackup)) ?? stored
+  if (last)
+    return {
+      ...last,
+      cron: `${backup?.cron}`,
+      keep: joinedRetention(last.keep, stored?.keep ?? ''),
+    }
+  if (keep) return null
+  throw new UsageError(
+    '--keep is required, because this node is too old to tell the retention of its schedule',
+  )
 }

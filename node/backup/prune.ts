@@ -75,8 +75,11 @@ export async function planPrune(
   for (const one of keptOf(whole)) kept.add(one)
   const removed = all.filter((one) => !kept.has(one) && (only?.includes(one.name) ?? true))
   const gone = new Set(removed.map(({ name }) => name))
-  for (const name of names)
-    if (!gone.has(name) && !needed.has(name)) need(name, await repository.blobsOf({ name }))
+  for (const name of isAlone ? names : []) {
+    if (gone.has(name) || needed.has(name)) continue
+    const blobs = await repository.blobsOf({ name }).catch(nullIfDamaged)
+    need(name, blobs ?? (await repository.stateOf(await repository.backup(name)).blobs()))
+  }
   const unused = [...files].filter(([path]) => {
     const owner = ownerOf(path)
     if (owner === undefined || path === PATHS.manifest(owner)) return false

@@ -23,7 +23,7 @@ export async function settingsOn(repository: Repository): Promise<Settings | nul
 }
 
 /** 0.4.0 wrote no file, but the state of its last scheduled backup has the schedule. */
-async function settingsInBackup(repository: Repository): Promise<Settings | null> {
+export async function settingsInBackup(repository: Repository): Promise<Settings | null> {
   const all = await repository.backups(await repository.names())
   const backup = all.findLast(({ tickMs }) => tickMs !== undefined)
   if (backup === undefined) return null

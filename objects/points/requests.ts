@@ -3,7 +3,6 @@ import { crc32 } from 'node:zlib'
 import { Semaphore } from '../../base/semaphore.ts'
 import { ByteReader, orNull } from '../../protocol/bytes.ts'
 import type { PointRequests, Revival } from '../../protocol/points.ts'
-import { catalogBytesMax } from '../admission.ts'
 import { isAvailable } from '../catalog/blobs.ts'
 import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
 import type { ObjectPath } from '../catalog/objects.ts'
@@ -121,7 +120,6 @@ export class PointSession {
     requireLevel(this.#store.host)
     const old = objectIn(row, key)
     const request = putOf({ bucket, key }, old, isMissingOnly)
-    if (!isMissingOnly) await this.#makeWay({ bucket, key }, old)
     return new PiecewiseUpload({ key, size: old.size }, ({ bytes }) =>
       importObject(this.#store, this.#caller, request, { old, bytes }),
     )
@@ -181,29 +179,11 @@ export class PointSession {
     return Promise.all(revivals)
   }
 
-  /**
-   * A full catalog refuses even a smaller object in place of a larger, so that is deleted first.
-   */
-  async #makeWay({ bucket, key }: ObjectPath, old: StoredObject): Promise<void> {
-    const { host } = this.#store
-    const present = await host.read((catalog) =>
-      catalog.table.bytes < catalogBytesMax(host, catalog) ? null : catalog.object(bucket, key),
-    )
-    const sizeOf = (one: StoredObject): number => one.inline.length + described(one).length
-    if (present === null || sizeOf(present) <= sizeOf(old)) return
-    await this.#store.change(this.#caller, {
-      type: 'delete',
-      bucket,
-      objects: [{ key, condition: {} }],
-    })
-  }
-
   async #revive(path: ObjectPath, old: StoredObject, isMissingOnly: boolean): Promise<void> {
     const [content, request] = [isContent.pick(old), putOf(path, old, isMissingOnly)]
     const extents = old.extents.filter(({ size }) => size > 0)
     if (await this.#store.host.read((catalog) => extents.some((one) => !isAvailable(catalog, one))))
       throw pointGone()
-    if (!isMissingOnly) await this.#makeWay(path, old)
     const written =
       extents.length > 0
         ? this.#store.change(this.#caller, { type: 'revive', ...request, content, extents })

@@ -37,6 +37,11 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/folder/cache-sweep.ts': [1, 'a cache entry expires at a time since 1970'],
   'functions/workerd/inside/workflows.ts': [2, 'an alarm is a time since 1970'],
   'node/backup/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],
+  'cli/backup/schedule.ts': [1, 'the period of the next backup'],
+  'node/backup/read-back.ts': [
+    3,
+    'the time since the last run, perhaps of another node; a wrong one only changes a share',
+  ],
   'node/backup/run.ts': [1, 'the time of a backup'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],

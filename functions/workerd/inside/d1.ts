@@ -42,11 +42,16 @@ export class D1Database extends Bundled {
     if (!queries.some(({ sql }) => /foreign_keys/i.test(sql))) return run()
     const script = queries.map(({ sql }) => sql).join('\n;')
     if (!dropsWithoutKeys(script)) return run()
-    return transact(
-      this.ctx,
-      Array.from(statementsOf(script), ({ sql }) => sql),
-      run,
-    )
+    const parts = queries.map(({ sql }) => Array.from(statementsOf(sql), (one) => one.sql))
+    return transact(this.ctx, parts.flat(), (guard) => {
+      let at = 0
+      const all = queries.flatMap((query, index) => {
+        const statements = parts[index] ?? []
+        for (const _ of statements) guard(at++)
+        return statements.length === 0 ? [] : (super.run([query], isBookmarked) as Results)
+      })
+      return { ...all.at(-1), results: all.flatMap(({ results }) => results) } as Results
+    })
   }
 
   /** A change of the schema may take long by itself, so each is reported. */

@@ -15,6 +15,8 @@ interface Action {
   readonly onDelete: string
 }
 
+class OrphanError extends Error {}
+
 /** Must be called before each statement, with its index. It throws if that must not run. */
 export type Guard = (at: number) => void
 
@@ -42,16 +44,22 @@ export async function transact<T>(
   const withoutKeys = async (): Promise<T> => {
     const script = new Script(sql, statements, false)
     await setEnforced(state, false)
+    let orphaned: OrphanError | undefined
     try {
       return attempt(script)
     } catch (error) {
-      if (!script.needsOtherMode) throw error
+      if (error instanceof OrphanError && script.hasUpdatedWithKeys) orphaned = error
+      else if (!script.needsOtherMode) throw error
     } finally {
       // A reset opens the database anew, with foreign keys.
       await setEnforced(state, true).catch((error) => state.abort(error.message))
     }
     // The script relies on a cascade. It can still run if nothing needs the foreign keys off.
-    return withKeys()
+    try {
+      return withKeys()
+    } catch (error) {
+      throw orphaned ?? error
+    }
   }
   // The callback must not reject, because workerd would then reset the object.
   const [end] = await state.blockConcurrencyWhile(() => Promise.allSettled([withoutKeys()]))
@@ -86,6 +94,8 @@ async function setEnforced({ storage }: State, isOn: boolean): Promise<void> {
 class Script {
   readonly isEnforced: boolean
   needsOtherMode = false
+  /** Whether the script may rely on an ON UPDATE action. */
+  hasUpdatedWithKeys = false
   readonly #sql: Sql
   readonly #statements: readonly string[]
   /** The setting that the script's pragmas have asked for so far. */
@@ -103,6 +113,7 @@ class Script {
   guard(at: number): void {
     const statement = this.#statements[at] ?? ''
     this.#isWanted = keysSetBy(statement) ?? this.#isWanted
+    this.hasUpdatedWithKeys ||= this.#isWanted && /^(?!CREATE)[\s\S]*\bUPDATE\b/i.test(statement)
     const { verb, table, sources } = tableUseOf(statement)
     for (const source of sources) if (source !== table) this.#copied.add(source)
     const isRebuild = verb === 'drop' && this.#copied.delete(table)
@@ -114,20 +125,24 @@ class Script {
     if (/^(CREATE|ALTER|DROP)/i.test(statement)) this.#actions = null
   }
 
-  #refuseActions(table: string, at: number, isRebuild: boolean): void {
+  #refuseActions(table: string, at: number, isRebuild: boolean, reached = new Set([table])): void {
     this.#actions ??= actionsIn(this.#sql)
     const isDrop = /^DROP/i.test(this.#statements[at] ?? '')
     for (const { child, column, parent, onDelete } of this.#actions) {
-      if (parent !== table || (isDrop && (child === table || this.#isExpendable(child, at))))
-        continue
+      if (parent !== table || (isDrop && reached.has(child))) continue
       const referring = `SELECT 1 FROM ${quotedName(child)} WHERE ${quotedName(column)} NOT NULL LIMIT 1`
       if (rowsOf(this.#sql, referring).length === 0) continue
+      if (isDrop && this.#isExpendable(child, at)) {
+        // A cascade goes on to the child's own children.
+        if (onDelete === 'CASCADE') this.#refuseActions(child, at, isRebuild, reached.add(child))
+        continue
+      }
       this.needsOtherMode = true
       const remedy = isRebuild
         ? 'To rebuild a table and keep those rows, begin the SQL with PRAGMA foreign_keys=OFF; defer_foreign_keys does not stop that action'
         : 'One transaction cannot delete both with and without foreign keys: move the statements that run with PRAGMA foreign_keys=OFF into a file of their own'
       throw new Error(
-        `this statement on ${table} would apply ON DELETE ${onDelete} to the rows of ${child}, so nothing was changed. ${remedy}`,
+        `this statement would apply ON DELETE ${onDelete} to the rows of ${child}, so nothing was changed. ${remedy}`,
       )
     }
   }
@@ -139,7 +154,8 @@ class Script {
   #isExpendable(child: string, at: number): boolean {
     for (const statement of this.#statements.slice(at + 1)) {
       const { verb, table, sources } = tableUseOf(statement)
-      if (table === child) return verb === 'drop' || (this.#copied.has(child) && sources.length > 0)
+      if (table === child && verb !== 'delete')
+        return verb === 'drop' || (this.#copied.has(child) && sources.length > 0)
       if (sources.includes(child)) return false
     }
     return false
@@ -179,7 +195,7 @@ function orphansIn(sql: Sql): Map<string, number> {
 function refuseNewOrphans(before: Map<string, number>, after: Map<string, number>): void {
   for (const [what, count] of after) {
     if (count <= (before.get(what) ?? 0)) continue
-    throw new Error(
+    throw new OrphanError(
       `FOREIGN KEY constraint failed: at the end ${count} ${count === 1 ? 'row' : 'rows'} ${what}, so nothing was changed. Delete or correct such rows in the same SQL`,
     )
   }

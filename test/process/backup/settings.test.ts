@@ -2,6 +2,7 @@
 // long
 /** What a repeated or shortened `backup` command keeps, shows and refuses. */
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -49,8 +50,11 @@ test('the settings outlast the schedule and a change of the path, and a shorter 
     [cron, keep, bytesPerSecond, await site.ids()],
     ['@yearly', '1s:400s', 5e7, [1, 2, 3]],
   )
+  const copy = temporaryDirectory()
+  cpSync(site.location, copy, { recursive: true })
   assert.match(await site.schedule('backup schedule --keep 1s:3s'), /removes 1 backup: 1 of 2/)
   assert.equal(await site.ids(), [2, 3, 4])
+  assert.match(await site.run(`backup prune ${copy} ${site.key} --dry-run`), 'retention 1s:400s')
   await site.run('backup schedule off')
   writeFileSync(join(site.location, 'settings'), 'damaged')
   assert.match(await site.run('backup prune T', 1), '--keep is required')
@@ -72,6 +76,8 @@ withRelease(
     const site = await Site.of('folder', [{ cli }])
     const [present, released] = [site.command, [process.execPath, cli]]
     await site.cluster.putMany(1)
+    await site.run('backup init T')
+    await site.run('backup prune T --keep 1d:30d')
     site.command = released
     await site.schedule(`backup schedule T ${SETTINGS}`)
     site.command = present

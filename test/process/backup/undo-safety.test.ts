@@ -156,6 +156,21 @@ test('an undo whose result fits max-state finishes', async () => {
   await cluster.readAll()
 })
 
+test('an undo replaces a file by a smaller one, although keys leave the catalog no room', async () => {
+  const cluster = await DiskCluster.of([{ args: ['--max-state', '2MiB'] }])
+  await cluster.putMany(20, 16_000)
+  await cluster.put('doc', 10)
+  await cluster.run('points take')
+  await cluster.send({ method: 'PUT', path: '/bucket/doc', body: Buffer.alloc(200) })
+  await asAdmin(cluster.n(1), async (admin) => {
+    for (let at = 0; await admin.put(`${at}`, Buffer.alloc(30_000)).catch(() => null); ) at++
+    await admin.delete('0')
+  })
+  assert.is(await cluster.put('doc', 300), 507)
+  await cluster.run('undo files bucket')
+  await cluster.readAll()
+})
+
 for (const fault of ['Ctrl-C', '13 s without a node', 'the loss of its node']) {
   test(`an undo comes to its end after ${fault}`, async () => {
     const cluster = await DiskCluster.of(fault.includes('loss') ? [{}, {}, {}] : [{}])

@@ -118,9 +118,14 @@ test('an interrupted prune leaves each listed backup whole, and the next one fin
 })
 
 test('a prune removes nothing if it cannot read what stays', async () => {
-  rmSync(join(location, PATHS.blobs(`${(await repository.names())[1]}`)))
+  const name = `${(await repository.names())[1]}`
+  rmSync(join(location, PATHS.blobs(name)))
+  await pruned()
+  assert.equal(await contents(), CONTENTS, 'its state names the same blobs')
+  rmSync(join(location, PATHS.state(name, 0)))
+  const files = await repository.files()
   assert.match(await pruned().then(String, String), 'is missing')
-  assert.equal(await contents(), CONTENTS)
+  assert.equal(await repository.files(), files)
 })
 
 test('a backup that has lost a file does not displace the last whole one', async () => {

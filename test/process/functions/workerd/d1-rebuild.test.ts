@@ -63,9 +63,13 @@ const AS_IN_SQLITE: Readonly<Record<string, readonly [sql: string, rows?: string
     `${OFF} ${rebuild('likes', 'REFERENCES posts ON DELETE CASCADE')} ${ON} DELETE FROM users WHERE id = 2;`,
     CASCADED,
   ],
+  'an ON UPDATE action after the pragma is on again': [
+    `${OFF} ${rebuild('likes', 'REFERENCES posts ON UPDATE CASCADE')} ${ON} UPDATE posts SET id = 3 WHERE id = 2;`,
+    '12 12 13 12 12',
+  ],
   'the pragma in a comment': [`-- ${OFF}\nDELETE FROM users WHERE id = 2;`, CASCADED],
   'children that are saved and put back': [
-    `CREATE TABLE saved AS SELECT * FROM likes; ${POSTS} INSERT INTO likes SELECT * FROM saved; DROP TABLE saved;`,
+    `CREATE TABLE saved AS SELECT * FROM likes; ${POSTS} DELETE FROM likes; INSERT INTO likes SELECT * FROM saved; DROP TABLE saved;`,
   ],
 }
 
@@ -73,6 +77,10 @@ const REFUSED: Readonly<Record<string, readonly [sql: string, error: RegExp]>> =
   'defer_foreign_keys alone': [
     `PRAGMA defer_foreign_keys=ON; ${USERS} ${POSTS}`,
     /line 3: .*CASCADE to the rows of posts.*foreign_keys=OFF/,
+  ],
+  'a grandchild, behind a child that is saved': [
+    `DELETE FROM notes; DELETE FROM tasks; CREATE TABLE saved AS SELECT * FROM posts; ${USERS} INSERT INTO posts SELECT * FROM saved;`,
+    /CASCADE to the rows of likes/,
   ],
   'no pragma': [POSTS, /CASCADE to the rows of likes/],
   'a lost parent': [
@@ -139,8 +147,11 @@ test("a migration keeps the rows, also with Drizzle's early foreign_keys=ON", as
 })
 
 test("an app's own batch keeps the rows", async () => {
-  assert.is(await batch(OFF + USERS + ON), '')
+  assert.is(await batch(OFF + USERS + ON + ROWS), ALL)
   await expectRows(ALL)
+  const leaf = rebuild('likes', 'REFERENCES posts ON DELETE CASCADE')
+  assert.is(await batch(`${OFF} ${leaf} ${ON} DELETE FROM users WHERE id = 2; -- end`), '')
+  await expectRows(CASCADED)
 })
 
 test('an app that writes meanwhile always has foreign keys', async () => {

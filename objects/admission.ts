@@ -58,7 +58,8 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
   const rooms = layout.members.map(({ memberId, capacity, diskBytes }) => {
     const ofDisk = (1 + SIZE_TOLERANCE) * (diskBytes || Number.POSITIVE_INFINITY)
     const liveBytes = Math.max(0, catalog.bytesOn(memberId) - pointBytes)
-    return Math.max(0, (typeof capacity === 'number' ? capacity : ofDisk) - liveBytes)
+    // A disk that compresses may hold more than its size, so only a capacity has a known rest.
+    return typeof capacity === 'number' ? Math.max(0, capacity - liveBytes) : ofDisk
   })
   const roomBytes = Math.floor(dataThatFits(rooms, layout.copiesRequired(false)))
   if (size <= roomBytes) return

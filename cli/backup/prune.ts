@@ -21,12 +21,12 @@ export const prune: Run = (invocation) =>
 async function pruneWith(invocation: Invocation, client: Client): Promise<number> {
   const given = givenSettings(invocation)
   const repository = await openRepository(invocation, invocation.args[0], client)
-  const [status, { schedule }] = [await currentStatus(client), await storedOf(client)]
+  const [status, { schedule, damaged }] = [await currentStatus(client), await storedOf(client)]
   const stored = (await settingsOf(repository, schedule, { ...status, ...given })) ?? DEFAULTS
   const keep = given.keep ?? stored.keep
   // The plan is made with the lock, so that it counts a running backup. The question holds none.
   const { removed } = await exclusively(client, repository, client.closed, (turn) =>
-    planPrune(repository, tiersOf(keep), turn),
+    planPrune(repository, tiersOf(keep), { ...turn, damaged }),
   )
   const plan = {
     what: [`The retention ${keep} removes ${backupsText(removed)}.`],

@@ -17,6 +17,7 @@ import type { Destination } from '../data/destination.ts'
 import { withNotes } from '../data/inheritance.ts'
 import { addressOf, keyFileOf } from './given.ts'
 
+export const OLD_DISKS = 'Old disks that join lose the chunks of files that are not in this backup.'
 const DRILL =
   'It is a drill: it sends no alerts, orders no certificates, runs no triggers and makes no backups.'
 
@@ -42,7 +43,7 @@ export function planOf(invocation: Invocation, { location, owner }: Repository):
     return ['It sends alerts and runs triggers. For a copy beside the living cluster, add --drill.']
   return [
     `It takes ${location} over: cluster ${owner} can back up there no more, and its backups expire by the retention.`,
-    'Old disks that join lose the chunks of files that are not in this backup.',
+    OLD_DISKS,
   ]
 }
 

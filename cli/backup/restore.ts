@@ -1,7 +1,9 @@
 /** `backup restore` and `backup refill`. */
 
-import { join } from 'node:path'
+import { readdir } from 'node:fs/promises'
+import { basename, join } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { nullIfAbsent } from '../../base/files/absent.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { runWhole } from '../../base/pure/slices.ts'
 import { askFiles } from '../../client/file-requests.ts'
@@ -18,7 +20,7 @@ import { freeBlobs, setHolders } from '../../objects/catalog/blobs.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { BATCH_MAX } from '../../objects/catalog/changes.ts'
 import { changePoint, releaseKept } from '../../objects/catalog/points.ts'
-import type { Chunk } from '../../objects/catalog/records.ts'
+import { type Chunk, isChunkName } from '../../objects/catalog/records.ts'
 import { ChunkFiles, isDiskFull } from '../../objects/chunks/chunk-files.ts'
 import { pathOf } from '../../objects/chunks/own-copies.ts'
 import { dataFlag } from '../../options/data-flag.ts'
@@ -36,7 +38,15 @@ import { type RestoreSource, restoreFrom } from '../data/snapshot-restore.ts'
 import { ask, withFiles } from '../objects/requests.ts'
 import { withProgress } from '../output/progress.ts'
 import { openBackup, openRepository } from './given.ts'
-import { describe, planOf, silenced, targetWords, topicLine, withBackups } from './restore-modes.ts'
+import {
+  describe,
+  OLD_DISKS,
+  planOf,
+  silenced,
+  targetWords,
+  topicLine,
+  withBackups,
+} from './restore-modes.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
@@ -60,15 +70,22 @@ export const restore: Run = async (given) => {
         dropPoints(catalog)
         lines.push(await topicLine(invocation, destination, old, backup))
       }
+      const folder = objectsDir ?? join(path, OBJECTS_FOLDER)
+      const hasNewer = catalog?.store && (await hasOtherChunks(folder, catalog))
       if (catalog?.store && !isStateOnly)
         lostCount = await writeChunks(invocation, [repository, backup], catalog, {
-          folder: objectsDir ?? join(path, OBJECTS_FOLDER),
+          folder,
           member: old.record.configuration.nextMemberId,
         })
       if (invites && objectsDir !== null && catalog?.store && !isStateOnly)
         await markFolder(path, objectsDir, catalog.store.id)
       // After a loss the operator may prefer what the old disks have, so nothing there may go yet.
-      const resumesCollection = invites && lostCount === 0
+      const resumesCollection = invites && lostCount === 0 && !isStateOnly && !hasNewer
+      if (hasNewer)
+        lines.push(
+          `${folder} has the data of files that are not in this backup. It stays until you resume the collection.`,
+        )
+      if (resumesCollection && !isDrill && catalog?.store) lines.push(OLD_DISKS)
       const left = [
         ...(isStateOnly ? [`raft-p2p backup refill ${targetWords(invocation)}`] : []),
         ...(resumesCollection ? [] : [CHECK_FILES, RESUME_COLLECTION]),
@@ -109,6 +126,12 @@ async function markFolder(directory: string, objectsDir: string, store: string):
   const reserve = new LogReserve(directory, () => ({ bytes: 0, bytesMax: 0, historyBytes: 0 }))
   await new MarkedDisk({ directory, objectsDir }, new DiskNotes(directory), reserve).accept()
   for (const marker of others()) inheritOwner(join(objectsDir, marker))
+}
+
+async function hasOtherChunks(folder: string, catalog: Catalog): Promise<boolean> {
+  const store = join(folder, `${catalog.store?.id}`)
+  const paths = (await readdir(store, { recursive: true }).catch(nullIfAbsent)) ?? []
+  return paths.map((one) => basename(one)).some((name) => isChunkName(name) && !catalog.chunk(name))
 }
 
 /** A backup has neither the restore points nor the deleted files that they keep. */

@@ -196,7 +196,7 @@ function reportNew(
     service === null
       ? 'Start its node with the same command as before.'
       : `Start it with: ${service} restart`,
-    'On each other machine, stop the node and run `raft-p2p rejoin`, which says how to start it.',
+    'Stop the nodes of all other machines first. Then run `raft-p2p rejoin` on each, which says how to start it.',
     AFTER_ROTATION,
     ...layout,
     ...held.lines,

@@ -9,7 +9,7 @@ import { archive, holdsNode, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { withNodeSettings } from '../../locate/named-cluster.ts'
-import { successorId } from '../../node/founding/succession.ts'
+import { copyId, successorId } from '../../node/founding/succession.ts'
 import { importBackup } from '../../node/preview/import.ts'
 import { isPreviewSnapshot } from '../../node/preview/snapshot.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -101,7 +101,8 @@ export async function restoreFrom(
     const { old, offer } = await load(invocation, source, `${path}/${COPY_FOLDER}`)
     await confirmOnTerminal(invocation, planFor(offer))
     // No invitation of the living cluster may ever lead to a drill.
-    const clusterId = isDrill ? randomId() : successorId(offer.clusterId, randomId())
+    const next = isDrill ? randomId() : successorId(offer.clusterId, randomId())
+    const clusterId = destination.invites ? next : copyId(next)
     const completed = await complete?.(old, { path, clusterId })
     const marked = withNotes(completed?.state ?? old, { [DRILL_NOTE]: isDrill || null })
     const [placed, layout] = isDrill ? [marked, []] : withFormerLayout(marked)

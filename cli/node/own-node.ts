@@ -247,7 +247,7 @@ function inviteAgain(
     service === null
       ? `Start the node with its usual flags, and in place of its topic: ${flag}`
       : `Start it with: ${service} install ${flag}`,
-    'It enters the same cluster as a new member, or the one that a recovery or restore has made from it.',
+    'It enters the same cluster as a new member, or the one that `recover` or a restore with --take-over has made from it.',
     'For another cluster or topic, or if the secret was rotated, use what `raft-p2p invite` prints on a member.',
   ]
 }

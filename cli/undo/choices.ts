@@ -24,7 +24,7 @@ export interface Choices {
  *
  *   it would               it is refused
  *   only remove            always
- *   remove and change      if any earlier source brings something back
+ *   remove and change      if any earlier source brings something back, or is not compared
  *   only change            if the source before it brings something back
  */
 export async function choicesOf(
@@ -37,14 +37,17 @@ export async function choicesOf(
   const [rows, notes] = [[rowOf(source, own)], [] as string[]]
   const endMs = performance.now() + LISTING_MS
   let better: Source | undefined
+  let isUnsure = false
   for await (const one of source.earlier()) {
     if (performance.now() > endMs) {
       notes.push(`Compare ${noun} ${one.id} and earlier ones with --at and --dry-run.`)
+      isUnsure = true
       break
     }
     const counts = await compare(one).catch((error) => failureOf(error).message)
     rows.unshift(rowOf(one, counts))
-    if (typeof counts !== 'string' && counts.added > 0) better ??= one
+    if (typeof counts === 'string') isUnsure = true
+    else if (counts.added > 0) better ??= one
     if (own.changed > 0 && own.removed === 0 && !better) break
   }
   const head = [noun.toUpperCase(), 'TAKEN', 'BRINGS BACK', 'CHANGES', 'REMOVES', 'NOTE']
@@ -56,7 +59,8 @@ export async function choicesOf(
       `To bring back what was deleted, and touch nothing else: ${wanted.commandAt(better.id, { 'missing-only': true })}`,
     )
   return {
-    isRefused: own.changed > 0 ? better !== undefined : own.removed > 0,
+    isRefused:
+      own.changed > 0 && !(isUnsure && own.removed > 0) ? better !== undefined : own.removed > 0,
     lines: [
       ...alignedLines(head, rows),
       ...notes,

@@ -70,8 +70,10 @@ export class Restoration {
     const { invocation, access, wanted } = this.#job
     const [{ app }, { noun, id }] = [this, this.#source]
     const command = wanted.commandAt(id)
-    // An app cannot run on a part of its data, so it is not stopped for a damaged backup.
-    if (app !== null && noun === 'backup')
+    // An app cannot run on a part of its data, so it is not stopped for a damaged backup. Nor are
+    // files removed for good.
+    const isFinal = this.plan.counts.removed > 0 && switchFlag(invocation, 'without-point')
+    if ((app !== null || isFinal) && noun === 'backup')
       this.#requireWhole(await this.#pass('checking', { isDryRun: true, readsData: true }))
     let isRunning = true
     const hasBegun = (): boolean => this.#passes > 0 || app?.mayBeStopped === true

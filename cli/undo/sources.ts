@@ -8,14 +8,18 @@ import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { reasonOf } from './points.ts'
+import type { UndoKind } from './wanted.ts'
+
+/** The reasons of the points that `d1 migrate` and `deploy` take by themselves. */
+const OF_APP = /^before the (migration .+\.sql|deletion of a class of \S+)$/i
 
 export interface Source {
   readonly noun: 'point' | 'backup'
   readonly id: number
   readonly atMs: number
   readonly reason: string
-  /** Whether it is a point that somebody has asked for, and so has probably meant. */
-  readonly isRequested: boolean
+  /** Whether it is a point that was asked for with such an undo in mind. */
+  isRequested(kind: UndoKind): boolean
   readonly state: StateReader
   /** Only a backup has it. The chunks of a point are in the cluster. */
   readonly readChunk?: (name: string) => Promise<Uint8Array>
@@ -33,7 +37,7 @@ export function pointSource(client: Client, all: readonly PointInfo[], point: Po
     id: point.id,
     atMs: point.atMs,
     reason: reasonOf(point),
-    isRequested: point.reason !== '',
+    isRequested: (kind) => point.reason !== '' && (kind === 'app' || !OF_APP.test(point.reason)),
     state: new StateReader(point.size, async function* () {
       for (const { name } of chunksOfExtent(point)) yield await readChunk(client, name)
     }),
@@ -53,7 +57,7 @@ export function backupSource(client: Client, repository: Repository, backup: Sto
     id: backup.id,
     atMs: backup.atMs,
     reason: `cluster ${backup.clusterId.slice(0, 8)}`,
-    isRequested: false,
+    isRequested: () => false,
     state: repository.stateOf(backup),
     readChunk: (name) => repository.read(PATHS.chunk(name)),
     tokens: backup.tokens,

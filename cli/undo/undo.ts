@@ -106,7 +106,7 @@ async function undoFrom(job: Job, source: Source): Promise<number> {
   const { invocation, wanted } = job
   const { noun, id } = source
   const choose = async (own: Counts): Promise<Choices | null> =>
-    wanted.when !== null || source.isRequested || own.added > 0
+    wanted.when !== null || source.isRequested(wanted.kind) || own.added > 0
       ? null
       : choicesOf(wanted, source, own, async (one) => (await Restoration.of(job, one)).plan.visible)
   const restoration = await Restoration.of(job, source).catch(async (error) => {

@@ -60,8 +60,12 @@ export class NodeBackups implements Feature {
 
   admin(name: string, args: unknown): Promise<unknown> | null {
     if (name === BACKUP_STORED_OPERATION) {
-      const { schedule, targets } = this.#stored
-      return Promise.resolve({ schedule, targets } satisfies StoredSchedule)
+      const { schedule, targets, outcome } = this.#stored
+      return Promise.resolve({
+        schedule,
+        targets,
+        damaged: outcome.readBack?.damaged,
+      } satisfies StoredSchedule)
     }
     if (name !== BACKUP_SCHEDULE_OPERATION && name !== BACKUP_DONE_OPERATION) return null
     const { runtime } = this.#parts

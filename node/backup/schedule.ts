@@ -84,6 +84,8 @@ export function isSameTarget(one: UsedTarget, other: UsedTarget): boolean {
 export interface StoredSchedule {
   readonly schedule: Schedule | null
   readonly targets: readonly UsedTarget[]
+  /** The files that the schedule has found damaged, and could not replace. */
+  readonly damaged?: readonly string[] | undefined
 }
 
 /** How far the files of the target were read back, and when. */

@@ -1,5 +1,5 @@
 /**
- * A cluster that `recover` or a restore makes is the *successor* of the old one, and its id shows
+ * A cluster that `recover` or a take-over makes is the *successor* of the old one, and its id shows
  * that: the first half is random, and the second is the old one's plus a constant. So invitations
  * in units and scripts stay usable, also on a machine that has no data. An id grants no access.
  */
@@ -13,6 +13,14 @@ const GENERATIONS_MAX = 256
 export function successorId(clusterId: string, randomId: string): string {
   const next = BigInt.asUintN(64, BigInt(`0x0${clusterId.slice(HALF)}`) + STEP)
   return randomId.slice(0, HALF) + next.toString(16).padStart(HALF, '0')
+}
+
+/**
+ * Any other restore may be a copy beside the living cluster, whose invitations must not lead to it.
+ * Its id is a successor's with the last bit flipped. Applied to that, this returns the successor's.
+ */
+export function copyId(id: string): string {
+  return id.slice(0, -1) + (Number(`0x${id.slice(-1)}`) ^ 1).toString(16)
 }
 
 /** Whether `later` was made from `earlier`, by one or more recoveries and restores. */

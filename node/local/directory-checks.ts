@@ -16,7 +16,7 @@ import { moveInvitation } from '../../directory/invitation-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'
 import { parseTopic } from '../../options/topic.ts'
-import { succeeds } from '../founding/succession.ts'
+import { copyId, succeeds } from '../founding/succession.ts'
 import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
 import { isOnlyMember } from './damage-remedy.ts'
 import { StartError } from './start-error.ts'
@@ -65,7 +65,11 @@ export function drillCommand(path: string): string {
 export function checkInvite(path: string, identity: IdentityRecord, topic: string): void {
   const [{ clusterId }, invited] = [identity, parseTopic(topic).clusterId]
   if (invited === null || clusterId === null || invited === clusterId) return
-  if (succeeds(clusterId, invited) || hasReplaced(path, identity, invited)) return
+  if (
+    [clusterId, copyId(clusterId)].some((id) => succeeds(id, invited)) ||
+    hasReplaced(path, identity, invited)
+  )
+    return
   const rejoin = `raft-p2p rejoin ${dataFlag(path)}`
   const keep = `To keep this data, start the node with what \`raft-p2p invite ${dataFlag(path)}\` prints.`
   const remedy = succeeds(invited, clusterId)

@@ -122,6 +122,21 @@ test('a scheduled run heals changed bytes', async () => {
   assert.match(await site.run('backup verify T'), 'OK 2 backups and 12 chunks')
 })
 
+test('no prune takes the whole backup before one that was found damaged', async () => {
+  const site = await prepared()
+  await site.run('backup run T')
+  site.s3.fault = (method, key) =>
+    void (
+      method === 'PUT' &&
+      key.startsWith('backups/') &&
+      site.s3.damage(site.s3.keys('states/00000002')[0])
+    )
+  await site.schedule('backup schedule T --cron @yearly --keep 1d:1d')
+  await site.cluster.shows(/has damaged backup 2/)
+  await site.run('backup prune T')
+  assert.equal(await site.ids(), [1, 2])
+})
+
 test('verify does not call unreadable files damaged', async () => {
   const site = await prepared()
   await site.run('backup run T')

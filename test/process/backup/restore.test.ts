@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { succeeds } from '../../../node/founding/succession.ts'
 import { Operator, printed } from '../../stage/operator.ts'
 import { freePort } from '../../support/free-port.ts'
 import { cleanUp, eventually, http } from '../../support/process/harness.ts'
@@ -57,6 +58,11 @@ test('the old invitation starts a recovered or restored node, and leads the othe
   for (const source of ['snapshot restore file', `backup restore ${TARGET}`]) {
     await ops.run(`rm -rf c && raft-p2p ${source} --data c`)
     const restored = await join('c')
+    const copy = await ops.until('c', ({ leaderId }) => leaderId)
+    assert.not.ok(
+      succeeds(`${copy.clusterId}`, `${clusterId}`),
+      'invited nodes would join the copy',
+    )
     assert.is(await ops.run('raft-p2p get k --data c'), 'v')
     await ops.run(`raft-p2p backup run ${TARGET}`, 1)
     await restored.stop()
@@ -149,6 +155,20 @@ test('a take-over needs no further command, also after a rotation and from a mov
     'the collection',
     async () => (await ops.run("find 'big disk' -size +200k")) === '' || sleep(500, false),
   )
+})
+
+test('a take-over keeps the chunks of newer files that it finds', async () => {
+  const { ops, node } = await living()
+  await backUp(ops)
+  await ops.run('raft-p2p files put film films/newer')
+  await node.stop()
+  const output = await ops.run(
+    `raft-p2p rejoin --data a && raft-p2p backup restore ${TARGET} --take-over --data a`,
+  )
+  assert.match(output, 'It stays until')
+  await ops.join('raft-p2p join --topic-file topic --data a')
+  await ops.until('a', ({ findings }) => findings.some(({ kind }) => kind === 'collection-held'))
+  assert.is((await ops.run('find a/objects.d -size +200k | wc -l')).trim(), '2')
 })
 
 test('a restored cluster does not inherit points-evicted', async () => {

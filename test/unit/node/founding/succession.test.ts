@@ -3,7 +3,7 @@
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { succeeds, successorId } from '../../../../node/founding/succession.ts'
+import { copyId, succeeds, successorId } from '../../../../node/founding/succession.ts'
 import { Bench } from '../../../support/founding/founding-bench.ts'
 import { disk, record } from '../../../support/founding/founding-lab.ts'
 
@@ -40,8 +40,9 @@ test('the invited cluster wins, even if it is found later', () => {
   assert.is(joined(OLD, CHILD, OLD), OLD)
 })
 
-test('it joins no predecessor, sibling or stranger, and does not choose between successors', () => {
+test('it joins no predecessor, sibling, copy or stranger, and does not choose between successors', () => {
   for (const other of [OLD, SIBLING, 'a'.repeat(32)]) assert.is(joined(CHILD, other), undefined)
+  assert.is(joined(OLD, copyId(CHILD)), undefined)
   assert.is(joined(OLD, CHILD, SIBLING), undefined)
 })
 

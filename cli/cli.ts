@@ -40,7 +40,7 @@ const io: Io = {
 async function perform(argv: readonly string[]): Promise<number> {
   const { spec, invocation } = await parseCommandLine(argv, io)
   const run = await spec.load(TABLE)
-  if (!('context NAME' in spec.flags)) return run(invocation)
+  if (!('context NAME' in spec.flags) || spec.isOffline?.(invocation)) return run(invocation)
   // The shell runs a pasted hint on its own cluster, and refuses these flags.
   if (!io.env[IN_SHELL]) io.aim = aimOf(invocation, TABLE)
   const { withContext } = await import('../locate/saved-contexts.ts')

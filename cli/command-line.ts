@@ -68,6 +68,7 @@ export async function invocationOf(
     flags.topic = args[0]
   }
   const invocation = { args, flags, json: flags.json === true, io }
+  if (spec.isOffline?.(invocation)) return invocation
   if ('config' in flags) warnOfMisspeltVariables(io)
   const path = textFlag(invocation, 'config') ?? io.env.RAFT_P2P_CONFIG
   return path && 'config' in flags

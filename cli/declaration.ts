@@ -47,6 +47,8 @@ export interface CommandSpec extends Described {
    */
   readonly forms?: Readonly<Record<string, string>>
   readonly flags: Flags
+  /** Whether this line needs no cluster. A broken config file or context then cannot stop it. */
+  readonly isOffline?: (invocation: Invocation) => boolean
   /** The headings under which `--help` lists many flags, each with the names of its flags. */
   readonly flagHeadings?: Readonly<Record<string, readonly string[]>>
   /**

@@ -1,6 +1,6 @@
 /** The commands for backups that hold everything. */
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
-import { CLIENT, DESTRUCTIVE } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE, flagName } from '../flags.ts'
 import { DEFAULTS } from './defaults.ts'
 import { AT, KEY, TAKE_OVER } from './flags.ts'
 import { RESTORE_ACTIONS } from './restore-commands.ts'
@@ -8,8 +8,6 @@ import { RESTORE_ACTIONS } from './restore-commands.ts'
 const TARGET =
   '<target> is a folder, or https://HOST/BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment.'
 const SCHEDULED = 'Without one, the scheduled target is used, with its keys.'
-/** These actions need no cluster with a target, so a broken RAFT_P2P_CONFIG must not stop them. */
-const { 'config FILE': _, ...READING } = CLIENT
 const PREPARING = {
   ...TAKE_OVER,
   new: 'begin anew where the cluster had backups before, as on a replaced disk',
@@ -62,26 +60,31 @@ const ACTIONS: readonly CommandSpec[] = [
   {
     usage: 'backup list [target]',
     help: 'list the backups',
-    flags: { ...KEY, ...READING },
+    flags: { ...KEY, ...CLIENT },
+    isOffline: ({ args }) => args.length > 0,
     load: async () => (await import('./reading.ts')).list,
   },
   {
     usage: 'backup verify [target]',
     help: 'read all backups, and name what is damaged; exit code 1 if anything is',
-    flags: { ...KEY, ...READING },
+    flags: { ...KEY, ...CLIENT },
+    isOffline: ({ args }) => args.length > 0,
     load: async () => (await import('./verify.ts')).verify,
   },
   {
     usage: 'backup files [target] [path]',
     alias: 'ls',
     help: "list a backup's files, or those at BUCKET or BUCKET/PREFIX, without a cluster",
-    flags: { ...KEY, ...AT, ...READING },
+    flags: { ...KEY, ...AT, ...CLIENT },
+    isOffline: ({ args, flags }) =>
+      args.length > 0 && Object.keys(KEY).some((one) => flags[flagName(one)]),
     load: async () => (await import('./reading.ts')).ls,
   },
   {
     usage: 'backup get [target] [path] [file]',
     help: 'extract BUCKET/KEY to a file or to - for stdout, or BUCKET/PREFIX to a folder',
-    flags: { ...KEY, ...AT, ...READING },
+    flags: { ...KEY, ...AT, ...CLIENT },
+    isOffline: ({ args }) => args.length > 2,
     load: async () => (await import('./get.ts')).get,
   },
   ...RESTORE_ACTIONS,

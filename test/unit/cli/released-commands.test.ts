@@ -186,9 +186,10 @@ test('a command without a default action is a usage error, and help and version 
   }
 })
 
-test('only an action with --config reads RAFT_P2P_CONFIG', async () => {
+test('only a line that needs a cluster reads RAFT_P2P_CONFIG', async () => {
   const env = { RAFT_P2P_CONFIG: '/nowhere/node.json' }
   assert.is((await parsed('backup list t', env)).code, 0)
+  assert.match((await parsed('backup list', env)).stderr, '/nowhere/node.json')
   assert.match((await parsed('backup run t', env)).stderr, '/nowhere/node.json')
 })
 

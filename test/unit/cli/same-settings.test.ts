@@ -48,6 +48,7 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'bucket set': ['films'],
   'bucket cors': ['films'],
   'undo files': ['films'],
+  'backup get': ['bucket/key', '-'],
   'backup restore': [fileURLToPath(new URL('../../fixtures/backup-1/target', import.meta.url))],
   'files put': ['-', 'films/k'],
   'files get': ['films/k', `${FOLDER}/fetched`],

@@ -52,9 +52,7 @@ export function addressOf(
 ): TargetAddress {
   if (given === undefined) {
     if (schedule !== null) return { location: schedule.location, s3: schedule.s3 }
-    throw new UsageError(
-      'a target is required, because the cluster has no schedule of backups, or its node is older than 0.5.0',
-    )
+    throw new UsageError('a target is required, because the node names no schedule of backups')
   }
   if (given === '') throw new UsageError('the target must be a folder or a URL, but is empty')
   // A name such as `nas:/backups` must not become a local folder.
@@ -140,14 +138,21 @@ export async function openRepository(
   )
 }
 
-/** Says what to do about a target that had backups, and has none here. */
-export async function mountHint(client: Client, schedule: Schedule | null): Promise<string> {
+/**
+ * Says what to do about a target that had backups, and has none here. `more` is left out if another
+ * member has the folder.
+ */
+export async function mountHint(
+  client: Client,
+  schedule: Schedule | null,
+  more = '',
+): Promise<string> {
   const { members, memberId } = await currentStatus(client)
   const other = members.find(
     (one) => one.memberId === schedule?.member && one.memberId !== memberId,
   )
-  if (schedule?.s3) return 'Find out what has emptied the bucket'
-  return other ? `Run this on ${other.name}, with the disk mounted` : 'Mount its disk'
+  if (schedule?.s3) return `Find out what has emptied the bucket${more}`
+  return other ? `Run this on ${other.name}, with the disk mounted` : `Mount its disk${more}`
 }
 
 /** A command retries for minutes, and must not seem to hang meanwhile. */

@@ -92,7 +92,11 @@ export async function findTarget(
       throw new CommandError(
         'not-found',
         `${location} must have the earlier backups, but has no ${CONFIG_FILE}: it is not mounted, or was emptied`,
-        `${await mountHint(client, schedule)}. Only to begin anew without them, add --new`,
+        await mountHint(
+          client,
+          isScheduled ? schedule : null,
+          '. Only to begin anew without them, add --new',
+        ),
       )
     // A script that empties a folder and prepares it again keeps working.
     if (wasUsed)

@@ -42,10 +42,7 @@ async function pruneWith(invocation: Invocation, client: Client): Promise<number
     if (longer === joinedRetention(stored.keep, '')) return
     if (stored !== schedule || status.backup?.isInherited)
       return storeSettings(repository, { ...stored, keep: longer })
-    warn(
-      invocation.io,
-      `the schedule keeps only ${stored.keep}; \`backup schedule --keep\` changes that`,
-    )
+    warn(invocation.io, `this --keep applies once, and the schedule goes on with ${stored.keep}`)
   }
   const isRemembered = await remember().then(
     () => true,

@@ -100,5 +100,5 @@ async function shortened(
   const removed = (await removedBy(after)).filter(({ name }) => !anyway.includes(name))
   return removed.length === 0
     ? []
-    : [`The retention ${after.keep} removes ${backupsText(removed)}.`]
+    : [`After the next backup, the retention ${after.keep} removes ${backupsText(removed)}.`]
 }

@@ -114,7 +114,7 @@ export class S3Target implements Target {
     status: number,
     { code, message }: Record<'code' | 'message', string>,
   ): CommandError {
-    const what = `${this.#url} has answered ${status} ${code}: ${message}`
+    const what = `${this.#url} has answered ${status} ${code}: ${message.replace(/&quot;|&#34;/g, '"')}`
     if (status === 507 || (status !== 429 && /quota|StorageFull/i.test(code + message)))
       return new CommandError(
         'disk-full',

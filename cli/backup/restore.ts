@@ -57,7 +57,7 @@ export const restore: Run = async (given) => {
     const [repository, backup] = await openBackup(invocation)
     const { io, json } = invocation
     const { id, atMs, clusterId, missing } = backup
-    ;(json ? io.stderr : io.stdout).write(`${describe(backup)}\n`)
+    if (!json) io.stdout.write(`${describe(backup)}\n`)
     const complete: RestoreSource['complete'] = async (old, made) => {
       const [catalog, { path, objectsDir, isDrill, invites }] = [
         old.applied.changes?.catalog,

@@ -167,10 +167,10 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
 )
 
 /** The original has the same name, and only the copy itself knows its directory. */
-function retireCopy(words = '--data <its directory>'): Step {
+function retireCopy(words = ''): Step {
   return step(
     'On the machine of the copy, stop it and archive the copied data',
-    rejoinCommand(words),
+    rejoinCommand(words.includes('--data') ? words : '--data <its directory>'),
   )
 }
 

@@ -198,7 +198,9 @@ const ROWS: Record<string, (site: Site) => Promise<unknown>> = {
     await site.start('shed')
     await site.healthy(HERE, 3)
     await site.join('raft-p2p join --topic-file topic --data copy')
-    await site.follow('refused-copy', 'rejoin', 'copy')
+    // Before its first report the copy does not name its directory, but never the original.
+    assert.match(`${(await site.finding('refused-copy', '', 'copy')).steps[0]?.command}`, '--data')
+    await site.follow('refused-copy', 'rejoin shed --data', 'copy')
   },
 
   async 'no-quorum with missing machines, and collection-held'(site) {

@@ -99,9 +99,9 @@ test('a data directory has its zone, schedule and points, and undo brings back w
   const { node } = app
   const { clusterId, backup } = await node.status()
   assert.is(clusterId, expected.clusterId)
-  const { ageMs, keep, bytesPerSecond, ...schedule } = backup ?? {}
+  const { ageMs, keep, bytesPerSecond, memberId, ...schedule } = backup ?? {}
   assert.type(ageMs, 'number')
-  assert.equal([keep, bytesPerSecond], ['1d:3d', 50e6])
+  assert.equal([keep, bytesPerSecond, memberId], ['1d:3d', 50e6, 1])
   assert.equal(schedule, { cron: FAR_CRON, target: '/tmp/raft-p2p-fixture-v4', isLate: false })
   assert.match(await app.raft('layout'), /n1 .*home .*954 MiB/)
   const { head: points } = await asAdmin(node, (admin) => askFiles(admin, 'points', {}))

@@ -1,10 +1,9 @@
 /**
- * Discovery on the local network by multicast DNS, with no address known: one socket per own IPv4
+ * Discovery on the local network by multicast DNS, with no address known, on each own IPv4
  * interface. It finds WebSocket endpoints and the DHT nodes of the others. A node whose listener is
  * on loopback sends nothing: no other machine could reach it, and local.ts finds the nodes of this
  * machine.
  */
-import { createSocket, type Socket } from 'node:dgram'
 import b4a from 'b4a'
 import {
   type Endpoint,
@@ -24,6 +23,7 @@ import {
   questionFor,
   serviceNameOf,
 } from './lan-packet.ts'
+import { type LanSocket, openLanSocket } from './lan-socket.ts'
 import { Pace } from './pace.ts'
 
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
@@ -34,11 +34,11 @@ const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
 const SWEEP_PAUSE_MS = 400
 /** The minimum time between answers. One multicast answer serves all nodes that have just asked. */
 const ANSWER_GAP_MS = 250
-/** The limit of packets handled per second and socket, against floods. */
+/** The limit of packets handled per second and interface, against floods. */
 const PACKETS_PER_SECOND_MAX = 200
 /**
  * A socket normally hears its own questions by multicast loopback. After this many unheard in a row
- * it is reopened, to rejoin the multicast group.
+ * on one interface it is reopened, to rejoin the multicast group.
  */
 const UNANSWERED_MAX = 4
 
@@ -54,41 +54,17 @@ export interface LanOptions {
   readonly dhtAddress?: () => Endpoint | null
 }
 
-/** What this file uses of a multicast-dns instance. */
-interface Mdns {
-  on(event: 'query' | 'response', listener: (packet: LanPacket, from: Sender) => void): void
-  on(event: 'error' | 'warning', listener: (error: Error) => void): void
-  query(questions: unknown, done?: (error: Error | null) => void): void
-  respond(answer: unknown, done?: (error: Error | null) => void): void
-  destroy(done?: () => void): void
-}
-
-interface Sender {
-  readonly address: string
-}
-
-type OpenMdns = (options: Record<string, unknown>) => Mdns
-
-interface LanSocket {
-  readonly address: string
-  readonly mdns: Mdns
-  failed: boolean
-  /**
-   * The number of questions sent since a question for this service was last heard on this socket.
-   */
-  unansweredQuestions: number
-  answeredMs: number
-  answerTimer: ReturnType<typeof setTimeout> | null
-  secondStartMs: number
-  packets: number
-}
-
 export class LanDiscovery implements Discovery {
   readonly name = 'lan'
   readonly #options: LanOptions
   readonly #pace = new Pace(PACE)
-  /** The sockets, by the address of their interface. */
-  readonly #sockets = new Map<string, LanSocket>()
+  #socket: LanSocket | null = null
+  /** For each address of the socket, the questions sent since one was last heard from it. */
+  #unheard = new Map<string, number>()
+  #answeredMs = Number.NEGATIVE_INFINITY
+  #answerTimer: ReturnType<typeof setTimeout> | undefined
+  #secondStartMs = 0
+  #packets = 0
   #self: Announcement | null = null
   #events: DiscoveryEvents | null = null
   #service = ''
@@ -122,152 +98,113 @@ export class LanDiscovery implements Discovery {
    * node has changed.
    */
   refresh(): void {
-    for (const socket of this.#sockets.values()) this.#answerSoon(socket)
+    this.#answerSoon()
     this.#pace.wake()
   }
 
   async #run(self: Announcement): Promise<void> {
-    const { default: open } = await import('multicast-dns')
-    this.#ask(open as unknown as OpenMdns, self)
+    await this.#ask(self)
     await this.#pace.pause(SWEEP_PAUSE_MS)
-    this.#ask(open as unknown as OpenMdns, self)
+    await this.#ask(self)
     await this.#pace.pause(SWEEP_PAUSE_MS)
     this.#events?.swept()
     while (!this.#pace.closed) {
       await this.#pace.wait()
-      this.#ask(open as unknown as OpenMdns, self)
+      await this.#ask(self)
     }
+    await this.#socket?.close()
   }
 
-  #ask(open: OpenMdns, self: Announcement): void {
+  async #ask(self: Announcement): Promise<void> {
     if (this.#pace.closed) return
-    const wanted = new Set(isWildcard(self.host) ? ownIPv4() : [self.host].filter(isHostIPv4))
-    if (wanted.size === 0)
+    const wanted = [...new Set(isWildcard(self.host) ? ownIPv4() : [self.host].filter(isHostIPv4))]
+    if (wanted.length === 0)
       this.#events?.warning('lan-no-network', 'no IPv4 interface but loopback yet')
-    for (const [address, socket] of this.#sockets) {
-      if (!socket.failed && socket.unansweredQuestions >= UNANSWERED_MAX) {
-        // When a network is connected again, the address is back, but the socket is no longer in
-        // the multicast group.
-        this.#events?.warning('lan-deaf', `own multicast on ${address} is not heard; joining again`)
-      }
-      if (!wanted.has(address) || socket.failed || socket.unansweredQuestions >= UNANSWERED_MAX)
-        this.#drop(address, socket)
+    // When a network is connected again, the address is back, but the socket is no longer in the
+    // multicast group.
+    const deaf = wanted.filter((address) => (this.#unheard.get(address) ?? 0) >= UNANSWERED_MAX)
+    // A single interface without multicast, such as a tunnel, is no reason to warn.
+    for (const address of deaf.length === wanted.length ? deaf : []) {
+      this.#events?.warning('lan-deaf', `own multicast on ${address} is not heard; joining again`)
     }
-    for (const address of wanted) {
-      const isNew = !this.#sockets.has(address)
-      const socket = this.#sockets.get(address) ?? this.#open(open, address)
-      socket.unansweredQuestions++
-      socket.mdns.query(questionFor(this.#service), (error) => this.#sent(address, error))
-      // Announce this node unasked on a new socket, because members that have backed off ask only
-      // rarely.
-      if (isNew) this.#answerSoon(socket)
+    const hasChanged = wanted.join() !== [...this.#unheard.keys()].join()
+    if (hasChanged || deaf.length > 0) await this.#reopen(wanted)
+    for (const [address, count] of this.#unheard) {
+      this.#unheard.set(address, count + 1)
+      this.#socket?.send('query', address, { questions: questionFor(this.#service) })
     }
   }
 
-  #open(open: OpenMdns, address: string): LanSocket {
-    const mdns = open({ interface: address, bind: '0.0.0.0', socket: exclusiveSocket() })
-    const socket: LanSocket = {
-      address,
-      mdns,
-      failed: false,
-      unansweredQuestions: 0,
-      answeredMs: Number.NEGATIVE_INFINITY,
-      answerTimer: null,
-      secondStartMs: 0,
-      packets: 0,
-    }
-    this.#sockets.set(address, socket)
-    mdns.on('error', (error) => {
-      socket.failed = true
+  /** The old socket is closed last, so that the machine stays in the group meanwhile. */
+  async #reopen(addresses: readonly string[]): Promise<void> {
+    const failed = (address: string, error: Error): null => {
       this.#events?.warning('lan-failed', `multicast DNS on ${address}: ${error.message}`)
-    })
-    // Ignore warnings. They mean a stranger's malformed packet, or a failure to join the multicast
-    // group, which multicast-dns retries itself.
-    mdns.on('warning', () => {})
-    mdns.on('query', (packet) => {
-      if (this.#flooded(socket) || !asksFor(packet, this.#service)) return
-      socket.unansweredQuestions = 0
-      this.#answerSoon(socket)
-    })
-    mdns.on('response', (packet, from) => {
-      if (!this.#flooded(socket)) this.#received(packet, from)
-    })
-    return socket
+      return null
+    }
+    const old = this.#socket
+    this.#socket = await openLanSocket(addresses, {
+      failed,
+      packet: (kind, packet, from) => {
+        if (this.#flooded()) return
+        if (kind === 'query') this.#asked(packet, from)
+        else this.#received(packet, from)
+      },
+    }).catch((error) => failed(addresses.join(', '), error))
+    this.#unheard = new Map(this.#socket === null ? [] : addresses.map((address) => [address, 0]))
+    await old?.close()
+    // Announce this node unasked, because members that have backed off ask only rarely.
+    this.#answerSoon()
   }
 
-  #received(packet: LanPacket, from: Sender): void {
-    if (!isHostIPv4(from.address)) return
+  #asked(packet: LanPacket, from: string): void {
+    if (!asksFor(packet, this.#service)) return
+    if (this.#unheard.has(from)) this.#unheard.set(from, 0)
+    this.#answerSoon()
+  }
+
+  #received(packet: LanPacket, from: string): void {
+    if (!isHostIPv4(from)) return
     for (const answer of answersIn(packet, this.#service)) {
       if (answer.nodeKey === this.#nodeKey) continue
-      if (answer.dhtPort !== null) this.#options.onDhtNode?.(from.address, answer.dhtPort)
-      const url = urlOf({ host: from.address, port: answer.port }, answer.tls ? 'wss' : 'ws')
+      if (answer.dhtPort !== null) this.#options.onDhtNode?.(from, answer.dhtPort)
+      const url = urlOf({ host: from, port: answer.port }, answer.tls ? 'wss' : 'ws')
       this.#events?.hint({ nodeKey: answer.nodeKey, url, source: 'lan' })
     }
   }
 
-  #flooded(socket: LanSocket): boolean {
+  #flooded(): boolean {
     const nowMs = performance.now()
-    if (nowMs - socket.secondStartMs >= 1000) {
-      socket.secondStartMs = nowMs
-      socket.packets = 0
+    if (nowMs - this.#secondStartMs >= 1000) {
+      this.#secondStartMs = nowMs
+      this.#packets = 0
     }
-    return ++socket.packets > PACKETS_PER_SECOND_MAX
+    return ++this.#packets > PACKETS_PER_SECOND_MAX * this.#unheard.size
   }
 
-  #answerSoon(socket: LanSocket): void {
-    if (socket.answerTimer !== null || this.#pace.closed || this.#self?.port === 0) return
-    const waitMs = Math.max(0, socket.answeredMs + ANSWER_GAP_MS - performance.now())
-    socket.answerTimer = setTimeout(() => {
-      socket.answerTimer = null
-      socket.answeredMs = performance.now()
-      const self = this.#self
-      if (self === null || socket.failed) return
+  /** Answers on every interface, because a socket does not tell on which one a question came. */
+  #answerSoon(): void {
+    const self = this.#self
+    if (this.#answerTimer !== undefined || this.#pace.closed || !self?.port) return
+    const waitMs = Math.max(0, this.#answeredMs + ANSWER_GAP_MS - performance.now())
+    this.#answerTimer = setTimeout(() => {
+      this.#answerTimer = undefined
       const tls = self.urls[0]?.startsWith('wss:') === true
-      // Others look for the DHT node at the sender's address, so name its port only where it is
-      // bound to this address.
       const dht = this.#options.dhtAddress?.() ?? null
-      const dhtPort = dht?.host === socket.address ? dht.port : null
-      const { port } = self
-      socket.mdns.respond(answerOf(this.#service, { nodeKey: this.#nodeKey, port, dhtPort, tls }))
-    }, waitMs)
-  }
-
-  #sent(address: string, error: Error | null): void {
-    if (error === null || error === undefined) return
-    this.#events?.warning('lan-failed', `multicast DNS on ${address}: ${error.message}`)
-  }
-
-  #drop(address: string, socket: LanSocket): Promise<void> {
-    this.#sockets.delete(address)
-    if (socket.answerTimer !== null) clearTimeout(socket.answerTimer)
-    return new Promise((resolve) => {
-      try {
-        socket.mdns.destroy(resolve)
-      } catch {
-        // A socket that could not be bound is closed already.
-        resolve()
+      for (const address of this.#unheard.keys()) {
+        this.#answeredMs = performance.now()
+        // Others look for the DHT node at the sender's address, so name its port only where it is
+        // bound to this address.
+        const dhtPort = dht?.host === address ? dht.port : null
+        const answer = { nodeKey: this.#nodeKey, port: self.port, dhtPort, tls }
+        this.#socket?.send('respond', address, answerOf(this.#service, answer))
       }
-    })
+    }, waitMs)
   }
 
   async close(): Promise<void> {
     this.#stopMonitor()
     this.#pace.close()
-    await Promise.all([...this.#sockets].map(([address, socket]) => this.#drop(address, socket)))
+    clearTimeout(this.#answerTimer)
     await this.#loop
   }
-}
-
-/**
- * Creates a socket that binds exclusively, for which multicast-dns has no option. Otherwise the
- * workers of node:cluster would share one socket, and each packet would reach only one of them.
- * Other processes can still bind the port.
- */
-function exclusiveSocket(): Socket {
-  const socket = createSocket({ type: 'udp4', reuseAddr: true })
-  const bind = socket.bind.bind(socket)
-  return Object.assign(socket, {
-    bind: (port: number, address: string, done: () => void) =>
-      bind({ port, address, exclusive: true }, done),
-  })
 }

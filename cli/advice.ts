@@ -3,8 +3,9 @@
  * hint from `--context staging` would act on the default cluster when it is pasted.
  */
 import { pastable } from '../options/data-flag.ts'
-import { type Invocation, textFlag } from './command.ts'
+import { type Invocation, type Io, textFlag } from './command.ts'
 import { type Entry, nameOf } from './declaration.ts'
+import { archiveCommand } from './installation.ts'
 import type { Aim } from './output/types.ts'
 import { routeOf } from './route.ts'
 
@@ -14,6 +15,9 @@ const SECRET = ['topic', 'token']
 /** An advised command ends at punctuation, at an operator of the shell, or with its line. */
 const WORD = /(?:'[^']*'|\\'|"[^"\n]*"|<\w[\w -]*>|[^\s'"`<>|&;(),.#]|[,.]+(?=[^\s`)])|(?<= )\.+)+/
 const COMMAND = new RegExp(`(?<=^|[\\s\`(])raft-p2p((?: (?!-- )${WORD.source})+)`, 'g')
+const PROGRAM = /(?<=^|[\s`(])(sudo (?:\w+=\S+ )*)?raft-p2p(?= ([\w-]+))/g
+/** sudo replaces the PATH, on RHEL by one without /usr/local/bin. */
+const SUDO_PATH = '/usr/bin'
 const NEEDS_NO_FLAGS = /^--(help|context|connect|data|topic|topic-file|config)(=|$)/
 /** Advice may send these to another machine, where the flags would be wrong. */
 const OF_A_MACHINE = ['status', 'doctor', 'serve', 'invite', 'token show', 'user list']
@@ -41,5 +45,15 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, table: readonly Ent
       const isWrapped = text[at - 1] === '`' && text[at + command.length] !== '`'
       if (isElsewhere || isWrapped || words.some((one) => NEEDS_NO_FLAGS.test(one))) return command
       return command + flags.join('')
+    })
+}
+
+/** Names an archive's command by its path, where the shell or sudo would not find it. */
+export function programAim(env: Io['env'], table: readonly Entry[]): Aim {
+  return (text) =>
+    text.replace(PROGRAM, (found, sudo: string | undefined, word: string) => {
+      if (word !== '--help' && !table.some(({ usage }) => usage.split(' ')[0] === word))
+        return found
+      return (sudo ?? '') + (archiveCommand(sudo ? { ...env, PATH: SUDO_PATH } : env) ?? 'raft-p2p')
     })
 }

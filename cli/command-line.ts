@@ -101,7 +101,7 @@ function flagValue(
   }
   if (
     long === '--log-level' &&
-    command.name() !== 'join' &&
+    !['join', 'start'].includes(command.name()) &&
     !/^(debug|info|warn|error)$/.test(`${values.at(-1)}`)
   ) {
     warn(io, '--log-level has no effect: it takes debug, info, warn or error')

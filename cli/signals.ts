@@ -63,6 +63,6 @@ function listen(): void {
 }
 
 if (ignoresHangUp) process.on('SIGHUP', () => {})
-// Only `join` handles signals from the start. Other commands keep the default action until they
+// Only a node handles signals from the start. Other commands keep the default action until they
 // have something to clean up.
-if (process.argv[2] === 'join') listen()
+if (['join', 'start'].includes(process.argv[2] ?? '')) listen()

@@ -12,7 +12,7 @@ import { FUNCTION_COMMANDS } from './functions/commands.ts'
 import { HELP_COMMANDS } from './help/commands.ts'
 import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
-import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
+import { ENDING_COMMANDS, JOIN, REJOIN, START } from './node/commands.ts'
 import { BUCKET, FILES, LAYOUT } from './objects/commands.ts'
 import { SERVICE } from './service/commands.ts'
 import { REPL } from './shell/commands.ts'
@@ -22,6 +22,7 @@ import { USER } from './users/commands.ts'
 
 export const TABLE: readonly Entry[] = [
   JOIN,
+  START,
   ...DEMO_COMMANDS,
   REPL,
   ...KEY_COMMANDS,
@@ -50,7 +51,7 @@ export const TABLE: readonly Entry[] = [
 
 /** The headings of `--help` in their order, each with the first words of its commands. */
 export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
-  'First steps:': ['demo', 'topic', 'join', 'status', 'repl', 'cheat'],
+  'First steps:': ['start', 'demo', 'topic', 'join', 'status', 'repl', 'cheat'],
   'Keys:': [
     ...['put', 'get', 'del', 'list', 'watch', 'append', 'increment', 'cas', 'txn'],
     ...['ttl', 'lease', 'export', 'import'],

@@ -53,6 +53,21 @@ export const JOIN: CommandSpec = {
   load: async () => (await import('./join.ts')).join,
 }
 
+export const START: CommandSpec = {
+  usage: 'start [topic]',
+  help: 'serve keys, files and apps on this machine; with an invitation, add it to a cluster',
+  flags: {
+    new: 'begin a new cluster with a new secret, although this machine knows another',
+    ...JOIN.flags,
+  },
+  flagHeadings: { 'Beginning anew': ['new'], ...JOIN_HEADINGS },
+  notes: [
+    'It is `join` with --expect 1, --s3 and --functions, and it makes and keeps the secret.',
+    '--s3=false and --functions=false turn those off. Give the same flags at each start.',
+  ],
+  load: async () => (await import('./start.ts')).start,
+}
+
 export const REJOIN: CommandSpec = {
   usage: 'rejoin [name]',
   help: "archive the data of this machine's stopped node; its next start enters as a new member",

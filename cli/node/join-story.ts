@@ -6,6 +6,7 @@ import pc from 'picocolors'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
+import type { Aim } from '../output/types.ts'
 
 /**
  * Low-level info events that are hidden, because the sentences summarise them. `--log pretty` shows
@@ -13,12 +14,15 @@ import { type Log, type LogFields, logInto } from '../../options/log.ts'
  */
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 
+const BEGIN_ALONE = 'To begin with this machine alone, press Ctrl-C and run: raft-p2p start'
+
 export interface StoryParts {
   /** Prints one line, which includes its newline. */
   readonly write: (line: string) => void
   readonly color: boolean
   /** The ordinary log. It receives the events that have no sentence and are not hidden. */
   readonly log: Log
+  readonly aim?: Aim | undefined
 }
 
 export class JoinStory {
@@ -79,7 +83,8 @@ export class JoinStory {
         // Skip a lower count: it dips for a moment while a new node links to the others.
         if (Number(fields.have) < this.#mostFounders) return true
         this.#mostFounders = Number(fields.have)
-        return this.#news('cluster', waitingText(fields))
+        this.#news('cluster', waitingText(fields))
+        return !isAlone(fields) || this.#news('alone', BEGIN_ALONE)
       case 'founding.waiting':
       case 'founding.cluster-seen':
         // Print the event's text, which names the awaited cluster. Skip a text that counts the
@@ -138,8 +143,13 @@ export class JoinStory {
    */
   #say(sentence: string, paint = (text: string) => text): void {
     const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
-    this.#parts.write(`${time} ${paint(escapeControls(sentence))}\n`)
+    this.#parts.write(`${time} ${paint(escapeControls(this.#parts.aim?.(sentence) ?? sentence))}\n`)
   }
+}
+
+/** A node that misses particular founders must go on waiting for them. */
+function isAlone({ have, need, missing }: LogFields): boolean {
+  return have === 1 && Number(need) > 1 && !(Array.isArray(missing) && missing.length > 0)
 }
 
 function waitingText({ have, need, missing }: LogFields): string {

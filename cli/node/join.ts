@@ -11,7 +11,9 @@ import { logReading, type SettledTopic, settleTopic } from '../../directory/sett
 import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
 import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
 import { topicFrom } from '../../locate/named-topic.ts'
+import type { LocalNode } from '../../node/local-node.ts'
 import {
+  type GivenOptions,
   LIMITS,
   type NodeOptions,
   printableConfig,
@@ -47,8 +49,30 @@ const SHELL_CALL_MS = 10_000
 const DISK_RETRY_MS = 1000
 
 export const join: Run = async (invocation) => {
+  const given = givenOf(invocation)
+  const settled = await givenTopic(invocation, given)
+  if (settled === null) {
+    throw new UsageError(
+      'join needs a topic: raft-p2p join <topic>, RAFT_P2P_TOPIC or --topic-file. Make a random one with: raft-p2p topic',
+    )
+  }
+  return launch(invocation, { options: optionsOf(invocation, given, settled.topic), settled })
+}
+
+interface Launch {
+  readonly options: NodeOptions
+  readonly settled: SettledTopic
+  /** It is called when the node listens. */
+  readonly onStarted?: (node: LocalNode, log: Log) => void
+  /** It is called once, after the sentence that the node is ready. */
+  readonly onReady?: (node: LocalNode, log: Log) => Promise<void>
+}
+
+/** Runs the node of `join` or `start`, and resolves with the exit code. */
+export async function launch(invocation: Invocation, wanted: Launch): Promise<number> {
   const { io, json } = invocation
-  const { options, parsed, settled } = await optionsOf(invocation)
+  const { options, settled } = wanted
+  const parsed = parseTopic(options.topic)
   if (switchFlag(invocation, 'print-config')) {
     if (settled.reading === 'former') warn(io, FORMER_WARNING)
     const masked = parsed.isPhrase ? 'a phrase' : `${parsed.text.slice(0, 7)}...`
@@ -70,10 +94,11 @@ export const join: Run = async (invocation) => {
   }
   const log = createLog({ format: options.logFormat, level: options.logLevel, ...output })
   const wantsLog = options.explicit.has('log') || options.explicit.has('log-level')
-  const story = io.stderr.isTTY === true && !wantsLog ? new JoinStory({ ...output, log }) : null
+  const story =
+    io.stderr.isTTY === true && !wantsLog ? new JoinStory({ ...output, log, aim: io.aim }) : null
   logReading(story?.log ?? log, settled)
   try {
-    return await runNode(invocation, { options, parsed, log: story?.log ?? log, story })
+    return await runNode(invocation, { ...wanted, parsed, log: story?.log ?? log, story })
   } catch (error) {
     if (json || options.logFormat === 'pretty') throw error
     const { code, message, hint, exitCode } = failureOf(error)
@@ -92,34 +117,33 @@ function writeAbovePrompt({ stdout, stderr }: Invocation['io'], line: string): v
   if (isShared) stdout.emit('resize')
 }
 
-async function optionsOf(
+export function givenOf(invocation: Invocation): GivenOptions {
+  const flags = { ...(invocation.json ? { log: 'json' } : {}), ...definedFlags(invocation) }
+  return givenOptions(invocation, flags)
+}
+
+/** Returns the topic of the flags, the environment or the config file, or null if none has one. */
+export async function givenTopic(
   invocation: Invocation,
-): Promise<{ options: NodeOptions; parsed: ParsedTopic; settled: SettledTopic }> {
-  const { io, json } = invocation
-  const flags = { ...(json ? { log: 'json' } : {}), ...definedFlags(invocation) }
-  const given = givenOptions(invocation, flags)
+  given: GivenOptions,
+): Promise<SettledTopic | null> {
   const source = topicOfFlags(invocation) ?? clusterOfSettings(invocation, given).topic
-  if (source === null) {
-    throw new UsageError(
-      'join needs a topic: raft-p2p join <topic>, RAFT_P2P_TOPIC or --topic-file. Make a random one with: raft-p2p topic',
-    )
-  }
+  if (source === null) return null
   if (source.kind === 'default-file') ensureTopicFile(source.value)
-  const location = { data: given.get('data')?.text ?? null, dataRoot: dataRoot(io.env) }
-  const settled = await settleTopic(topicFrom(source), location)
-  const { topic } = settled
-  const parsed = parseTopic(topic)
-  const isTty = io.stderr.isTTY === true
-  const options = resolveOptions(given, { topic, isPhrase: parsed.isPhrase, isTty })
-  return { options, parsed, settled }
+  const location = { data: given.get('data')?.text ?? null, dataRoot: dataRoot(invocation.io.env) }
+  return settleTopic(topicFrom(source), location)
+}
+
+export function optionsOf({ io }: Invocation, given: GivenOptions, topic: string): NodeOptions {
+  const { isPhrase } = parseTopic(topic)
+  return resolveOptions(given, { topic, isPhrase, isTty: io.stderr.isTTY === true })
 }
 
 function definedFlags({ flags }: Invocation): Record<string, unknown> {
   return Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== undefined))
 }
 
-interface Prepared {
-  readonly options: NodeOptions
+interface Prepared extends Launch {
   readonly parsed: ParsedTopic
   readonly log: Log
   /**
@@ -159,15 +183,17 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     node.beforeStop = serveBeside({ directory: node.directory, listen, flags: functionFlags, log })
   }
   if (options.stayLeft) markWhenLeft(node, log)
-  if (story !== null) {
-    node.once('ready', async () => {
+  prepared.onStarted?.(node, log)
+  node.once('ready', async () => {
+    if (story !== null) {
       const flags = await flagsToReach(node.directory, invocation.io)
       const command = `raft-p2p put hello world${flags}`
       const next = options.repl ? 'Try: PUT hello world' : `In another terminal: ${command}`
       const hasKeys = options.machine === null && options.machineExec === null
       story.ready(() => node.status(), hasKeys ? next : 'See: raft-p2p call --help', flags)
-    })
-  }
+    }
+    await prepared.onReady?.(node, log)
+  })
   if (options.repl)
     void shellOn(invocation, node.directory).then(() => ending.end('the shell was left'))
   const { code, reason } = await Promise.race([node.stopped, ending.ended])

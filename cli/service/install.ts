@@ -14,6 +14,7 @@ import {
   type Invocation,
   type Run,
   report,
+  reportData,
   switchFlag,
   warn,
 } from '../command.ts'
@@ -32,7 +33,7 @@ export const install: Run = async (invocation) => {
   const [{ data, user }, unit] = [plan.unit, unitText(plan.unit)]
   if (switchFlag(invocation, 'print')) {
     invocation.io.stderr.write(`This unit reads the topic from ${systemd.topicPath}.\n`)
-    return report(invocation, { unit }, [unit.trimEnd()])
+    return reportData(invocation, { unit }, [unit.trimEnd()])
   }
   systemd.find()
   systemd.refuseOther(data, plan.account.env)

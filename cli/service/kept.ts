@@ -1,8 +1,10 @@
 /** What a repeated `service install` keeps of the installed unit, and what it drops. */
 
+import { resolve } from 'node:path'
 import { givenOptions } from '../../locate/named-cluster.ts'
-import { JOIN_FLAGS } from '../../options/config.ts'
+import { type GivenOptions, JOIN_FLAGS } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
+import { SWITCH } from '../../options/kinds.ts'
 import { type Invocation, textFlag, UsageError } from '../command.ts'
 import { joinFlagsOf, programOf, type Unit, unitIn, unitText } from './unit.ts'
 
@@ -84,4 +86,15 @@ export function droppedFrom(text: string, after: Unit): string[] {
       .split('\n')
       .filter((line) => /^(?!ExecStart=|Environment=)\w+=/.test(line) && !usual.includes(line)),
   ]
+}
+
+/** Returns the options as flags with absolute paths, except those that a unit sets itself. */
+export function wordsOf(given: GivenOptions): string[] {
+  return JOIN_FLAGS.flatMap(({ flag, takes }) => {
+    const text = given.get(flag)?.text
+    if (text === undefined || OWN_FLAGS.includes(flag)) return []
+    if (takes === null || (takes.startsWith('[') && text === 'true'))
+      return SWITCH.read(text) ? `--${flag}` : []
+    return `--${flag}=${takes === 'FILE' || takes === 'DIR' ? resolve(text) : text}`
+  })
 }

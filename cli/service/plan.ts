@@ -5,7 +5,7 @@ import { type UserInfo, userInfo } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import type { Owner } from '../../base/files/owner.ts'
 import { toHex } from '../../base/pure/hex.ts'
-import { dataRoot, hasLeft, holdsNode, readTopic, slotsFolder } from '../../directory/directory.ts'
+import { dataRoot, hasLeft, holdsNode, slotsFolder } from '../../directory/directory.ts'
 import { INVITATION_FILE } from '../../directory/file-names.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -15,21 +15,17 @@ import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/name
 import { topicFrom } from '../../locate/named-topic.ts'
 import { checkInvite, checkTopic } from '../../node/local/directory-checks.ts'
 import { DiskNotes } from '../../node/objects/disk-notes.ts'
-import {
-  type GivenOptions,
-  JOIN_FLAGS,
-  type NodeOptions,
-  resolveOptions,
-} from '../../options/config.ts'
+import { type GivenOptions, type NodeOptions, resolveOptions } from '../../options/config.ts'
 import { loadConfigFile } from '../../options/given-options.ts'
 import { refuseGuessable } from '../../options/guessable.ts'
-import { SWITCH } from '../../options/kinds.ts'
 import { deriveTopic, parseTopic } from '../../options/topic.ts'
 import { type Invocation, type Io, textFlag, UsageError } from '../command.ts'
 import { identityOf } from '../data/local-data.ts'
+import { lasting } from '../installation.ts'
+import { storedTopic } from '../node/kept-invitation.ts'
 import { serveFlags } from '../node/serve-beside.ts'
 import { ownCommand } from '../own-command.ts'
-import { keptOf, OWN_FLAGS } from './kept.ts'
+import { keptOf, wordsOf } from './kept.ts'
 import { runProgram, type Systemd, textAt } from './systemd.ts'
 import { type Installed, programOf, type Unit, unitIn } from './unit.ts'
 
@@ -173,7 +169,7 @@ async function nodeOf(
     named === null
       ? await usualDirectory([root, dataRoot(invocation.io.env)], wanted)
       : resolve(named)
-  const stored = data && readTopic(nodeDisk, data)
+  const stored = data && storedTopic(root, data)
   const topic = wanted ?? stored
   if (data === null || topic === null)
     throw new UsageError(
@@ -223,7 +219,7 @@ function isJustRestored(path: string): boolean {
   return existsSync(join(path, INVITATION_FILE)) && identityOf(path)?.bootCounter === 0
 }
 
-/** The unit names the command as it was called, because an upgrade keeps that path. */
+/** The unit names the command by a path that an upgrade keeps: with npm, as it was called. */
 function program(before: Unit | null): string[] {
   const [runtime, args] = ownCommand()
   const script = resolve(process.argv[1] ?? '')
@@ -234,15 +230,5 @@ function program(before: Unit | null): string[] {
     )
   const [earlier = '', ...earlierArgs] = before ? programOf(before) : []
   const isKept = args.length === 1 && basename(earlier) === basename(runtime)
-  return [runtime, ...(isKept ? earlierArgs : args).slice(0, -1), script]
-}
-
-function wordsOf(given: GivenOptions): string[] {
-  return JOIN_FLAGS.flatMap(({ flag, takes }) => {
-    const text = given.get(flag)?.text
-    if (text === undefined || OWN_FLAGS.includes(flag)) return []
-    if (takes === null || (takes.startsWith('[') && text === 'true'))
-      return SWITCH.read(text) ? `--${flag}` : []
-    return `--${flag}=${takes === 'FILE' || takes === 'DIR' ? resolve(text) : text}`
-  })
+  return [lasting(runtime), ...(isKept ? earlierArgs : args).slice(0, -1), lasting(script)]
 }

@@ -87,7 +87,7 @@ export class Systemd {
       throw new CommandError(
         'platform',
         'a service needs systemd, but it does not run on this machine',
-        'Let your own supervisor run: raft-p2p join',
+        'Let your own supervisor run `start` or `join`, with the usual flags',
       )
     const text = textAt(this.unitPath)
     const installed = text === null ? null : installedIn(text)

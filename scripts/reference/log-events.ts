@@ -76,6 +76,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'member.regressed': 'A `member` denies entries that it had acknowledged. Raises `restored-copy`.',
   'node.failed':
     'The node cannot start or go on. `code` is an [error code](errors.md#start-errors).',
+  'node.returning':
+    '`start` has found no data of the cluster that this machine has belonged to, and waits for a member.',
   'node.idle':
     'With `--stay-left`: this node has left its cluster, and the process only waits for a signal.',
   'node.left': 'This node has left its cluster on request.',

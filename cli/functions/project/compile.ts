@@ -5,6 +5,7 @@
 import { isBuiltin } from 'node:module'
 import { dirname, extname, join, relative, resolve } from 'node:path'
 import type { BuildFailure, BuildOptions, Loader, Message, Metafile, Plugin } from 'esbuild'
+import { ARCHIVE_ROOT } from '../../../base/archive-root.ts'
 import { decodeSource } from '../../../base/text/decode.ts'
 import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../../../base/text/read.ts'
 import { CommandError, UsageError } from '../../command.ts'
@@ -157,7 +158,10 @@ function sourceFiles({ main, touch }: Job): Plugin {
 
 function failureOf({ errors, message }: BuildFailure, root: string): CommandError {
   if (errors === undefined) {
-    const hint = 'Install raft-p2p with its optional dependencies, on Linux or macOS'
+    const hint =
+      ARCHIVE_ROOT !== null
+        ? 'Install the archive of raft-p2p again'
+        : 'Install raft-p2p with its optional dependencies, on Linux or macOS'
     return new CommandError('no-bundler', `esbuild does not run: ${message.split('\n')[0]}`, hint)
   }
   const lines = errors.slice(0, ERRORS_SHOWN_MAX).map((one) => describe(one, root))

@@ -176,8 +176,9 @@ example('http.js', async () => {
 })
 
 test('each example has its test', () => {
-  // Of files.test.ts, functions.test.ts, machine-exec.test.ts and own-machine.test.ts.
-  const others = ['README.md', 'files', 'hello.js', 'votes.js', 'machines', 'sqlite']
+  // Of files.test.ts, functions.test.ts, machine-exec.test.ts, own-machine.test.ts and
+  // start.test.ts.
+  const others = ['README.md', 'files', 'hello.js', 'votes.js', 'machines', 'sqlite', 'visits']
   assert.equal([...tested, ...others].sort(), readdirSync(join(ROOT, 'examples')).sort())
 })
 

@@ -68,7 +68,7 @@ const FLAGS: Readonly<Record<string, Invocation['flags']>> = {
  * `context add` saves flags, and reads no variable. `join` prints what it has read:
  * cli/inputs.test.ts.
  */
-const OTHERS = ['context add', 'join']
+const OTHERS = ['context add', 'join', 'start']
 
 interface Setting {
   readonly flag: string

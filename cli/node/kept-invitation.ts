@@ -1,0 +1,41 @@
+/**
+ * The invitation to the cluster that `start` last ran for this user. It lies outside the data
+ * directory, so that a machine which has lost its data still knows that its cluster exists.
+ */
+import { join } from 'node:path'
+import { APPLICATION_FOLDER, readTopic } from '../../directory/directory.ts'
+import { INVITATION_FILE } from '../../directory/file-names.ts'
+import { writeInvitation } from '../../directory/invitation-file.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { topicInFile } from '../../locate/topic-file.ts'
+import { parseTopic } from '../../options/topic.ts'
+import { meantTopic } from '../../protocol/secure/written-topic.ts'
+import { identityOf } from '../data/local-data.ts'
+
+/**
+ * Returns null if the file is missing or damaged. That must not stop a member, which has the secret
+ * in its own directory.
+ */
+export function keptInvitation(root: string): string | null {
+  try {
+    const text = meantTopic(topicInFile(join(root, APPLICATION_FOLDER, INVITATION_FILE)))
+    return parseTopic(text).clusterId === null ? null : text
+  } catch {
+    return null
+  }
+}
+
+export function keepInvitation(root: string, invitation: string): void {
+  if (keptInvitation(root) === invitation) return
+  const folder = join(root, APPLICATION_FOLDER)
+  nodeDisk.makeDirectory(folder)
+  writeInvitation(nodeDisk, folder, invitation)
+}
+
+/** Returns the kept invitation if it is to the cluster of this directory, and else its topic. */
+export function storedTopic(root: string, data: string): string | null {
+  const [kept, topic] = [keptInvitation(root), readTopic(nodeDisk, data)]
+  if (kept === null) return topic
+  const { text, clusterId } = parseTopic(kept)
+  return text === topic && clusterId === (identityOf(data)?.clusterId ?? clusterId) ? kept : topic
+}

@@ -1,0 +1,137 @@
+/**
+ * What `start` prints on stdout when its node is ready. Only a terminal gets the invitation,
+ * because it contains the secret, and any other output may end in a journal.
+ */
+import { existsSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { makeInvitation } from '../../client/admin.ts'
+import { dataRoot } from '../../directory/directory.ts'
+import { listNodes } from '../../directory/local-nodes.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { isLoopback } from '../../discovery/addresses.ts'
+import { flagsToReach } from '../../locate/find-cluster.ts'
+import type { LocalNode } from '../../node/local-node.ts'
+import type { GivenOptions, NodeOptions } from '../../options/config.ts'
+import { pastable } from '../../options/data-flag.ts'
+import { inviteOf } from '../../options/topic.ts'
+import { spelledTopic } from '../../protocol/secure/written-topic.ts'
+import { dataFlag, type Invocation, type Io, reportData } from '../command.ts'
+import { lasting, pastablePath, typedCommand } from '../installation.ts'
+import { wordsOf } from '../service/kept.ts'
+
+/**
+ * The flags that an added machine needs too. All others describe one machine, or are replicated.
+ */
+const SHARED_FLAGS = [
+  'dht',
+  'bootstrap',
+  'no-lan',
+  'no-punch',
+  'allow-phrase',
+  'machine',
+  'machine-exec',
+]
+
+interface Started {
+  readonly node: LocalNode
+  readonly options: NodeOptions
+  readonly given: GivenOptions
+  /** The flags with which a service runs the same node, quoted for a shell. */
+  readonly serviceFlags: readonly string[]
+}
+
+interface Step {
+  readonly text: string
+  readonly command: string
+}
+
+export async function printNextSteps(invocation: Invocation, started: Started): Promise<void> {
+  const { io } = invocation
+  const { node, options, given } = started
+  const json = given.get('log')?.text === 'json'
+  const invitation = io.stdout.isTTY && !json ? await invitationOf(started).catch(() => null) : null
+  const program = typedCommand(io.env)
+  const data = (await needsData(started, io)) ? ` ${dataFlag(node.directory)}` : ''
+  const example = examplePath()
+  const steps: Step[] = []
+  const add = (text: string, ...words: string[]) => steps.push({ text, command: words.join(' ') })
+  if (options.functions && existsSync(example))
+    add(
+      'Deploy an app, such as this example',
+      program,
+      `deploy ${pastablePath(example, io.env)}${data}`,
+    )
+  // The command would replace the target of a cluster that has one.
+  if (!options.machine && !options.machineExec && !node.status().backup?.cron)
+    add(
+      'Back up daily. Better name a folder on another disk, or an S3 bucket',
+      program,
+      `backup schedule ~/raft-p2p-backups --key-file ~/raft-p2p-backup.key${data}`,
+    )
+  if (process.platform === 'linux')
+    add(
+      'Run it as a service, from boot on',
+      program,
+      `service install${data}`,
+      ...started.serviceFlags,
+    )
+  if (invitation === null)
+    add(
+      'To add a machine, make an invitation',
+      `(umask 077; ${program} invite${data} > invitation.txt)`,
+    )
+  add(
+    invitation === null
+      ? 'Copy that file to the machine, and run there'
+      : 'To add a machine, run this on it. The line contains the secret',
+    program,
+    'start',
+    invitation === null ? '--topic-file invitation.txt' : pastable(invitation),
+    ...flagsOfAdded(started),
+  )
+  const secretFile = `${node.directory}/topic`
+  // The node keeps running if the reader closes the pipe.
+  io.stdout.removeAllListeners('error').on('error', () => {})
+  reportData({ io, json }, { secretFile, steps }, [
+    '',
+    `The cluster's secret is in ${pastablePath(secretFile, io.env)}. Keep a copy elsewhere.`,
+    'Next steps, in another terminal:',
+    ...steps.flatMap(({ text, command }) => [`  ${text}:`, `    ${command}`]),
+    ...(isLoopback(options.listen.host) && options.advertise.length === 0
+      ? ['  Other machines cannot reach this node while --listen is a loopback address.']
+      : []),
+    '',
+  ])
+}
+
+/**
+ * The commands must also find the node after it has stopped, and without this terminal's variables.
+ */
+async function needsData({ node, given }: Started, io: Io): Promise<boolean> {
+  if (given.has('data') || io.env.RAFT_P2P_DATA_ROOT) return true
+  const nodes = await listNodes(nodeDisk, dataRoot(io.env)).catch(() => [])
+  return nodes.length !== 1 || (await flagsToReach(node.directory, io)) !== ''
+}
+
+function examplePath(): string {
+  const root = import.meta.url.endsWith('.ts') ? '../..' : '../../..'
+  return lasting(fileURLToPath(new URL(`${root}/examples/visits`, import.meta.url)))
+}
+
+async function invitationOf({ node, options }: Started): Promise<string | null> {
+  const client = await node.client()
+  const { clusterId, key } = await makeInvitation(client).finally(() => client.close())
+  return clusterId && spelledTopic(inviteOf(options.topic, clusterId, key))
+}
+
+function flagsOfAdded({ node, options, given }: Started): string[] {
+  // Without the public DHT, a network that drops multicast leaves no other way to find this node.
+  const peers = new Set([...options.peers, ...(options.dht === 'public' ? [] : [node.url])])
+  return [
+    ...wordsOf(new Map([...given].filter(([flag]) => SHARED_FLAGS.includes(flag)))),
+    ...(peers.size > 0 ? [`--peer=${[...peers]}`] : []),
+    ...(['s3', 'functions'] as const).flatMap((flag) =>
+      options[flag] === false ? `--${flag}=false` : [],
+    ),
+  ].map(pastable)
+}

@@ -1,0 +1,151 @@
+/**
+ * Decides which node `start` runs. It changes nothing. A blank node founds alone, so it must never
+ * get the bare topic of a cluster that this machine has known: it gets an invitation instead.
+ */
+import { resolve } from 'node:path'
+import {
+  archivesIn,
+  dataRoot,
+  directoryAt,
+  holdsDrill,
+  holdsNode,
+  type NodeDirectory,
+  readTopic,
+} from '../../directory/directory.ts'
+import { listNodes } from '../../directory/local-nodes.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { inviteOf, parseTopic, randomTopic } from '../../options/topic.ts'
+import { CommandError, dataFlag, type Io, UsageError } from '../command.ts'
+import { identityOf } from '../data/local-data.ts'
+import { installedServices } from '../service/systemd.ts'
+import { keptInvitation, storedTopic } from './kept-invitation.ts'
+
+export interface Wish {
+  readonly topic: string | null
+  readonly data: string | null
+  readonly isNew: boolean
+  readonly env: Io['env']
+  /** The caller's command without topic and `--data`, for hints. */
+  readonly command: string
+}
+
+export interface Choice {
+  /**
+   * `new`: the secret was just made. `given`: a blank node takes the caller's topic. `former`: a
+   * blank node returns to a cluster of this machine.
+   */
+  readonly kind: 'member' | 'new' | 'given' | 'former'
+  readonly topic: string
+  /** If null, the node takes the topic's first slot. */
+  readonly data: string | null
+}
+
+export async function chooseNode(wish: Wish): Promise<Choice> {
+  const root = dataRoot(wish.env)
+  const data = wish.data === null ? null : resolve(wish.data)
+  const named =
+    data === null ? null : await directoryAt(nodeDisk, data, { discovery: '', slot: null })
+  if (wish.isNew && (named !== null || wish.topic !== null)) return newCluster(wish, named)
+  if (named !== null && isTaken(named)) return memberIn(named, wish)
+  // With --data, a node needs no usable home folder.
+  const listed = await listNodes(nodeDisk, root).catch((error) =>
+    named ? [] : Promise.reject(error),
+  )
+  const all = listed.filter(({ path }) => !holdsDrill(nodeDisk, path))
+  const kept = keptInvitation(root)
+  const wanted = wish.topic ?? kept
+  const own = all.filter(({ path }) => isSameTopic(readTopic(nodeDisk, path), wanted))
+  const [member, ...more] = named === null ? own.filter(isTaken) : []
+  // A repeated `start --new` must not leave the cluster behind that it has made.
+  if (wish.isNew) return newCluster(wish, member && more.length === 0 ? member : null)
+  if (member && more.length > 0) throw otherNodes([member, ...more], wish)
+  if (member) return memberIn(member, wish)
+
+  const places = named ? [named] : wanted === null ? all : own
+  const used = places.find(({ path }) => lastInvitation(path) !== null)?.path
+  const path = data ?? used ?? null
+  const last = used === undefined ? null : lastInvitation(used)
+  // The kept invitation is newer than an archive, and may have a key.
+  const former = last === null || isSameTopic(last, kept) ? kept : last
+  if (wish.topic !== null) {
+    const known = [former, kept, ...own.map((one) => lastInvitation(one.path))].find((one) =>
+      isSameTopic(one, wish.topic),
+    )
+    return known && parseTopic(wish.topic).clusterId === null
+      ? { kind: 'former', topic: known, data: path }
+      : { kind: 'given', topic: wish.topic, data: path }
+  }
+  if (named === null || last === null) refuseBeside(all, wish)
+  return former === null ? newCluster(wish, named) : { kind: 'former', topic: former, data: path }
+}
+
+function newCluster({ topic }: Wish, named: NodeDirectory | null): Choice {
+  if (topic !== null)
+    throw new UsageError('--new makes a new secret, but a topic is given too: leave one out')
+  if (named !== null && isTaken(named))
+    throw new UsageError(
+      `--new needs a directory without a member, but ${named.path} has one`,
+      'To start that member, leave out --new. For a second cluster, name another directory with --data DIR',
+    )
+  return { kind: 'new', topic: randomTopic(), data: named?.path ?? null }
+}
+
+/** A running node is returned too: the lock of its directory then refuses the second one. */
+function memberIn({ path }: NodeDirectory, wish: Wish): Choice {
+  const topic = wish.topic ?? storedTopic(dataRoot(wish.env), path)
+  if (topic === null)
+    throw new UsageError(`the node in ${path} has no stored topic: give it with --topic-file FILE`)
+  return { kind: 'member', topic, data: path }
+}
+
+/** Damaged data counts as a member's, so that the node reports the damage. */
+function isTaken({ path, live, left }: NodeDirectory): boolean {
+  if (live) return true
+  if (left || !holdsNode(nodeDisk, path)) return false
+  const identity = identityOf(path)
+  return identity === null || identity.clusterId !== null || identity.founding.pledge !== null
+}
+
+/** Returns an invitation to the last cluster that the directory has belonged to. */
+function lastInvitation(path: string): string | null {
+  const topic = readTopic(nodeDisk, path)
+  const archives = archivesIn(nodeDisk, path).sort((a, b) =>
+    b.localeCompare(a, 'en', { numeric: true }),
+  )
+  const [clusterId] = [path, ...archives].flatMap((one) => identityOf(one)?.clusterId ?? [])
+  return topic === null || clusterId === undefined ? null : inviteOf(topic, clusterId)
+}
+
+function isSameTopic(one: string | null, other: string | null): boolean {
+  return Boolean(one && other && parseTopic(one).text === parseTopic(other).text)
+}
+
+/** The flags of another command's node are unknown here, so it is never started unasked. */
+function refuseBeside(all: readonly NodeDirectory[], wish: Wish): void {
+  const taken = all.filter(isTaken)
+  if (taken.length > 0) throw otherNodes(taken, wish)
+  const [service] = installedServices(wish.env)
+  if (service === undefined) return
+  throw new CommandError(
+    'wrong-cluster',
+    `this machine already has a node: the service of ${service.user}, in ${service.data}`,
+    anewHint(wish),
+  )
+}
+
+function otherNodes(nodes: readonly NodeDirectory[], wish: Wish): CommandError {
+  const ways = nodes.map(({ path, live }) =>
+    live
+      ? `To stop a running one: raft-p2p stop ${dataFlag(path)}`
+      : `To run a stopped one, add its usual flags to: ${wish.command} ${dataFlag(path)}`,
+  )
+  return new CommandError(
+    'wrong-cluster',
+    `this machine already has ${nodes.length === 1 ? 'a node' : `${nodes.length} nodes`}, so nothing was started`,
+    [...ways, anewHint(wish)].join('\n'),
+  )
+}
+
+export function anewHint({ command, data }: Wish): string {
+  return `To begin a separate, empty cluster: ${command} --new${data === null ? '' : ` ${dataFlag(data)}`}`
+}

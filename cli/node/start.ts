@@ -1,0 +1,119 @@
+/**
+ * `raft-p2p start`: `join` for a cluster that begins with one machine. It makes and keeps the
+ * secret, serves files and apps, and prints the next steps.
+ */
+import { resolve } from 'node:path'
+import {
+  archive,
+  dataRoot,
+  directoryAt,
+  holdsNode,
+  takeDirectory,
+} from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { givenOptions } from '../../locate/named-cluster.ts'
+import type { LocalNode } from '../../node/local-node.ts'
+import type { GivenOptions } from '../../options/config.ts'
+import { pastable } from '../../options/data-flag.ts'
+import type { Log } from '../../options/log.ts'
+import { inviteOf, parseTopic } from '../../options/topic.ts'
+import {
+  CommandError,
+  dataFlag,
+  type Invocation,
+  type Run,
+  switchFlag,
+  UsageError,
+} from '../command.ts'
+import { wordsOf } from '../service/kept.ts'
+import { givenOf, givenTopic, launch, optionsOf } from './join.ts'
+import { keepInvitation } from './kept-invitation.ts'
+import { printNextSteps } from './next-steps.ts'
+import { anewHint, type Choice, chooseNode, type Wish } from './start-choice.ts'
+
+export const start: Run = async (invocation) => {
+  const { env } = invocation.io
+  const given = new Map(givenOf(invocation))
+  const named = await givenTopic(invocation, given)
+  const flags = typedFlags(invocation)
+  const wish: Wish = {
+    topic: named?.topic ?? null,
+    data: given.get('data')?.text ?? null,
+    isNew: switchFlag(invocation, 'new'),
+    env,
+    command: ['raft-p2p start', ...flags].join(' '),
+  }
+  const choice = await chooseNode(wish)
+  const { kind, topic, data } = choice
+  const added = addedFlags(given)
+  for (const flag of added) given.set(flag, { text: 'true', origin: `--${flag}` })
+  const isAlone = !given.has('expect') && !given.has('founders')
+  // This default is not explicit, or a cluster that three have founded would warn of it.
+  const explicit = new Set(given.keys())
+  if (isAlone) given.set('expect', { text: '1', origin: '--expect' })
+  const options = { ...optionsOf(invocation, given, topic), data, explicit }
+  if (kind === 'new' && (options.expect > 1 || options.founders.length > 0))
+    throw new UsageError(
+      '--expect above 1 and --founders need a topic that the founders share, but none is given',
+      'Leave the flag out, and add the other machines later',
+    )
+  if (!switchFlag(invocation, 'print-config')) await prepareDirectory(choice)
+
+  const keep = (node: LocalNode, log: Log): void => {
+    const { clusterId: invited, invitation } = parseTopic(topic)
+    const clusterId = node.status().clusterId ?? invited
+    try {
+      if (clusterId !== null) keepInvitation(dataRoot(env), inviteOf(topic, clusterId, invitation))
+    } catch (error) {
+      const reason = (error as Error).message
+      log('warn', 'file.not-written', { name: 'the invitation that start keeps', reason })
+    }
+  }
+  return launch(invocation, {
+    options,
+    settled: named ?? { topic, reading: 'plain' },
+    onStarted(node, log) {
+      keep(node, log)
+      if (kind !== 'former') return
+      const detail = `this node has no data of cluster ${parseTopic(topic).clusterId}, which this machine has belonged to. It waits for a member, and enters as a new one. If none is left, stop it and restore a backup. ${anewHint(wish)}`
+      log('warn', 'node.returning', { detail })
+    },
+    async onReady(node, log) {
+      keep(node, log)
+      const serviceFlags = [...flags, ...added.map((flag) => `--${flag}`)]
+      await printNextSteps(invocation, { node, options, given, serviceFlags })
+    },
+  })
+}
+
+/** Files and apps need the key-value store. */
+function addedFlags(given: GivenOptions): string[] {
+  if (given.has('machine') || given.has('machine-exec')) return []
+  return ['s3', 'functions'].filter((flag) => !given.has(flag))
+}
+
+/** Variables become flags, because another terminal may not have them. */
+function typedFlags({ flags, io, config }: Invocation): string[] {
+  return [
+    ...(config ? [`--config=${resolve(config.path)}`] : []),
+    ...wordsOf(givenOptions({ flags, io }, flags)),
+  ].map(pastable)
+}
+
+async function prepareDirectory({ kind, data }: Choice): Promise<void> {
+  if (data === null) return
+  if ((await directoryAt(nodeDisk, data, { discovery: '', slot: null })).live)
+    throw new CommandError(
+      'locked',
+      `the node of ${data} already runs`,
+      `See it with: raft-p2p status ${dataFlag(data)}\nA second node on this machine needs an invitation and its own --data DIR`,
+    )
+  if (kind !== 'new' || !holdsNode(nodeDisk, data)) return
+  // A node that is no member, such as that of a lone `join`, ties the directory to its topic.
+  const { lock } = await takeDirectory(nodeDisk, { data })
+  try {
+    archive(nodeDisk, data)
+  } finally {
+    await lock.release()
+  }
+}

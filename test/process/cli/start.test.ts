@@ -1,0 +1,194 @@
+// timeout: 400 s
+// long
+/**
+ * `raft-p2p start`: which cluster it runs, and that the commands which it prints work as pasted.
+ */
+import { readdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { randomTopic } from '../../../options/topic.ts'
+import { printed } from '../../stage/operator.ts'
+import { BUILD } from '../../support/process/disk-cluster.ts'
+import {
+  CLI,
+  cleanUp,
+  eventually,
+  Running,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
+
+const START = 'raft-p2p start --dht off --no-lan'
+const QUICK = `${START} --functions=false`
+
+/** A user with a home folder of their own, which stands for a machine. */
+class User {
+  readonly home = temporaryDirectory()
+  readonly kept = join(this.home, '.local/share/raft-p2p/cluster.invitation')
+  readonly #env: NodeJS.ProcessEnv
+
+  constructor() {
+    const bin = temporaryDirectory()
+    symlinkSync(BUILD.cli ?? CLI, join(bin, 'raft-p2p'))
+    this.#env = {
+      HOME: this.home,
+      PATH: `${bin}:${dirname(process.execPath)}:/usr/bin:/bin`,
+      SHELL: '/bin/sh',
+      RAFT_P2P_DATA_ROOT: '',
+      XDG_DATA_HOME: '',
+      RAFT_P2P_LISTEN: '127.0.0.1:0',
+    }
+  }
+
+  #spawn(...command: string[]): Running {
+    return new Running({ command, cwd: this.home, env: this.#env, stdin: true })
+  }
+
+  start(line: string, words = 'Next steps'): Promise<Running> {
+    return said(this.#spawn('sh', '-c', `exec ${line}`), words)
+  }
+
+  onTerminal(line: string, words = 'raft-p2p start rp1'): Promise<Running> {
+    return said(this.#spawn('script', '-qec', `exec ${line}`, '/dev/null'), words)
+  }
+
+  async run(line: string, code = 0): Promise<string> {
+    const running = this.#spawn('sh', '-c', line)
+    assert.is((await running.ended(120_000)).code, code, `${line}: ${running.tail()}`)
+    return running.stdout + running.stderr
+  }
+}
+
+async function said(running: Running, words: string): Promise<Running> {
+  const has = () => (running.stdout + running.stderr).includes(words)
+  await eventually(
+    () => `${words}: ${running.tail()}`,
+    () => has() || running.exit,
+  )
+  assert.ok(has(), running.tail())
+  return running
+}
+
+const dataOf = async (node: Running) => `${(await node.waitForEvent('node.listening')).data}`
+const interrupt = (terminal: Running) => {
+  terminal.write('\x03')
+  return terminal.ended()
+}
+
+test.after.each(cleanUp)
+
+test('it serves keys, files and apps, logs no secret, and each next step works', async () => {
+  const [n1, n2] = [new User(), new User()]
+  const node = await n1.start(`${START} --data 'my data'`, '--topic-file invitation.txt')
+  const topicFile = join(await dataOf(node), 'topic')
+  for (const path of [topicFile, n1.kept]) assert.is(statSync(path).mode & 0o777, 0o600)
+  assert.not.match(node.stdout + node.stderr, readFileSync(topicFile, 'utf8').trim())
+  const [url = ''] =
+    /http\S+\/fn\/\S+/.exec(await n1.run(printed(node.stdout, 'raft-p2p deploy'))) ?? []
+  assert.is(await (await fetch(url)).text(), 'visit number 1\n')
+  await n1.run(`raft-p2p put a kept && ${printed(node.stdout, 'raft-p2p backup')}`)
+  const unit = await n1.run(`${printed(node.stdout, 'raft-p2p service')} --print`)
+  assert.match(
+    unit,
+    /my data" --stay-left --listen=127.0.0.1:0 --dht=off --no-lan --s3 --functions\n/,
+  )
+  await n1.run(`${printed(node.stdout, '(umask')} && cp invitation.txt ${n2.home}`)
+  const added = await n2.start(printed(node.stdout, 'raft-p2p start'))
+  for (const one of [node, added]) await said(await said(one, 's3.listening'), 'served at')
+  assert.is(await n2.run('raft-p2p get a'), 'kept')
+  assert.match(await n1.run(START, 1), 'already runs')
+  await node.stop()
+  const again = await n1.start(START, '--topic-file invitation.txt')
+  assert.is(await n1.run('raft-p2p get a'), 'kept')
+  assert.not.match(again.stdout, 'backup schedule')
+  await Promise.all([added.stop(), again.stop()])
+})
+
+test('a terminal gets the one line that adds a machine, also after a rotation', async () => {
+  const [n1, n2] = [new User(), new User()]
+  const first = await n1.onTerminal(`${QUICK} --json`, '"steps"')
+  assert.not.match(first.stdout, /rp1\w{20}/)
+  await n1.run('raft-p2p put a kept && raft-p2p token rotate --yes')
+  await interrupt(first)
+  const node = await n1.onTerminal(QUICK)
+  const line = printed(node.stdout, 'raft-p2p start rp1').trim()
+  assert.match(line, /\.i\w{32} --dht=off --no-lan --peer=ws:\S+ --functions=false$/)
+  const added = await n2.start(line)
+  // This voids the invitation, as its expiry would.
+  await n1.run('raft-p2p token rotate --revoke --yes')
+  await added.stop()
+  const again = await n2.start(line)
+  assert.is(await n2.run('raft-p2p get a'), 'kept')
+
+  await n2.run('raft-p2p leave --yes')
+  await again.ended()
+  await interrupt(node)
+  await n2.start(QUICK, 'Waiting for a member of cluster')
+})
+
+test('without its data it waits for its cluster, and --new makes another secret', async () => {
+  const user = new User()
+  const node = await user.start(QUICK)
+  const [data, invitation] = [await dataOf(node), readFileSync(user.kept, 'utf8').trim()]
+  const [topic, clusterId] = invitation.split('.')
+  await node.stop()
+  const waits = async (line: string): Promise<string> => {
+    const blank = await user.start(line, `Waiting for a member of cluster ${clusterId}`)
+    const { detail } = await blank.waitForEvent('node.returning')
+    await blank.stop()
+    return `${detail}`
+  }
+  await user.run('raft-p2p rejoin --yes')
+  rmSync(user.kept)
+  await waits(QUICK)
+  rmSync(dirname(data), { recursive: true })
+  await waits(`${QUICK} ${topic}`)
+  const anew = printed(await waits(QUICK), 'raft-p2p start')
+  await (await user.start(anew)).stop()
+  const other = readFileSync(user.kept, 'utf8')
+  assert.not.match(other, `${topic}`)
+  assert.match(await user.run(anew, 2), 'leave out --new')
+  await user.start(QUICK)
+  assert.is(readFileSync(user.kept, 'utf8'), other)
+})
+
+test('beside a member that join has made it starts nothing, and names the way to run that', async () => {
+  const user = new User()
+  const node = await user.start(
+    `raft-p2p join ${randomTopic()} --expect 1 --no-lan`,
+    'cluster.founded',
+  )
+  await user.run('raft-p2p put a kept')
+  await user.run(printed(await user.run(QUICK, 1), 'raft-p2p stop'))
+  await node.ended()
+  assert.match(await user.run(`${QUICK} --data mistyped`, 1), 'already has a node')
+  await user.start(printed(await user.run(QUICK, 1), 'raft-p2p start'))
+  assert.is(await user.run('raft-p2p get a'), 'kept')
+})
+
+test('a lone join points to it, and the directory of that join is no obstacle', async () => {
+  for (const data of ['', '--data n1']) {
+    const [user, topic] = [new User(), randomTopic()]
+    await interrupt(
+      await user.onTerminal(`raft-p2p join ${topic} --no-lan ${data}`, 'run: raft-p2p start'),
+    )
+    const node = await user.start(`${QUICK} ${data}`, '--topic-file invitation.txt')
+    assert.not.match(readFileSync(user.kept, 'utf8'), topic)
+    await node.stop()
+    assert.match(
+      await user.run(`${printed(node.stdout, 'raft-p2p service')} --print`),
+      await dataOf(node),
+    )
+  }
+})
+
+test('wrong flags and --print-config leave nothing behind', async () => {
+  const user = new User()
+  const { expect, s3, functions } = JSON.parse(await user.run(`${QUICK} --print-config`))
+  assert.equal([expect, s3, functions], [1, true, false])
+  assert.match(await user.run(`${START} --expect 3`, 2), 'need a topic')
+  assert.match(await user.run(`${START} --new ${randomTopic()}`, 2), 'a topic is given too')
+  assert.equal(readdirSync(user.home), [])
+})
+
+test.run()

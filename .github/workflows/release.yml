@@ -1,0 +1,57 @@
+# Attaches the archives and the npm package to a release when it is published.
+name: Release
+
+on:
+  release:
+    types: [published]
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - name: Check that the tag names this version
+        run: test "${GITHUB_REF_NAME#v}" = "$(node -p 'require("./package.json").version')"
+      - run: npm ci
+      # The build checks both files against SHASUMS256.txt.
+      - name: Download Node from its makers
+        run: |
+          version=v$(npx tsx scripts/archives/build.ts --node-version)
+          for file in SHASUMS256.txt "node-$version"-linux-{x64,arm64}.tar.gz; do
+            curl --fail --silent --show-error --retry 3 --create-dirs \
+              --output "$RUNNER_TEMP/node/$file" "https://nodejs.org/dist/$version/$file"
+          done
+      - run: npm run archives -- --node-from "$RUNNER_TEMP/node"
+      - name: Try the archive
+        run: sh archives/install.sh archives/*-linux-x64.tar.gz --prefix "$RUNNER_TEMP/trial"
+      - run: npm pack --pack-destination archives && cd archives && sha256sum -- *.tgz >>SHA256SUMS
+      - uses: actions/upload-artifact@v4
+        with:
+          name: archives
+          path: archives/
+          compression-level: 0
+
+  # Only this job may write, and it runs no code of the dependencies.
+  attach:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: archives
+      - run: sha256sum --check SHA256SUMS && gh release upload "$GITHUB_REF_NAME" ./* --clobber
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}

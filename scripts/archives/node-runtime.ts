@@ -1,0 +1,47 @@
+/** Puts Node into an archive, from a file whose checksum is checked. */
+import { mkdirSync, readFileSync, renameSync, rmdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { pack, run, sha256Of } from './programs.ts'
+
+export const NODE_VERSION = '24.24.0'
+/** The SHA-256 of the packages node-linux-ARCH. Node's makers do not publish these. */
+const REGISTRY_SUMS = {
+  x64: '8a6cee38d46f52e673962ecf1c941e0a109dc083899f917d05f78ad0aa98e6a6',
+  arm64: '0d3ea9c292fb3bb66eac4ab36ae3faf70f195c352874fff273b9cbaa8f91cdf8',
+}
+
+export type Architecture = keyof typeof REGISTRY_SUMS
+export const ARCHITECTURES = Object.keys(REGISTRY_SUMS) as Architecture[]
+
+export interface NodeSource {
+  readonly path: string
+  /** The one folder in that file. */
+  readonly top: string
+  readonly sha256: string
+}
+
+export function fromRegistry(work: string, arch: Architecture): NodeSource {
+  const path = pack(work, `node-linux-${arch}@${NODE_VERSION}`)
+  return { path, top: 'package', sha256: REGISTRY_SUMS[arch] }
+}
+
+/** `folder` has the files of a release of Node under their own names, with SHASUMS256.txt. */
+export function fromMakers(folder: string, arch: Architecture): NodeSource {
+  const [top, sums] = [`node-v${NODE_VERSION}-linux-${arch}`, join(folder, 'SHASUMS256.txt')]
+  const name = `${top}.tar.gz`
+  const line = readFileSync(sums, 'utf8')
+    .split('\n')
+    .find((one) => one.endsWith(`  ${name}`))
+  if (line === undefined) throw new Error(`${sums} must list ${name}, but does not`)
+  return { path: join(folder, name), top, sha256: line.slice(0, 64) }
+}
+
+/** Writes `node` and its `LICENSE` into `folder`. */
+export function unpackNode({ path, top, sha256 }: NodeSource, folder: string): void {
+  const found = sha256Of(path)
+  if (found !== sha256) throw new Error(`the SHA-256 of ${path} must be ${sha256}, but is ${found}`)
+  mkdirSync(folder, { recursive: true })
+  run(folder, 'tar', '-xzof', path, '--strip-components=1', `${top}/bin/node`, `${top}/LICENSE`)
+  renameSync(join(folder, 'bin/node'), join(folder, 'node'))
+  rmdirSync(join(folder, 'bin'))
+}

@@ -51,6 +51,7 @@ interface AdminClient {
 const CHANGE: Rules<ChangeOptions> = { dryRun: FLAG, ifConfig: lenient(NUMBER), ...CALL }
 const REMOVAL: Rules<RemovalOptions> = { loseData: FLAG, ...CHANGE }
 const REMOVE: Rules<Parameters<typeof removeMember>[2] & object> = { revoke: FLAG, ...REMOVAL }
+const AWAY: Rules<Parameters<typeof markMemberAway>[2] & object> = { off: FLAG, ...CHANGE }
 const ROTATE: Rules<Parameters<typeof rotateTokens>[1] & object> = {
   revoke: FLAG,
   graceMs: lenient(MS),
@@ -102,6 +103,19 @@ export async function promoteMember(
 ): Promise<ChangeResult> {
   checkOptions('promoteMember', options, CHANGE)
   return change(client, 'members.promote', { id: String(id) }, options)
+}
+
+/**
+ * Marks a member as often away: it has no vote, its copies of files do not count, and its absence
+ * is no finding. `off` ends the mark. It needs feature level 5.
+ */
+export async function markMemberAway(
+  client: AdminClient,
+  id: MemberReference,
+  options: ChangeOptions & { readonly off?: boolean | undefined } = {},
+): Promise<ChangeResult> {
+  checkOptions('markMemberAway', options, AWAY)
+  return change(client, 'members.away', { id: String(id), off: options.off || undefined }, options)
 }
 
 /**

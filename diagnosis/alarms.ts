@@ -34,9 +34,11 @@ export function alarmFindings(status: NodeStatus): Finding[] {
   const explained = reports.length === 0 ? [] : [...DISK_ALARMS, ...OF_LINKS]
   if (isUnlinked(status)) explained.push('clone', 'unreachable')
   const elsewhere = reports.flatMap((report) => {
-    const name = memberOf(status, report.memberId)?.name
+    const { name, isOftenAway } = memberOf(status, report.memberId) ?? {}
     if (name === undefined || report.memberId === memberId) return []
-    const shown = report.alarms.filter(({ kind }) => !specOf(kind).isOutage)
+    const shown = report.alarms.filter(
+      ({ kind }) => !specOf(kind).isOutage && !(isOftenAway && specOf(kind).check === 'links'),
+    )
     return shown.map((alarm) => ({ ...alarm, name }))
   })
   const all = [...status.alarms.map((alarm) => ({ ...alarm, name: status.name })), ...elsewhere]

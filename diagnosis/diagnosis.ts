@@ -5,15 +5,17 @@
  */
 
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
-import { ADD_VOTER, alarmFindings } from './alarms.ts'
+import { alarmFindings } from './alarms.ts'
 import { backupFindings } from './backups.ts'
 import { backlogOf } from './catch-up.ts'
 import { domainFindings } from './domains.ts'
 import { admitCommand, type Finding, finding, JOIN, listed, step } from './finding.ts'
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
 import { type Severity, specOf } from './kinds.ts'
-import { linkFindings, missingLink } from './links.ts'
+import { missingLink } from './links.ts'
 import { filesCaveat, objectFindings } from './objects.ts'
+import { steadyLinkFindings } from './often-away.ts'
+import { type Outlook, outlookOf, singleVoterFindings } from './outlook.ts'
 import { overdueOf, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
 import { zoneFindings } from './zones.ts'
@@ -23,7 +25,7 @@ export { admitCommand, durationText, shellWord, sizeText, step } from './finding
 export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 
 /** What `diagnose` makes of a status. */
-export interface Diagnosis {
+export interface Diagnosis extends Outlook {
   /**
    * The verdict. `degraded` means that the cluster works despite a finding that is no notice.
    * `waiting` means waiting for founders, for admission or for an election. `down` means that
@@ -44,7 +46,7 @@ export interface Diagnosis {
 const ORDER: readonly Severity[] = ['critical', 'warning', 'notice']
 const FINDERS = [
   alarmFindings,
-  linkFindings,
+  steadyLinkFindings,
   hostFindings,
   objectFindings,
   zoneFindings,
@@ -52,6 +54,7 @@ const FINDERS = [
   domainFindings,
   timeoutFindings,
   startFindings,
+  singleVoterFindings,
 ]
 
 export function diagnose(status: NodeStatus): Diagnosis {
@@ -61,7 +64,13 @@ export function diagnose(status: NodeStatus): Diagnosis {
   const tolerated = status.leaderId === null ? 0 : votesReady(status) - status.quorum.needed
   const toleratedFailures = Math.max(0, tolerated)
   const health = healthOf(status, findings)
-  return { health, nextFailure: nextFailure(status), toleratedFailures, findings }
+  return {
+    health,
+    nextFailure: nextFailure(status),
+    toleratedFailures,
+    ...outlookOf(status, toleratedFailures),
+    findings,
+  }
 }
 
 /** The node is bound to a cluster that has not admitted it yet. */
@@ -137,11 +146,11 @@ function nextFailure(status: NodeStatus): string {
 }
 
 /**
- * Returns the finding for a cluster that is not founded yet or has a single voter, or for a node
+ * Returns the finding for a cluster that is not founded yet, or for a node
  * that waits for admission.
  */
 function startFindings(status: NodeStatus): Finding[] {
-  const { founding, members, name, nodeId } = status
+  const { founding, name, nodeId } = status
   if (founding !== null) return [notFounded(status, founding)]
   if (awaitsAdmission(status)) {
     // The finding `no-quorum` already says why this node is not admitted.
@@ -162,9 +171,7 @@ function startFindings(status: NodeStatus): Finding[] {
     const problem = `${name} waits for admission.`
     return [finding('awaits-admission', { members: [name], problem, steps })]
   }
-  if (members.filter(({ role }) => role === 'voter').length !== 1) return []
-  const problem = 'One machine has the only vote. Three machines survive the loss of one.'
-  return [finding('single-voter', { problem, steps: ADD_VOTER })]
+  return []
 }
 
 function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['founding']>): Finding {
@@ -195,6 +202,9 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
         JOIN,
       ),
       step('If they run, tell them the address of this one', `${JOIN} --peer ws://<host>:<port>`),
+      ...(have === 1 && announced === 0 && missing.length === 0
+        ? [step('Or stop this node, and begin with this machine alone', 'raft-p2p start')]
+        : []),
       ...(missing.length === 0 || have === 0
         ? []
         : [

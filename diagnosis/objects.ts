@@ -17,6 +17,7 @@ import {
   sizeText,
   step,
 } from './finding.ts'
+import { isMissed } from './often-away.ts'
 
 export const CHECK_FILES = 'raft-p2p files check'
 export const RESUME_COLLECTION = 'raft-p2p files resume-collection'
@@ -33,18 +34,23 @@ export function objectsOf({ objects, memberId }: NodeStatus): ObjectsStatus | nu
  * Says how many members' disks may be lost, whichever they are. Example: "the data survives the
  * loss of 2 members".
  */
-export function survivalText({ unreadableChunks, fewestCopies }: ObjectsStatus): string {
+export function survivalText({
+  unreadableChunks,
+  fewestCopies,
+  oneCopyBytes,
+}: ObjectsStatus): string {
   if (unreadableChunks > 0) return 'some data is unreadable'
-  if (fewestCopies <= 1) return 'one more failure can lose data'
+  const single = oneCopyBytes ? `; ${sizeText(oneCopyBytes)} have one copy` : ''
+  if (fewestCopies <= 1) return `one more failure can lose data${single}`
   return `the data survives the loss of ${counted(fewestCopies - 1, 'member')}`
 }
 
 /** Returns the end of the headline if the files survive fewer failures than the writes, or ''. */
 export function filesCaveat(status: NodeStatus, failures: number): string {
-  const { chunks = 0, fewestCopies = 0 } = objectsOf(status) ?? {}
+  const { chunks = 0, fewestCopies = 0, unreadableChunks = 0 } = objectsOf(status) ?? {}
   if (chunks === 0 || fewestCopies > failures) return ''
-  if (fewestCopies === 0) return ', but some files are unreadable'
-  return `, but files survive ${fewestCopies === 1 ? 'no failure' : `only ${fewestCopies - 1}`}`
+  if (unreadableChunks > 0) return ', but some files are unreadable'
+  return `, but files survive ${fewestCopies <= 1 ? 'no failure' : `only ${fewestCopies - 1}`}`
 }
 
 /** Example: "1.2 TiB for files, limited by the disk of n3". Returns null while that is unknown. */
@@ -77,7 +83,11 @@ export function limitsText({ quotaBytes, quotaObjects, zonesMin }: BucketLimits)
   return texts.filter(Boolean).join(', ') || 'none'
 }
 
-export function diskState({ link }: MemberStatus, disk: Partial<DiskStatus> = {}): string {
+export function diskState(
+  { link, isOftenAway }: MemberStatus,
+  disk: Partial<DiskStatus> = {},
+): string {
+  if (isOftenAway && !disk.isDraining) return 'often away'
   if (link === 'down') return 'out of reach'
   if (disk.fault) return 'failed'
   if (disk.isDraining) return disk.bytes ? 'draining' : 'drained'
@@ -92,9 +102,15 @@ export function counted(count: number, one: string, many = `${one}s`): string {
 export function objectFindings(status: NodeStatus): Finding[] {
   const objects = objectsOf(status)
   if (objects === null) return []
-  return [unreadable, failedDisks, missingCopies, fullDisks, fullState, heldCollection].flatMap(
-    (find) => find(status, objects),
-  )
+  return [
+    unreadable,
+    failedDisks,
+    blockedUploads,
+    missingCopies,
+    fullDisks,
+    fullState,
+    heldCollection,
+  ].flatMap((find) => find(status, objects))
 }
 
 /** Returns the members that have copies and no link to this node. */
@@ -112,24 +128,53 @@ function failedOf(status: NodeStatus, { disks }: ObjectsStatus): string[] {
   )
 }
 
-/** Counts the members that can take new copies, whether or not they are in reach. */
-function usableCount({ disks }: ObjectsStatus): number {
-  return disks.filter(
+/** Returns the members that can take new copies, whether or not they are in reach. */
+function usableOf({ members }: NodeStatus, { disks }: ObjectsStatus): MemberStatus[] {
+  const usable = disks.filter(
     (one) => !one.isFull && !one.fault && !one.isDraining && one.capacityBytes !== 0,
-  ).length
+  )
+  return members.filter(
+    ({ memberId, isOftenAway }) => !isOftenAway && usable.some((one) => one.memberId === memberId),
+  )
+}
+
+function takeUploads(
+  members: readonly MemberStatus[],
+  { copiesWanted, soleHolders = [] }: ObjectsStatus,
+): boolean {
+  return (
+    members.length > copiesWanted / 2 ||
+    members.some(({ memberId }) => soleHolders.includes(memberId))
+  )
+}
+
+/** Returns the names of the members without any one of which uploads would begin to fail. */
+export function neededForUploads(status: NodeStatus): string[] {
+  const objects = objectsOf(status)
+  if (objects === null) return []
+  const present = usableOf(status, objects).filter((one) => !isMissed(one))
+  return present
+    .filter(
+      (member) =>
+        !takeUploads(
+          present.filter((one) => one !== member),
+          objects,
+        ),
+    )
+    .map(({ name }) => name)
 }
 
 function failedDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
-  const usable = usableCount(objects)
-  const isRefusing = usable <= objects.copiesWanted / 2
+  const usable = usableOf(status, objects)
+  const isRefusing = !takeUploads(usable, objects)
   const effect = isRefusing
     ? 'Too few disks are left, so uploads fail.'
-    : usable < objects.copiesWanted
+    : usable.length < objects.copiesWanted
       ? 'No other member can take its copies.'
       : 'Its copies are made on other members.'
   return objects.disks.flatMap(({ memberId, fault }) => {
     const member = memberOf(status, memberId)
-    if (fault === undefined || member === undefined) return []
+    if (fault === undefined || member === undefined || member.isOftenAway) return []
     return finding('objects-disk-failed', {
       severity: isRefusing ? 'critical' : 'warning',
       members: [member.name],
@@ -193,24 +238,29 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
 }
 
 function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
-  const { copiesWanted, fewestCopies, unreadableChunks } = objects
+  const { copiesWanted, fewestCopies, unreadableChunks, oneCopyBytes } = objects
   // The copies of unreadable chunks have their own finding, and repair cannot make them.
   const count = objects.missingCopies - unreadableChunks * copiesWanted
   if (count <= 0) return []
-  const absent = status.members.filter(({ link }) => link === 'down')
-  const last = fewestCopies === 1 ? ' Some chunks have only one.' : ''
+  const absent = status.members.filter(isMissed)
+  const usable = usableOf(status, objects)
+  const some = oneCopyBytes ? `${sizeText(oneCopyBytes)} of files` : 'Some chunks'
+  const last = oneCopyBytes || fewestCopies === 1 ? ` ${some} have only one.` : ''
+  const listing = oneCopyBytes
+    ? [step('List the files that have one copy', `${CHECK_FILES} --one-copy`)]
+    : []
   const problem = `${counted(count, 'copy of a chunk is', 'copies of chunks are')} missing.${last}`
   if (absent.length === 0) {
     // An upload is acknowledged with two of three copies, so a healthy cluster often lacks a few
     // for a moment.
     const severity = fewestCopies < 2 ? 'warning' : 'notice'
     const wait =
-      usableCount(objects) < copiesWanted
+      usable.length < copiesWanted
         ? step('Repair makes them when enough members have room on a working disk')
         : step('Wait for repair. If it is too slow, restart the nodes with a higher --repair-rate')
-    return [finding('copies-missing', { severity, problem, steps: [wait] })]
+    return [finding('copies-missing', { severity, problem, steps: [wait, ...listing] })]
   }
-  const canRepair = usableCount(objects) - absent.length >= copiesWanted
+  const canRepair = usable.filter((one) => !isMissed(one)).length >= copiesWanted
   const steps: Step[] = [
     step(`Bring ${listed(absent.map(({ name }) => name))} back`),
     ...(canRepair
@@ -222,19 +272,41 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
         `raft-p2p members ${member.role === 'voter' ? 'replace' : 'remove'} ${idOf(status, member)}`,
       ),
     ),
+    ...listing,
   ]
   return [finding('copies-missing', { problem, steps })]
 }
 
-function fullDisks({ members }: NodeStatus, objects: ObjectsStatus): Finding[] {
-  const { disks, copiesWanted } = objects
-  const names = members
-    .filter(({ memberId }) =>
-      disks.some((disk) => disk.memberId === memberId && disk.isFull && !disk.fault),
+/** The findings about full and failed disks tell when those alone stop uploads. */
+function blockedUploads(status: NodeStatus, objects: ObjectsStatus): Finding[] {
+  const usable = usableOf(status, objects)
+  const members = usable.filter(isMissed).map(({ name }) => name)
+  const present = usable.filter((one) => !isMissed(one))
+  if (status.leaderId === null || takeUploads(present, objects) || !takeUploads(usable, objects))
+    return []
+  return [
+    finding('uploads-blocked', {
+      members,
+      problem: `Uploads and larger writes of apps fail without ${listed(members)}, because too few other members can take their copies.`,
+      steps: [
+        step(`Bring ${listed(members)} back`),
+        step('Or give another member room for files', 'raft-p2p layout'),
+      ],
+    }),
+  ]
+}
+
+function fullDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
+  const { disks } = objects
+  const names = status.members
+    .filter(
+      ({ memberId, isOftenAway }) =>
+        !isOftenAway &&
+        disks.some((disk) => disk.memberId === memberId && disk.isFull && !disk.fault),
     )
     .map(({ name }) => name)
   if (names.length === 0) return []
-  const isRefusing = usableCount(objects) <= copiesWanted / 2
+  const isRefusing = !takeUploads(usableOf(status, objects), objects)
   const effect = isRefusing
     ? 'Too few members have room, so uploads fail.'
     : 'New chunks go to the other members.'

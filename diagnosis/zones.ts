@@ -30,7 +30,8 @@ export function zoneFindings(status: NodeStatus): Finding[] {
   const { zones = [], members } = status
   if (zones.length === 0) return []
   const unzoned = members.filter(
-    ({ memberId }) => !zones.some((one) => one.memberIds.includes(memberId)),
+    ({ memberId, isOftenAway }) =>
+      !isOftenAway && !zones.some((one) => one.memberIds.includes(memberId)),
   )
   const names = unzoned.map(({ name }) => name)
   const missing = finding('zone-missing', {
@@ -70,7 +71,7 @@ function waiting(status: NodeStatus, { name, waitingBytes }: ZoneStatus): Findin
 /** Returns the commands that give each network a zone, or none if all members seem to share one. */
 export function zoneSuggestions(status: NodeStatus): Step[] {
   if (status.zones !== undefined || status.machine !== null) return []
-  const linked = status.members.filter(({ link }) => link !== 'down')
+  const linked = status.members.filter(({ link, isOftenAway }) => link !== 'down' && !isOftenAway)
   const groups = new Map<string, MemberStatus[]>()
   for (const member of linked) {
     const network =

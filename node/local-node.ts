@@ -226,6 +226,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       bootCounter: record.bootCounter,
       capability: derived.linkCapability,
       name: record.name,
+      isOftenAway: options.away,
       urls: (working) => this.#urls(working),
       clusterId: record.clusterId,
       random: Math.random,
@@ -666,6 +667,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const settings = this.#runtime.settings
     if (settings === null) return false
     for (const text of overruledFlags(this.#options, settings)) {
+      this.#log('warn', 'config.overruled', { text })
+    }
+    const { members = [] } = this.#runtime.replica?.committed?.configuration ?? {}
+    const own = members.find(({ storageId }) => storageId === this.#identity.record.storageId)
+    if (this.#options.away && own?.isOftenAway === false) {
+      const text = `--away is ignored: an operator has ended the mark; set it again with: raft-p2p members away ${own.memberId}`
       this.#log('warn', 'config.overruled', { text })
     }
     return true

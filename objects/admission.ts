@@ -9,7 +9,7 @@ import type { Change } from './catalog/changes.ts'
 import { type Destination, exceedsQuota } from './catalog/limits.ts'
 import { isAppState } from './catalog/public.ts'
 import { CHUNK_BYTES, KEYS } from './catalog/records.ts'
-import { type Layout, layoutOf } from './chunks/placement.ts'
+import { type Layout, layoutOf, takesChunks } from './chunks/placement.ts'
 import { dataThatFits } from './chunks/ranking.ts'
 import { errorOfOutcome, found, ObjectError } from './errors.ts'
 import type { Host } from './host.ts'
@@ -55,13 +55,18 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
   if (size <= CHUNK_BYTES || !catalog.has(KEYS.horizon)) return
   if (isAppState(catalog, to) || catalog.garbage('', 1).length > 0) return
   const [layout, pointBytes] = [layoutOf(catalog, host), bytesOfPoints(catalog)]
-  const rooms = layout.members.map(({ memberId, capacity, diskBytes }) => {
+  const roomOn = (memberId: number): number => {
+    const { capacity, diskBytes } = layout.member(memberId)
     const ofDisk = (1 + SIZE_TOLERANCE) * (diskBytes || Number.POSITIVE_INFINITY)
     const liveBytes = Math.max(0, catalog.bytesOn(memberId) - pointBytes)
     // A disk that compresses may hold more than its size, so only a capacity has a known rest.
     return typeof capacity === 'number' ? Math.max(0, capacity - liveBytes) : ofDisk
-  })
-  const roomBytes = Math.floor(dataThatFits(rooms, layout.copiesRequired(false)))
+  }
+  const rooms = layout.members.filter(takesChunks).map(({ memberId }) => roomOn(memberId))
+  const aloneBytes = layout.soleHolders.reduce((sum, one) => sum + roomOn(one), 0)
+  const roomBytes = Math.floor(
+    Math.max(aloneBytes, dataThatFits(rooms, layout.copiesRequired(false))),
+  )
   if (size <= roomBytes) return
   throw new ObjectError(
     'InsufficientStorage',

@@ -46,7 +46,9 @@ function sumOf<T>(items: readonly T[], of: (item: T) => number): number {
 function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'> {
   const [sets, wanted] = [catalog.holderSets(), layout.copiesWanted()]
   const countOf = ({ holders }: HolderSet): number =>
-    holders.filter((one) => layout.isSound(one)).length
+    holders.filter((one) => layout.counts(one)).length
+  const isReadable = ({ holders }: HolderSet): boolean => holders.some((one) => layout.isSound(one))
+  const steady = layout.members.filter(({ isOftenAway }) => !isOftenAway)
   const usage = catalog.counter(KEYS.usage(''))
   return {
     buckets: catalog.counter(KEYS.buckets).count,
@@ -57,10 +59,12 @@ function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'
     copiesWanted: wanted,
     fewestCopies: sets.reduce(
       (fewest, set) => Math.min(fewest, countOf(set)),
-      Math.min(wanted, reachableIds(layout.members).length),
+      Math.min(wanted, reachableIds(steady).length),
     ),
     missingCopies: sumOf(sets, (set) => set.count * Math.max(0, wanted - countOf(set))),
-    unreadableChunks: sumOf(sets, (set) => (countOf(set) === 0 ? set.count : 0)),
+    oneCopyBytes: sumOf(sets, (set) => (isReadable(set) && countOf(set) <= 1 ? set.bytes : 0)),
+    soleHolders: layout.soleHolders,
+    unreadableChunks: sumOf(sets, (set) => (isReadable(set) ? 0 : set.count)),
     isCollectionHeld: layout.store.isHeld,
     isWeighted: layout.store.isWeighted === true,
   }
@@ -72,14 +76,15 @@ export function disksOf(
   { reports }: Pick<Sight, 'reports'>,
 ): DiskStatus[] {
   const sets = catalog.holderSets()
-  return layout.members.map(({ memberId, capacity, isDraining, fault }) => {
+  return layout.members.map(({ memberId, capacity, isDraining, isOftenAway, fault }) => {
     const bytes = sumOf(sets, (set) => (set.holders.includes(memberId) ? set.bytes : 0))
     const capacityBytes = layout.capacityOf(memberId)
     const isFull = layout.store.full.includes(memberId)
     const reported = reports?.find((one) => one.memberId === memberId)?.chunkRoomBytes
     const allowed =
       typeof capacity === 'number' ? Math.max(0, capacity - bytes) : Number.POSITIVE_INFINITY
-    const roomBytes = fault || isDraining || isFull ? 0 : reported && Math.min(reported, allowed)
+    const roomBytes =
+      fault || isDraining || isOftenAway || isFull ? 0 : reported && Math.min(reported, allowed)
     return {
       memberId,
       bytes,
@@ -122,7 +127,7 @@ function chunkRoomOf(
 }
 
 function zoneOf(name: string, layout: Layout, catalog: Catalog, sight: Sight): ZoneStatus {
-  const { members } = layout
+  const members = layout.members.filter(({ isOftenAway }) => !isOftenAway)
   const rest = members.filter(({ zone, isReachable }) => isReachable && zone && zone !== name)
   const remains = (id: number): boolean => rest.some(({ memberId }) => memberId === id)
   const stores = (id: number): boolean =>

@@ -11,6 +11,8 @@ export interface Member {
   /** Whether it is this node, or has a link to it. */
   readonly isReachable: boolean
   readonly isVoter?: boolean
+  /** Such a member gets no new copies, and neither its copies nor its zone count. */
+  readonly isOftenAway?: boolean
   /** The round-trip time of the link to it. */
   readonly rttMs?: number
 }

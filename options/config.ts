@@ -122,6 +122,12 @@ const OPTIONS = {
     help: 'approve: an operator admits each new node with `members add`',
     default: 'auto',
   },
+  /** The mark stays when the flag is left out. `members away` overrules it. */
+  away: {
+    flag: 'away',
+    ...SWITCH,
+    help: 'this machine is often off, as a laptop is: it gets no vote and no files, and raises no alert',
+  },
   /** If null, the node derives its name from the host name. */
   name: {
     flag: 'name',

@@ -201,9 +201,14 @@ export interface FileRequests extends PointRequests {
   ]
   /** Checks one page of a bucket. */
   check: [
-    { readonly bucket: string; readonly after: string },
+    { readonly bucket: string; readonly after: string; readonly listsSingle?: boolean },
     {
       readonly checked: number
+      /**
+       * With `listsSingle`: the readable objects with a chunk that lacks a second copy. Absent on
+       * older nodes.
+       */
+      readonly single?: readonly DamagedFile[]
       readonly damaged: readonly DamagedFile[]
       readonly next: string | null
     },

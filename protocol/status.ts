@@ -155,6 +155,13 @@ export interface ObjectsStatus {
   readonly fewestCopies: number
   /** How many copies are missing, over all chunks. */
   readonly missingCopies: number
+  /** The size of the chunks that have only one copy. Absent on older nodes. */
+  readonly oneCopyBytes?: number
+  /**
+   * The members whose copy is enough for an upload if no second one can be made. Only a cluster
+   * with one voter has any. Absent on older nodes.
+   */
+  readonly soleHolders?: readonly number[]
   /** The number of chunks without any copy. */
   readonly unreadableChunks: number
   /** True from a restore or recovery until an operator lets garbage collection resume. */
@@ -495,6 +502,8 @@ export interface MemberStatus {
   readonly url: string | null
   /** Whether it votes. A learner replicates the log, and has no vote. */
   readonly role: 'voter' | 'learner'
+  /** Whether it is marked as often away. Absent if it never was. */
+  readonly isOftenAway?: boolean
   /** Whether this node believes it to be the leader. */
   readonly isLeader: boolean
   /** The last log entry that the leader knows it to have; null without a leader's report. */

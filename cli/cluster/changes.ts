@@ -9,6 +9,7 @@ import {
   addMember,
   type ChangeOptions,
   getConfig,
+  markMemberAway,
   promoteMember,
   type RemovalOptions,
   removeMember,
@@ -36,7 +37,7 @@ interface MemberOperation {
   run(client: ShellClient, named: MemberChange, options: RemovalOptions): Promise<ChangeResult>
 }
 
-export type MemberOperationName = 'add' | 'remove' | 'promote' | 'replace'
+export type MemberOperationName = 'add' | 'remove' | 'promote' | 'replace' | 'away'
 
 /** The actions of `members` that change one, on the command line and in the shell. */
 const MEMBER_OPERATIONS: Readonly<Record<MemberOperationName, MemberOperation>> = {
@@ -54,6 +55,10 @@ const MEMBER_OPERATIONS: Readonly<Record<MemberOperationName, MemberOperation>> 
     isForGood: true,
     run: (client, { id, standBy }, options) => replaceMember(client, id, standBy, options),
   },
+  away: {
+    isForGood: false,
+    run: (client, { id, off }, options) => markMemberAway(client, id, { ...options, off }),
+  },
 }
 
 export interface MemberChange {
@@ -63,6 +68,8 @@ export interface MemberChange {
   readonly standBy: string | null
   /** For `remove`: whether to rotate the cluster secret too. */
   readonly revoke?: boolean
+  /** For `away`: whether to end the mark. */
+  readonly off?: boolean
   /** For `remove` and `replace`: whether the last copy of an object may go with the member. */
   readonly loseData: boolean
 }
@@ -93,7 +100,10 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
   if (!isForGood || options.dryRun === true || view.confirm === null) {
     const result = await make(options)
     for (const warning of warningsOf(result)) view.remark(warning)
-    return printMemberChange(result, change, view)
+    const code = await printMemberChange(result, change, view)
+    if (change.operation === 'away' && !change.off && !result.dryRun && !view.json)
+      view.remark('If it holds files, leave it on until `raft-p2p status` shows no missing copies.')
+    return code
   }
   // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the
   // configuration has changed since.

@@ -58,6 +58,7 @@ export function changeMember(operation: changes.MemberOperationName): Run {
       id,
       standBy: named ?? standBy,
       revoke: switchFlag(invocation, 'revoke'),
+      off: switchFlag(invocation, 'off'),
       loseData: switchFlag(invocation, 'lose-data'),
     }
     const options = changeOptionsOf(invocation)

@@ -76,6 +76,12 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
         ...memberChange('promote', 'MEMBERS PROMOTE id [--dry-run]'),
       },
       {
+        usage: 'members away <id>',
+        help: 'mark a member as often away, such as a laptop: no vote, no copy that counts, no alert',
+        flags: { off: 'end the mark, also if the node runs with --away', ...CHANGE, ...CLIENT },
+        ...memberChange('away', 'MEMBERS AWAY id [--off] [--dry-run]'),
+      },
+      {
         usage: 'members replace <id> [stand-by]',
         help: 'remove a voter for good; this stand-by, or the best one, votes instead',
         flags: {

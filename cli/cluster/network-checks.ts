@@ -1,6 +1,7 @@
 /** What `doctor` says of a node's NAT, links and round trips when it finds no fault in them. */
 import type { NodeStatus } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/diagnosis.ts'
+import { isMissed } from '../../diagnosis/often-away.ts'
 import { linkText, natText } from '../../diagnosis/reach.ts'
 import { farthestVoter } from '../../diagnosis/timeouts.ts'
 import { zoneSuggestions } from '../../diagnosis/zones.ts'
@@ -12,7 +13,7 @@ export function networkChecks(status: NodeStatus): Check[] {
   const links = members.flatMap((member) =>
     member.link === 'self' ? [] : `${member.name} ${linkText(member)}`,
   )
-  const isLinked = links.length > 0 && members.every(({ link }) => link !== 'down')
+  const isLinked = links.length > 0 && !members.some(isMissed)
   const far = farthestVoter(status)
   const zones = zoneSuggestions(status)
   return [

@@ -33,11 +33,12 @@ export function changeMember(operation: MemberOperationName): ReadLine {
       throw new UsageError(
         `--lose-data is for members replace and members remove, not for members ${operation}`,
       )
+    const off = operation === 'away' && takeSwitch(words, '--off')
     const [id = '', standBy = null] = textsOf(words, {
       min: 1,
       max: operation === 'replace' ? 2 : 1,
     })
-    const change = { operation, id, standBy, loseData }
+    const change = { operation, id, standBy, loseData, off }
     return (client, view) => changeMembers(client, { change, options: { dryRun } }, view)
   }
 }

@@ -16,6 +16,7 @@ import {
 } from '../../diagnosis/diagnosis.ts'
 import { domainText } from '../../diagnosis/domains.ts'
 import { counted, objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
+import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
 import { alignedLines } from '../output/tables.ts'
@@ -47,7 +48,12 @@ export function statusScreen(status: NodeStatus, look: Look): string {
     member.url,
   ])
   const findings = diagnose(status).findings.map((one) => findingLines(one, look))
-  return screenOf([[verdict(status, look)], facts(status, look), table, ...findings])
+  return screenOf([
+    [verdict(status, look)],
+    [...facts(status, look), ...outlook(status, look)],
+    table,
+    ...findings,
+  ])
 }
 
 export function topScreen(status: NodeStatus, look: Look): string {
@@ -150,6 +156,22 @@ function facts(status: NodeStatus, look: Look): string[] {
   )
 }
 
+function outlook(status: NodeStatus, look: Look): string[] {
+  const voters = status.members.filter(({ role }) => role === 'voter')
+  // The verdict and the finding say it all then, and need the room.
+  if (voters.some(isMissed)) return []
+  const { loss, nextStep } = diagnose(status)
+  const indent = ' '.repeat(9)
+  const labelled = (label: string, lines: readonly string[]): string[] =>
+    lines.map((line, at) =>
+      at > 0 ? line : `${paintOf(look).dim(label.padEnd(8))} ${line.trimStart()}`,
+    )
+  return [
+    ...labelled('loss', loss === null ? [] : wrapped(indent, loss, look)),
+    ...labelled('next', nextStep === null ? [] : stepLines(indent, [nextStep], look)),
+  ]
+}
+
 function timeCell(ms: number | null | undefined): string | null {
   return ms == null ? null : durationText(ms)
 }
@@ -163,10 +185,9 @@ function memberTable(
   const { members, reports = [] } = status
   if (members.length === 0) return []
   const rows = members.map((member) => {
-    const { memberId, name, isLeader } = member
-    const role = isLeader ? 'leader' : member.role === 'learner' ? 'stand-by' : 'voter'
+    const { memberId, name } = member
     const report = reports.find((one) => one.memberId === memberId)
-    const cells = [memberId, name, role, ...cellsOf(member, report)]
+    const cells = [memberId, name, roleText(member), ...cellsOf(member, report)]
     return cells.map((cell) => escapeControls(String(cell ?? '-')))
   })
   const paint = paintOf(look)
@@ -174,7 +195,7 @@ function memberTable(
   return alignedLines(['ID', 'NAME', 'ROLE', ...head], rows).map((line, at) => {
     const member = members[at - 1]
     if (member === undefined) return paint.dim(line)
-    if (member.link === 'down') return paint.red(line)
+    if (member.link === 'down') return isMissed(member) ? paint.red(line) : paint.dim(line)
     if (atFault.includes(member.name)) return paint.yellow(line)
     return member.isLeader ? paint.bold(line) : line
   })

@@ -11,6 +11,7 @@ import {
 } from '../../diagnosis/diagnosis.ts'
 import { hasAlarm } from '../../diagnosis/hosts.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
+import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
@@ -31,7 +32,7 @@ export async function showStatus(
   const { health } = diagnose(status)
   if (health === 'down') return EXIT.unavailable
   // A lost link becomes a finding only after a moment.
-  const isWhole = health === 'healthy' && status.members.every(({ link }) => link !== 'down')
+  const isWhole = health === 'healthy' && !status.members.some(isMissed)
   return isCheck && !isWhole ? EXIT.error : EXIT.ok
 }
 
@@ -101,7 +102,7 @@ function membersText({ members, applicants = [] }: NodeStatus, view: View): stri
     [
       String(member.memberId),
       member.name,
-      member.isLeader ? 'leader' : member.role === 'learner' ? 'stand-by' : member.role,
+      roleText(member),
       linkText(member),
       member.lag === null ? '-' : String(member.lag),
       member.rttMs === null ? '-' : `${member.rttMs.toFixed(1)} ms`,

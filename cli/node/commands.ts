@@ -12,7 +12,7 @@ export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
     'print-config',
   ],
   'This node': ['name', 'data', 'listen', 'advertise', 'stay-left', 'repl'],
-  'Founding and membership': ['expect', 'founders', 'max-voters', 'replace-after', 'admit'],
+  'Founding and membership': ['expect', 'founders', 'max-voters', 'replace-after', 'admit', 'away'],
   'Finding other nodes': [
     ...['dht', 'bootstrap', 'dht-port', 'no-lan', 'no-local', 'no-punch', 'peer', 'no-relay'],
     'relay-rate',

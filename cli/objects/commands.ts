@@ -136,7 +136,10 @@ export const FILES: CommandGroup = {
     {
       usage: 'files check [bucket]',
       help: 'list the objects with a chunk that no reachable member holds; exit code 1 if there are any',
-      flags: CLIENT,
+      flags: {
+        'one-copy': 'also list the objects with a chunk that has only one copy in reach',
+        ...CLIENT,
+      },
       load: async () => (await import('./copies.ts')).check,
     },
     {

@@ -7,7 +7,7 @@ import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
 import type { MemberStatus } from '../../protocol/status.ts'
-import { EXIT, type Run, report } from '../command.ts'
+import { CommandError, EXIT, type Run, report, switchFlag } from '../command.ts'
 import { withProgress } from '../output/progress.ts'
 import { alignedLines } from '../output/tables.ts'
 import { bucketOf, objectOf, pathText } from './paths.ts'
@@ -54,15 +54,27 @@ export const where: Run = async (invocation) => {
 
 export const check: Run = async (invocation) => {
   const named = invocation.args.length === 0 ? null : bucketOf(invocation.args[0])
+  const listsSingle = switchFlag(invocation, 'one-copy')
   return withFiles(invocation, 'admin', async (client) => {
     const buckets = named ? [named] : (await ask(client, 'buckets', {})).map(({ name }) => name)
     const damaged: DamagedFile[] = []
+    const single: DamagedFile[] = []
     let checked = 0
     const task = { label: 'checking', unit: 'keys', total: null } as const
     await withProgress(invocation, task, async (advance) => {
       for (const bucket of buckets) {
         for (let after: string | null = ''; after !== null; ) {
-          const page: FileRequests['check'][1] = await ask(client, 'check', { bucket, after })
+          const page: FileRequests['check'][1] = await ask(client, 'check', {
+            bucket,
+            after,
+            listsSingle,
+          })
+          if (listsSingle && page.single === undefined)
+            throw new CommandError(
+              'unsupported',
+              '--one-copy needs a node of 0.5.0 or later, but this one is older',
+            )
+          single.push(...(page.single ?? []))
           damaged.push(...page.damaged)
           checked += page.checked
           advance(page.checked)
@@ -71,15 +83,24 @@ export const check: Run = async (invocation) => {
       }
     })
     const summary = `Checked ${counted(checked, 'object')}`
-    if (damaged.length === 0)
-      return report(invocation, { checked, damaged }, [`${summary}: no chunk is missing.`])
     const { members } = await client.status()
-    const rows = damaged.map((one) => [
-      `${one.missingChunks}`,
-      one.holders.map((holder) => nameOf(members, holder)).join(', ') || 'no member',
-      pathText(one),
-    ])
-    report(invocation, { checked, damaged }, [
+    const heldBy = ({ holders }: DamagedFile): string =>
+      holders.map((holder) => nameOf(members, holder)).join(', ') || 'no member'
+    const result = { checked, damaged, ...(listsSingle && { oneCopy: single }) }
+    const ofSingle =
+      single.length === 0
+        ? []
+        : alignedLines(
+            ['HELD BY', 'OBJECT'],
+            single.map((one) => [heldBy(one), pathText(one)]),
+          )
+    if (listsSingle)
+      ofSingle.push(`${counted(single.length, 'object has', 'objects have')} only one copy.`)
+    if (damaged.length === 0)
+      return report(invocation, result, [...ofSingle, `${summary}: no chunk is missing.`])
+    const rows = damaged.map((one) => [`${one.missingChunks}`, heldBy(one), pathText(one)])
+    report(invocation, result, [
+      ...ofSingle,
       ...alignedLines(['MISSING CHUNKS', 'HELD BY', 'OBJECT'], rows),
       `${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks, or store them again.`,
     ])

@@ -65,12 +65,10 @@ export function whyNeeded(status: NodeStatus): string | null {
   const { members, memberId, objects } = status
   const voters = members.filter(({ role }) => role === 'voter')
   const { toleratedFailures, nextFailure } = diagnose(status)
-  if (
-    voters.length >= 3 &&
-    toleratedFailures === 0 &&
-    voters.some((one) => one.memberId === memberId)
-  )
-    return nextFailure
+  if (voters.some((one) => one.memberId === memberId)) {
+    if (voters.length < 3) return null
+    if (toleratedFailures === 0) return nextFailure
+  }
   const hasChunks = objects?.disks.some((one) => one.memberId === memberId && one.bytes > 0)
   return objects && hasChunks && objects.fewestCopies < Math.min(2, objects.copiesWanted)
     ? 'some files have no second copy within reach'

@@ -6,6 +6,7 @@
 import { type Checked, integer, listOf, objectOf, text } from '../../base/pure/shapes.ts'
 import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
 import { specOf } from '../../diagnosis/kinds.ts'
+import { isMissed } from '../../diagnosis/often-away.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import type { Alert } from '../../protocol/webhook.ts'
 
@@ -25,12 +26,14 @@ export interface Due {
 }
 
 /**
- * The leader sends. Without one, the member with the lowest id among those that have links does.
+ * The leader sends. Without one, the member with the lowest id among those that have links does. A
+ * member that is often away never sends: it would report its own absence as an outage.
  */
 export function isSender({ memberId, leaderId, members, reports = [] }: NodeStatus): boolean {
   if (memberId === null || leaderId !== null) return memberId !== null && leaderId === memberId
   if (reports.some((one) => one.memberId !== memberId && one.leaderId !== null)) return false
-  return members.every((one) => one.link === 'down' || one.memberId >= memberId)
+  const able = members.filter(({ link, isOftenAway }) => link !== 'down' && !isOftenAway)
+  return Math.min(...able.map((one) => one.memberId)) === memberId
 }
 
 export class Ledger {
@@ -89,7 +92,7 @@ export class Ledger {
       present.set(keyOf(known), known.count % 2 === 0 ? next(known, finding) : null)
     }
     // A member that is down reports nothing, which does not mean that its faults have ended.
-    const down = status.members.filter(({ link }) => link === 'down').map(({ name }) => name)
+    const down = status.members.filter(isMissed).map(({ name }) => name)
     const ended = this.entries.filter(
       (one) =>
         hasLeader &&

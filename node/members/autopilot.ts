@@ -7,10 +7,12 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
-import type { ConfChange } from '../raft/change.ts'
+import { AWAY_LEVEL, type ConfChange } from '../raft/change.ts'
 import { MEMBERS_MAX } from '../raft/configuration.ts'
 import { majority } from '../raft/quorum.ts'
 import type { ConfigurationRecord, Member, MemberId, Newcomer } from '../raft/types.ts'
+import { featureLevelOf } from './feature-level.ts'
+import { awayChanges } from './often-away.ts'
 
 /** What the leader has observed of one member during the current leadership. */
 export interface MemberSight {
@@ -65,6 +67,8 @@ export interface AutopilotInput {
   readonly sights: readonly MemberSight[]
   readonly applicants: readonly Applicant[]
   readonly settings: AutopilotSettings
+  /** The members that run with `--away`, and have no mark yet. */
+  readonly askingAway?: readonly MemberId[]
   /** Returns a member's zone, or '' if it has none. */
   readonly zoneOf?: ((member: MemberId) => string) | undefined
 }
@@ -157,6 +161,10 @@ class Situation {
     )
   }
 
+  asksAway({ memberId }: Member): boolean {
+    return this.input.askingAway?.includes(memberId) === true
+  }
+
   isLost(member: Member): boolean {
     return !this.isSelf(member) && this.#sights.get(member.memberId)?.storageLost === true
   }
@@ -183,6 +191,7 @@ class Situation {
   standBys(leaving: Member | null): readonly Member[] {
     const staying = this.voters.filter((voter) => voter !== leaving)
     return this.learners.filter((learner) => {
+      if (learner.isOftenAway || this.asksAway(learner)) return false
       // One node must not have two votes, one for its lost disk and one for its new disk.
       if (staying.some((voter) => voter.nodeKey === learner.nodeKey)) return false
       const sight = this.#sights.get(learner.memberId)
@@ -264,6 +273,7 @@ type Rule = (situation: Situation) => Decision | null
  */
 const RULES: readonly Rule[] = [
   swapLost,
+  markAway,
   makeOdd,
   shrink,
   swapOverdue,
@@ -288,6 +298,18 @@ function swapLost(situation: Situation): Decision | null {
       changes: [{ type: 'replace', memberId, with: heir.memberId, keep: false }],
       reason: `member ${memberId} lost its disk: member ${heir.memberId} votes in its place`,
     }
+  }
+  return null
+}
+
+/** Marks a member that was started with `--away`, and passes its vote on. */
+function markAway(situation: Situation): Decision | null {
+  const { voters, learners, input } = situation
+  if (featureLevelOf(input.record) < AWAY_LEVEL) return null
+  const stays = (one: Member): boolean => situation.isAlive(one) && !situation.asksAway(one)
+  for (const member of [...learners, ...voters].filter((one) => situation.asksAway(one))) {
+    const changes = awayChanges(member, voters, situation.standBys(null)[0], stays)
+    if (changes !== null) return { changes, reason: `member ${member.memberId} runs with --away` }
   }
   return null
 }
@@ -356,10 +378,7 @@ function admit(situation: Situation): Decision | null {
   if (chosen.length === 0) return null
   const keys = chosen.map((one) => one.nodeKey.slice(0, 8))
   return {
-    changes: chosen.map(({ nodeKey, storageId, name, urls, invite }) => ({
-      type: 'add',
-      member: { nodeKey, storageId, name, urls, ...(invite === undefined ? {} : { invite }) },
-    })),
+    changes: chosen.map(({ waitingMs: _, ...member }) => ({ type: 'add', member })),
     reason: `admitted: ${keys.join(', ')}`,
   }
 }

@@ -37,6 +37,7 @@ export const CHANGE_OPERATIONS = [
   'settings',
   'transfer',
   'access',
+  'away',
 ] as const
 export type ChangeOperation = (typeof CHANGE_OPERATIONS)[number]
 
@@ -91,6 +92,8 @@ const isRequest = objectOf({
   id: optional(text(ID_CHARS_MAX)),
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
+  /** For `away`: ends the mark. */
+  off: optional(flag),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
   /** For `access`: a rotation of the cluster's secret, its completion, an invitation or a note. */
   access: optional(

@@ -4,10 +4,10 @@
  * says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
- * Levels 1 to 4 are released (0.1.0 to 0.4.0), and so frozen: whatever is new needs level 5, and
- * the first such change raises FEATURE_LEVEL. These tables name what each level brings:
- * protocol/kv/operation-table.ts, COMMANDS in protocol/protocol.ts, USER_CHANGE in
- * protocol/users.ts, CHANGES in objects/catalog/changes.ts, and LEVELS below.
+ * Levels 1 to 4 are released (0.1.0 to 0.4.0), and so frozen: whatever is new needs level 5. These
+ * tables name what each level brings: protocol/kv/operation-table.ts, COMMANDS in
+ * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in objects/catalog/changes.ts,
+ * AWAY_LEVEL in raft/change.ts, and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'
 import type { RaftMessage } from '../raft/messages.ts'
@@ -15,7 +15,7 @@ import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
 /** The highest feature level that this build supports. */
-export const FEATURE_LEVEL = 4
+export const FEATURE_LEVEL = 5
 /** The level assumed for a configuration or a hello that names none. */
 export const FEATURE_LEVEL_FIRST = 1
 

@@ -36,6 +36,7 @@ import {
   REVOKING_LEVEL,
   revokedAccess,
 } from './member-secret.ts'
+import { awayChanges } from './often-away.ts'
 
 /** A linked node that belongs to this cluster but is in no configuration. */
 export interface Applicant extends Newcomer {
@@ -104,9 +105,17 @@ export class MemberChanges<Requester> {
     const peer = peerIdOf(member)
     if (!this.#applicants.has(peer) && this.#applicants.size >= APPLICANTS_MAX) return
     const sinceTick = this.#applicants.get(peer)?.sinceTick ?? tick
-    const { nodeKey, storageId, name, urls, invite } = member
+    const { nodeKey, storageId, name, urls, invite, isOftenAway } = member
     const invited = invite === undefined ? {} : { invite }
-    this.#applicants.set(peer, { nodeKey, storageId, name, urls, ...invited, sinceTick })
+    this.#applicants.set(peer, {
+      nodeKey,
+      storageId,
+      name,
+      urls,
+      ...invited,
+      ...(isOftenAway && { isOftenAway }),
+      sinceTick,
+    })
   }
 
   /**
@@ -115,6 +124,12 @@ export class MemberChanges<Requester> {
    */
   isLinked(peer: PeerId): boolean {
     return this.#applicants.has(peer)
+  }
+
+  /** Whether the member runs with `--away`, and the configuration says nothing about that yet. */
+  asksAway(member: Member): boolean {
+    const flag = this.#applicants.get(peerIdOf(member))?.isOftenAway
+    return member.isOftenAway === undefined && flag === true
   }
 
   /** The members whose state may have diverged (divergence.ts). */
@@ -142,8 +157,8 @@ export class MemberChanges<Requester> {
     }
     const before = raft.log.configuration?.record
     if (before === undefined) return this.#parts.retryLater(requester)
-    if (this.#waitsForSecret([meant])) return this.#refuse(requester, 'overloaded', JUST_CHANGED)
-    const changes = [meant]
+    const changes = [meant].flat()
+    if (this.#waitsForSecret(changes)) return this.#refuse(requester, 'overloaded', JUST_CHANGED)
     if (request.revoke !== undefined) {
       const { access } = before
       if (access === undefined || featureLevelOf(before) < REVOKING_LEVEL) {
@@ -363,7 +378,10 @@ export class MemberChanges<Requester> {
   }
 
   /** Translates the request into a change, or returns an error message. */
-  #meaning(request: ChangeRequest, configuration: Configuration): ConfChange | string {
+  #meaning(
+    request: ChangeRequest,
+    configuration: Configuration,
+  ): ConfChange | ConfChange[] | string {
     const { verb, id = '', settings = {} } = request
     if (verb === 'transfer' || verb === 'access') return 'this changes no member'
     if (verb === 'settings') return { type: 'settings', settings }
@@ -378,24 +396,51 @@ export class MemberChanges<Requester> {
     const member = pick(configuration.members, id)
     if (typeof member === 'string') return member
     const { memberId } = member
+    if (verb === 'away')
+      return request.off
+        ? { type: 'away', memberId, isOftenAway: false }
+        : this.#away(member, configuration)
     if (verb !== 'replace') return { type: verb, memberId }
     const successor = this.#successor(request.with, configuration)
     if (typeof successor === 'string') return successor
     return { type: 'replace', memberId, with: successor.memberId, keep: false }
   }
 
+  #away(member: Member, configuration: Configuration): ConfChange[] | string {
+    const { self, tracker } = this.#parts.raft
+    const voters = configuration.members.filter((one) =>
+      configuration.voters.includes(one.memberId),
+    )
+    const isAlive = (one: Member): boolean => {
+      const peer = peerIdOf(one)
+      return !this.unfit.has(peer) && (peer === self || tracker.isHeard(peer))
+    }
+    const heir = this.#standBys(configuration).find(
+      (one) => isAlive(one) && voters.every(({ nodeKey }) => nodeKey !== one.nodeKey),
+    )
+    return (
+      awayChanges(member, voters, heir, isAlive) ??
+      `a live stand-by is needed to take the only vote from ${member.name}, but there is none: start another node`
+    )
+  }
+
   #successor(id: string | undefined, configuration: Configuration): Member | string {
     if (id !== undefined) return pick(configuration.members, id)
-    const { progress } = this.#parts.raft.tracker
-    const reached = (member: Member): Index => progress.get(peerIdOf(member))?.matchIndex ?? 0
-    const [learner] = configuration.members
-      .filter(({ memberId }) => configuration.learners.includes(memberId))
-      .filter((member) => progress.get(peerIdOf(member))?.active === true)
-      .sort((a, b) => reached(b) - reached(a))
     return (
-      learner ??
+      this.#standBys(configuration)[0] ??
       'a live stand-by is needed to replace the voter, but there is none: start another node'
     )
+  }
+
+  /** Returns the live learners that may vote, the one with the longest log first. */
+  #standBys({ members, learners }: Configuration): Member[] {
+    const { tracker } = this.#parts.raft
+    const reached = (member: Member): Index =>
+      tracker.progress.get(peerIdOf(member))?.matchIndex ?? 0
+    return members
+      .filter((one) => learners.includes(one.memberId) && !one.isOftenAway && !this.asksAway(one))
+      .filter((member) => tracker.isHeard(peerIdOf(member)))
+      .sort((a, b) => reached(b) - reached(a))
   }
 }
 
@@ -452,12 +497,19 @@ function differences(before: Configuration, after: Configuration): string[] {
   for (const id of [...ids].sort((a, b) => a - b)) {
     const was = roleIn(before, id)
     const is = roleIn(after, id)
-    if (was === is) continue
     const name = [...after.members, ...before.members].find((one) => one.memberId === id)?.name
     const member = `member ${id} (${name ?? '?'})`
     const part = is === 'learner' ? 'stand-by' : is
-    if (part === null) texts.push(`${member} is removed`)
-    else texts.push(was === null ? `${member} enters as a ${part}` : `${member} becomes a ${part}`)
+    if (part === null) {
+      if (was !== null) texts.push(`${member} is removed`)
+      continue
+    }
+    if (was !== is) texts.push(`${member} ${was === null ? 'enters as' : 'becomes'} a ${part}`)
+    const [wasAway, isAway] = [before, after].map(({ members }) =>
+      members.some((one) => one.memberId === id && one.isOftenAway),
+    )
+    if (wasAway !== isAway)
+      texts.push(`${member} is ${isAway ? '' : 'no longer '}marked as often away`)
   }
   return texts
 }

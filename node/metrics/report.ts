@@ -225,8 +225,8 @@ function addNetwork(
   out.counter('network_disconnected_peers_total', 'Links that ended.', meter.countOf('link.down'))
   out.gauge(
     'network_active_peers',
-    '1 if the node has a link to the member.',
-    byPeer(({ link }) => link !== 'down'),
+    '1 if the node has a link to the member. One that is often away has no 0.',
+    byPeer(({ link, isOftenAway }) => link !== 'down' || (isOftenAway ? null : false)),
   )
   out.gauge(
     'network_peer_round_trip_time_seconds',
@@ -248,7 +248,7 @@ function reportAsEtcd(meter: Meter, readings: Readings, version: string): string
   const { status, revision, counts } = readings
   const id = status.memberId?.toString(16) ?? ''
   const peers = status.members
-    .filter(({ link }) => link !== 'self')
+    .filter(({ link, isOftenAway }) => link !== 'self' && !isOftenAway)
     .map((one) => [{ Local: id, Remote: one.memberId.toString(16) }, one.link !== 'down'] as const)
   // biome-ignore format: a table
   const rows = [

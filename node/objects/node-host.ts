@@ -251,12 +251,13 @@ export function clusterViewOf(
     self: members[peers.indexOf(ownId)]?.memberId ?? 0,
     isLeader: runtime.replica?.raft.role === 'leader',
     leader: members[peers.indexOf(runtime.replica?.raft.leader ?? '')]?.memberId,
-    members: members.map(({ memberId }, at) => {
+    members: members.map(({ memberId, isOftenAway = false }, at) => {
       const rttMs = roundTrips.get(peers[at] ?? '')
       return {
         memberId,
         isReachable: rttMs !== undefined,
         isVoter: voters?.includes(memberId) === true,
+        isOftenAway,
         rttMs: rttMs ?? 0,
       }
     }),

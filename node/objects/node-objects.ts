@@ -262,7 +262,7 @@ export class NodeObjects implements Feature {
     if (key === null)
       throw invalid('"user"', 'a user with a token, which `raft-p2p user token` makes', user)
     const { self, members } = this.#host.view()
-    const others = reachableIds(members).filter((one) => one !== self)
+    const others = reachableIds(members.filter((one) => one.memberId !== self && !one.isOftenAway))
     const urls = await Promise.all(
       others.map((one) => this.#calls.ask(one, ENDPOINT_PROTOCOL, []).then(String, () => '')),
     )

@@ -24,6 +24,9 @@ import {
   peerIdOf,
 } from './types.ts'
 
+/** The feature level from which a member can be marked as often away. */
+export const AWAY_LEVEL = 5
+
 export type ConfChange =
   /** Enters as a learner, under the next memberId. */
   | { readonly type: 'add'; readonly member: Newcomer }
@@ -46,6 +49,8 @@ export type ConfChange =
       readonly with: MemberId
       readonly keep: boolean
     }
+  /** Marks a learner as often away, or ends that. */
+  | { readonly type: 'away'; readonly memberId: MemberId; readonly isOftenAway: boolean }
   | { readonly type: 'settings'; readonly settings: ConfigurationRecord['settings'] }
   /** Raises the feature level, which never decreases (docs/operating/upgrades.md). */
   | { readonly type: 'featureLevel'; readonly level: number }
@@ -98,6 +103,12 @@ export function nextRecord(
   }
   if (draft.voters.length === 0)
     return refused('bad-request', 'the cluster would have no voter left')
+  const away = draft.members.find((one) => one.isOftenAway && draft.voters.includes(one.memberId))
+  if (away !== undefined)
+    return refused(
+      'bad-request',
+      `a voter must not be marked as often away, but member ${away.memberId} is; end that with \`raft-p2p members away ${away.memberId} --off\``,
+    )
   const before = configuration.voters
   const same =
     before.length === draft.voters.length && before.every((id) => draft.voters.includes(id))
@@ -175,6 +186,8 @@ function applyChange(draft: Draft, change: ConfChange): Fault | null {
   switch (change.type) {
     case 'add':
       return add(draft, change.member)
+    case 'away':
+      return markAway(draft, change)
     case 'settings':
       draft.settings = { ...draft.settings, ...change.settings }
       return null
@@ -238,8 +251,33 @@ function add(draft: Draft, member: Newcomer): Fault | null {
   const { nodeKey, storageId, name, urls } = member
   const memberId = draft.nextMemberId
   draft.nextMemberId++
-  draft.members.push({ memberId, nodeKey, storageId, name, urls })
+  const isOftenAway = member.isOftenAway === true && draft.featureLevel >= AWAY_LEVEL
+  draft.members.push({
+    memberId,
+    nodeKey,
+    storageId,
+    name,
+    urls,
+    ...(isOftenAway && { isOftenAway }),
+  })
   return put(draft.learners, memberId)
+}
+
+function markAway(
+  draft: Draft,
+  { memberId, isOftenAway }: ConfChange & { type: 'away' },
+): Fault | null {
+  if (draft.featureLevel < AWAY_LEVEL)
+    return refused(
+      'bad-request',
+      `this needs feature level ${AWAY_LEVEL}, but the cluster uses ${draft.featureLevel}`,
+    )
+  if (!draft.members.some((one) => one.memberId === memberId))
+    return refused('not-found', `there is no member ${memberId}`)
+  draft.members = draft.members.map((one) =>
+    one.memberId === memberId ? { ...one, isOftenAway } : one,
+  )
+  return null
 }
 
 /** Removes the member from the list `from`. */

@@ -97,7 +97,15 @@ const futureMember = {
 }
 /** A member before it has a memberId. */
 export const isFutureMember = objectOf(futureMember)
-export const isMember = objectOf({ ...futureMember, memberId })
+export const isMember = objectOf({
+  ...futureMember,
+  memberId,
+  /**
+   * From feature level 5. Whether the member is marked as often away, and so never votes. While it
+   * is absent, the node's own `--away` may set it.
+   */
+  isOftenAway: optional(flag),
+})
 export type Member = Checked<typeof isMember>
 
 const isIds = listOf(memberId, MEMBERS_MAX)

@@ -118,14 +118,17 @@ export class Tracker {
    */
   furthestVoter(excluded: ReadonlySet<PeerId> = NONE): PeerId | null {
     const [best] = [...this.progress]
-      .filter(([peer, { silentTicks }]) => {
-        // Do not use `Progress.active` here: it is false for all peers right after a check of the
-        // quorum.
-        const isAlive = silentTicks < this.#silentTicksMax
-        return isAlive && this.voters.includes(peer) && !excluded.has(peer)
-      })
+      .filter(([peer]) => this.isHeard(peer) && this.voters.includes(peer) && !excluded.has(peer))
       .sort(([, a], [, b]) => b.matchIndex - a.matchIndex)
     return best?.[0] ?? null
+  }
+
+  /**
+   * Whether the peer has answered lately. `Progress.active` cannot tell: it is false for all peers
+   * right after a check of the quorum.
+   */
+  isHeard(peer: PeerId): boolean {
+    return (this.progress.get(peer)?.silentTicks ?? this.#silentTicksMax) < this.#silentTicksMax
   }
 
   votes(votes: ReadonlyMap<PeerId, boolean>): 'won' | 'lost' | 'pending' {

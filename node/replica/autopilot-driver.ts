@@ -31,7 +31,11 @@ import {
 import { isMemberIds } from './leader-view.ts'
 
 /** Used where the cluster has no setting of its own. */
-export type AutopilotDefaults = Pick<AutopilotSettings, 'maxVoters' | 'replaceAfterMs' | 'admit'>
+export interface AutopilotDefaults
+  extends Pick<AutopilotSettings, 'maxVoters' | 'replaceAfterMs' | 'admit'> {
+  /** Whether this node runs with `--away`. */
+  readonly away?: boolean
+}
 
 export interface AutopilotOptions {
   /** Null disables the autopilot: the members then change only when an operator asks for it. */
@@ -48,7 +52,10 @@ export interface AutopilotParts {
   /** The configuration that is committed and applied. */
   readonly committed: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
   /** Receives the autopilot's decisions, and knows which nodes are linked. */
-  readonly changes: Pick<MemberChanges<unknown>, 'applicants' | 'isLinked' | 'unfit' | 'decide'>
+  readonly changes: Pick<
+    MemberChanges<unknown>,
+    'applicants' | 'isLinked' | 'asksAway' | 'unfit' | 'decide'
+  >
   readonly zoneOf?: (member: MemberId) => string
   readonly decided: (reason: string) => void
 }
@@ -170,6 +177,13 @@ export class Autopilot {
       sights: others.map((member) => this.#sight(member, others, applicants, tick)),
       applicants,
       settings,
+      askingAway: configuration.members
+        .filter((one) =>
+          one.memberId === selfId
+            ? options.defaults?.away && one.isOftenAway === undefined
+            : this.#parts.changes.asksAway(one),
+        )
+        .map(({ memberId }) => memberId),
       zoneOf: this.#parts.zoneOf,
     })
   }

@@ -100,13 +100,13 @@ export class Admission {
     if (own === null || hello.clusterId === null || hello.clusterId !== clusterId()) return
     if (this.#wasRemoved(hello)) return this.#tellRemoved(hello)
     this.#known.tell(peerIdOf(hello))
-    const { nodeKey, storageId, name, urls } = hello
+    const { nodeKey, storageId, name, urls, isOftenAway = false } = hello
     const peer = peerIdOf(hello)
     const entry = this.#permissionOf(hello, own)
     if (entry === null || entry.may) {
       this.#uninvited.delete(peer)
       const invited = entry?.invite === undefined ? {} : { invite: entry.invite }
-      return own.applicantUp({ nodeKey, storageId, name, urls, ...invited })
+      return own.applicantUp({ nodeKey, storageId, name, urls, isOftenAway, ...invited })
     }
     const sinceTick = this.#uninvited.get(peer) ?? this.#ticks
     this.#uninvited.set(peer, sinceTick)

@@ -20,6 +20,7 @@ import {
 import { featureLevelOf } from '../members/feature-level.ts'
 import { newSecret, REVOKING_LEVEL } from '../members/member-secret.ts'
 import { pick } from '../members/membership.ts'
+import { AWAY_LEVEL } from '../raft/change.ts'
 import type { ConfigurationRecord, Index } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
@@ -30,6 +31,7 @@ const CHANGE_OF_OPERATION: Readonly<Record<string, ChangeRequest['verb']>> = {
   'members.remove': 'remove',
   'members.promote': 'promote',
   'members.replace': 'replace',
+  'members.away': 'away',
   'config.set': 'settings',
 }
 const MEMBER = 'a member id, a name or a key prefix'
@@ -42,6 +44,7 @@ const COMMON = '"dryRun" must be a boolean, "ifConfig" an integer and "reason" a
 const REQUIREMENTS: Readonly<Record<string, string>> = {
   'members.remove': `"id" must be ${MEMBER}; if given, "graceMs" must be ${PERIOD}, ${COMMON}`,
   'members.replace': `"id" and the optional "with" must each be ${MEMBER}; if given, ${COMMON}`,
+  'members.away': `"id" must be ${MEMBER}; if given, "off" must be a boolean, ${COMMON}`,
   'leader.transfer': `if given, "to" must be ${MEMBER}, ${COMMON}`,
   'config.set': `"settings" must be an object of names and short values; if given, ${COMMON}`,
   'token.rotate': `if given, "graceMs" must be ${PERIOD}, and "revoke" a boolean`,
@@ -104,6 +107,12 @@ export class MemberAdmin {
     if (verb === undefined) return null
     const given: Record<string, unknown> = { ...(args as object | null) }
     if (verb === 'settings') return this.#set(given)
+    const record = this.#parts.config()?.record
+    // A leader of an earlier release would call the request malformed.
+    if (verb === 'away' && record !== undefined && featureLevelOf(record) < AWAY_LEVEL) {
+      const message = `this needs feature level ${AWAY_LEVEL}, but the cluster uses ${featureLevelOf(record)}; upgrade and start all members first`
+      return Promise.reject(asError(errorBody('unsupported', message)))
+    }
     return this.#change(name, { ...given, verb, revoke: undefined })
   }
 

@@ -173,6 +173,7 @@ function memberStatus(
     name: member.name,
     url: isSelf ? parts.ownUrl : (parts.peers.urlsOf(member)[0] ?? null),
     role: learners.includes(member.memberId) ? 'learner' : 'voter',
+    ...(member.isOftenAway !== undefined && { isOftenAway: member.isOftenAway }),
     isLeader: peer === replica.raft.leader,
     matchIndex: seen?.matchIndex ?? null,
     lag: view === null || seen === undefined ? null : Math.max(0, view.lastIndex - seen.matchIndex),

@@ -295,6 +295,7 @@ export class SimProcess implements EndpointOwner {
       name,
       featureLevel,
       urls,
+      ...(this.machine.options.autopilot?.away && { isOftenAway: true }),
     }
   }
 

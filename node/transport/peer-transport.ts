@@ -47,7 +47,10 @@ const RTT_SAMPLE_MS = 10_000
 const STRAY_MS = 10_000
 
 export interface TransportOptions
-  extends Pick<Hello, 'storageId' | 'bootId' | 'bootCounter' | 'clusterId' | 'name'> {
+  extends Pick<
+    Hello,
+    'storageId' | 'bootId' | 'bootCounter' | 'clusterId' | 'name' | 'isOftenAway'
+  > {
   /** Ed25519 in libsodium's layout: 32 and 64 bytes. */
   readonly keyPair: { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
   /** The secret that the topic proof checks: 32 bytes derived from the topic. */
@@ -388,6 +391,7 @@ export class PeerTransport implements Transport {
       name,
       featureLevel,
       urls: urls(this.#addresses.working(route)),
+      ...(this.#options.isOftenAway && { isOftenAway: true }),
     }
   }
 

@@ -55,7 +55,7 @@ export class Layout {
     this.store = store
     this.#byId = new Map(members.map((one) => [one.memberId, one]))
     this.keepers = members
-      .filter(({ capacity, isDraining }) => capacity !== 0 && !isDraining)
+      .filter((one) => takesChunks(one) && !one.isDraining)
       .map(({ memberId }) => memberId)
     this.zoneCount = this.zonesOf(this.keepers).size
   }
@@ -67,11 +67,12 @@ export class Layout {
       this.copiesWanted(),
       this.copiesWanted(true),
       this.keepers,
-      this.members.map(({ memberId, zone, fault, isGone }) => [
+      this.members.map(({ memberId, zone, fault, isGone, isDraining }) => [
         memberId,
         zone,
         !fault,
         !isGone,
+        !isDraining,
         this.capacityOf(memberId),
       ]),
     ])
@@ -115,7 +116,8 @@ export class Layout {
   }
 
   zonesOf(members: readonly number[]): Set<string> {
-    return new Set(members.flatMap((one) => this.member(one).zone || []))
+    const placed = members.map((one) => this.member(one))
+    return new Set(placed.flatMap(({ zone, isOftenAway }) => (zone && !isOftenAway ? zone : [])))
   }
 
   /** Whether the member is known to be in another zone than this node. */
@@ -123,10 +125,32 @@ export class Layout {
     return this.zonesOf([id, this.self]).size > 1
   }
 
-  /** Whether the copies of the member count: this node reaches it, and its disk works. */
+  /** Whether the member's copies can be read: this node reaches it, and its disk works. */
   isSound(id: number): boolean {
     const { isReachable = false, fault } = this.member(id)
     return isReachable && !fault
+  }
+
+  /** Whether the member's copies can be read, and may be relied on. */
+  counts(id: number): boolean {
+    return this.isSound(id) && !this.member(id).isOftenAway
+  }
+
+  /**
+   * The members whose copy is enough if no second one can be made. With one voter the keys need no
+   * other member, so the files must not either. The copy must be the voter's, if that keeps any:
+   * otherwise the file would be unreadable whenever the stand-by is off.
+   */
+  get soleHolders(): readonly number[] {
+    const [voter, second] = this.members.filter(({ isVoter }) => isVoter)
+    if (voter === undefined || second !== undefined) return []
+    return this.keepers.includes(voter.memberId) ? [voter.memberId] : this.keepers
+  }
+
+  /** Whether an upload of a file can succeed if only these members take its chunks. */
+  isEnough(members: readonly number[]): boolean {
+    const isSole = this.soleHolders.some((one) => members.includes(one))
+    return isSole || members.length >= this.copiesRequired(false)
   }
 
   /**
@@ -134,13 +158,14 @@ export class Layout {
    * lower the number, but draining never does.
    */
   copiesWanted(isOfApp = false): number {
-    const possible = this.members.filter(({ capacity }) => capacity !== 0).length
+    const possible = this.members.filter(takesChunks).length
     return Math.min(Math.max(1, possible), Math.max(COPIES, isOfApp ? this.#copiesLikeKeys : 0))
   }
 
   /**
-   * Returns how many copies must be synced before an upload is acknowledged. The chunk of an app
-   * must survive as many failures as the keys, unless too few members can take a copy.
+   * Returns how many copies must be synced before an upload is acknowledged, unless a sole holder
+   * has one. The chunk of an app must survive as many failures as the keys, unless too few members
+   * can take a copy.
    *
    *   voters        1  2  3  5  7
    *   a file        1  2  2  2  2
@@ -152,7 +177,7 @@ export class Layout {
     const [safe, reachable] = [this.#copiesLikeKeys, reachableIds(this.members)]
     const unable = reachable.filter(
       (one) =>
-        this.store.full.includes(one) || !this.isSound(one) || this.member(one).capacity === 0,
+        this.store.full.includes(one) || !this.isSound(one) || !takesChunks(this.member(one)),
     )
     // Missing links do not lower the number, because the keys need as many members anyway.
     const able = Math.max(safe, reachable.length) - unable.length
@@ -194,8 +219,10 @@ export class Layout {
     if (store.isHeld || targets.includes(self) || targets.length < this.copiesWanted(isOfApp))
       return false
     // A member that has just come back is a target again as soon as its marks are cleared.
-    const { fault, isGone } = this.member(self)
+    const { fault, isGone, isOftenAway, capacity, isDraining } = this.member(self)
     if (fault || isGone || store.away.includes(self)) return false
+    // The mark alone never lowers the number of copies that exist.
+    if (isOftenAway && targets.length < COPIES && capacity !== 0 && !isDraining) return false
     const zones = Math.min(2, this.zoneCount, this.zonesOf([self, ...targets]).size)
     if (zones === 2 && this.zonesOf(targets).size < 2) return false
     return targets.every((one) => holders.includes(one))
@@ -215,6 +242,10 @@ export class Layout {
       COPIES,
     )
   }
+}
+
+export function takesChunks({ capacity, isOftenAway }: Partial<PlacedMember>): boolean {
+  return capacity !== 0 && !isOftenAway
 }
 
 export function reachableIds(members: readonly Member[]): number[] {

@@ -2,7 +2,8 @@
  * The quorum write of a new chunk.
  *
  * Guarantee: `spread` resolves only when the required copies (`copiesRequired`)
- * are synced on distinct members, in the required number of zones. It rejects only when every
+ * are synced on distinct members, in the required number of zones. With one voter, the copy of a
+ * sole holder is enough once the others have failed or are overdue. It rejects only when every
  * member that could help has been tried, and no write is in flight. Repair makes the copies that
  * are still missing.
  */
@@ -13,7 +14,7 @@ import type { Host } from '../host.ts'
 import { isDiskFull } from './chunk-files.ts'
 import type { Copies } from './copies.ts'
 import type { ChunkFile } from './own-copies.ts'
-import { type Layout, reachableIds } from './placement.ts'
+import { type Layout, reachableIds, takesChunks } from './placement.ts'
 
 /**
  * A member with this many bytes of copies that no upload waits for gets only copies that an upload
@@ -23,6 +24,12 @@ const LATE_BYTES_MAX = 16 * 1024 * 1024
 
 /** If all wanted copies are required, a further member is tried each time that this has passed. */
 const HEDGE_MS = 500
+
+/**
+ * After a sole holder has synced its copy, an upload waits this long for the second. So on a LAN
+ * the stand-by has each acknowledged file, and a slow or hung one holds nothing up for long.
+ */
+const SECOND_COPY_MS = 1000
 
 export interface Demands {
   readonly isOfApp?: boolean
@@ -63,6 +70,8 @@ class QuorumWrite {
   readonly #required: number
   readonly #zones: number
   readonly #isSlow: (member: number) => boolean
+  readonly #soleHolders: readonly number[]
+  #isPatient = true
 
   constructor(
     layout: Layout,
@@ -75,7 +84,8 @@ class QuorumWrite {
     this.#required = layout.copiesRequired(isOfApp)
     this.#zones = zones
     this.#isSlow = isSlow
-    const able = reachableIds(layout.members).filter((one) => layout.member(one).capacity !== 0)
+    this.#soleHolders = zones > 1 ? [] : layout.soleHolders
+    const able = reachableIds(layout.members).filter((one) => takesChunks(layout.member(one)))
     this.#untried = [true, false].flatMap((isFit) =>
       layout.ranked(
         name,
@@ -87,7 +97,17 @@ class QuorumWrite {
   /** The phases `durable` and `failed` are final. */
   get phase(): 'writing' | 'durable' | 'failed' {
     if (this.holders.length >= this.#required && !this.#lacksZone(this.holders)) return 'durable'
+    if (this.hasSoleHolder) return this.#isPatient && this.inflight.size > 0 ? 'writing' : 'durable'
     return this.inflight.size > 0 ? 'writing' : 'failed'
+  }
+
+  get hasSoleHolder(): boolean {
+    return this.#soleHolders.some((one) => this.holders.includes(one))
+  }
+
+  /** From now on, the copy of a sole holder is enough. */
+  losePatience(): void {
+    this.#isPatient = false
   }
 
   /** Returns the members to write to first. */
@@ -125,10 +145,10 @@ class QuorumWrite {
     const full = this.#failures.find(isDiskFull)
     const reason = (full ?? this.#failures[0])?.message ?? 'the other members are out of reach'
     const { members } = this.#layout
-    if (members.length > 0 && members.every(({ capacity }) => capacity === 0))
+    if (members.length > 0 && !members.some(takesChunks))
       return new ObjectError(
         'InsufficientStorage',
-        'a member must have a capacity above 0, but none has; see `raft-p2p layout`',
+        `a member${members.some((one) => one.isOftenAway) ? ' that is not often away' : ''} must have a capacity above 0, but none has; see \`raft-p2p layout\``,
       )
     const lack = this.#lacksZone(this.holders)
       ? 'the bucket requires a copy in a second zone, but none could be written'
@@ -149,7 +169,8 @@ class QuorumWrite {
       this.#isFit(one) && !this.#isSlow(one) && (!layout.isFar(one) || addsZone(one))
     const lacksZone = this.#lacksZone(expected)
     const candidates = lacksZone ? this.#untried.filter(addsZone) : this.#untried
-    const isRequired = lacksZone || expected.length < this.#required
+    const hasSole = this.#soleHolders.some((one) => expected.includes(one))
+    const isRequired = lacksZone || (expected.length < this.#required && !hasSole)
     const member = candidates.find(isCheap) ?? (isRequired ? candidates[0] : undefined)
     if (member === undefined) {
       if (candidates.length > 0) mark('spreader: a full, leaving or slow member is skipped')
@@ -182,6 +203,8 @@ export class Spreader {
   readonly #copies: Pick<Copies, 'writeNew'>
   /** For each member, the bytes in flight of chunks that are durable already. */
   readonly #lateBytes = new Map<number, number>()
+  /** The members that have missed SECOND_COPY_MS, until all their late copies have ended. */
+  readonly #overdue = new Set<number>()
 
   constructor(host: Host, copies: Pick<Copies, 'writeNew'>) {
     this.#host = host
@@ -197,6 +220,19 @@ export class Spreader {
     const isSlow = (member: number): boolean => (this.#lateBytes.get(member) ?? 0) >= LATE_BYTES_MAX
     const write = new QuorumWrite(layout, file.name, demands, isSlow)
     return new Promise((resolve, reject) => {
+      const finish = (): void => {
+        for (const late of write.inflight) this.#addLate(late, file.size)
+        resolve({ holders: write.holders, settled })
+      }
+      const limitWait = async (): Promise<void> => {
+        if ([...write.inflight].some((one) => !this.#overdue.has(one)))
+          await this.#host.sleep(SECOND_COPY_MS)
+        if (write.phase !== 'writing') return
+        mark('spreader: an upload goes on without its second copy')
+        for (const late of write.inflight) this.#overdue.add(late)
+        write.losePatience()
+        finish()
+      }
       const writeTo = async (member: number): Promise<void> => {
         const failure = await this.#copies
           .writeNew(member, file, bytes)
@@ -204,10 +240,9 @@ export class Spreader {
         const before = write.phase
         const next = write.end(member, failure ?? null)
         if (before === 'durable') this.#addLate(member, -file.size)
-        else if (write.phase === 'durable') {
-          for (const late of write.inflight) this.#addLate(late, file.size)
-          resolve({ holders: write.holders, settled })
-        } else if (write.phase === 'failed') reject(write.error())
+        else if (write.phase === 'durable') finish()
+        else if (write.phase === 'failed') reject(write.error())
+        else if (write.hasSoleHolder) limitWait().catch(reject)
         await Promise.all(next.map(writeTo))
       }
       const hedge = async (): Promise<void> => {
@@ -226,5 +261,6 @@ export class Spreader {
     const lateBytes = (this.#lateBytes.get(member) ?? 0) + bytes
     invariant(lateBytes >= 0, 'a late copy must be counted before it ends')
     this.#lateBytes.set(member, lateBytes)
+    if (lateBytes === 0) this.#overdue.delete(member)
   }
 }

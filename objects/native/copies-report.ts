@@ -1,5 +1,6 @@
 /**
- * Finds the objects with a chunk that no reachable member holds, by the catalog. It reads no disk.
+ * Finds the objects with a chunk that no reachable member holds, or only one, by the catalog. It
+ * reads no disk.
  */
 import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
@@ -15,7 +16,7 @@ const PAGE_MS_MAX = 1000
 export async function checkPage(
   store: ObjectStore,
   caller: Caller,
-  { bucket, after }: FileRequests['check'][0],
+  { bucket, after, listsSingle }: FileRequests['check'][0],
 ): Promise<FileRequests['check'][1]> {
   const { host } = store
   const { entries, next } = await store.list(caller, {
@@ -27,6 +28,8 @@ export async function checkPage(
   })
   const layout = await host.read((catalog) => layoutOf(catalog, host))
   const damaged: DamagedFile[] = []
+  const single: DamagedFile[] = []
+  const found = { damaged, ...(listsSingle && { single }) }
   const endMs = host.nowMs() + PAGE_MS_MAX
   let pausedMs = host.nowMs()
   for (const [at, { key, isInline }] of entries.entries()) {
@@ -36,20 +39,23 @@ export async function checkPage(
       await host.read((catalog) => catalog.object(bucket, key)?.extents ?? []),
     )
     const missing = copies.filter(({ holders }) => !holders.some((one) => layout.isSound(one)))
+    const isDamaged = missing.length > 0
+    const short = isDamaged
+      ? missing
+      : copies.filter(({ holders }) => holders.filter((one) => layout.counts(one)).length < 2)
     const holders = layout.members
       .map(({ memberId }) => memberId)
-      .filter((one) => missing.some((set) => set.holders.includes(one)))
-    if (missing.length > 0)
-      damaged.push({
-        bucket,
-        key,
-        holders,
-        missingChunks: missing.reduce((sum, { chunks }) => sum + chunks, 0),
-      })
-    if (host.nowMs() > endMs) return { checked: at + 1, damaged, next: key }
+      .filter(
+        (one) =>
+          (isDamaged || layout.isSound(one)) && short.some((set) => set.holders.includes(one)),
+      )
+    const missingChunks = missing.reduce((sum, { chunks }) => sum + chunks, 0)
+    const list = isDamaged ? damaged : single
+    if (short.length > 0) list.push({ bucket, key, holders, missingChunks })
+    if (host.nowMs() > endMs) return { checked: at + 1, ...found, next: key }
     if (host.nowMs() < pausedMs + SLICE_MS) continue
     await host.sleep(0)
     pausedMs = host.nowMs()
   }
-  return { checked: entries.length, damaged, next: next?.key ?? null }
+  return { checked: entries.length, ...found, next: next?.key ?? null }
 }

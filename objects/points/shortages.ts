@@ -3,7 +3,7 @@ import { catalogBytesMax, crampedOf, isQuorumCramped } from '../admission.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { CHUNK_BYTES, type Point } from '../catalog/records.ts'
 import type { MemberRoom } from '../chunks/own-copies.ts'
-import { type Layout, layoutOf } from '../chunks/placement.ts'
+import { type Layout, layoutOf, takesChunks } from '../chunks/placement.ts'
 import { dataThatFits } from '../chunks/ranking.ts'
 import type { Host } from '../host.ts'
 import { type Amount, fewestOf, type Holding, sumOf } from './holdings.ts'
@@ -38,8 +38,8 @@ export function shortagesOf(
   const layout = layoutOf(catalog, host)
   const writable = (freed: Amount): number[] =>
     layout.members
-      .filter(({ memberId, capacity }) => {
-        if (capacity === 0 || !layout.isSound(memberId)) return false
+      .filter(({ memberId }) => {
+        if (!takesChunks(layout.member(memberId)) || !layout.isSound(memberId)) return false
         if (!layout.store.full.includes(memberId)) return true
         // The mark lasts until there is ample room, but a required copy is written in spite of it.
         const { bytes, refusedMsAgo } = rooms.get(memberId) ?? UNKNOWN
@@ -59,7 +59,7 @@ export function shortagesOf(
   const possible: Shortage[] = [
     {
       text: 'the disks are full',
-      isEndedBy: (freed) => writable(freed).length >= layout.copiesRequired(false),
+      isEndedBy: (freed) => layout.isEnough(writable(freed)),
     },
     {
       text: 'the disks of a required zone are full',
@@ -86,12 +86,14 @@ function stateBytesNeeded(host: Host, catalog: Catalog): number {
   return lackBytes < 0 ? 0 : lackBytes + RELIEF.stateShare * host.settings().stateBytesMax
 }
 
-/** One small member of three does not set the capacity, because files are written without it. */
+/** A small member does not set the capacity if files are written without it. */
 export function shareBytesOf(layout: Layout, percent: number): number {
-  const sizes = layout.keepers.map((one) => layout.capacityOf(one) ?? Number.POSITIVE_INFINITY)
+  const sizeOf = (id: number): number => layout.capacityOf(id) ?? Number.POSITIVE_INFINITY
+  const sizes = layout.keepers.map(sizeOf)
   const capacity = Math.max(
     dataThatFits(sizes, Math.min(layout.copiesWanted(), sizes.length)),
     sizes.toSorted((a, b) => b - a)[layout.copiesRequired(false) - 1] ?? 0,
+    ...layout.soleHolders.map(sizeOf),
   )
   return (capacity * percent) / 100
 }

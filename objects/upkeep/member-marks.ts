@@ -11,7 +11,7 @@ import {
   type MemberRecord,
 } from '../catalog/records.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
-import { type Layout, layoutOf } from '../chunks/placement.ts'
+import { type Layout, layoutOf, takesChunks } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'
 
 /**
@@ -99,7 +99,7 @@ export class MemberMarks {
     const { self, store } = layout
     const [{ capacity }, { space }] = [layout.member(self), this.#own.disk]
     const wasFull = store.full.includes(self)
-    if (capacity === 0) return false
+    if (!takesChunks(layout.member(self))) return false
     if (space === null) return wasFull
     // A refused upload frees its chunks at once. The mark outlasts that, so that a point makes
     // room.

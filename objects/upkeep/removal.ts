@@ -25,7 +25,9 @@ export async function removeSafely<T>(
 ): Promise<T> {
   const { host } = store
   for (const endMs = host.nowMs() + WAIT_MS; ; await host.sleep(POLL_MS)) {
-    const reachable = reachableIds(host.view().members)
+    const reachable = reachableIds(
+      host.view().members.filter((one) => one.memberId === member || !one.isOftenAway),
+    )
     const others = reachable.filter((one) => one !== member)
     const confirmed = await confirmedOf(store, others)
     // The catalog must be newer than the answers, so that it lacks the copies which those members

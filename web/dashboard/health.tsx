@@ -24,7 +24,7 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
     )
   }
   if (status === null) return <Banner tone="muted" headline="Connecting" summary="" />
-  const { health, nextFailure, findings } = diagnose(status)
+  const { health, nextFailure, findings, loss, nextStep } = diagnose(status)
   // A critical finding turns the banner red even while the cluster has a quorum, because data is in
   // danger.
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
@@ -38,6 +38,16 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
       {props.showsFindings
         ? findings.map((finding, at) => <Alarm key={at} finding={finding} />)
         : health !== 'healthy' && <a href="#overview">What is wrong, and what to do</a>}
+      {props.showsFindings && loss !== null && (
+        <p class="muted small">
+          {loss}{' '}
+          {nextStep?.command && (
+            <>
+              {nextStep.text}: <Command text={nextStep.command} />
+            </>
+          )}
+        </p>
+      )}
     </Banner>
   )
 }

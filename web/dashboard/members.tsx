@@ -6,6 +6,7 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'
 import { diagnose } from '../../diagnosis/diagnosis.ts'
+import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
 import { Card, Command, Confirmation, numberText, Problem, Table } from './elements.tsx'
 import { problemOf, type Store } from './hooks.ts'
@@ -45,9 +46,9 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
     // The id is shown because findings name members by it, and member 2 need not be the node called
     // n2.
     Id: ({ memberId }) => memberId,
-    Role: ({ isLeader, role }) => (isLeader ? 'leader' : role === 'voter' ? role : 'stand-by'),
+    Role: roleText,
     [`Link from ${status.name}`]: (member) => (
-      <span class={member.link === 'down' ? 'tag bad' : ''}>{linkText(member)}</span>
+      <span class={isMissed(member) ? 'tag bad' : ''}>{linkText(member)}</span>
     ),
     'Round trip': ({ rttMs }) => numberText(rttMs, 'ms'),
     'Entries behind': ({ lag }) => numberText(lag),
@@ -109,10 +110,10 @@ export function Members({ store, status }: { store: Store; status: NodeStatus })
 
 function actionsFor(member: MemberStatus, { members }: NodeStatus): Action[] {
   const labels: Action['label'][] = []
-  if (member.role === 'learner') labels.push('Promote')
-  else {
+  if (roleText(member) === 'stand-by') labels.push('Promote')
+  if (member.role === 'voter') {
     if (!member.isLeader) labels.push('Make leader')
-    if (members.some(({ role }) => role === 'learner')) labels.push('Replace')
+    if (members.some((one) => roleText(one) === 'stand-by')) labels.push('Replace')
   }
   labels.push('Remove')
   return labels.map((label) => ({ label, id: String(member.memberId), name: member.name }))

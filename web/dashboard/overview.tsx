@@ -103,7 +103,13 @@ function ringNode(member: MemberStatus, cluster: LiveCluster): RingNode {
   const linked = isLeader ? 'leader' : member.role === 'voter' ? 'follower' : 'learner'
   const role = own?.role ?? (link === 'down' ? 'down' : linked)
   const isSilent = role !== 'down' && cluster.isSilent(member.nodeId)
-  const note = isSilent ? 'silent' : lag ? `lag ${numberText(lag)}` : null
+  const note = member.isOftenAway
+    ? 'often away'
+    : isSilent
+      ? 'silent'
+      : lag
+        ? `lag ${numberText(lag)}`
+        : null
   return { id: String(memberId), name, role, term: own?.term ?? null, note }
 }
 
@@ -117,6 +123,7 @@ function ringLinks(status: NodeStatus): RingLink[] {
       const ends = [missingLink(status, { from, to }), missingLink(status, { from: to, to: from })]
       if (ends.every((end) => end === undefined)) return []
       const state = ends.some(Boolean) ? 'down' : 'up'
+      if (state === 'down' && (from.isOftenAway || to.isOftenAway)) return []
       return [{ from: String(from.memberId), to: String(to.memberId), state }]
     }),
   )

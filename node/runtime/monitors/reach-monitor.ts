@@ -134,6 +134,7 @@ export class ReachMonitor {
     this.#unlinked = new Map()
     return seen.flatMap(({ nodeKey, nat, answeredMsAgo }) => {
       if (this.#isLinked(nodeKey) || this.#refusedMs.has(nodeKey)) return []
+      if (members.some((one) => one.nodeKey === nodeKey && one.isOftenAway)) return []
       const known = before.get(nodeKey) ?? { sinceMs: nowMs, answersSinceMs: null }
       this.#unlinked.set(nodeKey, known)
       const forMs = nowMs - known.sinceMs

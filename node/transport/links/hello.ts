@@ -5,11 +5,13 @@
 import { decodeJsonObject, encodeJson } from '../../../base/json.ts'
 import {
   type Checked,
+  flag,
   hex,
   integer,
   listOf,
   objectOf,
   oneOf,
+  optional,
   orNull,
   text,
   URL_CHARS_MAX,
@@ -37,6 +39,8 @@ const isHello = objectOf({
   featureLevel: isFeatureLevel,
   /** Where the sender can be reached, best first. */
   urls: listOf(isUrl, URLS_MAX),
+  /** Whether the sender runs with `--away`. */
+  isOftenAway: optional(flag),
 })
 
 /** What each side says about itself right after the topic proof. */

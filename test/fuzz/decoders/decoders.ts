@@ -115,6 +115,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/storage/wal/intact-runs.ts#readIntactRuns': 'damaged directories: salvage.test.ts',
   'node/members/removal-claims.ts#isConfirmed': 'a predicate over voters, which reads no bytes',
   'node/local/damage-remedy.ts#isOnlyMember': 'a predicate over a checked identity',
+  'diagnosis/often-away.ts#isMissed': 'a predicate over a status',
   'diagnosis/links.ts#isUnlinked': 'a predicate over a status',
   'diagnosis/lost-disks.ts#recoverSteps': 'words about the command recover',
   'functions/store/record.ts#decodeRecordText': "the runtime's TextDecoder",

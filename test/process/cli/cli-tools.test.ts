@@ -185,7 +185,7 @@ testWith('fish')('fish completes an action and a file', async () => {
   const lines = ['members ', 'put k --file val'].map((line) => `complete -C 'raft-p2p ${line}'`)
   const script = ['raft-p2p completion fish | source', ...lines].join('\n')
   const offered = (await shell('fish', '--no-config', '-c', script)).match(/^\w+/gm)
-  assert.equal(offered, ['add', 'list', 'promote', 'remove', 'replace', 'value'])
+  assert.equal(offered, ['add', 'away', 'list', 'promote', 'remove', 'replace', 'value'])
 })
 
 tools('members lists a node that waits; key and stop take its name', async () => {

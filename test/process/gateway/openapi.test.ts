@@ -72,6 +72,7 @@ step('the cluster', async () => {
   await succeeds('/v1/members/add', { id: waiting.nodeId })
   const dryRun = true
   await succeeds('/v1/members/replace', { id: 1, with: waiting.nodeId, dryRun })
+  await succeeds('/v1/members/away', { id: waiting.nodeId, off: true, dryRun })
   await succeeds('/v1/members/promote', { id: waiting.nodeId, dryRun })
   await post('/v1/members/remove', 200, { body: { id: waiting.nodeId, dryRun } })
   await post('/v1/members/remove', 404, { body: { id: 'nobody' } })

@@ -101,6 +101,8 @@ export const ENDINGS: Part = {
     await change('/v1/members/replace', { id: 'n3', with: 'n4', dryRun: true })
     await change('/v1/members/remove', { id: 4, dryRun: true })
     await runUntilAccepted('members promote n4 --dry-run')
+    await change('/v1/members/away', { id: 'n4', dryRun: true })
+    await runUntilAccepted('members away n3 --dry-run')
     const outdated = { headers: await bearer('admin'), body: '{"id": 4, "ifConfig": 1}' }
     await refused('POST /v1/members/remove', '412 compare-failed', outdated)
     assert.equal(await roles(), before)

@@ -33,7 +33,10 @@ export function checkClaims(site: Site): void {
   const status = site.nodes.map((node) => statusOf(site, node)).findLast((one) => one !== null)
   if (!status?.objects) return
   const { chunks } = oracle
-  const working = servers.filter(({ name }) => !oracle.catalog?.member(oracle.idOf(name)).fault)
+  const away = oracle.members.flatMap(({ name, isOftenAway }) => (isOftenAway ? name : []))
+  const working = servers.filter(
+    ({ name }) => !away.includes(name) && !oracle.catalog?.member(oracle.idOf(name)).fault,
+  )
   for (const { name, path } of chunks) {
     if (working.filter((one) => hasFile(one, path)).length < status.objects.fewestCopies)
       wrong('status', `${name} has fewer than ${status.objects.fewestCopies} copies`)

@@ -10,27 +10,22 @@ import { propose } from '../../../objects/host.ts'
 import { VirtualGlobals } from '../apps/virtual-globals.ts'
 import { SimFailure } from '../failure.ts'
 import { RollingHash } from '../rolling-hash.ts'
-import { unspread } from './claims.ts'
-import { DISK_TROUBLES } from './disk-troubles.ts'
+import { growAndShrink } from './growth.ts'
+import { faultPhase, recoveryPhase, serve, TROUBLES, unready } from './phases.ts'
 import { POINT_TROUBLES } from './point-troubles.ts'
 import { restoreOlderBackup } from './restore.ts'
 import { Site } from './site.ts'
-import { TROUBLES as CLUSTER_TROUBLES, start } from './troubles.ts'
 import { Workload } from './workload.ts'
 
 const RESTORE = 'restore'
 /** This is no fault: the members start with zones. */
 const ZONES = 'zones'
-const TROUBLES = { ...CLUSTER_TROUBLES, ...DISK_TROUBLES, ...POINT_TROUBLES }
-export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE, ZONES]
+/** The cluster begins with one member, and growth.ts chooses the faults. */
+const GROWTH = 'growth'
+export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE, ZONES, GROWTH]
 
 const FAULT_PHASE_MS = 30_000
 const HELD_MS = 8000
-/**
- * A member call gives up after 120 s, a failed removal keeps its mark for 60 s, and repair tries
- * again after at most 30 s.
- */
-const HEAL_MS_MAX = 300_000
 
 export interface ObjectResult {
   readonly failure: SimFailure | null
@@ -92,7 +87,7 @@ export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<Obj
           tell,
           hasFailed: () => failure !== null,
         },
-        troubles.includes(ZONES),
+        { hasZones: troubles.includes(ZONES), isAlone: troubles.includes(GROWTH) },
       ),
       troubles,
       faultPhaseMs,
@@ -112,7 +107,8 @@ async function live(site: Site, troubles: readonly string[], faultPhaseMs: numbe
   await site.expect('founding', 60_000, () => unready(site))
   workload.createBucket()
   await site.expect('requests', 10_000, () => site.unfinished)
-  await faultPhase(site, workload, { troubles, faultPhaseMs })
+  if (troubles.includes(GROWTH)) await growAndShrink(site, workload)
+  else await faultPhase(site, workload, { troubles, faultPhaseMs })
   await recoveryPhase(site, workload)
   if (troubles.includes(RESTORE)) {
     await restoreOlderBackup(site, workload)
@@ -137,71 +133,6 @@ function drawTroubles(dice: Dice): string[] {
   const some = dice.shuffle(Object.keys(TROUBLES)).slice(0, dice.between(2, 7))
   if (dice.below(2) === 0) some.push(ZONES)
   if (dice.below(3) === 0) some.push(...Object.keys(POINT_TROUBLES))
+  if (dice.below(8) === 0) return [GROWTH]
   return dice.below(3) === 0 ? [...some, RESTORE] : some
-}
-
-async function faultPhase(
-  site: Site,
-  workload: Workload,
-  {
-    troubles,
-    faultPhaseMs,
-  }: { readonly troubles: readonly string[]; readonly faultPhaseMs: number },
-): Promise<void> {
-  const { dice, tell, count, timeline } = site.world
-  const kinds = dice.shuffle(Object.entries(TROUBLES).filter(([name]) => troubles.includes(name)))
-  let running = 0
-  workload.hasFaults = true
-  const endMs = timeline.nowMs + faultPhaseMs
-  // Each kind comes once, and then chance decides.
-  for (let at = 0; at < kinds.length || (kinds.length > 0 && timeline.nowMs < endMs); at++) {
-    await serve(site, workload, dice.between(500, 6000))
-    const [[name, trouble], victim] = [kinds[at] ?? dice.pick(kinds), dice.pick(site.servers)]
-    tell(() => `TROUBLE ${name}, ${victim.name}`)
-    count(`trouble: ${name}`)
-    running++
-    site.director.after(0, async () => {
-      await trouble(site, victim)
-      running--
-    })
-  }
-  await serve(site, workload, 4000)
-  await site.expect('troubles', HEAL_MS_MAX, () =>
-    running === 0 ? null : 'a trouble does not end',
-  )
-  tell(() => 'RECOVERY')
-  start(site, site.servers)
-  await site.expect('requests', HEAL_MS_MAX, () => site.unfinished)
-  workload.hasFaults = false
-}
-
-async function recoveryPhase(site: Site, workload: Workload): Promise<void> {
-  await site.expect(
-    'healing',
-    HEAL_MS_MAX,
-    () => unready(site) ?? site.unfinished ?? site.oracle.unsettled ?? unspread(site),
-  )
-  workload.readAll()
-  await site.expect('requests', 30_000, () => site.unfinished)
-  site.world.count('healed')
-}
-
-async function serve(site: Site, workload: Workload, ms: number): Promise<void> {
-  const { dice, timeline } = site.world
-  for (const endMs = timeline.nowMs + ms; timeline.nowMs < endMs; ) {
-    for (let left = dice.between(1, 3); left > 0; left--) workload.startAny()
-    await site.wait(dice.between(1, 800))
-  }
-}
-
-/** Returns why the machines are not one cluster with all its links, or null. */
-function unready({ servers, oracle }: Site): string | null {
-  for (const { name, node } of servers) {
-    const members = node?.host.view().members ?? []
-    if (!node?.process.runtime?.readiness().ready || oracle.idOf(name) === 0)
-      return `${name} is not ready`
-    if (members.filter(({ isReachable }) => isReachable).length !== servers.length)
-      return `${name} lacks a link`
-  }
-  return null
 }

@@ -31,6 +31,8 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 1, troubles: ['restore points', 'backups', 'flipped bits'] },
   { seed: 2, troubles: ['restore points', 'backups', 'kill of the leader', 'removal', 'restore'] },
   { seed: 3, troubles: ['restore points', 'backups', 'wrong clocks', 'full disk'] },
+  { seed: 1, troubles: ['growth'] },
+  { seed: 2, troubles: ['growth'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length
@@ -91,6 +93,9 @@ if (IS_WHOLE) {
         'a failed disk is reported',
         'a replaced disk is accepted',
         'a member is drained',
+        'a laptop joins with --away',
+        'a laptop is marked later',
+        'a cluster has grown and shrunk',
         'a deleted object is revived',
         'a backup has held its chunks',
         'an upload has reached two zones',

@@ -40,7 +40,9 @@ export class Oracle {
   /** It is true from a restore until the operator agrees. */
   isHeld = false
   #index = 0
-  #fewestMembers = ALL
+  voters: readonly number[] = []
+  /** While one member votes, an upload may have one copy. */
+  fewestVoters = ALL
   /**
    * The fewest failures of voters that the keys would have survived; 0 once a disk was full or
    * failed.
@@ -86,8 +88,11 @@ export class Oracle {
     this.#index = replica.raft.log.appliedIndex
     this.catalog = replica.keyHistory?.catalog ?? null
     this.members = replica.committed.configuration.members
-    this.#fewestMembers = Math.min(this.#fewestMembers, this.members.length)
     const { voters } = replica.committed.configuration
+    this.voters = voters
+    this.fewestVoters = Math.min(this.fewestVoters, voters.length)
+    if (this.members.some((one) => one.isOftenAway && voters.includes(one.memberId)))
+      wrong('away', 'a member that is often away has a vote')
     const tolerated =
       this.catalog?.store?.full.length ||
       this.members.some(({ memberId }) => this.catalog?.member(memberId).fault)
@@ -140,7 +145,7 @@ export class Oracle {
       const { name, path, version, holders } = chunk
       if (![...this.disks.values()].some((disk) => disk.hasGood(path)))
         wrong('last-copy', `no member has a good copy of ${name}, whose holders are ${holders}`)
-      if (version === 0 && holders.length < Math.min(2, this.#fewestMembers))
+      if (version === 0 && holders.length < Math.min(2, this.fewestVoters))
         wrong('majority', `${name} was committed with the holders ${holders}`)
       if (version === 0 && chunk.isOfApp && holders.length <= this.#fewestTolerated)
         wrong('majority', `${name} of an app was committed with the holders ${holders}`)
@@ -167,12 +172,18 @@ export class Oracle {
     const marked = members.find(({ memberId }) => [...away, ...full, ...leaving].includes(memberId))
     if (marked !== undefined) return `${marked.name} has a mark in ${JSON.stringify(catalog.store)}`
     const used = usedChunks(catalog)
+    const steady = members.flatMap(({ name, isOftenAway }) => (isOftenAway ? [] : name))
     for (const chunk of chunks) {
       const holders = this.holdersOf(chunk)
       const blob = blobOf(chunk.name)
       const isOfPoint = catalog.point(blob) || (catalog.kept(blob) && catalog.points().length > 0)
       if (!used.delete(chunk.name) && !isOfPoint) return `no object uses ${chunk.name}`
-      if (holders.length !== Math.min(3, members.length)) return `${chunk.name} is on ${holders}`
+      const counted = steady.length < 3 ? holders.filter((one) => steady.includes(one)) : holders
+      if (
+        counted.length !== Math.min(3, steady.length) ||
+        counted.some((one) => !steady.includes(one))
+      )
+        return `${chunk.name} is on ${holders}`
       const bad = holders.find((name) => !this.disks.get(name)?.hasGood(chunk.path))
       if (bad !== undefined) return `${bad} has no good copy of ${chunk.name}`
     }

@@ -42,7 +42,7 @@ export class Site {
   /** The letter at each machine's index is its zone. */
   readonly #zones: string
 
-  constructor(world: BusyWorld, hasZones: boolean) {
+  constructor(world: BusyWorld, { hasZones, isAlone }: { hasZones: boolean; isAlone: boolean }) {
     const { timeline, dice, count } = world
     this.world = world
     this.director = new App('director', { clockPpm: 1_000_000, sleeps: false }, world)
@@ -60,7 +60,7 @@ export class Site {
       scrubIntervalMs: dice.pick([20_000, 40_000]),
     }
     this.#zones = hasZones ? dice.pick(['aabab', 'abbaa', 'aaabb', 'abcab', 'abaaa']) : ''
-    this.#founders = dice.pick([3, 3, 4, 5])
+    this.#founders = isAlone ? 1 : dice.pick([3, 3, 4, 5])
     while (this.#all.length < this.#founders) this.add()
   }
 
@@ -87,7 +87,7 @@ export class Site {
   }
 
   /** Starts a new machine, which the autopilot admits. */
-  add(): void {
+  add({ away = false } = {}): Server {
     const { timeline, dice } = this.world
     const index = this.#all.length
     const name = `n${index + 1}`
@@ -100,7 +100,7 @@ export class Site {
         clockPpm: dice.between(999_000, 1_001_000),
       },
       // The autopilot removes nobody, because its removals do not check for last copies.
-      autopilot: { maxVoters: 5, replaceAfterMs: 3_600_000, admit: 'auto' },
+      autopilot: { maxVoters: 5, replaceAfterMs: 3_600_000, admit: 'auto', away },
       limits: { snapshotEntries: 100, snapshotLogShare: 0, snapshotTailEntries: 20 },
       makeStateMachine: () => new KvMachine(),
     })
@@ -123,6 +123,7 @@ export class Site {
       isDoomed: false,
     })
     machine.start()
+    return this.#all[index] as Server
   }
 
   kill({ machine, disk }: Server, how: 'killed' | 'powerCut'): void {

@@ -2,7 +2,7 @@
  * The faults of a cluster that stores objects. They run in the director, overlap freely, and end by
  * themselves. None destroys the last copy of a chunk.
  */
-import { encodeChangeRequest } from '../../../node/members/change-request.ts'
+import { type ChangeRequest, encodeChangeRequest } from '../../../node/members/change-request.ts'
 import type { NewBlob } from '../../../objects/catalog/changes.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import { removeSafely } from '../../../objects/upkeep/removal.ts'
@@ -264,7 +264,7 @@ function damage({ world }: Site, { name, disk }: Server, path: string): void {
 }
 
 /** Asks for the removal of each victim at another node, as `members remove` does. */
-function remove(site: Site, victims: readonly Server[]): void {
+export function remove(site: Site, victims: readonly Server[]): void {
   const { oracle, world, servers, nodes } = site
   // A removal trusts the catalog, so it may take the last good copy of a chunk whose damage nobody
   // has noticed yet.
@@ -282,9 +282,10 @@ function remove(site: Site, victims: readonly Server[]): void {
     const change = async (): Promise<void> => {
       await pause(world.dice.magnitude(1, 2000))
       // The leader refuses a change of members while another is under way.
-      await requestRemoval(node, member).catch(async () => {
+      const request = { verb: 'remove', id: `${member}` } as const
+      await requestChange(node, request).catch(async () => {
         await pause(2000)
-        await requestRemoval(node, member)
+        await requestChange(node, request)
       })
     }
     node.launch('removal', () =>
@@ -298,8 +299,8 @@ function remove(site: Site, victims: readonly Server[]): void {
   }
 }
 
-function requestRemoval({ process, app }: ObjectNode, member: number): Promise<void> {
-  const body = encodeChangeRequest({ verb: 'remove', id: `${member}` })
+export function requestChange({ process, app }: ObjectNode, request: ChangeRequest): Promise<void> {
+  const body = encodeChangeRequest(request)
   return new Promise((resolve, reject) => {
     process.request({ type: 'change', body, timeoutMs: 5000 }, (answer) =>
       app.run(() => (answer.ok ? resolve() : reject(answer.error))),

@@ -35,6 +35,8 @@ type Request = (node: ObjectNode, key: string) => Promise<unknown>
 export class Workload {
   /** Whether requests may fail. */
   hasFaults = false
+  /** The machine whose requests may fail in any case. */
+  excused: string | null = null
   readonly #site: Site
   readonly #dice: Dice
   readonly #history: Operation[] = []
@@ -93,7 +95,8 @@ export class Workload {
     const { nodes, world } = this.#site
     if (nodes.length === 0) return
     const node = this.#dice.pick(nodes)
-    const mayFail = this.hasFaults
+    // A copy fails whenever another request replaces its source.
+    const mayFail = this.hasFaults || what === 'copy' || node.name === this.excused
     const failed = (error: unknown): void => {
       if (!(error instanceof ObjectError)) return world.failed(error)
       world.tell(() => `${node.name}: a ${what} fails: ${error.message}`)

@@ -7,6 +7,7 @@
  *   x  its disk is lost         --~ the same, but another member still reaches it
  *   +  heard only just          <   has not caught up           ?   nothing is known of it
  *   =N has the key of member N  #N  has the storageId of N      !   was removed
+ *   @  is marked as often away  &   runs with --away
  */
 import type {
   Advice,
@@ -29,6 +30,7 @@ export const SETTINGS: AutopilotSettings = {
 
 export interface More {
   readonly settings?: Partial<AutopilotSettings>
+  readonly featureLevel?: number
   readonly busy?: boolean
   /** The old voters of a joint configuration. */
   readonly outgoing?: string
@@ -44,7 +46,7 @@ interface Token {
 function tokens(text: string | undefined): Token[] {
   return (text ?? '').split(' ').flatMap((word) => {
     if (word === '') return []
-    const found = /^(\d+|[a-z])([*\-~x+<?!]*)(?:=(\d+))?(?:#(\d+))?$/.exec(word)
+    const found = /^(\d+|[a-z])([*\-~x+<?!@&]*)(?:=(\d+))?(?:#(\d+))?$/.exec(word)
     if (found === null) throw new Error(`${word} is no member`)
     const [, name = '', marks = '', keyOf = name, storageOf = name] = found
     return [{ name, marks, keyOf, storageOf }]
@@ -94,12 +96,17 @@ export function situation(text: string, more: More = {}): AutopilotInput {
     record: {
       clusterId: 'c'.repeat(32),
       foundingSet: [],
+      featureLevel: more.featureLevel ?? 5,
       settings: {},
       configuration: {
         voters: ids(voters),
         votersOutgoing: (more.outgoing ?? '').split(' ').filter(Boolean).map(Number),
         learners: ids(learners),
-        members: all.map((one) => ({ memberId: Number(one.name), ...pairOf(one) })),
+        members: all.map((one) => ({
+          memberId: Number(one.name),
+          ...pairOf(one),
+          ...(one.marks.includes('@') && { isOftenAway: true }),
+        })),
         nextMemberId: Math.max(...ids(all)) + 1,
       },
       removed: gone.map(({ storageOf }) => storageIdOf(storageOf)),
@@ -108,13 +115,14 @@ export function situation(text: string, more: More = {}): AutopilotInput {
     busy: more.busy ?? false,
     sights: all.filter((one) => one !== self).flatMap((one) => sightOf(one, settings)),
     applicants,
+    askingAway: ids(all.filter(({ marks }) => marks.includes('&'))),
     settings,
   }
 }
 
 /**
  * `+a` added, `^4` promoted, `v4` demoted, `-4` removed, `4>2` instead of 2, which stays as a
- * learner, `4>>2` which goes.
+ * learner, `4>>2` which goes, `@4` marked as often away.
  */
 export function shown({ decision }: Pick<Advice, 'decision'>): string {
   return (decision?.changes ?? []).map(shownChange).join(' ')
@@ -124,6 +132,8 @@ function shownChange(change: ConfChange): string {
   switch (change.type) {
     case 'add':
       return `+${change.member.name}`
+    case 'away':
+      return `@${change.memberId}`
     case 'promote':
       return `^${change.memberId}`
     case 'demote':

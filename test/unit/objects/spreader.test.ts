@@ -41,13 +41,14 @@ function cluster(
   down: number[] = [],
   host = new FakeHost(),
   zones = '',
+  voters = RANKING,
 ): (marks?: Partial<StoreRecord>, isOfApp?: boolean, zonesMin?: number) => Attempt {
   const members = RANKING.slice(0, size)
     .sort()
     .map((memberId) => ({
       memberId,
       zone: zones[RANKING.indexOf(memberId)] ?? '',
-      isVoter: true,
+      isVoter: voters.includes(memberId),
       isReachable: !down.includes(memberId),
     }))
   host.cluster = { self: n1, isLeader: false, members }
@@ -92,6 +93,40 @@ test('the next member replaces one that fails, and a late copy joins the holders
   assert.equal([attempt.spread?.holders, attempt.isSettled], [[n1, n4], false])
   await attempt.end(n3)
   assert.equal([attempt.spread?.holders, attempt.isSettled], [[n1, n4, n3], true])
+})
+
+test("with one voter its copy is enough, and the stand-by's is not", async () => {
+  const start = cluster(2, [], new FakeHost(), 'ab', [n1])
+  const [alone, without, zoned] = [start(), start(), start({}, false, 2)]
+  for (const attempt of [alone, zoned]) {
+    await attempt.end(n1)
+    assert.is(attempt.spread, null)
+    await attempt.end(n2, 'EIO')
+  }
+  await without.end(n2)
+  await without.end(n1, 'EIO')
+  assert.equal(
+    [alone.spread?.holders, without.error?.code, zoned.error?.code],
+    [[n1], 'ServiceUnavailable', 'ServiceUnavailable'],
+  )
+})
+
+test('a hung stand-by delays one chunk, gets a bounded number, and is awaited again later', async () => {
+  const host = new FakeHost()
+  const start = cluster(2, [], host, '', [n1])
+  const late = []
+  for (let at = 0; at < 12; at++) {
+    const attempt = start({}, true)
+    await attempt.end(n1)
+    if (at === 0) await host.run(1001)
+    assert.equal(attempt.spread?.holders, [n1])
+    if (attempt.writing.length > 0) late.push(attempt)
+  }
+  assert.is(late.length, 8)
+  for (const attempt of late) await attempt.end(n2)
+  const attempt = start()
+  await attempt.end(n1)
+  assert.is(attempt.spread, null)
 })
 
 test('a copy that fails after the majority is left to repair', async () => {

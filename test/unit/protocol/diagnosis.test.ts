@@ -8,6 +8,7 @@ import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
 import type { ShellClient, View } from '../../../cli/output/types.ts'
 import { diagnose } from '../../../diagnosis/diagnosis.ts'
 import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
+import { isSender } from '../../../node/alerts/ledger.ts'
 import { Meter } from '../../../node/metrics/meter.ts'
 import { reportMetrics } from '../../../node/metrics/report.ts'
 import type {
@@ -56,6 +57,12 @@ const behind = (memberId: number): Member => ({
 })
 const DOWN: Member = { link: 'down' }
 const N3_GONE = { n1: lacks(3), n2: lacks(3, 'refused'), n3: DOWN }
+const LAPTOP: Member = { ...DOWN, role: 'learner', isOftenAway: true }
+const ONE_VOTER: Situation = {
+  n1: { role: 'learner' },
+  leaderId: 2,
+  quorum: { needed: 1, alive: 1 },
+}
 const ALONE = { n1: DOWN, n3: DOWN, leaderId: null }
 const OUTSIDE = { memberId: null, leaderId: null, members: [], reports: [] }
 const UNFOUNDED = { ...OUTSIDE, clusterId: null, founding: { have: 2, need: 3, missing: ['n3'] } }
@@ -193,7 +200,16 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'not admitted': [OUTSIDE, 'waiting - awaits-admission(n2)'],
   'one voter':
     [{ n1: { role: 'learner' }, n3: { role: 'learner' }, leaderId: 2, quorum: { needed: 1, alive: 1 } },
-    'healthy 1 single-voter()', 'invite'],
+    'healthy 1 single-voter()', 'max-voters=3'],
+  'one voter, a stand-by and a laptop': [{ ...ONE_VOTER, n3: LAPTOP }, 'healthy 1 single-voter()', 'invite'],
+  'a laptop is away with a full disk': [{ n4: LAPTOP, ...stores({}, [4], [1, 2, 3, 4]) }, 'healthy 3'],
+  'a laptop reaches only some': [{ n1: lacks(4), n4: { isOftenAway: true, ...lacks(1), ...raises('unreachable') } }, 'healthy 3'],
+  'a member may be a laptop': [{ ...N3_GONE, featureLevel: 5 }, 'degraded 2 member-down(n3)', 'members away n3'],
+  'one of two members with files is down':
+    [{ ...N3_GONE, ...stores({ copiesWanted: 2 }, [], [1, 3]) }, 'degraded 2 uploads-blocked(n3) member-down(n3)'],
+  'the stand-by of the only voter is down':
+    [{ ...ONE_VOTER, n1: { role: 'learner', ...DOWN }, n3: LAPTOP, ...stores({ copiesWanted: 2, soleHolders: [2] }) },
+    'degraded 1 member-down(n1) single-voter()'],
   'a failed backup':
     [{ backup: { ...BACKUP, failure: 'no room' } }, 'degraded 3 backup-failed()', 'raft-p2p backup schedule'],
   'a schedule from before a restore':
@@ -278,6 +294,12 @@ diagnosis('status --json and the metrics have each finding, and the metrics have
     )
     assert.equal(text.match(/^raft_p2p_finding.*/gm) ?? [], [...new Set(series)])
   }
+})
+
+diagnosis('without a leader, a member that is often away leaves the alerts to the others', () => {
+  const sends = (one: Situation) => isSender(statusOf({ ...ALONE, reports: [], ...one }))
+  const away = { isOftenAway: true }
+  assert.equal([{}, { n2: away }, { n1: {} }, { n1: away }].map(sends), [true, false, false, true])
 })
 
 diagnosis('says what the next failure does', () => {

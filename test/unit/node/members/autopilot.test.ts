@@ -37,6 +37,25 @@ function check(rows: readonly Row[]): void {
   }
 }
 
+autopilot('a member that is often away gets no vote, and passes its own on', () => {
+  check([
+    ['1* | 2 3@', '', ''],
+    ['1* 2 | 3@', '', ''],
+    ['1* 2 3-- | 4@', '', ''],
+    ['1* | 2 3@ 4', '^2 ^4', 'may vote'],
+    ['1* | 2 3&', '@3', '--away'],
+    ['1* | 2 3&', '', '', { featureLevel: 4 }],
+    ['1* 2 3& | 4', '4>3 @3', '--away'],
+    ['1* 2 3&', 'v3 v2 @3', '--away'],
+    ['1- 2 3*&', 'v3 v1 @3', '--away'],
+    ['1*& 2& 3', 'v1 v2 @1', '--away'],
+    ['1* 2 3 4 5&', 'v5 @5', '--away'],
+    ['1*&', '', ''],
+    ['1*& | 2<', '', ''],
+    ['1*& | 2', '2>1 @1', '--away'],
+  ])
+})
+
 autopilot('a vote moves to a zone with at least two fewer', () => {
   for (const [text, zones, changes] of [
     ['1* 2 3 | 4', 'aaab', '4>3'],

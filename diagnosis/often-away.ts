@@ -1,0 +1,31 @@
+/** Members that are marked as often away. Their absence is no fault. */
+import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
+import { type Finding, idOf, step } from './finding.ts'
+import { linkFindings } from './links.ts'
+
+const AWAY_LEVEL = 5
+
+/** Whether the member should have a link to this node, and has none. */
+export function isMissed({ link, isOftenAway }: MemberStatus): boolean {
+  return link === 'down' && !isOftenAway
+}
+
+export function roleText({ isLeader, role, isOftenAway }: MemberStatus): string {
+  if (isLeader) return 'leader'
+  return role === 'voter' ? role : isOftenAway ? 'away' : 'stand-by'
+}
+
+/** Returns the findings about the links of the other members, and offers the mark for those. */
+export function steadyLinkFindings(status: NodeStatus): Finding[] {
+  const members = status.members.filter(({ isOftenAway, link }) => !isOftenAway || link === 'self')
+  const mayMark = status.leaderId !== null && status.featureLevel >= AWAY_LEVEL
+  return linkFindings({ ...status, members }).map((found) => {
+    const member = members.find((one) => isMissed(one) && one.name === found.members[0])
+    if (found.kind !== 'member-down' || !mayMark || member === undefined) return found
+    const marking = step(
+      `If ${member.name} is often off, as a laptop is, let the cluster do without it`,
+      `raft-p2p members away ${idOf(status, member)}`,
+    )
+    return { ...found, steps: [...found.steps, marking] }
+  })
+}

@@ -1,0 +1,106 @@
+/** What the loss of a machine would cost at the cluster's size, and the next step against that. */
+import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
+import { ADD_VOTER } from './alarms.ts'
+import {
+  durationText,
+  type Finding,
+  finding,
+  listed,
+  type Step,
+  sizeText,
+  step,
+} from './finding.ts'
+import { neededForUploads, objectsOf } from './objects.ts'
+
+export interface Outlook {
+  /**
+   * What it costs if a machine is destroyed, in whole sentences. It is null while this node is no
+   * member, or knows no leader.
+   */
+  readonly loss: string | null
+  /**
+   * What protects the cluster most: a backup, a further machine, or alerts. Null if all is done.
+   */
+  readonly nextStep: Step | null
+}
+
+export function outlookOf(status: NodeStatus, toleratedFailures: number): Outlook {
+  if (status.memberId === null || status.leaderId === null) return { loss: null, nextStep: null }
+  return {
+    loss: lossText(status, toleratedFailures),
+    nextStep: status.isDrill ? null : nextStep(status),
+  }
+}
+
+function steadyOf({ members }: NodeStatus): MemberStatus[] {
+  return members.filter(({ isOftenAway }) => !isOftenAway)
+}
+
+function lossText(status: NodeStatus, toleratedFailures: number): string {
+  const steady = steadyOf(status)
+  const voters = steady.filter(({ role }) => role === 'voter')
+  const { oneCopyBytes = 0, chunks = 0, fewestCopies = 0 } = objectsOf(status) ?? {}
+  const files =
+    chunks === 0 || fewestCopies > 1
+      ? []
+      : [`${oneCopyBytes > 0 ? `${sizeText(oneCopyBytes)} of ` : ''}files with one copy`]
+  const ofAll = `If all are lost, ${totalLoss(status)}.`
+  if (steady.length === 1) return `If ${voters[0]?.name} is lost, ${totalLoss(status)}.`
+  if (voters.length === 1) {
+    const standBys = steady.filter(({ role }) => role === 'learner')
+    const heir = standBys.find(({ link }) => link !== 'down') ?? standBys[0]
+    const writes =
+      heir?.link === 'down'
+        ? `all writes since ${heir.name} went out of reach`
+        : `the last writes that ${heir?.name} has not received`
+    return `If ${voters[0]?.name} is lost, the cluster stops until you recover it on ${heir?.name}, without ${listed([writes, ...files])}. ${ofAll}`
+  }
+  const data = files.length > 0 ? `${files[0]} can be lost` : 'no data is lost'
+  if (toleratedFailures === 0) {
+    const which =
+      voters.length === 2 ? voters.map(({ name }) => name).join(' or ') : 'one more voter'
+    const until = voters.length === 2 ? 'you recover it on the other' : 'a majority is back'
+    return `If ${which} is lost, the cluster stops until ${until}, and ${data}. ${ofAll}`
+  }
+  const needed = neededForUploads(status)
+  const uploads = needed.length > 0 ? ` Uploads need ${listed(needed)}.` : ''
+  return `If one member is lost, the cluster goes on, and ${data}.${uploads} ${ofAll}`
+}
+
+function totalLoss({ backup }: NodeStatus): string {
+  const ages = [backup?.ageMs ?? [], ...(backup?.others ?? []).map(({ ageMs }) => ageMs)].flat()
+  if (ages.length === 0) return 'all data is gone: there is no backup'
+  const places = [
+    backup?.target ?? [],
+    ...(backup?.others ?? []).map(({ target }) => target),
+  ].flat()
+  const isInFolders = places.length > 0 && places.every((one) => one.startsWith('/'))
+  const condition = isInFolders ? ', provided that its folder survives' : ''
+  return `the backup of ${durationText(Math.min(...ages))} ago is left${condition}`
+}
+
+function nextStep(status: NodeStatus): Step | null {
+  if (status.backup?.cron === undefined)
+    return step(
+      'Back up daily, to a folder of another disk or to the URL of an S3 bucket',
+      'raft-p2p backup schedule <target> --key-file backup.key',
+    )
+  const { length } = steadyOf(status)
+  if (length === 1)
+    return step('Add a second machine, which keeps a copy of everything', 'raft-p2p invite')
+  if (length === 2) return step('Add a third machine, so that any one may fail', 'raft-p2p invite')
+  if (status.alerts !== undefined) return null
+  return step('Get a message when something fails', 'raft-p2p alerts set <url>')
+}
+
+export function singleVoterFindings(status: NodeStatus): Finding[] {
+  const steady = steadyOf(status)
+  if (steady.filter(({ role }) => role === 'voter').length !== 1) return []
+  const problem = 'One machine has the only vote. Three machines survive the loss of one.'
+  const promoting = [
+    step('Two stand-bys get votes as soon as both run and have caught up'),
+    step('If you have set max-voters below 3', 'raft-p2p config set max-voters=3'),
+  ]
+  const steps = status.isDrill ? [] : steady.length < 3 ? ADD_VOTER : promoting
+  return [finding('single-voter', { problem, steps })]
+}

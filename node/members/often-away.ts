@@ -1,0 +1,30 @@
+/**
+ * Plans the change that marks a member as often away, as a laptop is. Such a member never votes, so
+ * the same entry passes its vote on. An operator's request and the autopilot share this plan. Pure.
+ */
+import type { ConfChange } from '../raft/change.ts'
+import type { Member } from '../raft/types.ts'
+
+/**
+ * `heir` is a learner that can vote at once. Returns null if the member has the only vote, and
+ * there is no heir.
+ */
+export function awayChanges(
+  { memberId }: Member,
+  voters: readonly Member[],
+  heir: Member | undefined,
+  isAlive: (member: Member) => boolean,
+): ConfChange[] | null {
+  const marking: ConfChange = { type: 'away', memberId, isOftenAway: true }
+  const rest = voters.filter((one) => one.memberId !== memberId)
+  if (rest.length === voters.length) return [marking]
+  if (heir !== undefined)
+    return [{ type: 'replace', memberId, with: heir.memberId, keep: true }, marking]
+  if (rest.length === 0) return null
+  // Two voters stop when either fails. So the older one alone votes, as it would if the member had
+  // never joined.
+  const kept = rest.find(isAlive) ?? rest[0]
+  const surplus = rest.length === 2 ? rest.filter((one) => one !== kept) : []
+  const demoted = [memberId, ...surplus.map((one) => one.memberId)]
+  return [...demoted.map((id) => ({ type: 'demote', memberId: id }) as const), marking]
+}

@@ -37,6 +37,8 @@ const SIMPLE: Readonly<Record<string, number>> = {
 export class LineReader {
   readonly #line: string
   #at = 0
+  /** What `rest` has returned. */
+  takenRest = ''
 
   constructor(line: string) {
     this.#line = line
@@ -60,9 +62,9 @@ export class LineReader {
 
   /** Takes the rest of the line as it stands. */
   rest(): string {
-    const rest = this.#line.slice(this.#at)
+    this.takenRest = this.#line.slice(this.#at)
     this.#at = this.#line.length
-    return rest
+    return this.takenRest
   }
 
   /** Returns the words that are left. Throws UsageError for more than WORDS_MAX. */

@@ -79,7 +79,13 @@ export async function loadLineReaders(): Promise<LineReaders> {
 export type Found =
   | { readonly type: 'nothing'; readonly remark?: never }
   | { readonly type: 'leave'; readonly remark?: string }
-  | { readonly type: 'run'; readonly run: Work; readonly remark?: string }
+  | {
+      readonly type: 'run'
+      readonly run: Work
+      readonly remark?: string
+      /** The rest of the line, if the command takes that as it stands. */
+      readonly value?: string
+    }
 
 /**
  * Parses one line without running it. Throws UsageError for an unknown command or invalid
@@ -114,7 +120,8 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
   try {
     const run = read(line, dotCommands)
     const remark = command.usage.includes(' value...') ? remarkOnValue(command, text) : null
-    return { type: 'run', run, ...(remark && { remark }) }
+    const value = command.entry?.actions ? '' : line.takenRest
+    return { type: 'run', run, value, ...(remark && { remark }) }
   } catch (error) {
     if (!(error instanceof UsageError) || error.hint !== null) throw error
     throw new UsageError(error.message, `Usage: ${command.usage}`)

@@ -8,6 +8,7 @@ import type { ShellOptions } from '../output/types.ts'
 import { complete } from './completion.ts'
 import { execute, type Session } from './execute.ts'
 import { HISTORY_LINES_MAX, History } from './history.ts'
+import { type Entered, LongValues } from './long-values.ts'
 
 /**
  * How often the prompt polls the client's cached leader. A poll sends a request only if the
@@ -15,6 +16,7 @@ import { HISTORY_LINES_MAX, History } from './history.ts'
  */
 const PROMPT_POLL_MS = 200
 const STATUS_TIMEOUT_MS = 1000
+const GOES_ON = 'The value goes on until it is closed. An empty line ends it, and Ctrl-C drops it.'
 
 /** Resolves when the user leaves. */
 export function runInteractive(session: Session, options: ShellOptions): Promise<number> {
@@ -30,7 +32,13 @@ class InteractiveShell {
   readonly #readline: Interface
   readonly #history: History
   /** Lines that were typed or pasted while a command ran. */
-  readonly #typedAhead: string[] = []
+  readonly #typedAhead: Entered[] = []
+  readonly #values: LongValues
+  /** Whether the input that readline is reading came as more than one key. */
+  #isPasted = false
+  readonly #noteInput = (chunk: string | Uint8Array): void => {
+    this.#isPasted = chunk.length > '\r\n'.length
+  }
   /** Cancels the command that runs; null while none does. */
   #running: AbortController | null = null
   /** Receives the answer to the pending confirmation, or is null if there is none. */
@@ -47,6 +55,7 @@ class InteractiveShell {
     this.#options = options
     this.#left = left
     this.#history = new History(options.historyFile)
+    this.#values = new LongValues(session)
     this.#readline = createInterface({
       input: options.input,
       output: options.output,
@@ -54,12 +63,14 @@ class InteractiveShell {
       history: this.#history.newestFirst,
       historySize: HISTORY_LINES_MAX,
       completer: (line: string, done: (error: null, result: [string[], string]) => void) => {
+        if (this.#values.isOpen) return done(null, [['\t'], ''])
         void complete(line, session).then(({ hits, partial }) => done(null, [[...hits], partial]))
       },
     })
   }
 
   start(): void {
+    this.#options.input.prependListener('data', this.#noteInput)
     this.#readline.on('line', (line) => this.#entered(line))
     this.#readline.on('SIGINT', () => this.#interrupted())
     this.#readline.on('close', () => this.#leave())
@@ -98,8 +109,12 @@ class InteractiveShell {
   #entered(line: string): void {
     if (this.#closed) return
     if (this.#answer !== null) return this.#answered(line.trim() === 'yes')
-    this.#history.add(line)
-    this.#typedAhead.push(line)
+    const wasOpen = this.#values.isOpen
+    for (const entered of this.#values.add(line, this.#isPasted)) {
+      if (!entered.text.includes('\n')) this.#history.add(entered.text)
+      this.#typedAhead.push(entered)
+    }
+    if (!wasOpen && this.#values.isOpen) this.#session.view.remark(GOES_ON)
     if (this.#running === null) void this.#work()
   }
 
@@ -107,7 +122,8 @@ class InteractiveShell {
     for (let line = this.#typedAhead.shift(); line !== undefined; line = this.#typedAhead.shift()) {
       const running = new AbortController()
       this.#running = running
-      const { leave } = await execute(this.#session, line, running.signal)
+      if (line.warning !== undefined) this.#session.view.remark(`warning: ${line.warning}`)
+      const { leave } = await execute(this.#session, line.text, running.signal)
       this.#running = null
       if (this.#closed) return
       if (leave) {
@@ -115,16 +131,20 @@ class InteractiveShell {
         return
       }
     }
+    if (this.#readline.line === '' && !this.#values.isOpen) this.#values.prompted()
     this.#refreshPrompt()
-    this.#readline.prompt()
+    // The cursor stays behind the part of a paste that has come so far.
+    this.#readline.prompt(true)
   }
 
   /**
-   * Handles Ctrl-C. It cancels a running command, or else clears the typed line. On an empty line,
-   * or while cancelling, it leaves the shell.
+   * Handles Ctrl-C. It cancels a running command, or else clears the typed line and value. On an
+   * empty line, or while cancelling, it leaves the shell.
    */
   #interrupted(): void {
     const running = this.#running
+    const wasOpen = this.#values.isOpen
+    this.#values.discard()
     if (running !== null) {
       this.#typedAhead.length = 0
       if (running.signal.aborted) this.#readline.close()
@@ -132,13 +152,14 @@ class InteractiveShell {
       this.#answered(false)
       return
     }
-    if (this.#readline.line === '') {
+    if (this.#readline.line === '' && !wasOpen) {
       this.#readline.close()
       return
     }
     this.#options.output.write('^C\n')
     this.#readline.write(null, { ctrl: true, name: 'e' })
     this.#readline.write(null, { ctrl: true, name: 'u' })
+    this.#refreshPrompt()
     this.#readline.prompt()
   }
 
@@ -149,6 +170,8 @@ class InteractiveShell {
     this.#running?.abort()
     this.#answered(false)
     this.#options.output.write('\n')
+    this.#options.input.off('data', this.#noteInput)
+    if (this.#values.isOpen) this.#session.view.remark('warning: the unfinished value is dropped')
     this.#left(EXIT.ok)
   }
 
@@ -165,6 +188,7 @@ class InteractiveShell {
   }
 
   #promptText(): string {
+    if (this.#values.isOpen) return '... '
     const { client } = this.#session
     const { bold, cyan, yellow, dim } = pc.createColors(this.#options.color)
     const topic = bold(escapeControls(this.#options.topic))

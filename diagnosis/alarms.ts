@@ -12,6 +12,7 @@ import {
   type Step,
   step,
 } from './finding.ts'
+import { flappingAdvice } from './flapping.ts'
 import { DISK_ALARMS } from './hosts.ts'
 import { type AlarmKind, specOf } from './kinds.ts'
 import { isUnlinked, leaderElsewhere } from './links.ts'
@@ -87,6 +88,7 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         steps: [step('Fix the other findings first. Then check each voter', 'raft-p2p doctor')],
       },
     unreachable,
+    'link-flapping': (_, { name, detail }) => flappingAdvice(name, detail),
     clone: copied,
     'refused-copy': (status, { name }) => ({
       problem:
@@ -207,10 +209,17 @@ function copied(status: NodeStatus, { name, detail }: Raised): Advised {
 function unreachable(status: NodeStatus, alarm: Raised): Advised {
   const { name, network } = status
   const others = overdueOf(status)
+  // A report may have cut the text in the middle of a command.
+  if (alarm.name !== name && alarm.detail.includes('`')) {
+    return {
+      problem: alarm.detail.replace(/(relays between them\.).*/, '$1'),
+      steps: [step(`On ${alarm.name}, see the commands for its network`, 'raft-p2p status')],
+    }
+  }
   if (alarm.name !== name || network === undefined || others.length === 0) return {}
   return {
     problem: unreachedProblem({ name, network }, others),
-    steps: reachSteps({ name, network }),
+    steps: reachSteps({ name, network }, others),
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import type { MemberBehind, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, idOf, sizeText, step } from './finding.ts'
+import { hasFlappingLink } from './flapping.ts'
 
 /** Returns the member's backlog as the leader reports it, or undefined when the member keeps up. */
 export function backlogOf(
@@ -32,6 +33,7 @@ export function behindFinding(status: NodeStatus, member: MemberStatus): Finding
     members: [name],
     problem: `${problem} A write that needs its vote waits until then.`,
     steps: [
+      ...(hasFlappingLink(status) ? [step('Fix the flapping link first')] : []),
       step(`Wait until ${name} has caught up, and stop no other voter meanwhile`),
       step(
         `If it stays behind, write less, or let a machine with a faster ${isLineBusy ? 'line' : 'line and disk'} join, and then`,

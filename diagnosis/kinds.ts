@@ -94,6 +94,8 @@ export const KINDS = {
     'The state takes 80% of the room that `max-state` leaves for data.' },
   'link-broken': { severities: ['warning'], meaning:
     'Two members run, and have had no link to each other for four seconds.' },
+  'link-flapping': { severities: ['warning'], alarm: 'member', check: 'links', meaning:
+    'Three times within ten minutes a link has stalled, and a new one worked at once. The usual cause is a path with a smaller MTU.' },
   'member-behind': { severities: ['warning', 'notice'], meaning:
     'A member lacks entries that were committed more than two seconds ago. For a learner it is a notice.' },
   'member-down': { severities: ['warning'], meaning:
@@ -147,7 +149,7 @@ export const KINDS = {
   'unknown-members': { severities: ['warning'], alarm: 'member', meaning:
     'The node has no leader, and hears from peers of its cluster that cannot prove their membership.' },
   unreachable: { severities: ['warning'], alarm: 'cluster', check: 'links', meaning:
-    'No direct, punched or relayed link to a node of the topic works. The text names both nodes and the port to forward.' },
+    'No direct, punched or relayed link to a node of the topic works. The text names both nodes and the port to open.' },
   'uploads-blocked': { severities: ['critical'], meaning:
     'Keys can be written, but too few of the members that store files are in reach for an upload.' },
   version: { severities: ['warning'], alarm: 'cluster', meaning:

@@ -13,6 +13,8 @@ import {
   sizeText,
   step,
 } from './finding.ts'
+import { firewallStep } from './firewall.ts'
+import { hasFlappingLink } from './flapping.ts'
 import { successorsOf } from './lost-disks.ts'
 import { reachSteps, unreachedOf } from './reach.ts'
 
@@ -38,6 +40,9 @@ export function linkFindings(status: NodeStatus): Finding[] {
     const unreached = unreachedOf(status, member)
     // The alarm `unreachable` covers this member, in more detail.
     if (unreached?.isRunning) continue
+    // A flapping link is down for a moment, and its member needs no start.
+    if (hasFlappingLink(status) && !isSettled(missingLink(status, { from: status, to: member })))
+      continue
     const applicant = waiting.get(member)
     if (applicant !== undefined) {
       // A blank node with this member's key, address or name waits for admission. If there is no
@@ -48,7 +53,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     const heir = heirOf(status, member)
     const dial = missingLink(status, { from: status, to: member })?.dial ?? null
     if (heir !== undefined) findings.push(diskLost(status, member, heir))
-    else if (unreached !== undefined) elsewhere.push(member)
+    else if (unreached !== undefined && unreached.lanAddress === undefined) elsewhere.push(member)
     else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
   }
   for (const [dial, members] of byDial) findings.push(outOfReach(status, members, dial))
@@ -184,7 +189,12 @@ function outOfReach(
     `${JOIN} <its usual flags>`,
   )
   if (dial === 'silent') {
+    // A certificate is too large for one small packet, so such a link never comes up to flap.
+    const mtu = step(
+      'If the node answers on its own machine, the path drops large packets: lower the MTU instead',
+    )
     const steps = [
+      ...(gone.some(({ url }) => url?.startsWith('wss:')) ? [mtu] : []),
       step(`On ${names}, find the id of the process`, 'raft-p2p doctor'),
       step('End it; no acknowledged write is lost', 'kill -9 <pid>'),
       start,
@@ -192,7 +202,14 @@ function outOfReach(
     return finding('member-stuck', { members, problem, steps })
   }
   const check = step('If the node runs, check its network there', 'raft-p2p doctor')
-  const steps = [start, ...(dial === 'refused' ? [] : [check]), ...replacement(status, gone)]
+  const { name, network } = status
+  const open =
+    dial !== null && network?.lan?.firewall?.isActive ? [firewallStep(name, network)] : []
+  const steps = [
+    start,
+    ...(dial === 'refused' ? [] : [check, ...open]),
+    ...replacement(status, gone),
+  ]
   return finding('member-down', { members, problem, steps })
 }
 
@@ -204,6 +221,7 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
   const { name, network } = status
   const down = outOfReach(status, gone, null)
   const names = listed(down.members)
+  const others = gone.flatMap((member) => unreachedOf(status, member) ?? [])
   return {
     ...down,
     problem: `${down.problem} Either the node or its internet connection is down, or no carrier passes the NAT between it and ${name}.`,
@@ -212,7 +230,7 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
         `On ${names}, see whether the node runs. If not, it says how to start it`,
         'raft-p2p doctor',
       ),
-      ...(network === undefined ? [] : reachSteps({ name, network })),
+      ...(network === undefined ? [] : reachSteps({ name, network }, others)),
       ...replacement(status, gone),
     ],
   }
@@ -245,9 +263,18 @@ function linkBroken(
         listed(ends.map(({ name, url }) => url ?? name)),
     ),
   ]
-  // This node has learned its outside address from a remote DHT node, so the members may be in
-  // different networks.
-  if (status.network?.outsideAddress != null) {
+  const { name, network, reports = [] } = status
+  const routers = ends.flatMap(({ memberId }) =>
+    reports.filter((report) => report.memberId === memberId).map((report) => report.routerAddress),
+  )
+  const isOwn = ends.some(({ link }) => link === 'self')
+  if (isOwn && network?.lan?.firewall) steps.push(firewallStep(name, network))
+  // The member at the other end of an own broken link sends no report, but the DHT lists it.
+  const isFar = (end: MemberStatus): boolean => {
+    const router = unreachedOf(status, end)?.outsideAddress
+    return router != null && router !== network?.outsideAddress
+  }
+  if (new Set(routers).size > 1 || ends.some(isFar)) {
     const text =
       "If NAT routers are between them, forward a node's TCP port on one of the two, or add one reachable node that relays"
     steps.unshift(step(text))

@@ -9,6 +9,7 @@ import type {
   UnreachedStatus,
 } from '../protocol/status.ts'
 import { JOIN, listed, type Step, step } from './finding.ts'
+import { firewallStep } from './firewall.ts'
 
 const NAMES_SHOWN_MAX = 4
 
@@ -23,8 +24,8 @@ export function linkText(link: Pick<MemberStatus, 'link' | 'carrier' | 'relay'>)
   return link.relay == null ? (link.carrier ?? link.link) : `relayed via ${link.relay}`
 }
 
-export function natText({ name, network: { nat, outsideAddress } }: Speaker): string {
-  const behind = `${name} is behind a NAT router at ${outsideAddress}`
+export function natText({ name, network: { nat, outsideAddress, lan } }: Speaker): string {
+  const behind = `${name} is ${lan?.isContainer ? 'in a container, behind NAT' : 'behind a NAT router'} at ${outsideAddress}`
   switch (nat) {
     case 'open':
       return `no NAT: other machines see ${name} at its own address, ${outsideAddress}`
@@ -49,12 +50,13 @@ export function unreachedProblem(
 ): string {
   const labels = others.slice(0, NAMES_SHOWN_MAX).map((other) => {
     const label = other.name ?? `node ${other.nodeId.slice(0, 8)}`
-    return other.outsideAddress === null ? label : `${label} (behind ${other.outsideAddress})`
+    if (other.lanAddress !== undefined) return `${label} (at ${other.lanAddress})`
+    return other.outsideAddress === null || isNear(network, other)
+      ? label
+      : `${label} (behind ${other.outsideAddress})`
   })
   if (others.length > labels.length) labels.push(`${others.length - labels.length} more`)
-  const cause = [network, ...others].every(({ nat }) => nat === 'random-ports')
-    ? 'the NAT routers at both ends pick random ports, which defeats hole punching'
-    : 'a NAT router or a firewall is in the way'
+  const cause = causeOf(network, others)
   const they = others.length > 1 ? 'they run' : 'it runs'
   const start = `${name} cannot reach ${listed(labels)}`
   return others.every(({ isRunning }) => isRunning)
@@ -62,34 +64,105 @@ export function unreachedProblem(
     : `${start}. If ${they}, ${cause}, and no node relays between them.`
 }
 
+function causeOf(network: NetworkStatus, others: readonly UnreachedStatus[]): string {
+  if (network.lan?.isContainer) return "the container's own network is in the way"
+  if (others.every(({ lanAddress }) => lanAddress !== undefined))
+    return 'a host firewall is in the way'
+  if (others.every((other) => isNear(network, other)))
+    return "a host firewall or a container's network is in the way"
+  return [network, ...others].every(({ nat }) => nat === 'random-ports')
+    ? 'the NAT routers at both ends pick random ports, which defeats hole punching'
+    : 'a NAT router or a firewall is in the way'
+}
+
 /**
- * Returns two remedies: open a port, or add a reachable node. Either is enough, because a node that
- * all can reach relays for the others.
+ * Whether no NAT router lies between the two nodes. Their private addresses say nothing about that,
+ * because most homes have the same ones.
  */
-export function reachSteps({ name, network }: Speaker): Step[] {
-  const { nat, port, localAddress } = network
-  const open =
-    nat === 'open'
-      ? `Let TCP port ${port} through the firewall of ${name}, or forward a node's port on its router`
-      : `Forward TCP port ${port} on the router of ${name} to ${localAddress ?? 'its machine'}`
+function isNear({ nat, outsideAddress }: NetworkStatus, other: UnreachedStatus): boolean {
+  const router = nat === 'open' ? null : outsideAddress
+  return other.lanAddress !== undefined || other.outsideAddress === router
+}
+
+/**
+ * Returns the remedies that let `others` reach the speaker. One reachable node is enough, because
+ * it relays for the rest.
+ */
+export function reachSteps(speaker: Speaker, others: readonly UnreachedStatus[]): Step[] {
+  const { name, network } = speaker
+  const { nat, port, localAddress, lan } = network
+  const near = others.filter((other) => isNear(network, other))
+  if (near.length === others.length) return lanSteps(speaker)
+  const relay = step(
+    'Or add one reachable node, such as a rented server. It relays for the others',
+    JOIN,
+  )
+  if (nat === 'open' || lan?.isContainer) return [...lanSteps(speaker), relay]
+  const open = lan?.firewall?.isActive ? ', and let it through the firewall there' : ''
+  const forward = step(
+    `Forward TCP port ${port} on the router of ${name} to ${localAddress ?? 'its machine'}${open}. ` +
+      'One router is enough, and no node needs a flag or a restart',
+  )
+  return [...(near.length > 0 ? [firewallStep(name, network)] : []), forward, relay]
+}
+
+/** Returns the remedies for nodes with no router between them. */
+export function lanSteps({ name, network }: Speaker): Step[] {
+  const { port, localAddress, lan } = network
+  const scheme = lan?.usesTls ? 'wss' : 'ws'
+  if (lan?.isContainer) {
+    return [
+      step(
+        `${name} runs in a container that other hosts cannot reach. Publish its port (-p ${port}:${port}), and give it the addresses of the hosts`,
+        `${JOIN} <its usual flags> --advertise ${scheme}://<this host>:${port} --peer ${scheme}://<other host>:${port}`,
+      ),
+      step("Or run the container on its host's network (--network host)"),
+    ]
+  }
+  const host = lan && /^[\da-f.:]+$/.test(localAddress ?? '') ? localAddress : '<host>'
+  const url = host?.includes(':')
+    ? `'${scheme}://[${host}]:${port}'`
+    : `${scheme}://${host}:${port}`
   return [
-    step(`${open}. One router is enough, and no node needs a flag or a restart`),
-    step('Or add one reachable node, such as a rented server. It relays for the others', JOIN),
+    firewallStep(name, network),
+    step(
+      `Do the same on the other machines. Give one in a container or another subnet the address of ${name}`,
+      `${JOIN} --peer ${url}`,
+    ),
   ]
+}
+
+/** Returns `lanSteps` as sentences, for a log line. */
+export function lanAdvice(speaker: Speaker): string {
+  return sentencesOf(lanSteps(speaker))
 }
 
 /** Returns the problem and the remedy in one text. */
 export function unreachedText(speaker: Speaker, others: readonly UnreachedStatus[]): string {
-  const remedies = reachSteps(speaker).map(({ text }) => `${text}.`)
-  return [unreachedProblem(speaker, others), ...remedies].join(' ')
+  return `${unreachedProblem(speaker, others)} ${sentencesOf(reachSteps(speaker, others))}`
+}
+
+function sentencesOf(steps: readonly Step[]): string {
+  return steps
+    .map(({ text, command }) =>
+      command === null || command === JOIN ? `${text}.` : `${text}: \`${command}\`.`,
+    )
+    .join(' ')
+}
+
+/** Returns the steps for nodes that may run, although this one has not heard of them. */
+export function unheardSteps({ name, network }: NodeStatus): Step[] {
+  return network?.lan === undefined
+    ? [step('If they run, tell them the address of this one', `${JOIN} --peer ws://<host>:<port>`)]
+    : lanSteps({ name, network })
 }
 
 /** Describes pairs of founders that this node reaches, but that have no link to each other. */
 export function unlinkedText(pairs: readonly (readonly string[])[]): string {
   return (
     `Enough nodes are here, but these cannot connect to each other: ${pairs.map(listed).join('; ')}. ` +
-    "Check firewalls and --advertise. Behind NAT, forward a node's TCP port on one of their " +
-    'routers, or add one reachable node that relays.'
+    'Check firewalls and --advertise, or add one reachable node that relays. ' +
+    'On each of them, `raft-p2p doctor` has the steps for its network.'
   )
 }
 

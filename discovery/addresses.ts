@@ -3,6 +3,7 @@
  * parses and classifies addresses.
  */
 import { createSocket } from 'node:dgram'
+import { readFileSync } from 'node:fs'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 
@@ -18,6 +19,8 @@ export interface OwnAddress {
   readonly interfaceName: string
   readonly address: string
   readonly family: 4 | 6
+  /** The length of its subnet's prefix, if the system tells it. */
+  readonly prefixBits?: number
 }
 
 /** Own addresses that are known to work, because links to other machines use them. */
@@ -36,6 +39,10 @@ export const LOOPBACK = '127.0.0.1'
  */
 const VIRTUAL =
   /^(docker|br-|veth|virbr|vmnet|vboxnet|cni|flannel|lx[cd]br|incusbr|mpqemubr|podman|kube-|cilium_|bridge1\d\d)/
+/** A machine without IPv4 may still have one of these: self-assigned, or of 464XLAT. */
+const MAKESHIFT_IPV4 = /^(169\.254|192\.0\.0)\./
+/** The flags of /proc/net/if_inet6 for a temporary, a duplicate and a deprecated address. */
+const FLEETING = 0x01 | 0x08 | 0x20
 const POLL_MS = 5000
 
 /**
@@ -53,6 +60,57 @@ function knownInterfaces(): ReturnType<typeof networkInterfaces> {
   return interfaces
 }
 
+/** Returns the text of a small file of the system, or '' if it cannot be read. */
+export function systemText(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return ''
+  }
+}
+
+/** Returns the IPv6 addresses that will soon be gone, as far as Linux tells. */
+function fleetingAddresses(): string[] {
+  const rows = systemText('/proc/net/if_inet6').matchAll(/^(\w{32}) \w+ \w+ \w+ (\w+)/gm)
+  return [...rows].flatMap(([, hex = '', flags]) =>
+    Number(`0x${flags}`) & FLEETING ? ipv6Of(hex) : [],
+  )
+}
+
+function ipv6Of(hex: string): string {
+  return bareHost(`ws://[${hex.match(/.{4}/g)?.join(':')}]`)
+}
+
+/** Returns the host of a URL, an IPv6 address without its brackets. */
+export function bareHost(url: string): string {
+  return new URL(url).hostname.replace(/^\[|\]$/g, '')
+}
+
+/**
+ * Returns the network of an own address, such as `192.168.1.0/24`. DHCPv6 gives out single
+ * addresses, whose network is their /64.
+ */
+export function subnetOf({ address, family, prefixBits }: OwnAddress): string {
+  if (family === 4) {
+    const bits = prefixBits ?? 32
+    const maskAt = (at: number): number => 0xff00 >> Math.min(8, Math.max(0, bits - 8 * at))
+    const bytes = address.split('.').map((byte, at) => Number(byte) & maskAt(at))
+    return `${bytes.join('.')}/${bits}`
+  }
+  const bits = prefixBits === undefined || prefixBits === 128 ? 64 : prefixBits
+  const [head = '', tail = ''] = bareHost(`ws://[${address}]`)
+    .split('::')
+    .map((half) => half.replace(/(\w+):?/g, (_, group) => group.padStart(4, '0')))
+  const rest = BigInt(128 - bits)
+  const network = (BigInt(`0x${head.padEnd(32 - tail.length, '0')}${tail}`) >> rest) << rest
+  return `${ipv6Of(network.toString(16).padStart(32, '0'))}/${bits}`
+}
+
+/** Whether Docker or Podman give out this address by default. */
+export function isOfContainerBridge(address: string): boolean {
+  return /^(172\.(1[7-9]|2\d|3[01])\.0|10\.88\.0|10\.89\.\d+)\.\d+$/.test(address)
+}
+
 /**
  * Returns this machine's addresses except loopback and IPv6 link-local ones, real interfaces before
  * virtual ones. Never throws.
@@ -60,15 +118,24 @@ function knownInterfaces(): ReturnType<typeof networkInterfaces> {
 export function ownAddresses(): OwnAddress[] {
   const found: OwnAddress[] = []
   for (const [interfaceName, list] of Object.entries(knownInterfaces())) {
-    for (const { address, family, internal } of list ?? []) {
+    for (const { address, family, internal, cidr } of list ?? []) {
       // Deno and old versions of Node give the family as a number.
       const isSix = family === 'IPv6' || (family as unknown) === 6
       if (internal || (isSix && /^fe[89ab]/i.test(address))) continue
-      found.push({ interfaceName, address, family: isSix ? 6 : 4 })
+      const prefixBits = Number(cidr?.split('/')[1]) || (isSix ? 128 : 32)
+      found.push({ interfaceName, address, family: isSix ? 6 : 4, prefixBits })
     }
   }
   const rank = (one: OwnAddress): number => (VIRTUAL.test(one.interfaceName) ? 1 : 0)
   return found.sort((a, b) => rank(a) - rank(b))
+}
+
+/** Returns the own IPv6 addresses that last. If none does, it returns all. */
+export function lastingIPv6(own: readonly OwnAddress[] = ownAddresses()): OwnAddress[] {
+  const all = own.filter(({ family }) => family === 6)
+  const fleeting = all.length > 1 ? fleetingAddresses() : []
+  const lasting = all.filter(({ address }) => !fleeting.includes(address))
+  return lasting.length > 0 ? lasting : all
 }
 
 export function ownIPv4(): string[] {
@@ -126,12 +193,15 @@ export function urlOf({ host, port }: Endpoint, scheme = 'ws'): string {
  * The addresses at which a listener bound to `host` can be reached, best first. A wildcard yields
  * loopback only if there is no other address.
  */
-export function reachableHosts(host: string): string[] {
+export function reachableHosts(host: string, known?: readonly OwnAddress[]): string[] {
   if (!isWildcard(host)) return [host === 'localhost' ? LOOPBACK : host]
-  const families = host === '0.0.0.0' ? [4] : [4, 6]
-  const hosts = ownAddresses()
-    .filter(({ family }) => families.includes(family))
-    .sort((a, b) => a.family - b.family)
+  const own = known ?? ownAddresses()
+  const rank = ({ interfaceName, address }: OwnAddress): number =>
+    VIRTUAL.test(interfaceName) ? 2 : Number(MAKESHIFT_IPV4.test(address))
+  const hosts = own
+    .filter(({ family }) => family === 4)
+    .concat(host === '0.0.0.0' ? [] : lastingIPv6(own))
+    .sort((a, b) => rank(a) - rank(b))
     .map(({ address }) => address)
   return hosts.length > 0 ? hosts : [LOOPBACK]
 }
@@ -151,8 +221,12 @@ export function reachableUrls(listener: {
   const { ofLinks = [], ofThisLink } = listener.working ?? {}
   const uses = (host: string): number =>
     host === ofThisLink ? ofLinks.length + 1 : ofLinks.filter((one) => one === host).length
-  return reachableHosts(listener.host)
-    .sort((a, b) => uses(b) - uses(a))
+  const hosts = reachableHosts(listener.host)
+  // Clients follow the first URL and may lack IPv6, so a link that happens to use it does not count
+  // on a machine that has IPv4.
+  const rank = (host: string): number => (isIPv6(host) && isIPv4(hosts[0] ?? '') ? 0 : uses(host))
+  return hosts
+    .sort((a, b) => rank(b) - rank(a))
     .map((host) => urlOf({ host, port: listener.port }, scheme))
 }
 

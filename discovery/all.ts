@@ -68,13 +68,14 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
   }
   const dhtAddress = (): Endpoint | null => dht?.address ?? null
   if (options.lan) lan = new LanDiscovery({ onDhtNode, dhtAddress })
+  const lan6 = options.lan ? new LanDiscovery({ family: 6 }) : null
   if (options.local !== null) {
     local = new LocalDiscovery({ directory: options.local, onDhtNode, dhtAddress })
   }
   const seeds = options.seeds.length > 0 ? createSeedsDiscovery(options.seeds) : null
   // The fast sources come first, so that their hints (candidate addresses) are dialled while the
   // DHT still loads.
-  const parts = [seeds, local, lan, dht].filter((part) => part !== null)
+  const parts = [seeds, local, lan, lan6, dht].filter((part) => part !== null)
   return {
     ...createDiscovery(parts),
     view: () => dht?.view() ?? { nat: UNKNOWN_NAT, seen: [] },

@@ -40,6 +40,7 @@ export function internetHosts(
   return [...new Set([...bound, ...advertised])].filter((one) => !isInternal(one))
 }
 
-function isInternal(host: string): boolean {
+/** Whether an address or a name has a meaning only within a private network. */
+export function isInternal(host: string): boolean {
   return isIP(host) === 0 ? INTERNAL_NAME.test(host) : isInternalAddress(host)
 }

@@ -1,9 +1,10 @@
 /**
  * The messages on the LAN: DNS-SD records under a name made of the discovery key (never of the
  * topic). A node asks for the PTR of the service; members answer PTR, SRV (the WebSocket port) and
- * TXT (key, DHT port). Every machine on the network can send packets: what is not exactly of this
- * form is dropped. No I/O here.
+ * TXT (key, DHT port, and over IPv6 the address). Every machine on the network can send packets:
+ * what is not exactly of this form is dropped. No I/O here.
  */
+import { isIPv6 } from 'node:net'
 import b4a from 'b4a'
 import { isPort } from './addresses.ts'
 
@@ -59,6 +60,7 @@ export function answerOf(
   const ttl = TTL_SECONDS
   const dht = self.dhtPort === null ? [] : [`dht=${self.dhtPort}`]
   const text = [`key=${self.nodeKey}`, ...dht, ...(self.tls ? ['tls=1'] : [])]
+  if (self.ipv6 !== undefined) text.push(`ip=${self.ipv6}`)
   const target = `${self.nodeKey.slice(0, 32)}.local`
   return {
     answers: [{ name: service, type: 'PTR', ttl, data: instance }],
@@ -93,8 +95,15 @@ export function answersIn(packet: LanPacket, service: string) {
     const port = ports.get(name.toLowerCase())
     if (port === undefined) return []
     const dhtPort = Number(text.get('dht'))
+    const ipv6 = text.get('ip') ?? ''
     return [
-      { nodeKey, port, dhtPort: isPort(dhtPort) ? dhtPort : null, tls: text.get('tls') === '1' },
+      {
+        nodeKey,
+        port,
+        dhtPort: isPort(dhtPort) ? dhtPort : null,
+        tls: text.get('tls') === '1',
+        ...(isIPv6(ipv6) && !ipv6.includes('%') && { ipv6 }),
+      },
     ]
   })
 }

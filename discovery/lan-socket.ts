@@ -9,7 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { LOOPBACK } from './addresses.ts'
 import type { LanPacket } from './lan-packet.ts'
 
-const GROUP = '224.0.0.251'
+export const GROUPS = { 4: '224.0.0.251', 6: 'ff02::fb' }
 const PORT = 5353
 /** RFC 6762, section 11, asks for this hop limit. */
 const TTL = 255
@@ -34,15 +34,20 @@ export interface LanSocket {
   close(): Promise<void>
 }
 
-/** Joins the group on the interfaces with these addresses. Throws if the port cannot be bound. */
+/**
+ * Joins the group on the interfaces with these addresses. One of IPv6 also names its interface, as
+ * in `fd00::1%eth0`. Throws if the port cannot be bound.
+ */
 export async function openLanSocket(
+  family: 4 | 6,
   addresses: readonly string[],
   events: LanSocketEvents,
 ): Promise<LanSocket> {
   const { default: open } = await import('multicast-dns')
-  const socket = await bound('0.0.0.0', PORT)
+  const group = GROUPS[family]
+  const socket = await bound(family === 4 ? '0.0.0.0' : '::', PORT)
   const holders: Socket[] = []
-  const mdns = open({ socket, bind: false, multicast: false }) as unknown as Mdns
+  const mdns = open({ socket, ip: group, bind: false, multicast: false }) as unknown as Mdns
   // A failed send is reported by its callback.
   mdns.on('error', () => {})
   for (const kind of ['query', 'response'] as const) {
@@ -50,16 +55,18 @@ export async function openLanSocket(
   }
   const join = async (address: string): Promise<void> => {
     try {
-      socket.addMembership(GROUP, address)
-    } catch {
+      socket.addMembership(group, address)
+    } catch (error) {
+      if (family === 6) throw error
       // Linux allows a socket 20 memberships. A socket on another port can hold a further one, and
       // the packets still arrive at the first.
       const holder = await bound(LOOPBACK, 0)
       holders.push(holder)
-      holder.addMembership(GROUP, address)
+      holder.addMembership(group, address)
     }
   }
-  for (const address of addresses) await join(address).catch((e) => events.failed(address, e))
+  for (const address of new Set(addresses.map(interfaceOf)))
+    await join(address).catch((e) => events.failed(address, e))
 
   // The outgoing interface is a setting of the socket, so one packet is sent at a time.
   const queue = new Map<string, Parameters<LanSocket['send']>>()
@@ -72,7 +79,7 @@ export async function openLanSocket(
       await new Promise<void>((resolve, reject) => {
         socket.setMulticastTTL(TTL)
         socket.setMulticastLoopback(true)
-        socket.setMulticastInterface(address)
+        socket.setMulticastInterface(interfaceOf(address))
         mdns[kind](packet, (error) => (error ? reject(error) : resolve()))
       }).catch((error) => isClosed || events.failed(address, error))
       // The socket also receives what it sends, and a burst would overflow its buffer.
@@ -94,12 +101,19 @@ export async function openLanSocket(
   }
 }
 
+/** Socket options name an IPv4 interface by its address, and an IPv6 one as `::%eth0`. */
+export function interfaceOf(address: string): string {
+  return address.replace(/^.*%/, '::%')
+}
+
 /**
  * Binds exclusively, or the workers of node:cluster would share one socket, and each packet would
  * reach only one of them. Other processes can still bind the port.
  */
 async function bound(address: string, port: number): Promise<Socket> {
-  const socket = createSocket({ type: 'udp4', reuseAddr: port !== 0 }).on('error', () => {})
+  const kind =
+    address === '::' ? ({ type: 'udp6', ipv6Only: true } as const) : ({ type: 'udp4' } as const)
+  const socket = createSocket({ ...kind, reuseAddr: port !== 0 }).on('error', () => {})
   const listening = once(socket, 'listening')
   socket.bind({ port, address, exclusive: true })
   await listening.catch((error) => {

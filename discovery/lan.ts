@@ -1,17 +1,23 @@
 /**
- * Discovery on the local network by multicast DNS, with no address known, on each own IPv4
- * interface. It finds WebSocket endpoints and the DHT nodes of the others. A node whose listener is
- * on loopback sends nothing: no other machine could reach it, and local.ts finds the nodes of this
- * machine.
+ * Discovery on the local network by multicast DNS, with no address known, on each interface of one
+ * IP version. It finds WebSocket endpoints and the DHT nodes of the others. A node whose listener
+ * is on loopback sends nothing: no other machine could reach it, and local.ts finds the nodes of
+ * this machine.
  */
+import { isIPv4 } from 'node:net'
 import b4a from 'b4a'
 import {
   type Endpoint,
+  inNetworks,
   isHostIPv4,
   isLoopback,
   isWildcard,
+  lastingIPv6,
   monitorAddresses,
+  ownAddresses,
   ownIPv4,
+  reachableHosts,
+  subnetOf,
   urlOf,
 } from './addresses.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
@@ -43,6 +49,8 @@ const PACKETS_PER_SECOND_MAX = 200
 const UNANSWERED_MAX = 4
 
 export interface LanOptions {
+  /** The IP version, 4 by default. */
+  readonly family?: 4 | 6
   /**
    * Called with the endpoint of another member's node in the private DHT. The host is the address
    * that its answer came from.
@@ -61,6 +69,8 @@ export class LanDiscovery implements Discovery {
   #socket: LanSocket | null = null
   /** For each address of the socket, the questions sent since one was last heard from it. */
   #unheard = new Map<string, number>()
+  /** Whether an IPv6 address is in a subnet of this machine. */
+  #isOnLink = (_address: string): boolean => false
   #answeredMs = Number.NEGATIVE_INFINITY
   #answerTimer: ReturnType<typeof setTimeout> | undefined
   #secondStartMs = 0
@@ -78,7 +88,12 @@ export class LanDiscovery implements Discovery {
 
   announce(self: Announcement, events: DiscoveryEvents): void {
     this.#self = self
-    this.#events = events
+    // Only the IP version of the node's best address warns, because the other one is an extra.
+    const warning: DiscoveryEvents['warning'] = (code, detail) => {
+      const isSix = reachableHosts(self.host)[0]?.includes(':')
+      if (isSix === (this.#options.family === 6)) events.warning(code, detail)
+    }
+    this.#events = { hint: (hint) => events.hint(hint), swept: () => events.swept(), warning }
     this.#service = serviceNameOf(self.discoveryKey)
     this.#nodeKey = b4a.toString(self.keyPair.publicKey, 'hex')
     if (isLoopback(self.host)) {
@@ -117,7 +132,7 @@ export class LanDiscovery implements Discovery {
 
   async #ask(self: Announcement): Promise<void> {
     if (this.#pace.closed) return
-    const wanted = [...new Set(isWildcard(self.host) ? ownIPv4() : [self.host].filter(isHostIPv4))]
+    const wanted = this.#addressesOf(self)
     if (wanted.length === 0)
       this.#events?.warning('lan-no-network', 'no IPv4 interface but loopback yet')
     // When a network is connected again, the address is back, but the socket is no longer in the
@@ -135,6 +150,16 @@ export class LanDiscovery implements Discovery {
     }
   }
 
+  #addressesOf({ host }: Announcement): string[] {
+    if (this.#options.family !== 6)
+      return [...new Set(isWildcard(host) ? ownIPv4() : [host].filter(isHostIPv4))]
+    if (isIPv4(host)) return []
+    const all = ownAddresses().filter(({ family }) => family === 6)
+    this.#isOnLink = inNetworks(all.map(subnetOf))
+    const served = isWildcard(host) ? lastingIPv6(all) : all.filter((one) => one.address === host)
+    return served.map(({ address, interfaceName }) => `${address}%${interfaceName}`)
+  }
+
   /** The old socket is closed last, so that the machine stays in the group meanwhile. */
   async #reopen(addresses: readonly string[]): Promise<void> {
     const failed = (address: string, error: Error): null => {
@@ -142,9 +167,11 @@ export class LanDiscovery implements Discovery {
       return null
     }
     const old = this.#socket
-    this.#socket = await openLanSocket(addresses, {
+    this.#socket = await openLanSocket(this.#options.family ?? 4, addresses, {
       failed,
       packet: (kind, packet, from) => {
+        // The internet may reach this port at a public IPv6 address.
+        if (from.includes(':') && !/^fe80:/i.test(from) && !this.#isOnLink(from)) return
         if (this.#flooded()) return
         if (kind === 'query') this.#asked(packet, from)
         else this.#received(packet, from)
@@ -159,15 +186,23 @@ export class LanDiscovery implements Discovery {
   #asked(packet: LanPacket, from: string): void {
     if (!asksFor(packet, this.#service)) return
     if (this.#unheard.has(from)) this.#unheard.set(from, 0)
+    // An IPv6 packet comes from a link-local address, whose zone is the interface that heard it.
+    const zone = /%\D.*/.exec(from)?.[0] ?? ''
+    for (const address of from.includes(':') ? this.#unheard.keys() : []) {
+      if (address.endsWith(zone)) this.#unheard.set(address, 0)
+    }
     this.#answerSoon()
   }
 
   #received(packet: LanPacket, from: string): void {
-    if (!isHostIPv4(from)) return
     for (const answer of answersIn(packet, this.#service)) {
       if (answer.nodeKey === this.#nodeKey) continue
+      // A URL cannot hold a link-local address, so an answer over IPv6 names another. A stranger
+      // must not lead this node out of the LAN with it.
+      const host = from.includes(':') ? (answer.ipv6 ?? '') : from
+      if (!isHostIPv4(host) && !this.#isOnLink(host)) continue
       if (answer.dhtPort !== null) this.#options.onDhtNode?.(from, answer.dhtPort)
-      const url = urlOf({ host: from, port: answer.port }, answer.tls ? 'wss' : 'ws')
+      const url = urlOf({ host, port: answer.port }, answer.tls ? 'wss' : 'ws')
       this.#events?.hint({ nodeKey: answer.nodeKey, url, source: 'lan' })
     }
   }
@@ -195,7 +230,14 @@ export class LanDiscovery implements Discovery {
         // Others look for the DHT node at the sender's address, so name its port only where it is
         // bound to this address.
         const dhtPort = dht?.host === address ? dht.port : null
-        const answer = { nodeKey: this.#nodeKey, port: self.port, dhtPort, tls }
+        const ipv6 = /^(.*)%/.exec(address)?.[1]
+        const answer = {
+          nodeKey: this.#nodeKey,
+          port: self.port,
+          dhtPort,
+          tls,
+          ...(ipv6 && { ipv6 }),
+        }
         this.#socket?.send('respond', address, answerOf(this.#service, answer))
       }
     }, waitMs)

@@ -6,7 +6,7 @@
  */
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
-import { isHintUrl } from './addresses.ts'
+import { bareHost, isHintUrl } from './addresses.ts'
 import type { Discovery, DiscoveryEvents } from './discovery.ts'
 import { Pace, type PaceOptions } from './pace.ts'
 
@@ -29,7 +29,7 @@ export function createSeedsDiscovery(
   resolve: Resolve = resolveBySystem,
 ): Discovery {
   const valid = urls.filter(isHintUrl)
-  const named = valid.filter((url) => isIP(new URL(url).hostname.replace(/^\[|\]$/g, '')) === 0)
+  const named = valid.filter((url) => isIP(bareHost(url)) === 0)
   const paces = named.map(() => new Pace(PACE))
   let timer: ReturnType<typeof setTimeout> | undefined
   return {

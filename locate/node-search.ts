@@ -4,6 +4,7 @@
  * looked up in DNS. Addresses are untrusted: each node must prove that it knows the topic.
  */
 import type { NodeFinder } from '../client/connection/node-finder.ts'
+import { bareHost, isOfContainerBridge } from '../discovery/addresses.ts'
 import { type DiscoverOptions, discover, type NetworkDiscovery } from '../discovery/all.ts'
 import { hasNativeUdx } from '../discovery/dht-nodes.ts'
 import type { SeenNode } from '../discovery/nat.ts'
@@ -47,6 +48,7 @@ export class NodeSearch implements NodeFinder {
   readonly #patienceEndMs: number
   /** The node key for each address, in the order of discovery. */
   readonly #hints = new Map<string, string | null>()
+  #hasHeardLan = false
   #holders = 1
   #connections = 0
   #timer: NodeJS.Timeout
@@ -64,9 +66,10 @@ export class NodeSearch implements NodeFinder {
     const nothing = (): void => {}
     const events = { offer: nothing, withdraw: nothing, accept: nothing }
     this.#discovery = discover(where, punches ? events : undefined)
-    const self = { discoveryKey, keyPair: newKeyPair(), port: 0, host: '0.0.0.0', urls: [] }
+    const self = { discoveryKey, keyPair: newKeyPair(), port: 0, host: '::', urls: [] }
     this.#discovery.announce(self, {
-      hint: ({ url, nodeKey }) => {
+      hint: ({ url, nodeKey, source }) => {
+        this.#hasHeardLan ||= source === 'lan'
         if (this.#hints.size === 0) {
           clearTimeout(this.#timer)
           this.#timer = setTimeout(settle, MORE_MS)
@@ -128,7 +131,15 @@ export class NodeSearch implements NodeFinder {
     const hidden = view.seen.filter(this.#isHidden)
     const tried = [...this.#hints.keys()].slice(0, 6).join(', ')
     const found = `nodes of the topic were found, but none could be reached (${tried})`
-    if (hidden.length === 0) return `${found}. Check their firewalls, and ${DOCTOR}`
+    const firewalls = `${found}. Check their firewalls, and ${DOCTOR}`
+    if (this.#hasHeardLan) return firewalls
+    // A record has the node's best address first. That of a host's own bridge comes later.
+    const bestUrls = [
+      ...new Map([...this.#hints].reverse().map(([url, key]) => [key, url])).values(),
+    ]
+    if (bestUrls.length > 0 && bestUrls.every((url) => isOfContainerBridge(bareHost(url))))
+      return `${found}. They seem to run in containers: publish the port of one, and name it with --peer ws://<its host>:<port>; ${DOCTOR}`
+    if (hidden.length === 0) return firewalls
     const answers = hidden.some(({ answeredMsAgo }) => answeredMsAgo !== null)
     const why = (): string => {
       if (!hasNativeUdx) return 'Bun and Deno cannot punch holes'

@@ -24,7 +24,7 @@ import { FreeSpace } from '../directory/free-space.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { StorageError } from '../directory/storage-error.ts'
 import { openStretchCache } from '../directory/topic-cache.ts'
-import { reachableHosts, reachableUrls } from '../discovery/addresses.ts'
+import { reachableUrls } from '../discovery/addresses.ts'
 import { discover, type NetworkDiscovery } from '../discovery/all.ts'
 import { routerOf, UNKNOWN_NAT } from '../discovery/nat.ts'
 import { discoveryOptions } from '../locate/discovery-options.ts'
@@ -51,9 +51,11 @@ import { checkInvite, claimTopic } from './local/directory-checks.ts'
 import { foundingOptions, gatewayLimits, mayPunch } from './local/from-options.ts'
 import { guardedEvents, guardedStorage, guardWith } from './local/guard.ts'
 import { handOver } from './local/hand-over.ts'
+import { addIPv6 } from './local/ipv6.ts'
 import { listenOnPort } from './local/listen.ts'
 import { leaveEndpoint } from './local/local-endpoint.ts'
 import { runNodeOperation } from './local/node-admin.ts'
+import { NodeNetwork } from './local/node-network.ts'
 import { NodeRestored } from './local/node-restored.ts'
 import { runNoteOperation } from './local/note-admin.ts'
 import { StartError } from './local/start-error.ts'
@@ -180,6 +182,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #space: FreeSpace | null = null
   #clock: Clock | null = null
   #timers: NodeJS.Timeout[] = []
+  readonly #network: NodeNetwork
+  /** The host of `--listen`, or `::` once the node takes both IP versions. */
+  #host: string
   #port = 0
   #stopping: Promise<void> | null = null
   #failure: { code: number; reason: string } | null = null
@@ -237,6 +242,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         this.#gateway.accept(channel, hello, epoch)
       },
     })
+    this.#host = options.listen.host
+    this.#network = this.#features.add(this.#makeNetwork())
     this.#streams = this.#makeStreams()
     this.#runtime = this.#makeRuntime(bootId, machine)
     log.identify(() => ({
@@ -357,6 +364,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   async start(): Promise<void> {
     this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
     try {
+      this.#host = await addIPv6(this.#gateway, this.#options, this.#port, this.#log)
       await this.#features.listen(this.#certificate?.pair ?? null)
     } catch (error) {
       await Promise.all([this.#gateway.close(), this.#features.close()])
@@ -461,6 +469,20 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   get #configured(): readonly Member[] {
     return this.#runtime.replica?.committed?.configuration.members ?? []
+  }
+
+  #makeNetwork(): NodeNetwork {
+    return new NodeNetwork({
+      name: this.#identity.record.name,
+      usesMdns: this.#options.lan,
+      usesTls: this.#options.tlsCert !== null,
+      listener: () => ({ host: this.#host, port: this.#port }),
+      view: () => this.#discovery?.view() ?? { nat: UNKNOWN_NAT, seen: [] },
+      flapping: () => this.#transport.flapping,
+      isMeshed: () => this.#runtime.meshed,
+      status: () => this.status(),
+      log: this.#log,
+    })
   }
 
   #makeStreams(): MemberStreams {
@@ -591,13 +613,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       rekey: async () => this.#functions?.rekeying.run(),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),
-      surroundings: {
-        view: () => this.#discovery?.view() ?? { nat: UNKNOWN_NAT, seen: [] },
-        listener: () => ({
-          port: this.#port,
-          localAddress: reachableHosts(options.listen.host)[0] ?? null,
-        }),
-      },
+      surroundings: this.#network,
       meter: this.#meter,
       report: (readings) =>
         reportMetrics(
@@ -641,8 +657,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   // --- starting ----------------------------------------------------------------------------------
 
   #urls(working = this.#transport.workingAddresses): string[] {
-    const { listen, advertise, tlsCert } = this.#options
-    const { host } = listen
+    const { advertise, tlsCert } = this.#options
+    const host = this.#host
     return reachableUrls({ host, port: this.#port, advertise, tls: tlsCert !== null, working })
   }
 
@@ -693,11 +709,14 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         discoveryKey: this.#derived.discoveryKey,
         keyPair,
         port: this.#port,
-        host: options.listen.host,
+        host: this.#host,
         urls: this.#urls(),
       },
       {
-        hint: (hint) => this.#transport.hint(hint),
+        hint: (hint) => {
+          this.#network.hint(hint)
+          this.#transport.hint(hint)
+        },
         swept: () => {
           this.#swept = true
         },

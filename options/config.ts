@@ -154,7 +154,7 @@ const OPTIONS = {
     wanted: 'HOST:PORT',
     read: (address: string) => parseHostPort(address, '0.0.0.0'),
     absent: { host: '0.0.0.0', port: 0 },
-    help: 'the one port for peers and clients; a free port if the default is in use',
+    help: 'the one port for peers and clients; a free port if the default is in use. Unless you name a host, also on IPv6',
     default: '0.0.0.0:7700',
   },
   /** The URLs to announce to other nodes. If empty, the node guesses its own addresses. */
@@ -497,6 +497,8 @@ export interface NodeOptions extends OptionValues {
    * Flag names without dashes (`listen`, `no-lan`) that were given by flag, environment or file.
    */
   readonly explicit: ReadonlySet<string>
+  /** @internal Whether `--listen` names a host. Without one the node also takes IPv6. */
+  readonly hasListenHost: boolean
 }
 
 export const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>])[] =
@@ -690,6 +692,7 @@ export function resolveOptions(given: GivenOptions, around: Surroundings): NodeO
     dht: given.has('dht') ? read.dht : isPrivate ? 'private' : 'public',
     logFormat: given.has('log') ? read.logFormat : around.isTty ? 'pretty' : 'json',
     explicit: new Set(given.keys()),
+    hasListenHost: parseHostPort(given.get('listen')?.text ?? '', null) !== null,
   }
   checkTogether(options, (flag) => given.get(flag)?.origin ?? `--${flag}`)
   return options

@@ -351,6 +351,32 @@ export interface NetworkStatus {
    * `isRunning` if it is behind another router or has just answered through the DHT.
    */
   readonly unreached: readonly UnreachedStatus[]
+  /** The network of `localAddress`. Absent on a node that has only loopback, and on older nodes. */
+  readonly lan?: LanStatus
+}
+
+/** What the advice for a missing link needs to know of a node's machine. */
+export interface LanStatus {
+  /** Its local network, such as `192.168.1.0/24`; null if it has none, like a rented server. */
+  readonly subnet: string | null
+  /** Whether it is a container with a network of its own. */
+  readonly isContainer: boolean
+  /** False with `--no-lan`. */
+  readonly usesMdns: boolean
+  /** Whether the node's port has TLS. */
+  readonly usesTls: boolean
+  /** Its host firewall; null if none was found. */
+  readonly firewall: Firewall | null
+}
+
+/** A host firewall. */
+export interface Firewall {
+  /** The program that manages it. */
+  readonly tool: 'ufw' | 'firewalld' | 'nftables' | 'iptables'
+  /** True if it is known to be on. Otherwise it is only installed or configured. */
+  readonly isActive: boolean
+  /** The input chains of nftables that may drop packets, such as `inet filter input`. */
+  readonly chains: readonly string[]
 }
 
 export interface UnreachedStatus {
@@ -362,11 +388,13 @@ export interface UnreachedStatus {
   readonly nat: NetworkStatus['nat']
   /** The public address of its router, or null without one. */
   readonly outsideAddress: string | null
+  /** Its address, if this node hears it on the LAN. */
+  readonly lanAddress?: string
   /** How long the link has been missing. */
   readonly forMs: number
   /**
-   * True when it has answered through the DHT for some seconds. Otherwise it may have stopped, or
-   * be unable to answer, as on Bun and Deno.
+   * True when it has answered by mDNS or through the DHT for some seconds. Otherwise it may have
+   * stopped, or be unable to answer, as on Bun and Deno.
    */
   readonly isRunning: boolean
   /** Whether the alarm `unreachable` names it. */

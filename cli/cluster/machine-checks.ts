@@ -18,7 +18,8 @@ import {
   step,
 } from '../../diagnosis/diagnosis.ts'
 import { freeBytesAt } from '../../directory/node-disk.ts'
-import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
+import { LOOPBACK, lastingIPv6, ownIPv4, reachableHosts } from '../../discovery/addresses.ts'
+import { GROUPS, interfaceOf } from '../../discovery/lan-socket.ts'
 
 export interface Check {
   readonly name: string
@@ -40,7 +41,6 @@ export function check(
   return { name, result, detail, steps }
 }
 
-const MDNS_GROUP = '224.0.0.251'
 const ECHO_MS_MAX = 2000
 const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
 const NAME_A_PEER = step(
@@ -87,12 +87,16 @@ export async function checkUdp(): Promise<Check> {
 export async function checkMulticast(runtime: string): Promise<Check> {
   // Bun and Deno refuse a multicast TTL of 0.
   if (!runtime.startsWith('node ')) return check('multicast', 'skipped', 'this check needs Node')
-  const addresses = ownIPv4()
+  const isSix = reachableHosts('::')[0]?.includes(':')
+  const group = GROUPS[isSix ? 6 : 4]
+  const addresses = isSix
+    ? lastingIPv6().map(({ address, interfaceName }) => `${address}%${interfaceName}`)
+    : ownIPv4()
   const failures = await Promise.all(
     addresses.map((address) =>
-      echo(MDNS_GROUP, (socket) => {
-        socket.addMembership(MDNS_GROUP, address)
-        socket.setMulticastInterface(address)
+      echo(group, (socket) => {
+        socket.addMembership(group, interfaceOf(address))
+        socket.setMulticastInterface(interfaceOf(address))
         // With a TTL of 0, the multicast packet does not leave this machine.
         socket.setMulticastTTL(0)
       }),
@@ -100,7 +104,7 @@ export async function checkMulticast(runtime: string): Promise<Check> {
   )
   const working = addresses.filter((_, at) => failures[at] === null).join(', ')
   if (working !== '') return check('multicast', 'ok', `this machine hears itself on ${working}`)
-  const reason = failures[0] ?? 'this machine has no IPv4 address but loopback'
+  const reason = failures[0] ?? 'this machine has no address but loopback'
   return check('multicast', 'warning', reason, NAME_A_PEER)
 }
 
@@ -109,7 +113,7 @@ export async function checkMulticast(runtime: string): Promise<Check> {
  * otherwise the reason for the failure.
  */
 async function echo(host: string, prepare: (socket: Socket) => void): Promise<string | null> {
-  const socket = createSocket('udp4')
+  const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
   try {
     await once(socket.bind(0), 'listening')
     prepare(socket)

@@ -83,8 +83,8 @@ export function blankConditions(facts: BlankFacts): readonly Condition[] {
   const pairs = unlinkedFounders(facts).map((pair) => list(pair.map(label)))
   if (pairs.length > 0) {
     const text =
-      `Enough nodes are here, but these cannot connect to each other: ${pairs.join('; ')}. Check firewalls and --advertise. ` +
-      "Behind NAT, forward a node's TCP port on one of their routers, or add one reachable node that relays."
+      `Enough nodes are here, but these cannot connect to each other: ${pairs.join('; ')}. Check firewalls and --advertise, ` +
+      'or add one reachable node that relays. On each of them, `raft-p2p doctor` has the steps for its network.'
     conditions.push(condition('warn', 'cannot-connect', text))
   }
   return conditions

@@ -138,6 +138,7 @@ export class Gateway {
   readonly #options: GatewayOptions
   readonly #limits: GatewayLimits
   readonly #server: Server
+  #ipv6: Server | null = null
   readonly #webSockets: WebSocketServer
   readonly #clients: Clients
   readonly #store: Store
@@ -261,6 +262,28 @@ export class Gateway {
     return { host: address, port }
   }
 
+  /**
+   * Also listens on IPv6, for the connections that `admits` lets in. It is a second server, so that
+   * IPv4 callers keep their plain addresses, and a failure here leaves them served.
+   */
+  async listenOnIPv6(port: number, admits: (socket: Socket) => boolean): Promise<void> {
+    const server = this.#createServer()
+    server.on('connection', (socket: Socket) => admits(socket) || socket.destroy())
+    // Deno ignores `ipv6Only`, so there the second server takes over both versions.
+    const ipv6Only = !('Deno' in globalThis)
+    const wanted = { port, backlog: 1024, exclusive: true }
+    if (!ipv6Only) await new Promise((resolve) => setImmediate(resolve, this.#server.close()))
+    try {
+      await once(server.listen({ ...wanted, host: '::', ipv6Only }), 'listening')
+    } catch (error) {
+      if (!ipv6Only) await once(this.#server.listen({ ...wanted, host: '0.0.0.0' }), 'listening')
+      throw error
+    }
+    this.#ipv6 = server.on('error', (error) => {
+      this.#options.log('error', 'gateway.failed', { error: describe(error) })
+    })
+  }
+
   /** Replaces the valid tokens, and ends the connections and streams whose token has expired. */
   renewTokens(tokens: TokenEpochs): void {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
@@ -342,7 +365,8 @@ export class Gateway {
     if (typeof server.setSecureContext !== 'function') {
       throw new Error('on Bun a renewed certificate needs a restart of the node')
     }
-    server.setSecureContext(secureContextOf(tls))
+    for (const one of [server, this.#ipv6 as TlsServer | null])
+      one?.setSecureContext(secureContextOf(tls))
   }
 
   /**
@@ -368,6 +392,7 @@ export class Gateway {
     // Do not wait for the callback of `server.close`: it also waits for the peers' sockets, which
     // the transport closes.
     this.#server.close()
+    this.#ipv6?.close()
     this.#leaseHolders?.close()
     this.#clients.close()
     this.#etcd?.loaded?.close()

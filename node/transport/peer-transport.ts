@@ -16,6 +16,7 @@ import { KeyDialer } from './carriers/key-dialer.ts'
 import type { KeyedNetwork, KeyedNetworkEvents, Network } from './carriers/network.ts'
 import { UnreachedNodes } from './carriers/unreached.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
+import { type FlappingLink, Flaps } from './links/flaps.ts'
 import { HandshakeLimit } from './links/handshake-limit.ts'
 import { COPY_BOOT_COUNTER } from './links/known-starts.ts'
 import { LinkAddresses, type Route } from './links/link-addresses.ts'
@@ -90,6 +91,7 @@ export class PeerTransport implements Transport {
   readonly #relaying: Relaying
   readonly #linkOptions: Omit<LinkOptions, 'hello'>
   readonly #addresses = new LinkAddresses(() => this.links)
+  readonly #flaps = new Flaps()
   readonly #aborts = new Set<() => void>()
   /** Keys of the members, as `keep` was last told. */
   #members: ReadonlySet<string> = new Set()
@@ -140,6 +142,8 @@ export class PeerTransport implements Transport {
         this.#unreached.lost(nodeKey)
         for (const dialer of this.#dialers) dialer.lost(nodeKey, livedMs)
       },
+      added: (link) => this.#flaps.up(link),
+      removed: (link) => this.#flaps.down(link, this.#addresses.routeOf(link), clock.nowMs()),
       refused: (nodeKey) => {
         for (const dialer of this.#dialers) dialer.refused(nodeKey)
       },
@@ -175,6 +179,10 @@ export class PeerTransport implements Transport {
 
   get links(): readonly Link[] {
     return this.#table.shown
+  }
+
+  get flapping(): readonly FlappingLink[] {
+    return this.#flaps.list(this.#network.clock.nowMs())
   }
 
   get workingAddresses(): WorkingAddresses {

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http'
 import { isIPv4, type LookupFunction } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocket, WebSocketServer } from 'ws'
-import { sourceAddressTowards, type WorkingAddresses } from '../../discovery/addresses.ts'
+import { bareHost, sourceAddressTowards, type WorkingAddresses } from '../../discovery/addresses.ts'
 import { isAddressHere } from '../../discovery/hint-rules.ts'
 import { parsePeerUrl } from '../../options/addresses.ts'
 import { PEER_PATH } from '../../protocol/protocol.ts'
@@ -38,7 +38,9 @@ const FAILURE_OF_CODE: Readonly<Record<string, DialFailure>> = {
   ENETUNREACH: 'unreachable',
 }
 
-export interface WebSocketTransport extends Transport, Pick<PeerTransport, 'addNetwork'> {
+export interface WebSocketTransport
+  extends Transport,
+    Pick<PeerTransport, 'addNetwork' | 'flapping'> {
   /**
    * Takes a WebSocket upgrade that the HTTP server received on PEER_PATH. `proved` is called when
    * the peer has proved the topic, or the key of a member.
@@ -228,7 +230,7 @@ function routeAt({ localAddress, remoteAddress }: Route): Route {
  */
 function routeTowards(url: string): Route {
   const { hostname, port } = new URL(url)
-  const route: Route = { remoteAddress: hostname }
+  const route: Route = { remoteAddress: bareHost(url) }
   if (isIPv4(hostname)) {
     void sourceAddressTowards({ host: hostname, port: Number(port || 80) }).then((address) => {
       route.localAddress = address ?? undefined

@@ -6,6 +6,7 @@ import { hostname, networkInterfaces } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
 import { linkedSignal } from '../../../client/signals.ts'
+import { reachableHosts } from '../../../discovery/addresses.ts'
 import { bucketOf } from '../account.ts'
 import type { NodeLink } from '../node-link.ts'
 import { HostLease } from './lease.ts'
@@ -178,5 +179,8 @@ function machineName(): string {
   const addresses = Object.values(networkInterfaces()).flatMap((all = []) =>
     all.map(({ address }) => address),
   )
-  return `${hostname()} ${addresses.filter((address) => !address.includes(':')).sort()}`
+  // IPv6 addresses change more often, so they count only on a machine that has no others.
+  const own = reachableHosts('::')
+  const telling = own[0]?.includes(':') ? own : addresses.filter((one) => !one.includes(':'))
+  return `${hostname()} ${telling.sort()}`
 }

@@ -3,6 +3,7 @@
  * service grpc.health.v1.
  */
 import type { Service } from '../../service.ts'
+import { openReadiness, type Readiness } from '../access/open-readiness.ts'
 import type { Exchange } from '../http/wire/exchange.ts'
 import { alarmsOf } from './cluster.ts'
 import type { Backend, Streaming, Unary } from './rpc.ts'
@@ -29,24 +30,29 @@ export async function answerProbe(
   const query = new URLSearchParams(exchange.request.url?.split('?')[1])
   if (probe === 'version')
     return exchange.json({ etcdserver: version, etcdcluster: version.replace(/\d+$/, '0') })
+  const readiness = openReadiness(service, exchange.request)
   if (probe === 'health') {
-    const reason = whyUnhealthy(service, query)
+    const reason = whyUnhealthy(service, readiness, query)
     const body = `${JSON.stringify({ health: String(reason === ''), reason })}\n`
     const headers = { 'content-type': 'application/json' }
     return exchange.reply({ status: reason === '' ? 200 : 503, headers, body })
   }
   // `/livez` always passes: a restart would not help a node that is waiting for the cluster to
   // form, or loading its snapshot.
-  const checks = probe === 'livez' ? { serializable_read: null } : readinessChecks(service)
+  const checks =
+    probe === 'livez' ? { serializable_read: null } : readinessChecks(service, readiness)
   const [status, body] = reportChecks(checks, only, query)
   exchange.reply({ status, headers: { 'content-type': 'text/plain; charset=utf-8' }, body })
 }
 
 /** Returns the `reason` of `/health`, which is empty for a healthy node. */
-function whyUnhealthy(service: Service, query: URLSearchParams): string {
+function whyUnhealthy(
+  service: Service,
+  { ready, reason }: Readiness,
+  query: URLSearchParams,
+): string {
   const alarm = ownAlarms(service).find((name) => !query.getAll('exclude').includes(name))
   if (alarm !== undefined) return `ALARM ${alarm}`
-  const { ready, reason } = service.readiness()
   if (ready || query.get('serializable') === 'true') return ''
   return service.status().leaderId === null ? 'RAFT NO LEADER' : reason
 }
@@ -60,8 +66,7 @@ function ownAlarms(service: Service): string[] {
   return names.filter((name) => name !== 'CORRUPT' || !service.readiness().ready)
 }
 
-function readinessChecks(service: Service): Checks {
-  const { ready, reason } = service.readiness()
+function readinessChecks(service: Service, { ready, reason }: Readiness): Checks {
   const isCorrupt = ownAlarms(service).includes('CORRUPT')
   return {
     data_corruption: isCorrupt ? 'alarm activated: CORRUPT' : null,

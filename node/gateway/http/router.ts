@@ -6,6 +6,7 @@ import type { IncomingMessage } from 'node:http'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
 import { type Access, type Caller, refusalWithout } from '../access/access.ts'
+import { openReadiness } from '../access/open-readiness.ts'
 import type { Priority } from '../connections.ts'
 import { belongsToEtcd, type LazyEtcd } from '../etcd/lazy.ts'
 import { errorBodyOf, Refusal, refuse, refuseOverloaded } from '../requests/refusal.ts'
@@ -267,7 +268,7 @@ function answerText(exchange: Exchange, text: string): void {
 }
 
 function answerReady(service: Service, exchange: Exchange): void {
-  const { ready, reason } = service.readiness()
+  const { ready, reason } = openReadiness(service, exchange.request)
   if (ready) return answerText(exchange, 'ready')
   const founded = service.status().clusterId !== null
   throw refuse(founded ? 'no-leader' : 'not-founded', reason)

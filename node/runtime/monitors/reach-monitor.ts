@@ -1,7 +1,8 @@
 /**
  * Finds the nodes of the topic that no carrier reaches, and raises the alarm `unreachable` with the
- * remedy. The DHT names the nodes, and keeps the record of a killed one for 20 minutes. So a node
- * counts as running only while it answers through the DHT. Part of the runtime; it decides nothing.
+ * remedy. mDNS and the DHT name the nodes, and the DHT keeps the record of a killed one for 20
+ * minutes. So a node counts as running only while it answers. Part of the runtime; it decides
+ * nothing.
  */
 import { overdueOf, type Speaker, unreachedText } from '../../../diagnosis/reach.ts'
 import type { NetworkStatus, UnreachedStatus } from '../../../protocol/status.ts'
@@ -31,6 +32,15 @@ interface Nat {
   readonly address: string | null
 }
 
+const NO_NAT: Nat = { kind: 'unknown', address: null }
+
+/** A node that has answered by mDNS. */
+export interface HeardNode {
+  readonly nodeKey: string
+  readonly address: string
+  readonly msAgo: number
+}
+
 export interface Surroundings {
   /**
    * Returns this node's NAT, and the other nodes that the DHT lists, each with its NAT and its last
@@ -44,7 +54,9 @@ export interface Surroundings {
       readonly answeredMsAgo: number | null
     }[]
   }
-  listener(): Pick<NetworkStatus, 'port' | 'localAddress'>
+  heard(): readonly HeardNode[]
+  /** `towards` selects the network on a machine that has several. */
+  listener(towards?: string): Pick<NetworkStatus, 'port' | 'localAddress' | 'lan'>
 }
 
 export interface ReachMonitorParts {
@@ -59,6 +71,8 @@ interface Unlinked {
   readonly sinceMs: number
   /** Since when the node has been answering through the DHT, or null if it does not answer. */
   answersSinceMs: number | null
+  /** The same for mDNS. */
+  heardSinceMs: number | null
 }
 
 export class ReachMonitor {
@@ -77,7 +91,8 @@ export class ReachMonitor {
     const { surroundings } = this.#parts
     const { nat } = surroundings.view()
     const unreached = this.#unreached.filter(({ nodeId }) => !this.#isLinked(nodeId))
-    return { nat: nat.kind, outsideAddress: nat.address, ...surroundings.listener(), unreached }
+    const listener = surroundings.listener(unreached.find((one) => one.lanAddress)?.lanAddress)
+    return { nat: nat.kind, outsideAddress: nat.address, ...listener, unreached }
   }
 
   /**
@@ -132,27 +147,44 @@ export class ReachMonitor {
     const { nat: own, seen } = this.#parts.surroundings.view()
     const before = this.#unlinked
     this.#unlinked = new Map()
-    return seen.flatMap(({ nodeKey, nat, answeredMsAgo }) => {
+    const heard = this.#parts.surroundings.heard().filter(({ msAgo }) => msAgo < ANSWER_MS_MAX)
+    const onlyHeard = heard
+      .filter(({ nodeKey }) => !seen.some((one) => one.nodeKey === nodeKey))
+      .map(({ nodeKey }) => ({ nodeKey, nat: NO_NAT, answeredMsAgo: null }))
+    return [...seen, ...onlyHeard].flatMap(({ nodeKey, nat, answeredMsAgo }) => {
       if (this.#isLinked(nodeKey) || this.#refusedMs.has(nodeKey)) return []
       if (members.some((one) => one.nodeKey === nodeKey && one.isOftenAway)) return []
-      const known = before.get(nodeKey) ?? { sinceMs: nowMs, answersSinceMs: null }
+      const known = before.get(nodeKey) ?? {
+        sinceMs: nowMs,
+        answersSinceMs: null,
+        heardSinceMs: null,
+      }
       this.#unlinked.set(nodeKey, known)
       const forMs = nowMs - known.sinceMs
       // An answer from before the link was lost proves nothing.
       const answers = answeredMsAgo !== null && answeredMsAgo < Math.min(forMs, ANSWER_MS_MAX)
       known.answersSinceMs = answers ? (known.answersSinceMs ?? nowMs) : null
+      const near = heard.find((one) => one.nodeKey === nodeKey && one.msAgo < forMs)
+      const heardMs = nowMs - (near?.msAgo ?? 0)
+      known.heardSinceMs = near ? (known.heardSinceMs ?? heardMs) : null
       // A node counts as running only after PATIENCE_MS of answers, because one that has just come
       // back answers a moment before its link is up.
-      const isRunning = nowMs - (known.answersSinceMs ?? nowMs) >= PATIENCE_MS
+      const isRunning =
+        nowMs - (known.answersSinceMs ?? nowMs) >= PATIENCE_MS ||
+        heardMs - (known.heardSinceMs ?? heardMs) >= PATIENCE_MS
       const name = members.find((member) => member.nodeKey === nodeKey)?.name ?? null
-      const isElsewhere = nat.address !== null && nat.address !== own.address
+      const isElsewhere = !near && nat.address !== null && nat.address !== own.address
       const isAwaited = name !== null || members.length === 0
       if (!isRunning && !(isAwaited && (isElsewhere || answers))) return []
       // `isOverdue` raises the alarm. A node that does not answer may be stopped, or may run on Bun
       // or Deno, which never answer through the DHT. It raises the alarm only while this node knows
       // no members. In a cluster, `status` reports a missing member and names both possibilities.
       const isOverdue = isRunning || (members.length === 0 && !answers && forMs >= PATIENCE_MS)
-      const where = { nat: nat.kind, outsideAddress: nat.address }
+      const where = {
+        nat: nat.kind,
+        outsideAddress: nat.address,
+        ...(near && { lanAddress: near.address }),
+      }
       return [{ nodeId: nodeKey, name, ...where, forMs: Math.round(forMs), isRunning, isOverdue }]
     })
   }

@@ -33,6 +33,10 @@ export class LinkAddresses {
     this.#routes.set(link, route)
   }
 
+  routeOf(link: Link): Route {
+    return this.#routes.get(link) ?? {}
+  }
+
   /**
    * Returns the addresses that are known to work. `route` belongs to the link on which they will be
    * announced.

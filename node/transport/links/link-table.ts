@@ -34,6 +34,9 @@ export interface LinkTableOptions {
    * or better carrier remains.
    */
   readonly lost: (nodeKey: string, livedMs: number) => void
+  /** Called for each link that enters the table, and for each that leaves it, spares included. */
+  readonly added: (link: PeerLink) => void
+  readonly removed: (link: PeerLink) => void
   /** Called when this node has refused that node, or was refused by it. */
   readonly refused: (nodeKey: string) => void
   /**
@@ -328,6 +331,7 @@ export class LinkTable implements LinkEvents {
   }
 
   #register(link: PeerLink): void {
+    this.#options.added(link)
     const { nodeKey, name } = link.hello
     const links = this.#peers.get(nodeKey)
     const other = links?.[0]
@@ -435,6 +439,7 @@ export class LinkTable implements LinkEvents {
     const shown = links?.[0]
     if (links === undefined || shown === undefined || !links.includes(link)) return
     links.splice(links.indexOf(link), 1)
+    this.#options.removed(link)
     const reason = this.#reasonOf(link)
     const target = this.#moves.get(shown)
     if (!this.hasLinkAsGood(nodeKey, link.carrier)) {

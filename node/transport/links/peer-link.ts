@@ -239,6 +239,12 @@ export class PeerLink implements Link {
     this.#receivedBytes = this.#channel.receivedBytes
   }
 
+  /** How long the oldest ping has waited for its pong, or 0. */
+  get unansweredMs(): number {
+    const [sentMs] = this.#pingsSent.values()
+    return sentMs === undefined ? 0 : this.#options.clock.nowMs() - sentMs
+  }
+
   get queuedBytes(): number {
     return this.#queue.bytes
   }

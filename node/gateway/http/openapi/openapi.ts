@@ -93,23 +93,43 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     } satisfies Record<Exclude<keyof MemberStatus, 'isOftenAway'>, Json>,
     { isOftenAway: FLAG },
   ),
-  Network: object({
-    nat: NAT,
-    outsideAddress: orNull(TEXT),
-    localAddress: orNull(TEXT),
-    port: WHOLE,
-    unreached: list(
-      object({
-        nodeId: TEXT,
-        name: orNull(TEXT),
-        nat: NAT,
-        outsideAddress: orNull(TEXT),
-        forMs: WHOLE,
-        isRunning: FLAG,
-        isOverdue: FLAG,
+  Network: object(
+    {
+      nat: NAT,
+      outsideAddress: orNull(TEXT),
+      localAddress: orNull(TEXT),
+      port: WHOLE,
+      unreached: list(
+        object(
+          {
+            nodeId: TEXT,
+            name: orNull(TEXT),
+            nat: NAT,
+            outsideAddress: orNull(TEXT),
+            forMs: WHOLE,
+            isRunning: FLAG,
+            isOverdue: FLAG,
+          },
+          { lanAddress: TEXT },
+        ),
+      ),
+    } satisfies Record<Exclude<keyof NetworkStatus, 'lan'>, Json>,
+    {
+      lan: object({
+        subnet: orNull(TEXT),
+        isContainer: FLAG,
+        usesMdns: FLAG,
+        usesTls: FLAG,
+        firewall: orNull(
+          object({
+            tool: oneOfWords('ufw', 'firewalld', 'nftables', 'iptables'),
+            isActive: FLAG,
+            chains: list(TEXT),
+          }),
+        ),
       }),
-    ),
-  } satisfies Record<keyof NetworkStatus, Json>),
+    },
+  ),
   Report: object(
     {
       memberId: COUNT,

@@ -14,6 +14,7 @@ class Home {
   readonly alarms = new Alarms({ announce: () => {}, now: () => new Date(0) })
   isLinked = false
   answeredMs: number | null = null
+  heardMs: number | null = null
   address = '10.0.0.2'
   nowMs = 0
   readonly watch = new ReachMonitor({
@@ -22,6 +23,10 @@ class Home {
     peers: { identityOfKey: () => (this.isLinked ? ({} as Hello) : null) },
     alarms: this.alarms,
     surroundings: {
+      heard: () =>
+        this.heardMs === null
+          ? []
+          : [{ nodeKey: KEY, address: '192.168.1.3', msAgo: this.nowMs - this.heardMs }],
       listener: () => ({ port: 7701, localAddress: '192.168.1.2' }),
       view: () => {
         const answeredMsAgo = this.answeredMs === null ? null : this.nowMs - this.answeredMs
@@ -86,6 +91,19 @@ test('routers are not blamed for a node that is refused', () => {
   const home = new Home()
   home.watch.refused({ reason: 'wrong-cluster', nodeKey: KEY })
   assert.is(home.pass(45, { answers: true }), null)
+})
+
+test('a node that keeps answering by mDNS is on this LAN, and a single answer proves nothing', () => {
+  const home = new Home()
+  home.address = '10.0.0.1'
+  home.pass(2)
+  home.heardMs = home.nowMs
+  assert.is(home.pass(30), null)
+  home.heardMs = home.nowMs
+  const alarm = home.pass(1) ?? ''
+  assert.match(alarm, '(at 192.168.1.3), although it runs: a host firewall')
+  assert.not.match(alarm, 'router')
+  assert.is(home.pass(60), null)
 })
 
 test.run()

@@ -1,0 +1,64 @@
+/**
+ * Decides whether a node whose `--listen` names no host takes IPv6 besides IPv4. An IPv6 address is
+ * often public where the IPv4 one is behind NAT, so only what demands a secret is opened unasked.
+ */
+import type { Socket } from 'node:net'
+import { ownAddresses, reachableHosts } from '../../discovery/addresses.ts'
+import { isInternal } from '../../discovery/internet-hosts.ts'
+import { type NodeOptions, S3_PORT } from '../../options/config.ts'
+import type { Log } from '../../options/log.ts'
+import { parseTopic } from '../../options/topic.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+
+/** Opens `port` for IPv6 if that is safe, and returns the host that describes the listener. */
+export async function addIPv6(
+  gateway: Gateway,
+  options: NodeOptions,
+  port: number,
+  log: Log,
+): Promise<string> {
+  const hasOnlyIPv6 = reachableHosts('::')[0]?.includes(':')
+  const warn = (text: string): void => {
+    const detail = `This machine has only IPv6, but ${text}`
+    if (hasOnlyIPv6) log('warn', 'discovery.warning', { code: 'ipv4-only', detail })
+  }
+  for (const [flag, usualPort] of [
+    ['s3', S3_PORT],
+    ['functions', 7790],
+  ] as const) {
+    const given = options[flag]
+    const own = given === true ? { host: options.listen.host, port: usualPort } : given
+    if (own && own.host === '0.0.0.0')
+      warn(
+        `--${flag} listens on IPv4. To open it to every machine that reaches this one: --${flag} '[::]:${own.port}'`,
+      )
+  }
+  if (options.listen.host !== '0.0.0.0') return options.listen.host
+  const { isPhrase } = parseTopic(options.topic)
+  // The machine may get a public address later.
+  const admits = ({ localAddress = '', remoteAddress = '' }: Socket): boolean =>
+    !isPhrase ||
+    localAddress.includes('.') ||
+    [localAddress, remoteAddress].every((one) => isInternal(one.replace(/%.*/, '')))
+  const reason =
+    whyNot(options, port, isPhrase) ??
+    (await gateway.listenOnIPv6(port, admits).then(
+      () => null,
+      (error: Error) => `IPv6 has failed: ${error.message}`,
+    ))
+  if (reason === null) return '::'
+  warn(`the node listens on IPv4, because ${reason}`)
+  return options.listen.host
+}
+
+function whyNot(options: NodeOptions, port: number, isPhrase: boolean): string | null {
+  const both = `For both: --listen '[::]:${port}'`
+  if (isPhrase && ownAddresses().some((one) => one.family === 6 && !isInternal(one.address)))
+    return 'its topic is a phrase, which can be guessed, and the internet may reach its IPv6 address. Make a random topic with: raft-p2p topic'
+  if (options.hasListenHost) return `--listen names 0.0.0.0. ${both}`
+  // A rule such as ::/0 would begin to admit callers. And a caller that an IPv4 rule admits would
+  // be refused, if it knows the node by a name with both kinds of address.
+  if (options.networkUsers.length > 0)
+    return `--network-user admits callers without a token. ${both}`
+  return null
+}

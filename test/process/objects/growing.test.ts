@@ -63,10 +63,10 @@ test('with one voter, uploads go on while the stand-by is paused or off, and the
   assert.match(await home.run(printed(screen, 'raft-p2p files check')), /attic +films\/three/)
 
   await home.start('cellar')
-  await home.settled('attic:voter cellar:learner')
+  const { clusterId } = await home.settled('attic:voter cellar:learner')
   assert.match(await home.ask('files check --one-copy'), '0 objects have only one copy')
   await home.run(
-    'raft-p2p stop attic && raft-p2p stop cellar && raft-p2p recover --data cellar --yes',
+    `raft-p2p stop attic && raft-p2p stop cellar && raft-p2p recover --data cellar --confirm ${clusterId?.slice(0, 8)}`,
   )
   await home.start('cellar')
   await home.until('cellar', ({ leaderId }) => leaderId)

@@ -66,11 +66,11 @@ export async function growAndShrink(site: Site, workload: Workload): Promise<voi
   await spare(second, () => Object.assign(second.disk, { isFull: true }))
   await spare(second, () => Object.assign(second.disk, { slowestMs: 3000 }))
   await spare(second, async () => {
-    // What the stand-by has acknowledged just before must stay readable.
-    first.disk.slowestMs = 2000
-    await serve(site, workload, 3000)
+    // What is acknowledged while only the stand-by has room must be readable without it.
+    first.disk.isFull = workload.hasFaults = true
+    await serve(site, workload, 6000)
     site.kill(second, 'powerCut')
-    first.disk.slowestMs = FAST_MS
+    first.disk.isFull = workload.hasFaults = false
     workload.readAll()
   })
 

@@ -203,7 +203,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'this.isSound(id)',
     breaks,
     objectTroubles: ['growth'],
-    seed: 1,
+    seed: 3,
   },
   {
     name: 'objects: a copy does not count its references',

@@ -16,7 +16,7 @@ import { missingLink } from './links.ts'
 import { filesCaveat, objectFindings } from './objects.ts'
 import { steadyLinkFindings } from './often-away.ts'
 import { type Outlook, outlookOf, singleVoterFindings } from './outlook.ts'
-import { overdueOf, unlinkedText } from './reach.ts'
+import { overdueOf, unheardSteps, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
 import { zoneFindings } from './zones.ts'
 
@@ -182,6 +182,7 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
     return finding('not-founded', {
       severity: 'warning',
       problem: `${problem} ${unlinkedText(unlinked)}`,
+      steps: unheardSteps(status),
     })
   }
   const announced = status.network?.unreached.length ?? 0
@@ -201,7 +202,7 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
           : `Start ${need - have - announced} more with the same topic`,
         JOIN,
       ),
-      step('If they run, tell them the address of this one', `${JOIN} --peer ws://<host>:<port>`),
+      ...unheardSteps(status),
       ...(have === 1 && announced === 0 && missing.length === 0
         ? [step('Or stop this node, and begin with this machine alone', 'raft-p2p start')]
         : []),

@@ -10,7 +10,7 @@ import { LOOPBACK } from './addresses.ts'
 import type { LanPacket } from './lan-packet.ts'
 
 export const GROUPS = { 4: '224.0.0.251', 6: 'ff02::fb' }
-const PORT = 5353
+export const PORT = 5353
 /** RFC 6762, section 11, asks for this hop limit. */
 const TTL = 255
 

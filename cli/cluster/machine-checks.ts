@@ -19,7 +19,7 @@ import {
 } from '../../diagnosis/diagnosis.ts'
 import { freeBytesAt } from '../../directory/node-disk.ts'
 import { LOOPBACK, lastingIPv6, ownIPv4, reachableHosts } from '../../discovery/addresses.ts'
-import { GROUPS, interfaceOf } from '../../discovery/lan-socket.ts'
+import { GROUPS, interfaceOf, PORT } from '../../discovery/lan-socket.ts'
 
 export interface Check {
   readonly name: string
@@ -79,7 +79,7 @@ export async function checkNativeCode(): Promise<Check[]> {
 }
 
 export async function checkUdp(): Promise<Check> {
-  const failure = await echo(LOOPBACK, () => {})
+  const failure = await echo(LOOPBACK, 0, () => {})
   if (failure === null) return check('udp', 'ok', 'a packet to this machine arrives')
   return check('udp', 'warning', failure, NAME_A_PEER)
 }
@@ -94,7 +94,8 @@ export async function checkMulticast(runtime: string): Promise<Check> {
     : ownIPv4()
   const failures = await Promise.all(
     addresses.map((address) =>
-      echo(group, (socket) => {
+      // A firewall may pass only the port of mDNS.
+      echo(group, PORT, (socket) => {
         socket.addMembership(group, interfaceOf(address))
         socket.setMulticastInterface(interfaceOf(address))
         // With a TTL of 0, the multicast packet does not leave this machine.
@@ -112,12 +113,17 @@ export async function checkMulticast(runtime: string): Promise<Check> {
  * Sends a UDP packet to the sending socket's own port at `host`. Returns null if it arrives, and
  * otherwise the reason for the failure.
  */
-async function echo(host: string, prepare: (socket: Socket) => void): Promise<string | null> {
-  const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
+async function echo(
+  host: string,
+  port: number,
+  prepare: (socket: Socket) => void,
+): Promise<string | null> {
+  const socket = createSocket({ type: host.includes(':') ? 'udp6' : 'udp4', reuseAddr: port !== 0 })
   try {
-    await once(socket.bind(0), 'listening')
+    await once(socket.bind(port), 'listening')
     prepare(socket)
-    socket.send('raft-p2p doctor', socket.address().port, host)
+    // This is an empty DNS query, which other programs on the port ignore.
+    socket.send(new Uint8Array(12), socket.address().port, host)
     await once(socket, 'message', { signal: AbortSignal.timeout(ECHO_MS_MAX) })
     return null
   } catch (error) {

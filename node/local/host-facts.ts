@@ -74,8 +74,13 @@ export function isBridged(
   { interfaceName, address }: OwnAddress,
   { read, has } = THIS_HOST,
 ): boolean {
-  const device = (file: string): string => read(`/sys/class/net/${interfaceName}/${file}`)
-  if (device('iflink') === device('ifindex') || device('uevent').includes('DEVTYPE=')) return false
+  const folder = `/sys/class/net/${interfaceName}`
+  // That is an Ethernet interface without hardware, and no bridge, bond or VLAN.
+  const isVeth =
+    read(`${folder}/type`).trim() === '1' &&
+    !has(`${folder}/device`) &&
+    !read(`${folder}/uevent`).includes('DEVTYPE=')
+  if (!isVeth) return false
   const isContainer = has('/.dockerenv') || has('/run/.containerenv')
   return (
     isOfContainerBridge(address) ||

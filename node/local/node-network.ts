@@ -26,8 +26,8 @@ import { dropOldest } from '../transport/links/known-starts.ts'
 import { findFirewall, isBridged } from './host-facts.ts'
 
 const HEARD_MAX = 128
-/** Looking at the firewall may start a program, so it waits until a failover is done. */
-const INSPECT_AFTER_TICKS = 2
+/** Looking at the firewall may start a program, so it is rare, and waits out a failover. */
+const INSPECT_AT_TICKS = [2, 12, 60, 300]
 const LONELY_TICKS = 15
 
 export interface NodeNetworkParts {
@@ -94,7 +94,7 @@ export class NodeNetwork implements Feature, Surroundings {
   tick(): void {
     this.#flapping = this.#flappingText()
     this.#unmeshedTicks = this.#parts.isMeshed() ? 0 : this.#unmeshedTicks + 1
-    if (this.#unmeshedTicks === INSPECT_AFTER_TICKS) void this.#inspect()
+    if (INSPECT_AT_TICKS.includes(this.#unmeshedTicks)) void this.#inspect()
     if (this.#unmeshedTicks === LONELY_TICKS) this.#warnIfShutIn()
   }
 

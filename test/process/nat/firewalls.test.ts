@@ -10,7 +10,7 @@ import { type NatMachine, natLabAllowed } from '../../support/process/nat-lab.ts
 import { closeLan, launch, openLan, paste, start, untilFindings } from './lan.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
-const ROUTER_ADVICE = /forward/i
+const ROUTER_ADVICE = /forward\s/i
 
 test.after.each(closeLan)
 
@@ -35,6 +35,7 @@ inLab('a firewall that passes mDNS: every output has the command, and it is enou
     texts.push(await paste(one, `raft-p2p ${words}`, null))
   for (const text of texts) {
     assert.match(text, command, text)
+    assert.not.match(text, '! multicast', text)
     assert.not.match(text, ROUTER_ADVICE, text)
   }
   assert.match(

@@ -52,7 +52,7 @@ inLab('Node, Bun and Deno form a cluster by mDNS, at addresses that last', async
   const client = one.addNeighbour()
   await paste(client, 'ip -4 addr flush dev eth0; ip addr add fd77::9/64 dev eth0 nodad')
   await paste(client, `raft-p2p put a 1 --topic ${TOPIC}`)
-  const link = await paste(client, `raft-p2p dashboard --topic ${TOPIC}`)
+  const link = await paste(client, `raft-p2p dashboard --topic ${TOPIC} --connect '${urls[0]}'`)
   assert.match(await ask(client, /http:\/\/(\[\S+)/.exec(link)?.[1] ?? ''), /^200 /)
   assert.match(await paste(one, 'raft-p2p doctor', null), '✓ multicast')
   assert.is(await ask(one, '[::1]:7700/v1/kv/a'), '200 1')

@@ -65,11 +65,11 @@ test('subnets', () => {
 test("a LAN with Docker's addresses is no container, and a network of Compose is one", () => {
   const at = (address: string) => ({ interfaceName: 'eth0', address, family: 4 }) as const
   const veth = {
-    '/sys/class/net/eth0/iflink': '9',
+    '/sys/class/net/eth0/type': '1\n',
     '/.dockerenv': '',
     '/etc/hosts': '10.5.0.2\tc1',
   }
-  assert.not(isBridged(at('172.17.0.2'), hostWith({})))
+  assert.not(isBridged(at('172.17.0.2'), hostWith({ ...veth, '/sys/class/net/eth0/device': '' })))
   assert.ok(isBridged(at('10.5.0.2'), hostWith(veth)))
   assert.not(isBridged(at('192.168.1.2'), hostWith(veth)))
 })

@@ -175,7 +175,8 @@ function startFindings(status: NodeStatus): Finding[] {
 }
 
 function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['founding']>): Finding {
-  const { have, need, missing, unlinked } = founding
+  const { have, need, missing, unlinked, heldBy } = founding
+  if (heldBy !== undefined) return finding('not-founded', { severity: 'warning', problem: heldBy })
   const names = missing.length === 0 ? '' : ` Missing: ${listed(missing)}.`
   const problem = `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`
   if (unlinked !== undefined) {

@@ -43,6 +43,8 @@ export interface NetworkDiscovery extends CombinedDiscovery {
    * succeed. Such a punch may take half a minute.
    */
   isGuessingPorts(): boolean
+  /** Whether the public DHT answers, but its first search or a first punch has not ended yet. */
+  isSearching(): boolean
 }
 
 /**
@@ -80,6 +82,7 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
     ...createDiscovery(parts),
     view: () => dht?.view() ?? { nat: UNKNOWN_NAT, seen: [] },
     punch: (nodeKey, punched) => dht?.punch(nodeKey, punched) ?? failSoon(punched),
+    isSearching: () => dht?.isSearching ?? false,
     isGuessingPorts: () => dht?.isGuessingPorts ?? false,
   }
 }

@@ -8,7 +8,7 @@
 import { createSocket } from 'node:dgram'
 import { createRequire, Module } from 'node:module'
 import { type Endpoint, isHostIPv4, parseEndpoint } from './addresses.ts'
-import type { HyperDhtClass, HyperDhtNode } from './hyperdht-types.ts'
+import type { AnnouncedPeer, HyperDhtClass, HyperDhtNode } from './hyperdht-types.ts'
 import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
 
 /**
@@ -29,6 +29,16 @@ const RANDOM_PUNCHES = { randomPunchInterval: 1000 }
  * the native package.
  */
 export const hasNativeUdx = !('Bun' in globalThis) && !('Deno' in globalThis)
+
+/**
+ * The time limits for a query, and for agreeing on a punch. In a private DHT a dead node stalls a
+ * query for 2 s (`giveUpSoon`). The public one keeps dht-rpc's retries, one a second: each hop may
+ * take 6 s, and each step of storing a record or relaying a handshake 4 s.
+ */
+const DEADLINES = {
+  private: { queryMs: 10_000, agreeMs: 6000 },
+  public: { queryMs: 45_000, agreeMs: 20_000 },
+}
 
 export interface DhtNodesOptions {
   readonly mode: 'private' | 'public'
@@ -56,6 +66,9 @@ export interface DhtNodes {
   readonly streams: HyperDhtNode
   /** Where others find the storage node. */
   readonly address: Endpoint | null
+  /** The configured bootstrap nodes of a private DHT. */
+  readonly bootstrap: readonly Endpoint[]
+  readonly deadlines: (typeof DEADLINES)['public']
   /** Adds a bootstrap node. Returns true when it is new and was accepted. */
   addBootstrap(node: Endpoint): boolean
   /** Frees every socket and timer. It is safe to call when `client` is already destroyed. */
@@ -164,6 +177,8 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
     client,
     streams,
     address: self,
+    bootstrap: others,
+    deadlines: DEADLINES.private,
     addBootstrap(found) {
       if (!isHostIPv4(found.host) || isPublic(found.host)) return false
       if (client.bootstrapNodes.some((known) => sameEndpoint(known, found))) return false
@@ -216,7 +231,16 @@ async function openStore(
 // --- public --------------------------------------------------------------------------------------
 
 async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Promise<DhtNodes> {
-  const bootstrap = options.bootstrap.length > 0 ? [...options.bootstrap] : HyperDHT.BOOTSTRAP
+  const named =
+    options.bootstrap.length > 0
+      ? options.bootstrap
+      : HyperDHT.BOOTSTRAP.map((text) => {
+          const [host = '', port] = text.split(':')
+          return { host, port: Number(port) }
+        })
+  // Given `address@name`, dht-rpc pings one address after the other before a query starts, and
+  // each dead one costs 4 s. So the names are used only if no address answers.
+  const bootstrap = named.map(({ host, port }) => ({ host: host.replace(/@.*/, ''), port }))
   const host = '0.0.0.0'
   let port = options.port ?? 0
   if ((await freePort(host, port)) === null) {
@@ -224,13 +248,21 @@ async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Pr
     port = 0
   }
   const { node, udx } = await create(host, port, (udx) => {
-    return new HyperDHT({ ...udx, ...RANDOM_PUNCHES, port: port === 0 ? [0, 0] : port, bootstrap })
+    // Without `ephemeral`, a reachable node starts to route and store for strangers after 20
+    // minutes. The firewall is still probed at the start, so such a node needs no punch.
+    const where = { port: port === 0 ? [0, 0] : port, bootstrap }
+    return new HyperDHT({ ...udx, ...RANDOM_PUNCHES, ...where, ephemeral: true })
+  })
+  node.once('ready', () => {
+    if (node.stats.requests.responses === 0) node.bootstrapNodes = [...named]
   })
   return {
     store: null,
     client: node,
     streams: node,
     address: null,
+    bootstrap: [],
+    deadlines: DEADLINES.public,
     addBootstrap: () => false,
     async destroy() {
       await destroyNode(node)
@@ -240,6 +272,24 @@ async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Pr
 }
 
 // --- both ----------------------------------------------------------------------------------------
+
+/** Asks one DHT node for its records under `topic`. Returns null if it does not answer. */
+export async function lookUpAt(
+  client: HyperDhtNode,
+  topic: Uint8Array,
+  node: Endpoint,
+): Promise<readonly AnnouncedPeer[] | null> {
+  try {
+    const query = client.lookup(topic, { nodes: [node], onlyClosestNodes: true, retries: 1 })
+    // A query that starts with few nodes would first ping or resolve every bootstrap node.
+    query._open = (done) => done(null)
+    for await (const { peers } of query) return peers
+    return query.closestReplies.length > 0 ? [] : null
+  } catch {
+    // The client was destroyed.
+    return null
+  }
+}
 
 interface Made {
   readonly node: HyperDhtNode

@@ -6,7 +6,7 @@
  *     192.168.1.2:7700   203.0.113.5:7700   0.0.0.0:11
  *
  * Bit 0: the node accepts hole-punched links. Bit 1: the endpoint before the note is its router's.
- * Bits 2 and 3: the kind of NAT.
+ * Bits 2 and 3: the kind of NAT. Bits 8 to 15: the generation.
  */
 import { type Endpoint, isHostIPv4, isLoopback, isPort, reachableHosts } from './addresses.ts'
 import type { Announcement } from './discovery.ts'
@@ -17,12 +17,19 @@ const NOTE_HOST = '0.0.0.0'
 const PUNCHES = 1
 const HAS_OUTSIDE = 2
 const KIND_SHIFT = 2
+const GENERATION_SHIFT = 8
+export const GENERATIONS = 256
 
 export interface DhtRecord {
   /** The endpoints at which the node may be listening, best first. */
   readonly endpoints: readonly Endpoint[]
   readonly nat: Nat
   readonly punches: boolean
+  /**
+   * Changes when the node starts or is back online, which tells others that the record is not a
+   * stale one. It is always 0 up to version 0.4.0.
+   */
+  readonly generation: number
 }
 
 /**
@@ -48,7 +55,12 @@ export function announcedEndpoints(self: Announcement): Endpoint[] {
  * Behind NAT, the record also lists the router's address with the node's listening port. That
  * endpoint works once the router forwards the port.
  */
-export function encodeRecord(self: Announcement, nat: Nat, punches: boolean): Endpoint[] {
+export function encodeRecord(
+  self: Announcement,
+  nat: Nat,
+  punches: boolean,
+  generation = 0,
+): Endpoint[] {
   const own = announcedEndpoints(self)
   const { kind, address } = nat
   const isBehindNat = kind !== 'open' && address !== null && !isLoopback(self.host)
@@ -57,7 +69,8 @@ export function encodeRecord(self: Announcement, nat: Nat, punches: boolean): En
   const flags =
     (punches ? PUNCHES : 0) |
     (isBehindNat ? HAS_OUTSIDE : 0) |
-    (NAT_KINDS.indexOf(kind) << KIND_SHIFT)
+    (NAT_KINDS.indexOf(kind) << KIND_SHIFT) |
+    ((generation % GENERATIONS) << GENERATION_SHIFT)
   const more = [...outside, { host: NOTE_HOST, port: flags }]
   return [...own.slice(0, ENDPOINTS_MAX - more.length), ...more]
 }
@@ -69,5 +82,10 @@ export function decodeRecord(entries: readonly Endpoint[]): DhtRecord {
   const flags = all.find(({ host }) => host === NOTE_HOST)?.port ?? 0
   const address = flags & HAS_OUTSIDE ? (endpoints.at(-1)?.host ?? null) : null
   const kind = NAT_KINDS[(flags >> KIND_SHIFT) & 3] ?? 'unknown'
-  return { endpoints, nat: { kind, address }, punches: (flags & PUNCHES) !== 0 }
+  return {
+    endpoints,
+    nat: { kind, address },
+    punches: (flags & PUNCHES) !== 0,
+    generation: flags >> GENERATION_SHIFT,
+  }
 }

@@ -5,7 +5,7 @@
  * the public network, if that was asked for and RAFT_P2P_DHT does not forbid it. A record is never
  * trusted and may outlive its node by 20 minutes.
  */
-import { createHash } from 'node:crypto'
+import { createHash, randomInt } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
 import {
@@ -23,7 +23,7 @@ import {
   urlOf,
 } from './addresses.ts'
 import { type DhtNodes, hasNativeUdx, openDhtNodes, publicForbidden } from './dht-nodes.ts'
-import { decodeRecord, encodeRecord } from './dht-record.ts'
+import { decodeRecord, encodeRecord, GENERATIONS } from './dht-record.ts'
 import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
 import type { AnnouncedPeer, KeyPair } from './hyperdht-types.ts'
@@ -31,19 +31,21 @@ import { type NetworkView, UNKNOWN_NAT } from './nat.ts'
 import { NatMonitor } from './nat-monitor.ts'
 import { Pace } from './pace.ts'
 import { failSoon, type Punched, Punches } from './punches.ts'
+import { RecordWatch } from './record-watch.ts'
 import { type SeenEvents, SeenNodes } from './seen-nodes.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
 /**
  * Records live 20 minutes on the storage nodes: the longest wait between announcements stays well
- * below that.
+ * below that. While a node stays missing, the RecordWatch takes over from the frequent queries.
  */
-const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
-const ROUND_MS_MAX = 10_000
+const PACE = { eagerMs: 1000, eagerWaitsMax: 6, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
 /**
  * The retry delay of a lone node, whose storage node accepts records only a moment after it starts.
  */
 const ALONE_RETRY_MS = 200
+const NO_ANSWER =
+  'the DHT does not answer, so nodes in other networks are not found yet: is this machine offline, or outgoing UDP blocked?'
 const HINTS_PER_ROUND_MAX = 512
 /** The time limit for withdrawing the records. `close` as a whole may take 2 s (discovery.ts). */
 const WITHDRAW_MS_MAX = 1500
@@ -90,6 +92,7 @@ interface Session {
   readonly nodes: DhtNodes
   readonly swarm: OpenSwarm | null
   readonly nat: NatMonitor
+  readonly watch: RecordWatch
   readonly punches: Punches | null
 }
 
@@ -117,6 +120,8 @@ export class DhtDiscovery implements Discovery {
    * when a DHT node returned a different record.
    */
   #stored: string | null = null
+  #generation = randomInt(GENERATIONS)
+  #hasSearched = false
   #addressesChanged = false
   #stopMonitor: () => void = () => {}
   #loop: Promise<void> = Promise.resolve()
@@ -135,6 +140,16 @@ export class DhtDiscovery implements Discovery {
     return this.#session?.punches?.isGuessingPorts ?? false
   }
 
+  /**
+   * Whether the public DHT answers, but the first query or a first punch has not ended yet. The
+   * queries of a private DHT are too short for anybody to need this.
+   */
+  get isSearching(): boolean {
+    const { nodes, punches } = this.#session ?? {}
+    if (nodes?.store !== null || nodes.client.stats.requests.responses === 0) return false
+    return !this.#hasSearched || punches?.hasFirstAttempt === true
+  }
+
   view(): NetworkView {
     const { kind, address } = this.#session?.nat.finding ?? UNKNOWN_NAT
     return { nat: { kind, address }, seen: this.#seen.all }
@@ -150,7 +165,8 @@ export class DhtDiscovery implements Discovery {
     this.#events = events
     this.#stopMonitor = monitorAddresses(() => {
       this.#addressesChanged = true
-      this.#pace.wake()
+      this.#session?.punches?.forget()
+      this.#hurry()
     })
     this.#loop = this.#run(self)
   }
@@ -168,13 +184,13 @@ export class DhtDiscovery implements Discovery {
     if (this.#fed.has(key)) return
     this.#fed.set(key, { host, port })
     if (this.#fed.size > HINTS_PER_ROUND_MAX) this.#fed.delete(this.#fed.keys().next().value ?? '')
-    if (this.#session?.nodes.addBootstrap({ host, port }) === true) this.#pace.wake()
+    if (this.#session?.nodes.addBootstrap({ host, port }) === true) this.#hurry()
   }
 
   // --- the loop ----------------------------------------------------------------------------------
 
   async #run(self: Announcement): Promise<void> {
-    while (!this.#pace.closed) {
+    for (let round = 1; !this.#pace.closed; round++) {
       try {
         await this.#reopenIfMoved(self)
         const session = this.#session ?? (await this.#open(self))
@@ -195,22 +211,33 @@ export class DhtDiscovery implements Discovery {
         // The first round of a node that is alone fails: its storage node takes records only a
         // moment later.
         const alone = error instanceof Error && /Too few nodes/.test(error.message)
-        if (!alone) this.#events?.warning('dht-failed', String(error))
-        this.#events?.swept()
+        const isLate = error instanceof Error && /Stream was destroyed/.test(error.message)
+        if (isLate || (alone && this.#session?.nodes.store === null))
+          this.#events?.warning('dht-failed', NO_ANSWER)
+        else if (!alone) this.#events?.warning('dht-failed', String(error))
+        // The public DHT gets a second try, because the network may just be coming up.
+        if (round > 1 || this.#session?.nodes.store !== null) this.#events?.swept()
+        this.#pace.renew()
         await this.#pace.pause(alone ? ALONE_RETRY_MS : PACE.eagerMs)
         if (alone && this.#session?.nodes.store?.ephemeral !== true) await this.#pace.wait()
       }
     }
   }
 
+  #hurry(): void {
+    this.#pace.renew()
+    this.#pace.wake()
+  }
+
   /**
    * Announces and looks up in one query. Results are emitted as hints (candidate addresses) while
    * the query still runs.
    */
-  async #round({ nodes, swarm, nat, punches }: Session, self: Announcement): Promise<void> {
+  async #round({ nodes, swarm, nat, watch, punches }: Session, self: Announcement): Promise<void> {
+    const startMs = performance.now()
     swarm?.refresh()
     const topic = wsTopicOf(self.discoveryKey)
-    const record = encodeRecord(self, nat.finding, punches !== null)
+    const record = encodeRecord(self, nat.finding, punches !== null, this.#generation)
     // A DHT node keeps a peer's first record and ignores later ones, so remove the old record when
     // this one differs.
     const clear = this.#stored !== formatRecord(record)
@@ -219,7 +246,7 @@ export class DhtDiscovery implements Discovery {
       self.port === 0
         ? nodes.client.lookup(topic)
         : nodes.client.announce(topic, keyPairOf(self), record, { clear })
-    const timer = setTimeout(() => query.destroy(), ROUND_MS_MAX)
+    const timer = setTimeout(() => query.destroy(), nodes.deadlines.queryMs)
     let left = HINTS_PER_ROUND_MAX
     try {
       for await (const reply of query) {
@@ -234,8 +261,11 @@ export class DhtDiscovery implements Discovery {
     } finally {
       clearTimeout(timer)
     }
+    watch.observe(query.closestReplies.map(({ from }) => from))
+    if (query.closestReplies.length === 0) this.#pace.renew()
+    else this.#hasSearched = true
     if (!nat.observe(query.closestReplies)) return
-    this.#seen.dropMissing()
+    this.#seen.dropMissing(startMs)
     swarm?.renew({ nodes: nat.finding.witnesses.length })
   }
 
@@ -291,16 +321,30 @@ export class DhtDiscovery implements Discovery {
       }
     }
     const nat = new NatMonitor(nodes.client, () => this.#moved())
+    // dht-rpc tells by the wall clock that the machine has slept.
+    nodes.client.on('wakeup', () => this.#moved())
+    const watch = new RecordWatch({
+      client: nodes.client,
+      store: nodes.address,
+      bootstrap: nodes.bootstrap,
+      topic: wsTopicOf(self.discoveryKey),
+      publicKey: self.port === 0 ? null : self.keyPair.publicKey,
+      isWanted: () => this.#pace.hasBackedOff,
+      found: (peer) => this.#hintPeer(peer),
+      outdated: () => this.#pace.wake(),
+      returned: () => this.#moved(),
+    })
     const punches =
       this.#punch &&
       new Punches({
         node: nodes.streams,
         keyPair: keyPairOf(self),
         isClient: self.port === 0,
+        agreeMs: nodes.deadlines.agreeMs,
         nat: () => nat.finding,
         answered: (nodeKey) => this.#seen.answered(nodeKey),
       })
-    return { nodes, swarm, nat, punches }
+    return { nodes, swarm, nat, watch, punches }
   }
 
   /**
@@ -310,7 +354,8 @@ export class DhtDiscovery implements Discovery {
   #moved(): void {
     this.#session?.punches?.forget()
     this.#session?.swarm?.renew('moved')
-    this.#pace.wake()
+    this.#generation++
+    this.#hurry()
   }
 
   #bootstrap(): Endpoint[] {
@@ -371,14 +416,18 @@ export class DhtDiscovery implements Discovery {
  * `self`, the WebSocket record stays.
  */
 async function closeSession(
-  { nodes, swarm, nat, punches }: Session,
+  { nodes, swarm, nat, watch, punches }: Session,
   self: Announcement | null,
   linksClosed?: Promise<unknown>,
 ): Promise<void> {
   nat.close()
+  watch.close()
   punches?.close()
   if (self !== null && self.port !== 0) {
-    const withdrawn = nodes.client.unannounce(wsTopicOf(self.discoveryKey), keyPairOf(self))
+    // In a large DHT there is no time to search for the holders again.
+    const start =
+      nodes.store === null ? { nodes: watch.holders, concurrency: watch.holders.length } : {}
+    const withdrawn = nodes.client.unannounce(wsTopicOf(self.discoveryKey), keyPairOf(self), start)
     await within(WITHDRAW_MS_MAX / 2, settled(withdrawn))
   }
   if (punches !== null) {

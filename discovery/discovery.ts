@@ -16,6 +16,8 @@ export interface Hint {
    * loopback address (hint-rules.ts).
    */
   readonly isFromHere?: boolean
+  /** True when the node has recently shown that it knows the topic. The address stays untrusted. */
+  readonly isProved?: boolean
 }
 
 export type DiscoveryName = 'dht' | 'lan' | 'local' | 'seeds'
@@ -24,6 +26,8 @@ export type DiscoveryName = 'dht' | 'lan' | 'local' | 'seeds'
 export interface Announcement {
   /** 32 bytes; all that a DHT ever sees of a topic. */
   readonly discoveryKey: Uint8Array
+  /** A key derived from the topic, for proofs in mDNS answers (lan-proof.ts). It is never sent. */
+  readonly secret?: Uint8Array
   /** Ed25519 key pair of the node: 32 byte public key, 64 byte secret key (libsodium layout). */
   readonly keyPair: { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
   /**

@@ -18,10 +18,16 @@ export interface Query extends AsyncIterable<{ readonly peers: readonly Announce
   readonly closestReplies: readonly NatSample[]
   destroy(): void
   finished(): Promise<void>
+  /** Private API: adds the DHT nodes at which the query starts. */
+  _open(done: (error: null) => void): void
 }
 
 export interface QueryOptions {
   readonly retries?: number
+  readonly concurrency?: number
+  /** The DHT nodes to ask first; with `onlyClosestNodes`, the only ones. */
+  readonly nodes?: readonly Endpoint[]
+  readonly onlyClosestNodes?: boolean
   /** For `announce`: removes the earlier record first. */
   readonly clear?: boolean
 }
@@ -32,6 +38,7 @@ export interface HyperDhtNode extends EventEmitter {
   readonly ephemeral: boolean
   readonly destroyed: boolean
   readonly host: string | null
+  readonly stats: { readonly requests: { readonly responses: number } }
   bind(): Promise<void>
   address(): Endpoint | null
   /**

@@ -1,8 +1,8 @@
 /**
  * The messages on the LAN: DNS-SD records under a name made of the discovery key (never of the
  * topic). A node asks for the PTR of the service; members answer PTR, SRV (the WebSocket port) and
- * TXT (key, DHT port, and over IPv6 the address). Every machine on the network can send packets:
- * what is not exactly of this form is dropped. No I/O here.
+ * TXT (key, DHT port, proof, and over IPv6 the address). Every machine on the network can send
+ * packets: what is not exactly of this form is dropped. No I/O here.
  */
 import { isIPv6 } from 'node:net'
 import b4a from 'b4a'
@@ -60,6 +60,7 @@ export function answerOf(
   const ttl = TTL_SECONDS
   const dht = self.dhtPort === null ? [] : [`dht=${self.dhtPort}`]
   const text = [`key=${self.nodeKey}`, ...dht, ...(self.tls ? ['tls=1'] : [])]
+  if (self.proof !== undefined) text.push(`proof=${self.proof}`)
   if (self.ipv6 !== undefined) text.push(`ip=${self.ipv6}`)
   const target = `${self.nodeKey.slice(0, 32)}.local`
   return {
@@ -94,6 +95,7 @@ export function answersIn(packet: LanPacket, service: string) {
     if (!sameName(name, instanceNameOf(service, nodeKey))) return []
     const port = ports.get(name.toLowerCase())
     if (port === undefined) return []
+    const proof = text.get('proof')
     const dhtPort = Number(text.get('dht'))
     const ipv6 = text.get('ip') ?? ''
     return [
@@ -103,6 +105,7 @@ export function answersIn(packet: LanPacket, service: string) {
         dhtPort: isPort(dhtPort) ? dhtPort : null,
         tls: text.get('tls') === '1',
         ...(isIPv6(ipv6) && !ipv6.includes('%') && { ipv6 }),
+        ...(proof !== undefined && { proof }),
       },
     ]
   })

@@ -29,6 +29,7 @@ import {
   questionFor,
   serviceNameOf,
 } from './lan-packet.ts'
+import { isLanProof, lanProof } from './lan-proof.ts'
 import { type LanSocket, openLanSocket } from './lan-socket.ts'
 import { Pace } from './pace.ts'
 
@@ -203,7 +204,11 @@ export class LanDiscovery implements Discovery {
       if (!isHostIPv4(host) && !this.#isOnLink(host)) continue
       if (answer.dhtPort !== null) this.#options.onDhtNode?.(from, answer.dhtPort)
       const url = urlOf({ host, port: answer.port }, answer.tls ? 'wss' : 'ws')
-      this.#events?.hint({ nodeKey: answer.nodeKey, url, source: 'lan' })
+      const { nodeKey, proof } = answer
+      const secret = this.#self?.secret
+      const isProved =
+        proof !== undefined && secret !== undefined && isLanProof(proof, secret, nodeKey)
+      this.#events?.hint({ nodeKey, url, source: 'lan', ...(isProved && { isProved }) })
     }
   }
 
@@ -224,6 +229,7 @@ export class LanDiscovery implements Discovery {
     this.#answerTimer = setTimeout(() => {
       this.#answerTimer = undefined
       const tls = self.urls[0]?.startsWith('wss:') === true
+      const proof = self.secret && { proof: lanProof(self.secret, this.#nodeKey) }
       const dht = this.#options.dhtAddress?.() ?? null
       for (const address of this.#unheard.keys()) {
         this.#answeredMs = performance.now()
@@ -233,6 +239,7 @@ export class LanDiscovery implements Discovery {
         const ipv6 = /^(.*)%/.exec(address)?.[1]
         const answer = {
           nodeKey: this.#nodeKey,
+          ...proof,
           port: self.port,
           dhtPort,
           tls,

@@ -5,6 +5,10 @@
 
 export interface PaceOptions {
   readonly eagerMs: number
+  /**
+   * After this many short waits the source backs off although nodes are missing. Default: never.
+   */
+  readonly eagerWaitsMax?: number
   /** The first wait once all nodes are linked. Each further wait doubles, up to `quietMsMax`. */
   readonly quietMsMin: number
   readonly quietMsMax: number
@@ -13,6 +17,7 @@ export interface PaceOptions {
 export class Pace {
   readonly #options: PaceOptions
   #eager = true
+  #eagerWaits = 0
   #quietMs: number
   #closed = false
   /** Set when `wake` was called outside a `wait`. The next `wait` then returns at once. */
@@ -30,10 +35,24 @@ export class Pace {
     return this.#closed
   }
 
+  /** Whether nodes are missing, but the short waits are used up. */
+  get hasBackedOff(): boolean {
+    return (
+      this.#eager && this.#eagerWaits > (this.#options.eagerWaitsMax ?? Number.POSITIVE_INFINITY)
+    )
+  }
+
+  /** Renews the short waits, because a search may now find what earlier ones did not. */
+  renew(): void {
+    this.#eagerWaits = 0
+    if (this.#eager) this.#quietMs = this.#options.quietMsMin
+  }
+
   eager(wanted: boolean): void {
     if (wanted === this.#eager) return
     this.#eager = wanted
     this.#quietMs = this.#options.quietMsMin
+    this.renew()
     if (wanted) this.wake()
   }
 
@@ -69,7 +88,8 @@ export class Pace {
   }
 
   #nextMs(): number {
-    if (this.#eager) return this.#options.eagerMs
+    this.#eagerWaits++
+    if (this.#eager && !this.hasBackedOff) return this.#options.eagerMs
     const ms = this.#quietMs
     this.#quietMs = Math.min(ms * 2, this.#options.quietMsMax)
     // Nodes that were started together would always ask at the same moment. Jitter spreads them.

@@ -12,10 +12,9 @@ import type { NatFinding } from './nat.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
 /**
- * The time limits for agreeing on a punch, and for the punch. Guessing a random port takes 5 s on
+ * The time limit for a punch that both ends have agreed on. Guessing a random port takes 5 s on
  * average, and HyperDHT gives up after 35 s.
  */
-const AGREE_MS = 6000
 const PUNCH_MS = 40_000
 /**
  * A punch goes on when its dial is aborted, because the other node goes on too. The stream is then
@@ -27,6 +26,15 @@ const SPARE_MS = 8000
  * user waits. A dial during it fails at once.
  */
 const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
+/**
+ * A node that has not answered for `after` is absent, and each dial of it wastes a DHT query. The
+ * pause is then twice the absence, up to a cap. A returning node dials the other nodes itself, and
+ * its new record ends the pause. A client's cap is lower, because 0.4.0 returns with its old
+ * record.
+ */
+const ABSENT_MS = { after: 20_000, nodeMax: 5 * 60_000, clientMax: 30_000 }
+/** If no dial followed a pause for this long, the node was linked meanwhile. */
+const OUTDATED_MS = 60_000
 /**
  * HyperDHT punches only after replies from this many DHT nodes have revealed the local NAT type.
  */
@@ -44,6 +52,8 @@ export interface PunchesOptions {
   readonly node: HyperDhtNode
   readonly keyPair: KeyPair
   readonly isClient: boolean
+  /** The time limit for finding the node in the DHT and agreeing on a punch. */
+  readonly agreeMs: number
   nat(): NatFinding
   /**
    * Reports that the remote node has answered, so it is running, whether or not the punch succeeds.
@@ -56,12 +66,20 @@ interface Attempt {
   phase: 'asking' | 'punching' | 'open'
   timer: ReturnType<typeof setTimeout> | undefined
   waiting: Punched | null
+  hasAnswered: boolean
+}
+
+interface Pause {
+  readonly ms: number
+  readonly endMs: number
+  /** When the node last answered, or else when the first dial failed. */
+  readonly silentSinceMs: number
 }
 
 export class Punches {
   readonly #options: PunchesOptions
   readonly #attempts = new Map<string, Attempt>()
-  readonly #pauses = new Map<string, { readonly ms: number; readonly endMs: number }>()
+  readonly #pauses = new Map<string, Pause>()
   #guessingEndMs = 0
 
   constructor(options: PunchesOptions) {
@@ -84,6 +102,11 @@ export class Punches {
   /** A punch through a router with random ports began so recently that it may still succeed. */
   get isGuessingPorts(): boolean {
     return performance.now() < this.#guessingEndMs
+  }
+
+  /** Whether the first dial of some node is still under way. */
+  get hasFirstAttempt(): boolean {
+    return [...this.#attempts.keys()].some((nodeKey) => !this.#pauses.has(nodeKey))
   }
 
   /** Opens a stream to the node. The returned function aborts the dial, which then yields null. */
@@ -110,12 +133,16 @@ export class Punches {
   }
 
   #start(nodeKey: string): Attempt | null {
-    const { node, keyPair, answered } = this.#options
+    const { node, keyPair } = this.#options
+    const answered = (): void => {
+      attempt.hasAnswered = true
+      this.#options.answered(nodeKey)
+    }
     const isPaused = performance.now() < (this.#pauses.get(nodeKey)?.endMs ?? 0)
     if (isPaused || this.#attempts.size >= PUNCHES_MAX || node.destroyed) return null
     const reach = (phase: Attempt['phase'], limitMs: number): void => {
       if (this.#attempts.get(nodeKey) !== attempt) return
-      if (phase !== 'asking') answered(nodeKey)
+      if (phase !== 'asking') answered()
       attempt.phase = phase
       clearTimeout(attempt.timer)
       attempt.timer = setTimeout(() => this.#fail(nodeKey, attempt), limitMs)
@@ -128,12 +155,18 @@ export class Punches {
       return true
     }
     const stream = node.connect(b4a.from(nodeKey, 'hex'), { keyPair, holepunch })
-    const attempt: Attempt = { stream, phase: 'asking', timer: undefined, waiting: null }
+    const attempt: Attempt = {
+      stream,
+      phase: 'asking',
+      timer: undefined,
+      waiting: null,
+      hasAnswered: false,
+    }
     this.#attempts.set(nodeKey, attempt)
-    reach('asking', AGREE_MS)
+    reach('asking', this.#options.agreeMs)
     stream.on('open', () => reach('open', SPARE_MS))
     stream.on('error', ({ code }: NodeJS.ErrnoException) => {
-      if (ANSWERED.test(code ?? '')) answered(nodeKey)
+      if (ANSWERED.test(code ?? '')) answered()
     })
     stream.on('close', () => this.#fail(nodeKey, attempt))
     return attempt
@@ -148,10 +181,16 @@ export class Punches {
   #fail(nodeKey: string, attempt: Attempt): void {
     if (!this.#remove(nodeKey, attempt)) return
     attempt.stream.destroy()
-    const lastMs = this.#pauses.get(nodeKey)?.ms ?? 0
-    const msMax = this.#options.isClient ? PAUSE_MS.clientMax : PAUSE_MS.nodeMax
-    const ms = Math.min(msMax, Math.max(PAUSE_MS.first, 2 * lastMs))
-    this.#pauses.set(nodeKey, { ms, endMs: performance.now() + ms })
+    const nowMs = performance.now()
+    const known = this.#pauses.get(nodeKey)
+    const last = known !== undefined && nowMs - known.endMs < OUTDATED_MS ? known : undefined
+    const silentSinceMs = attempt.hasAnswered ? nowMs : (last?.silentSinceMs ?? nowMs)
+    const cap = this.#options.isClient ? 'clientMax' : 'nodeMax'
+    const ms =
+      nowMs - silentSinceMs >= ABSENT_MS.after
+        ? Math.min(ABSENT_MS[cap], 2 * (nowMs - silentSinceMs))
+        : Math.min(PAUSE_MS[cap], Math.max(PAUSE_MS.first, 2 * (last?.ms ?? 0)))
+    this.#pauses.set(nodeKey, { ms, endMs: nowMs + ms, silentSinceMs })
     tell(attempt, null)
   }
 

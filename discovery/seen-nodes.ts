@@ -11,11 +11,12 @@ const NODES_MAX = 128
  * counts as gone.
  */
 const FORGET_MS = 30_000
+const VERSIONS_MAX = 8
 
 export interface SeenEvents {
   /**
    * Called when a node is first seen to accept hole-punched links, and again when its outside
-   * address changes.
+   * address or its generation changes.
    */
   offer(nodeKey: string): void
   withdraw(nodeKey: string): void
@@ -23,6 +24,8 @@ export interface SeenEvents {
 
 interface Entry {
   record: DhtRecord
+  /** The versions of the record that were offered. Some DHT nodes keep returning an older one. */
+  offered: readonly string[]
   seenMs: number
   answeredMs: number | null
 }
@@ -47,9 +50,12 @@ export class SeenNodes {
     const before = this.#nodes.get(nodeKey)
     const answeredMs = before?.answeredMs ?? null
     this.#nodes.delete(nodeKey)
-    this.#nodes.set(nodeKey, { record, seenMs: performance.now(), answeredMs })
-    const isSame = before?.record.punches && before.record.nat.address === record.nat.address
-    if (record.punches && !isSame) this.#events.offer(nodeKey)
+    const known = before?.record.punches ? before.offered : []
+    const version = `${record.nat.address} ${record.generation}`
+    const isNew = !known.includes(version)
+    const offered = isNew ? [...known, version].slice(-VERSIONS_MAX) : known
+    this.#nodes.set(nodeKey, { record, offered, seenMs: performance.now(), answeredMs })
+    if (record.punches && isNew) this.#events.offer(nodeKey)
     if (before?.record.punches && !record.punches) this.#events.withdraw(nodeKey)
     const [oldest = ''] = this.#nodes.keys()
     if (this.#nodes.size > NODES_MAX) this.#drop(oldest)
@@ -60,10 +66,13 @@ export class SeenNodes {
     if (entry !== undefined) entry.answeredMs = performance.now()
   }
 
-  /** Drops the nodes that no recent lookup has returned. Call it after each successful lookup. */
-  dropMissing(): void {
+  /**
+   * Drops the nodes that no recent lookup has returned. Call it after each successful lookup, with
+   * the time at which that began.
+   */
+  dropMissing(startMs: number): void {
     for (const [nodeKey, { seenMs }] of this.#nodes) {
-      if (performance.now() - seenMs > FORGET_MS) this.#drop(nodeKey)
+      if (startMs - seenMs > FORGET_MS) this.#drop(nodeKey)
     }
   }
 

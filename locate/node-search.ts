@@ -19,7 +19,8 @@ import { punchedWebSocket } from '../protocol/secure/punched-web-socket.ts'
 const SEARCH_MS_MAX = 8000
 const MORE_MS = 500
 /**
- * How long to wait for hole punching if the user set no timeout. HyperDHT guesses ports for 35 s.
+ * How long to wait for a slow DHT and for hole punching if the user set no timeout. HyperDHT
+ * guesses ports for 35 s.
  */
 const PATIENCE_MS = 45_000
 const DOCTOR = 'run `raft-p2p doctor` where a node runs'
@@ -62,7 +63,11 @@ export class NodeSearch implements NodeFinder {
     this.settled = new Promise((resolve) => {
       settle = resolve
     })
-    this.#timer = setTimeout(settle, SEARCH_MS_MAX)
+    const giveUp = (): void => {
+      if (this.needsMoreTime()) this.#timer = setTimeout(giveUp, MORE_MS)
+      else settle()
+    }
+    this.#timer = setTimeout(giveUp, SEARCH_MS_MAX)
     const nothing = (): void => {}
     const events = { offer: nothing, withdraw: nothing, accept: nothing }
     this.#discovery = discover(where, punches ? events : undefined)
@@ -123,7 +128,8 @@ export class NodeSearch implements NodeFinder {
   }
 
   needsMoreTime(): boolean {
-    return this.#discovery.isGuessingPorts() && performance.now() < this.#patienceEndMs
+    const isBusy = this.#discovery.isGuessingPorts() || this.#discovery.isSearching()
+    return isBusy && performance.now() < this.#patienceEndMs
   }
 
   explain(): string {

@@ -58,6 +58,7 @@ import { runNodeOperation } from './local/node-admin.ts'
 import { NodeNetwork } from './local/node-network.ts'
 import { NodeRestored } from './local/node-restored.ts'
 import { runNoteOperation } from './local/note-admin.ts'
+import { Sightings } from './local/sightings.ts'
 import { StartError } from './local/start-error.ts'
 import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
 import { Meter } from './metrics/meter.ts'
@@ -179,6 +180,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #discovery: NetworkDiscovery | null = null
   readonly #clients = new Set<Client>()
   #swept = false
+  readonly #sightings = new Sightings()
   #space: FreeSpace | null = null
   #clock: Clock | null = null
   #timers: NodeJS.Timeout[] = []
@@ -582,7 +584,16 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       machine: machine ?? new KvMachine(),
       machineName,
       networkUsers: options.networkUsers,
-      founding: foundingOptions(options, { bootId, machineName }),
+      founding: {
+        ...foundingOptions(options, { bootId, machineName }),
+        outlook: () => ({
+          sightings: this.#sightings.all(
+            this.#discovery?.view().seen ?? [],
+            this.#transport.silentPeers,
+          ),
+          isSearching: this.#discovery?.isSearching() ?? false,
+        }),
+      },
       urls: () => this.#urls(),
       heartbeatMs: options.heartbeatMs,
       electionMs: options.electionMs,
@@ -707,6 +718,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     discovery.announce(
       {
         discoveryKey: this.#derived.discoveryKey,
+        secret: this.#derived.linkCapability,
         keyPair,
         port: this.#port,
         host: this.#host,
@@ -715,6 +727,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       {
         hint: (hint) => {
           this.#network.hint(hint)
+          this.#sightings.hint(hint)
           this.#transport.hint(hint)
         },
         swept: () => {

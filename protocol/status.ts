@@ -81,6 +81,8 @@ export interface NodeStatus {
     readonly need: number
     readonly missing: readonly string[]
     readonly unlinked?: readonly (readonly string[])[]
+    /** Names the nodes without a link for which this one waits, because they may have a cluster. */
+    readonly heldBy?: string
   } | null
   /** The members of the committed configuration. */
   readonly members: readonly MemberStatus[]

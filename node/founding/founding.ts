@@ -2,12 +2,13 @@
  * How blank nodes agree on the first configuration of a cluster, and how a bound node tells them
  * about its cluster (docs/internals/founding.md). Pure: links, messages and time arrive as calls;
  * saves, messages and the outcome leave by drain(). rules.ts makes the decisions. This class tells
- * it which nodes are linked, what they said, and whether the timers allow an offer (F9, F10).
+ * it which nodes are linked, what they said, and whether the timers allow an offer (F9 to F11).
  *
  * A node's record is its founding state on disk: its pledge, the offers that it refused, and its
  * cluster. This class must never send a record that is not durable, and never forget its own.
  */
 
+import { Hold, type Outlook } from './hold.ts'
 import { Knowledge, type Mode, type ModeOptions, type PeerHello } from './knowledge.ts'
 import {
   blankConditions,
@@ -74,6 +75,8 @@ export interface FoundingOptions extends ModeOptions {
   readonly random: (boundExclusive: number) => number
   /** 32 hex digits, unpredictable. */
   readonly randomId: () => string
+  /** Returns what discovery shows (F11). By default it shows nothing. */
+  readonly outlook?: () => Outlook
   /** Replaces the rules, so that tests can run mutants of them. */
   readonly rules?: typeof decide
 }
@@ -105,6 +108,8 @@ export interface FoundingStatus {
    * the founding.
    */
   readonly unlinked?: readonly (readonly string[])[]
+  /** Why the node waits although enough founders are present (F11). */
+  readonly heldBy?: string
 }
 
 export class Founding {
@@ -112,6 +117,9 @@ export class Founding {
   readonly #mode: Mode
   readonly #knowledge: Knowledge
   readonly #board = new NoticeBoard()
+  readonly #hold = new Hold()
+  /** F11 has delayed the last decision of the rules. */
+  #isHeld = false
   /**
    * This node's newest durable record. Messages carry this one, never the one that is still being
    * saved.
@@ -186,8 +194,10 @@ export class Founding {
     const unlinked = pairs.map((pair) =>
       pair.map(({ name, nodeKey }) => name || nodeKey.slice(0, 8)),
     )
+    const heldBy = this.#heldBy
     return {
       ...(unlinked.length > 0 && { unlinked }),
+      ...(heldBy !== null && { heldBy }),
       have: Math.min(here.length, size),
       need: size,
       missing: missing.map((key) => key.slice(0, 8)),
@@ -204,6 +214,10 @@ export class Founding {
     this.#backOffMs = Math.max(0, this.#backOffMs - ms)
     if (!this.#swept) this.#sweepMs += ms
     if (this.#record.pledge !== null) this.#pledgedMs += ms
+    if (this.#isHeld) {
+      this.#hold.waited(ms)
+      this.#changed = true
+    }
     this.#sinceSendMs += ms
     if (this.#sinceSendMs >= RESEND_MS) this.#tellAll()
     this.#sinceReviewMs += ms
@@ -326,8 +340,25 @@ export class Founding {
       return this.#saving
     }
     const decision = (this.#options.rules ?? decide)(this.#record, this.#view())
-    this.#follow(decision)
+    this.#isHeld = this.#mustHold(decision)
+    if (!this.#isHeld) this.#follow(decision)
     return this.#saving
+  }
+
+  /** F11. With `--founders` the operator has said which nodes make the one cluster. */
+  #mustHold({ rule }: Decision): boolean {
+    const { outlook, founders } = this.#options
+    if ((rule !== 'F2' && rule !== 'F3') || outlook === undefined || founders !== null) return false
+    this.#hold.observe(outlook(), this.#knowledge.knownKeys())
+    if (this.#hold.delays(rule === 'F2' ? 'offer' : 'pledge')) return true
+    if (rule === 'F2' && !this.#hasLooked()) return true
+    const { warning } = this.#hold
+    if (rule === 'F2' && warning !== null) this.#notify('warn', 'unheld', warning)
+    return false
+  }
+
+  get #heldBy(): string | null {
+    return this.#isHeld ? this.#hold.reason : null
   }
 
   #follow(decision: Decision): void {
@@ -392,7 +423,9 @@ export class Founding {
    * back-off (F10) are over.
    */
   #mayPropose(): boolean {
-    return this.#candidates !== null && this.#backOffMs === 0 && this.#hasLooked()
+    // The dials of a node that F11 waits for are repeated, and must not interrupt that wait.
+    const isDue = this.#hasLooked() || this.#isHeld
+    return this.#candidates !== null && this.#backOffMs === 0 && isDue
   }
 
   /** Whether the waiting period of F9 is over. */
@@ -497,6 +530,13 @@ export class Founding {
     this.#notices.push(...this.#board.review(this.#conditions()))
   }
 
+  /** Whether the search has ended without any sign of another node. */
+  #isAlone(): boolean {
+    if (!this.#hasLooked() || this.#knowledge.knownKeys().length > 0) return false
+    const outlook = this.#options.outlook?.()
+    return outlook !== undefined && !outlook.isSearching && outlook.sightings.length === 0
+  }
+
   #conditions(): readonly Condition[] {
     if (this.#record.pledge !== null) {
       if (this.#pledgedMs < PLEDGE_PATIENCE_MS) return []
@@ -510,6 +550,8 @@ export class Founding {
       view: this.#view(),
       settings,
       settled,
+      heldBy: this.#heldBy,
+      isAlone: this.#isAlone(),
     })
   }
 }

@@ -66,6 +66,9 @@ interface BlankFacts {
   readonly settings: Settings
   /** No new node was heard of for a while (F9). */
   readonly settled: boolean
+  /** Why F11 delays the founding, or null. */
+  readonly heldBy: string | null
+  readonly isAlone: boolean
 }
 
 export function blankConditions(facts: BlankFacts): readonly Condition[] {
@@ -80,6 +83,12 @@ export function blankConditions(facts: BlankFacts): readonly Condition[] {
   if (visibleClusters(view).length > 0) return conditions
   const here = presentFounders(mode, knowledge)
   if (mode.size > 1) conditions.push(waiting(here, mode.size))
+  if (facts.isAlone && mode.size > 1 && mode.founders === null) {
+    const text =
+      'No other node was found yet. To begin with this machine alone, stop this node and run: raft-p2p start'
+    conditions.push(condition('info', 'alone', text))
+  }
+  if (facts.heldBy !== null) conditions.push(condition('warn', 'held', facts.heldBy))
   const pairs = unlinkedFounders(facts).map((pair) => list(pair.map(label)))
   if (pairs.length > 0) {
     const text =

@@ -117,7 +117,8 @@ export function whyNotReady(
   if ('isLoading' in replica) {
     if (replica.isLoading) return 'loads its snapshot'
     if (replica.clusterId !== null) return 'waits for admission'
-    const { have, need, unlinked } = replica.founding
+    const { have, need, unlinked, heldBy } = replica.founding
+    if (heldBy !== undefined) return `has no cluster yet. ${heldBy.replace(/\.$/, '')}`
     const cause = unlinked === undefined ? replica.cause : unlinkedText(unlinked)
     return `waits for founders: ${have} of ${need} are here${cause === null ? '' : `. ${cause}`}`
   }

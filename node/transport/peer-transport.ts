@@ -127,6 +127,7 @@ export class PeerTransport implements Transport {
       ...limits,
       random: options.random,
       clock,
+      urls: options.urls,
       dial: (target) => this.#dial(target),
       isLinked: (nodeKey) => this.#isLinked(nodeKey),
       isLinkedDirectly: (nodeKey) =>
@@ -167,6 +168,10 @@ export class PeerTransport implements Transport {
   get pendingDials(): number {
     const untried = [...this.#keyed.values()].flatMap((dialer) => dialer.untried)
     return this.#dialer.pending + untried.filter((nodeKey) => !this.#isLinked(nodeKey)).length
+  }
+
+  get silentPeers(): readonly string[] {
+    return this.#dialer.silentPeers
   }
 
   get relaying(): RelayLoad {

@@ -52,6 +52,8 @@ export interface WebSocketTransport
    */
   dialFailure(url: string, withinMs: number): DialFailure | null
   readonly workingAddresses: WorkingAddresses
+  /** The addresses from `--peer`, as long as no node has answered at any of them. */
+  readonly silentPeers: readonly string[]
 }
 
 export function createTransport(options: TransportOptions): WebSocketTransport {

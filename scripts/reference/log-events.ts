@@ -20,17 +20,21 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'file.not-written':
     'A small file beside the log, `name`, could not be written. The node tries again every second.',
   'file.written': 'That file was written after all.',
+  'founding.alone': 'This node waits for more founders, and has found no sign of another node.',
   'founding.cannot-connect': 'Enough nodes are present, but some cannot connect to each other.',
   'founding.cluster-seen':
     'A cluster exists on the topic. This node waits for its members to answer.',
   'founding.dropped': 'The proposed cluster that this node had pledged to can no longer form.',
   'founding.founded': 'All first members have pledged, and the cluster exists.',
+  'founding.held':
+    'This node founds no cluster yet, because it has no link to a node that may have one.',
   'founding.joined': 'This node is now bound to an existing cluster.',
   'founding.offered': 'This node has proposed a first configuration.',
   'founding.pledged': "This node has pledged to another node's proposal.",
   'founding.refused': 'This node has refused a proposal.',
   'founding.settings-differ':
     'The first nodes have different cluster settings. Those of the node with the lowest key win.',
+  'founding.unheld': 'The wait of `founding.held` has run out, and this node founds a cluster.',
   'founding.waiting': 'This node waits for more nodes, or for a member of the cluster.',
   'founding.waiting-for-founder':
     'This node has pledged, and waits for the pledges of the named nodes.',

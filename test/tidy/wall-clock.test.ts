@@ -42,6 +42,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
     3,
     'the time since the last run, perhaps of another node; a wrong one only changes a share',
   ],
+  'discovery/lan-proof.ts': [2, 'a proof is checked by other nodes'],
   'node/backup/run.ts': [1, 'the time of a backup'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],

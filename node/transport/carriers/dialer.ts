@@ -7,6 +7,7 @@
  * A target is an address *and* the node expected there. Example: one source says that n1 has an
  * address, a newer one says n2. Both are tried.
  */
+import { namesPrivate } from '../../../discovery/hint-rules.ts'
 import { parsePeerUrl } from '../../../options/addresses.ts'
 import type { Clock } from '../clock.ts'
 import type { TransportLimits } from '../limits.ts'
@@ -27,6 +28,8 @@ export interface DialerOptions
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly clock: Clock
+  /** This node's own addresses, which show the private networks that it is on. */
+  readonly urls: () => readonly string[]
   /** Starts a dial. Each call must cause exactly one call of `ended`, asynchronously. */
   readonly dial: (target: DialTarget) => void
   /** Returns whether a link to that node is up, or the key is this node's own. */
@@ -53,6 +56,11 @@ interface Target extends DialTarget {
   isMember: boolean
   /** The operator gave it with `--peer`. */
   isConfigured: boolean
+  /** A dial of it has reached the right node. */
+  hasWorked: boolean
+  /** When mDNS last named it, and when the DHT last named it again. */
+  heardMs: number
+  listedMs: number
   failures: number
   nextMs: number
   dialling: boolean
@@ -80,6 +88,17 @@ const TRUSTED_SOURCES: ReadonlySet<string> = new Set(['seeds', 'dns', 'local'])
  * pass to another node, as among containers.
  */
 const OWN_URL_MS = 30_000
+/** After this many failures in a row, the pause of an unpromising address grows further. */
+const QUICK_FAILURES = 8
+/** The longest pause for a private address of a network that this machine is not on. */
+const FOREIGN_MS_MAX = 10 * 60_000
+/** A node that mDNS has named within this time is running on this network. */
+const HEARD_MS = 10_000
+/**
+ * The DHT repeats its hints within this time. They are not given up meanwhile, or each would come
+ * back without its back-off.
+ */
+const LISTED_MS = 8 * 60_000
 
 export class Dialer {
   readonly #options: DialerOptions
@@ -90,6 +109,7 @@ export class Dialer {
   #cancelTimer: (() => void) | null = null
   #timerMs = 0
   #running = false
+  #hasPeerAnswered = false
   #strangerDials = STRANGER_DIALS_MAX
   #countedMs: number
 
@@ -116,6 +136,14 @@ export class Dialer {
     return count
   }
 
+  /** The addresses from `--peer`, as long as no node has answered at any, not even this one. */
+  get silentPeers(): string[] {
+    if (this.#hasPeerAnswered) return []
+    return [...this.#targets.values()].flatMap(({ isConfigured, url }) =>
+      isConfigured ? [url] : [],
+    )
+  }
+
   start(): void {
     this.#running = true
     this.#schedule()
@@ -138,7 +166,10 @@ export class Dialer {
     const target = known ?? this.#add(url, nodeKey)
     target.isTrusted ||= isTrusted
     target.isConfigured ||= isConfigured
-    const ownMs = this.#options.clock.nowMs() - (this.#ownUrls.get(url) ?? Number.NaN)
+    const nowMs = this.#options.clock.nowMs()
+    if (source === 'dht' && known !== undefined) target.listedMs = nowMs
+    if (source === 'lan') this.#heard(target, nowMs)
+    const ownMs = nowMs - (this.#ownUrls.get(url) ?? Number.NaN)
     if (!isConfigured && ownMs >= OWN_URL_MS) {
       this.#ownUrls.delete(url)
       target.foundKey = null
@@ -193,10 +224,20 @@ export class Dialer {
     this.#schedule()
   }
 
+  #heard(target: Target, nowMs: number): void {
+    const isBack = nowMs - target.heardMs > HEARD_MS && target.failures > QUICK_FAILURES
+    target.heardMs = nowMs
+    if (!isBack) return
+    target.nextMs = nowMs
+    this.#schedule()
+  }
+
   #note(target: Target, result: DialResult, nodeKey: string | null): void {
     target.dialling = false
     target.isNew = false
     if (nodeKey !== null) target.foundKey = nodeKey
+    this.#hasPeerAnswered ||= target.isConfigured && (result !== 'failed' || nodeKey !== null)
+    target.hasWorked ||= result === 'linked' || (nodeKey !== null && nodeKey === target.expectedKey)
     // The failure count is updated in `lost`, when the link's lifetime is known.
     if (result === 'linked') return
     if (result === 'self') {
@@ -206,15 +247,33 @@ export class Dialer {
       return
     }
     target.failures++
-    if (!isKept(target) && target.failures >= this.#options.hintFailuresMax) {
+    const isListed = this.#options.clock.nowMs() - target.listedMs < LISTED_MS
+    if (!isKept(target) && !isListed && target.failures >= this.#options.hintFailuresMax) {
       this.#targets.delete(targetId(target.url, target.expectedKey))
     } else if (result === 'refused') {
-      this.#postpone(target, this.#jittered(this.#options.refusedMs))
+      this.#postpone(
+        target,
+        this.#jittered(Math.max(this.#options.refusedMs, this.#restMs(target))),
+      )
     } else {
       const key = keyOf(target)
       const isUpgrade = key !== null && this.#options.isLinked(key)
-      this.#postpone(target, this.#pause(target.failures, isUpgrade))
+      const usualMs = redialPauseMs(this.#options, target.failures, isUpgrade)
+      this.#postpone(target, this.#jittered(Math.max(usualMs, this.#restMs(target))))
     }
+  }
+
+  /**
+   * Returns the longer pause of an address that keeps failing, or 0. An address that has worked
+   * gets none, because only a dial can notice that a partition has healed.
+   */
+  #restMs({ url, failures, hasWorked, isTrusted, heardMs }: Target): number {
+    const { clock, redialMsMax, upgradeMsMax, urls } = this.#options
+    const isPromising = hasWorked || isTrusted || clock.nowMs() - heardMs <= HEARD_MS
+    if (isPromising || failures <= QUICK_FAILURES) return 0
+    const isForeign = namesPrivate(url) && !urls().some((own) => networkOf(own) === networkOf(url))
+    const msMax = isForeign ? FOREIGN_MS_MAX : upgradeMsMax
+    return Math.min(msMax, redialMsMax * 2 ** (failures - QUICK_FAILURES))
   }
 
   *#targetsOf(nodeKey: string): Iterable<Target> {
@@ -231,6 +290,9 @@ export class Dialer {
       foundKey: null,
       isMember: false,
       isConfigured: false,
+      hasWorked: false,
+      heardMs: Number.NEGATIVE_INFINITY,
+      listedMs: Number.NEGATIVE_INFINITY,
       failures: 0,
       nextMs: 0,
       dialling: false,
@@ -264,8 +326,8 @@ export class Dialer {
     return this.#targets.delete(targetId(worst.url, worst.expectedKey))
   }
 
-  #pause(failures: number, isUpgrade = false): number {
-    return this.#jittered(redialPauseMs(this.#options, failures, isUpgrade))
+  #pause(failures: number): number {
+    return this.#jittered(redialPauseMs(this.#options, failures))
   }
 
   #jittered(pauseMs: number): number {
@@ -352,6 +414,14 @@ export function redialPauseMs(
 ): number {
   const msMax = isUpgrade ? limits.upgradeMsMax : limits.redialMsMax
   return Math.min(msMax, limits.redialMsMin * 2 ** Math.max(0, failures - 1))
+}
+
+/**
+ * Guesses the private network of a URL's address: the first two groups, because the subnets of one
+ * site are routed to each other. Overlay networks such as Tailscale spread over all of 100.64/10.
+ */
+function networkOf(url: string): string | undefined {
+  return /\/\/(100\.|\d+\.\d+\.|\[\w+:\w*:)/.exec(url)?.[1]
 }
 
 /** Returns whether the target is exempt from being given up or evicted. */

@@ -27,6 +27,7 @@ import {
   questionFor,
   serviceNameOf,
 } from '../../../discovery/lan-packet.ts'
+import { isLanProof, lanProof } from '../../../discovery/lan-proof.ts'
 import { encodeLiveRecord, type LiveRecord, parseLiveRecord } from '../../../discovery/local.ts'
 import { NAT_KINDS } from '../../../discovery/nat.ts'
 import { nodeKey, url, urls } from '../arbitraries.ts'
@@ -129,6 +130,15 @@ export const DISCOVERY_DECODERS: readonly AnyRow[] = [
     decode: orNull(parseLiveRecord),
     sound: ({ urls: all }) => hintUrls(all, 16),
   }),
+  row<string, string>({
+    name: 'proof in an mDNS answer',
+    covers: ['discovery/lan-proof.ts#isLanProof'],
+    kind: 'text',
+    values: fc.constant(null).map(() => lanProof(new Uint8Array(32), 'key')),
+    encode: (proof) => proof,
+    decode: orNull((text) => (isLanProof(text, new Uint8Array(32), 'key') ? text : null)),
+    sound: (proof) => assert.ok(/^[0-9a-f]{32}$/.test(proof)),
+  }),
   row<Uint8Array, DhtRecord>({
     name: 'record in the DHT',
     covers: ['discovery/dht-record.ts#decodeRecord'],
@@ -137,10 +147,11 @@ export const DISCOVERY_DECODERS: readonly AnyRow[] = [
       endpoints: fc.constant([{ host: '192.0.2.1', port: 7700 }]),
       nat: fc.record({ kind: fc.constantFrom(...NAT_KINDS), address: fc.constant('192.0.2.1') }),
       punches: fc.boolean(),
+      generation: fc.nat(255),
     }),
-    encode: ({ nat, punches }) => {
+    encode: ({ nat, punches, generation }) => {
       const flags = Number(punches) + 2 + 4 * NAT_KINDS.indexOf(nat.kind)
-      return Uint8Array.of(192, 0, 2, 1, 7700 % 256, 7700 >> 8, 0, 0, 0, 0, flags, 0)
+      return Uint8Array.of(192, 0, 2, 1, 7700 % 256, 7700 >> 8, 0, 0, 0, 0, flags, generation)
     },
     decode: always((bytes) => decodeRecord(endpointsIn(bytes))),
     sound: ({ endpoints, nat }) => {

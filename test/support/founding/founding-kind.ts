@@ -187,7 +187,7 @@ export class KindWorld {
       claims: knowledge.claims,
     })
     const facts = { mode, knowledge, view, settings: {}, settled: true }
-    return blankConditions(facts).map(({ kind }) => kind)
+    return blankConditions({ ...facts, heldBy: null, isAlone: false }).map(({ kind }) => kind)
   }
 
   #knowledge(start: number, node: number, records: readonly number[]) {

@@ -22,6 +22,8 @@ export interface WorldOptions {
   readonly severity?: number
   /** Nodes start within this time. */
   readonly startMsMax?: number
+  /** Running nodes hear each other, with or without a link. */
+  readonly hasMdns?: boolean
   /** Planted bug: a save is reported before it is durable. */
   readonly lyingDisk?: boolean
   readonly rules?: FoundingOptions['rules']
@@ -158,6 +160,12 @@ export class World {
       settings: { expect },
       random: this.#random,
       randomId: () => this.#hex(32),
+      outlook: () => ({
+        isSearching: false,
+        sightings: this.machines
+          .filter((other) => this.#options.hasMdns && other !== machine && other.process !== null)
+          .map(({ disk: { nodeKey } }) => ({ nodeKey, url: '', source: 'lan', sign: 'proved' })),
+      }),
       ...(rules === undefined ? {} : { rules }),
     })
     machine.process = { founding, bootId: this.#hex(16), saving: null, log: null }

@@ -37,8 +37,8 @@ export interface NatMachine {
    */
   readonly env: NodeJS.ProcessEnv
   /**
-   * Runs `join` with the topic and `--bootstrap`. Its `url()` works from the test's own namespace,
-   * even while the line is cut.
+   * Runs `join` with the topic and `--bootstrap`, unless `--dht` rules that out. Its `url()` works
+   * from the test's own namespace, even while the line is cut.
    */
   start(options?: NodeOptions): NodeProcess
   /**
@@ -287,7 +287,11 @@ function machineIn(site: Site, name: string, address: string): NatMachine {
     env,
     door,
     start(options = {}) {
-      const args = ['--bootstrap', site.bootstrap, ...(options.args ?? [])]
+      const hasOtherDht = /--dht (off|public)/.test(options.args?.join(' ') ?? '')
+      const args = [
+        ...(hasOtherDht ? [] : ['--bootstrap', site.bootstrap]),
+        ...(options.args ?? []),
+      ]
       const place = { prefix, listen: `0.0.0.0:${LAB_PORT}` }
       const node = new LabNode({ ...place, ...options, args, env: { ...env, ...options.env } })
       site.processes.push(() => node.running)

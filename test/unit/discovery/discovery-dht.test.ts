@@ -16,7 +16,12 @@ import {
   type PunchEvents,
   wsTopicOf,
 } from '../../../discovery/dht.ts'
-import { type DhtNodes, loadHyperDht, openDhtNodes } from '../../../discovery/dht-nodes.ts'
+import {
+  type DhtNodes,
+  loadHyperDht,
+  lookUpAt,
+  openDhtNodes,
+} from '../../../discovery/dht-nodes.ts'
 import { announcedEndpoints } from '../../../discovery/dht-record.ts'
 import { encodeIntroduction, parseIntroduction } from '../../../discovery/dht-swarm.ts'
 import type { Announcement, Hint } from '../../../discovery/discovery.ts'
@@ -122,6 +127,29 @@ privately('the public network is refused where the environment forbids it', asyn
   // Only the private kind has a storage node with an address.
   assert.is((await addressOf(started)).host, LOOPBACK)
   assert.equal(started.warnings, ['dht-public-refused'])
+})
+
+privately('one DHT node is asked for its records without the bootstrap nodes', async () => {
+  const holder = start()
+  const address = await addressOf(holder)
+  const nodes = await openPrivate([])
+  const ask = (topic: Uint8Array, node = address) => lookUpAt(nodes.client, topic, node)
+  try {
+    await eventually('its record', async () => (await ask(wsTopicOf(discoveryKey)))?.length === 1)
+    let resolved = 0
+    Object.assign(nodes.client, {
+      _resolveBootstrapNodes: () => {
+        resolved++
+        return []
+      },
+    })
+    assert.equal(await ask(new Uint8Array(32)), [])
+    assert.is(resolved, 0)
+    await holder.close()
+    assert.is(await ask(new Uint8Array(32)), null)
+  } finally {
+    await nodes.destroy()
+  }
 })
 
 privately('alone it sweeps once and warns of nothing', async () => {

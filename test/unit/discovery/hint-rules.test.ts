@@ -122,6 +122,7 @@ rules('a stranger that always has new addresses gets a few dials a second', () =
   let due: (() => void) | null = null
   let dials = 0
   const dialer: Dialer = new Dialer({
+    urls: () => [],
     ...{ redialMsMin: 100, redialMsMax: 2000, refusedMs: 5000, hintsMax: 256, dialsMax: 16 },
     ...{
       hintFailuresMax: 8,

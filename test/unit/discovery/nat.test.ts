@@ -51,7 +51,12 @@ test('a record keeps the best address, the router and the note within three endp
     }
   }
   const endpoints = [{ host: '10.0.0.1', port: 1 }]
-  assert.equal(decodeRecord(endpoints), { endpoints, nat: UNKNOWN_NAT, punches: false })
+  assert.equal(decodeRecord(endpoints), {
+    endpoints,
+    nat: UNKNOWN_NAT,
+    punches: false,
+    generation: 0,
+  })
 })
 
 test('no punching on loopback, with --no-punch, or with a phrase in a DHT on the internet', () => {

@@ -219,7 +219,10 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       stateHashes: list(STATE_HASH),
       quorum: object({ needed: WHOLE, alive: WHOLE }),
       founding: orNull(
-        object({ have: WHOLE, need: WHOLE, missing: list(TEXT) }, { unlinked: list(list(TEXT)) }),
+        object(
+          { have: WHOLE, need: WHOLE, missing: list(TEXT) },
+          { unlinked: list(list(TEXT)), heldBy: TEXT },
+        ),
       ),
       members: list(ref('Member')),
       applicants: list(object({ nodeId: TEXT, name: TEXT, url: orNull(TEXT), ...CARRIED })),

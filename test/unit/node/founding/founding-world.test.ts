@@ -23,6 +23,7 @@ function optionsOf(seed: number): WorldOptions {
     expect,
     candidates: Math.max(expect, 2 * expect - 1 - (seed % 3 === 0 ? 1 : 0)),
     invited: seed % 5 === 0 ? 1 : 0,
+    hasMdns: seed % 11 < 3,
     severity: (seed % 7) / 6,
     startMsMax: [0, 200, 2_000, 30_000][seed % 4] as number,
   }
@@ -64,6 +65,28 @@ worlds(`${SEEDS} seeds: one cluster, everybody in it`, () => {
   }
   process.stdout.write(`  ${crashes} crashes, ${JSON.stringify(taken)}\n`)
   assert.ok(crashes > SEEDS && Object.values(taken).every((count) => count > 0))
+})
+
+worlds('two full sets of founders that hear each other without a link make one cluster', () => {
+  const split = (seed: number, hasMdns: boolean): World => {
+    const expect = 1 + (seed % 3)
+    const startMsMax = seed % 2 === 0 ? 0 : 20_000
+    const world = new World({ seed, expect, candidates: 2 * expect, startMsMax, hasMdns })
+    for (let one = 0; one < expect; one++) {
+      for (let other = expect; other < 2 * expect; other++) world.setLink(one, other, false)
+    }
+    world.run(40_000)
+    world.beKind()
+    assert.ok(
+      world.run(KIND_MS, () => world.allBound() !== null),
+      `seed ${seed}`,
+    )
+    return world
+  }
+  for (let seed = 1; seed <= rounds('split worlds', { short: 6, long: 18 }); seed++) {
+    assert.is(split(seed, true).founded.size, 1)
+    assert.throws(() => split(seed, false))
+  }
 })
 
 worlds('the same seed is the same world', () => {

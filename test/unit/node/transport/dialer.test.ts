@@ -10,7 +10,7 @@ const URL = 'ws://10.0.0.1:7700'
 const HOUR_MS = 3_600_000
 
 /** Every dial ends with `world.result`. */
-function dialerIn(world: { result: DialResult }) {
+function dialerIn(world: { result: DialResult }, ownUrl = 'ws://10.0.7.2:7700') {
   const linked = new Set([OWN])
   const dialledMs: number[] = []
   const timers = new Set<{ atMs: number; run: () => void }>()
@@ -21,6 +21,7 @@ function dialerIn(world: { result: DialResult }) {
     return () => void timers.delete(timer)
   }
   const dialer: Dialer = new Dialer({
+    urls: () => [ownUrl],
     ...TRANSPORT_LIMITS,
     random: () => 0.5,
     clock: { nowMs: () => nowMs, later },
@@ -46,7 +47,7 @@ function dialerIn(world: { result: DialResult }) {
     }
     nowMs = endMs
   }
-  return { dialer, pass, dialledMs, isLinked: () => linked.has(OTHER) }
+  return { dialer, linked, pass, dialledMs, isLinked: () => linked.has(OTHER) }
 }
 
 for (const [result, pauseMs] of [
@@ -98,6 +99,63 @@ test("an address of a name that was this node's own is tried again when it passe
     world.result = 'linked'
   }
   assert.equal([isLinked(), dialledMs.length], [true, 2])
+})
+
+const RENTED = 'ws://203.0.113.5:7700'
+
+for (const result of ['failed', 'refused'] as const) {
+  test(`a rented server soon stops dialling a member's private address: ${result}`, () => {
+    const { dialer, pass, dialledMs } = dialerIn({ result }, RENTED)
+    dialer.keep([{ nodeKey: 'c'.repeat(64), urls: [URL] }])
+    pass(2 * HOUR_MS)
+    assert.is(dialledMs.filter((atMs) => atMs > HOUR_MS).length, 6)
+  })
+}
+
+test('an address keeps its back-off while the DHT repeats it, and is given up afterwards', () => {
+  const { dialer, pass, dialledMs } = dialerIn({ result: 'failed' }, RENTED)
+  for (let ms = 0; ms < HOUR_MS; ms += 2000) {
+    dialer.hint({ nodeKey: OTHER, url: URL, source: 'dht' })
+    pass(2000)
+  }
+  pass(24 * HOUR_MS)
+  assert.ok(dialledMs.length < 25, `${dialledMs.length} dials`)
+})
+
+test('an address of the own site that never worked is dialled every 10 s', () => {
+  const { dialer, pass, dialledMs } = dialerIn({ result: 'failed' })
+  dialer.keep([{ nodeKey: OTHER, urls: [URL] }])
+  pass(2 * HOUR_MS)
+  assert.is(dialledMs.filter((atMs) => atMs > HOUR_MS).length, 360)
+})
+
+test('mDNS ends the back-off, and an address that has worked links soon after a partition', () => {
+  const world: { result: DialResult } = { result: 'failed' }
+  const { dialer, linked, pass, isLinked } = dialerIn(world, RENTED)
+  dialer.keep([{ nodeKey: OTHER, urls: [URL] }])
+  pass(HOUR_MS)
+  world.result = 'linked'
+  dialer.hint({ nodeKey: OTHER, url: URL, source: 'lan' })
+  pass(2)
+  assert.ok(isLinked())
+  world.result = 'failed'
+  linked.delete(OTHER)
+  dialer.lost(OTHER, HOUR_MS)
+  pass(HOUR_MS)
+  world.result = 'linked'
+  pass(TRANSPORT_LIMITS.redialMsMax + 2)
+  assert.ok(isLinked())
+})
+
+test('--peer addresses are silent until a node answers at one, even this node itself', () => {
+  const world: { result: DialResult } = { result: 'failed' }
+  const { dialer, pass } = dialerIn(world)
+  for (const url of [URL, RENTED]) dialer.hint({ nodeKey: null, url, source: 'seeds' })
+  pass(5000)
+  assert.equal(dialer.silentPeers, [URL, RENTED])
+  world.result = 'self'
+  pass(5000)
+  assert.equal(dialer.silentPeers, [])
 })
 
 test.run()

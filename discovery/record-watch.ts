@@ -1,0 +1,101 @@
+/**
+ * Watches the topic's records between full DHT queries, while a node is missing. A full query costs
+ * dozens of requests. But every node stores its record at the same few DHT nodes, the *holders*, so
+ * one request to one of them shows a newcomer just as well.
+ */
+import { lookup } from 'node:dns/promises'
+import { isIPv4 } from 'node:net'
+import b4a from 'b4a'
+import type { Endpoint } from './addresses.ts'
+import { lookUpAt } from './dht-nodes.ts'
+import type { AnnouncedPeer, HyperDhtNode } from './hyperdht-types.ts'
+
+const POLL_MS = 2000
+/** After this many misses in a row, the holders have changed or this machine is offline. */
+const MISSES_MAX = 3
+/** A query ends at this many holders, and each returns at most this many records. */
+const K = 20
+
+export interface RecordWatchOptions {
+  readonly client: HyperDhtNode
+  /** This process's own storage node, if it has one. */
+  readonly store: Endpoint | null
+  readonly bootstrap: readonly Endpoint[]
+  readonly topic: Uint8Array
+  /** The key of this node's record. A client has none. */
+  readonly publicKey: Uint8Array | null
+  isWanted(): boolean
+  found(peer: AnnouncedPeer): void
+  /** The holders do not answer, or have lost this node's record, so a full query is due. */
+  outdated(): void
+  /** The DHT answers again after a silence. */
+  returned(): void
+}
+
+export class RecordWatch {
+  /** The holders by the last query that found any. */
+  holders: readonly Endpoint[] = []
+  readonly #options: RecordWatchOptions
+  readonly #timer = setInterval(() => this.#poll(), POLL_MS)
+  #turn = 0
+  #misses = 0
+
+  constructor(options: RecordWatchOptions) {
+    this.#options = options
+  }
+
+  /** Takes the closest DHT nodes that have answered a full query. */
+  observe(closest: readonly Endpoint[]): void {
+    const { store } = this.#options
+    const others = closest.filter(({ host, port }) => host !== store?.host || port !== store.port)
+    if (closest.length > 0) this.holders = others.length > 0 ? others : closest
+    if (others.length > 0) this.#hit()
+  }
+
+  close(): void {
+    clearInterval(this.#timer)
+  }
+
+  #poll(): void {
+    const { bootstrap, isWanted } = this.#options
+    if (!isWanted()) return
+    const turn = this.#turn++
+    const holder = this.holders[turn % this.holders.length]
+    if (holder !== undefined) void this.#askHolder(holder)
+    const entry = bootstrap[turn % bootstrap.length]
+    if (entry !== undefined && this.#isCutOff) void this.#askBootstrap(entry)
+  }
+
+  /**
+   * In a small DHT every node is a holder. If no bootstrap node is among them, only a part answers,
+   * such as the nodes of one home whose line is down.
+   */
+  get #isCutOff(): boolean {
+    const isHolder = ({ host, port }: Endpoint): boolean =>
+      this.holders.some((one) => one.port === port && (one.host === host || !isIPv4(host)))
+    return this.holders.length < K - 1 && !this.#options.bootstrap.some(isHolder)
+  }
+
+  async #askHolder(holder: Endpoint): Promise<void> {
+    const { client, topic, publicKey, found, outdated } = this.#options
+    const peers = await lookUpAt(client, topic, holder)
+    const isOwn = (peer: AnnouncedPeer): boolean =>
+      publicKey !== null && b4a.equals(peer.publicKey, publicKey)
+    for (const peer of peers ?? []) if (!isOwn(peer)) found(peer)
+    if (peers !== null && (publicKey === null || peers.length >= K || peers.some(isOwn)))
+      this.#hit()
+    else if (++this.#misses % MISSES_MAX === 0) outdated()
+  }
+
+  async #askBootstrap({ host, port }: Endpoint): Promise<void> {
+    const { client, store, topic, returned } = this.#options
+    const { address } = await lookup(host, 4).catch(() => ({ address: null }))
+    if (address === null || (address === store?.host && port === store.port)) return
+    if ((await lookUpAt(client, topic, { host: address, port })) !== null) returned()
+  }
+
+  #hit(): void {
+    if (this.#misses >= MISSES_MAX) this.#options.returned()
+    this.#misses = 0
+  }
+}

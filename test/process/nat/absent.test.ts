@@ -1,0 +1,91 @@
+// long
+// timeout: 400 s
+/**
+ * While a member is absent the others spare the DHT, and it still links soon when it returns. Each
+ * absence lasts until the back-off is longer than the test then waits. Times are only printed.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { cleanUp, eventually, type NodeProcess } from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  type NatHost,
+  type NatLab,
+  natLabAllowed,
+} from '../../support/process/nat-lab.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
+import { formCluster } from './homes.ts'
+import { rateOf, TESTED_BUILD } from './traffic.ts'
+
+const inLab = natLabAllowed() && haveRelease('0.4.0') ? test : test.skip
+const TO_DHT = 'udp dport 49737'
+const labs: NatLab[] = []
+
+test.after(async () => {
+  for (const lab of labs) await lab.close()
+  await cleanUp()
+})
+
+type Act = (node: NodeProcess, host: NatHost) => unknown
+const kill: Act = (node) => node.kill()
+const restartElsewhere: Act = (node, host) => {
+  host.move()
+  node.restart()
+}
+const ABSENCES: Record<string, { leave: Act; back: Act; build?: { cli: string } }> = {
+  'a restart at a new address': { leave: kill, back: restartElsewhere },
+  'the same of 0.4.0': { leave: kill, back: restartElsewhere, build: { cli: releaseCli('0.4.0') } },
+  sleep: {
+    leave: (node) => node.running.signal('SIGSTOP'),
+    back: (node) => node.running.signal('SIGCONT'),
+  },
+  'a cut line': { leave: (_, host) => host.cut(), back: (_, host) => host.heal() },
+}
+
+async function linksAfter(name: string, node: NodeProcess, act: () => unknown): Promise<void> {
+  const ups = (): number => node.running.events.filter(({ event }) => event === 'link.up').length
+  const [before, startMs] = [ups(), performance.now()]
+  act()
+  await eventually(`a link after ${name}`, () => ups() > before)
+  console.log(`${name}: linked after ${Math.round(performance.now() - startMs)} ms`)
+}
+
+async function pairOf(second: 'keep' | 'open'): Promise<[NatHost, NatHost]> {
+  const lab = await createNatLab(['keep', second], 9)
+  labs.push(lab)
+  return [...lab.hosts] as [NatHost, NatHost]
+}
+
+inLab('DHT requests fall to about the idle rate, and every kind of return links', async () => {
+  const args = ['--expect', '2']
+  // This node neither punches nor can be dialled, so like a client it must find a newcomer itself.
+  const [home, server] = await pairOf('open')
+  const blank = home.start({ ...TESTED_BUILD, args: [...args, '--no-punch'] })
+  const pairs = []
+  for (const [name, absence] of Object.entries(ABSENCES)) {
+    const hosts = await pairOf('keep')
+    const builds = [TESTED_BUILD, absence.build ?? TESTED_BUILD]
+    const { nodes } = await formCluster(hosts, [], () => ({ args, ...builds.shift() }))
+    pairs.push({ name, hosts, nodes: nodes as [NodeProcess, NodeProcess], ...absence })
+  }
+  const measure = async (hosts: readonly NatHost[]): Promise<number[]> => {
+    const rates = hosts.map(({ prefix }) => rateOf(prefix, TO_DHT))
+    await sleep(40_000)
+    return rates.map((rate) => rate())
+  }
+  const stayers = pairs.map(({ hosts }) => hosts[0])
+  const idle = await measure(stayers)
+  for (const { leave, nodes, hosts } of pairs) await leave(nodes[1], hosts[1])
+  await sleep(70_000)
+  const absent = await measure([...stayers, home])
+  const rates = `requests a second: ${idle.join(', ')} idle; ${absent.join(', ')} in absence`
+  console.log(rates)
+  for (const { name, back, nodes, hosts } of pairs) {
+    await linksAfter(name, nodes[0], () => back(nodes[1], hosts[1]))
+  }
+  await linksAfter('a newcomer', blank, () => server.start({ ...TESTED_BUILD, args }))
+  assert.ok(Math.max(...absent) < 2 * Math.max(...idle), rates)
+})
+
+test.run()

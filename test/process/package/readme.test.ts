@@ -28,6 +28,8 @@ import { story } from '../../support/story.ts'
 
 /** This file is part of it. */
 const TEST_COMMAND = 'npm ci && npm test'
+/** archive.test.ts runs these. */
+const OF_THE_ARCHIVE = /^(sh install\.sh|~\/\.local\/bin\/raft-p2p) /
 
 /**
  * A page and the heading of a section. They run in this order, after the README has started a
@@ -235,7 +237,7 @@ readme.after(async () => {
 })
 
 for (const line of blocks('sh').flatMap((block) => block.trimEnd().split('\n'))) {
-  if (line === TEST_COMMAND) continue
+  if (line === TEST_COMMAND || OF_THE_ARCHIVE.test(line)) continue
   const run = RUN.find(([pattern]) => pattern.test(line))
   used.add(run)
   step(line, async () => {

@@ -1,0 +1,157 @@
+// long
+/** install.sh with small archives, and the checks of Node's files in the build of an archive. */
+import { spawnSync } from 'node:child_process'
+import {
+  appendFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { fromMakers, NODE_VERSION, unpackNode } from '../../../scripts/archives/node-runtime.ts'
+import { run, sha256Of } from '../../../scripts/archives/programs.ts'
+import { printed } from '../../stage/operator.ts'
+import { cleanUp, ROOT, temporaryDirectory } from '../../support/process/harness.ts'
+import { mountDisk } from '../../support/process/mount-disk.ts'
+import { writeFiles } from '../../support/project-files.ts'
+import { areInstalled } from '../etcd/programs.ts'
+import { standInArchive } from './stand-in-archive.ts'
+
+const SCRIPT = join(ROOT, 'scripts/archives/install.sh')
+const onLinux = areInstalled('flock') ? test : test.skip
+test.after(cleanUp)
+
+function archiveOf(program: string, arch?: string): string {
+  const files = {
+    'top/runtime/node': `#!/bin/sh\n${program}\n`,
+    'top/filler': new Uint8Array(600_000),
+  }
+  return standInArchive(writeFiles(temporaryDirectory(), files), arch)
+}
+
+function install(prefix: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+  return spawnSync('sh', [SCRIPT, '--prefix', prefix, ...args], {
+    encoding: 'utf8',
+    env: { ...process.env, ...env },
+  })
+}
+
+const newPrefix = () => join(temporaryDirectory(), "it's a [$prefix]")
+const versionAt = (prefix: string) => run('/', join(prefix, 'bin/raft-p2p'))
+const foldersAt = (prefix: string) => readdirSync(join(prefix, 'lib/raft-p2p/versions')).length
+
+onLinux('its hints work as pasted, and upgrades keep only the previous version', () => {
+  const prefix = newPrefix()
+  const { stdout } = install(prefix, [archiveOf('echo 1 "$2"')])
+  assert.is(run('/', 'sh', '-c', printed(stdout, 'Next: ').slice(6)), '1 start')
+  assert.is(run('/', 'sh', '-c', `${printed(stdout, 'export')}; raft-p2p`), '1')
+  for (const version of ['2', '3']) {
+    assert.match(install(prefix, [archiveOf(`echo ${version}`)]).stdout, 'service restart')
+    assert.equal([versionAt(prefix), foldersAt(prefix)], [version, 2])
+  }
+})
+
+onLinux('a wrong archive is refused, and the old version stays', () => {
+  const prefix = newPrefix()
+  install(prefix, [archiveOf('echo 1')])
+  const [cut, unlisted] = [archiveOf('echo 2'), archiveOf('echo 2')]
+  truncateSync(cut, statSync(cut).size - 4)
+  rmSync(join(dirname(unlisted), 'SHA256SUMS'))
+  for (const [reason, ...args] of [
+    ['the checksum of', cut],
+    ['could not be unpacked', cut, '--sha256', sha256Of(cut)],
+    ['a checksum is required', unlisted],
+    ['is for linux-riscv', archiveOf('echo 2', 'riscv')],
+    ['does not run here', archiveOf('exit 1')],
+    ['one archive is required', cut, unlisted],
+    ['no readable file', 'missing'],
+  ]) {
+    const { status, stderr } = install(prefix, args)
+    assert.match(stderr, reason as string)
+    assert.equal([status === 0, versionAt(prefix), foldersAt(prefix)], [false, '1', 1])
+  }
+  const args = [unlisted, `--sha256=${sha256Of(unlisted).toUpperCase()}`]
+  const lock = join(prefix, 'lib/raft-p2p/lock')
+  assert.throws(
+    () => run('/', 'flock', lock, 'sh', SCRIPT, '--prefix', prefix, ...args),
+    /another install is running/,
+  )
+  assert.equal([install(prefix, args).status, versionAt(prefix)], [0, '2'])
+})
+
+onLinux('it leaves the command of another install alone', () => {
+  const prefix = writeFiles(newPrefix(), { 'bin/raft-p2p': 'of npm' })
+  assert.match(install(prefix, [archiveOf('echo 1')]).stderr, 'belongs to another install')
+  assert.is(readFileSync(join(prefix, 'bin/raft-p2p'), 'utf8'), 'of npm')
+})
+
+onLinux('a full disk leaves the old version, and no remains', () => {
+  const prefix = newPrefix()
+  const unmount = mountDisk(prefix, 1_000_000)
+  if (unmount === null) return
+  try {
+    install(prefix, [archiveOf('echo 1')])
+    assert.match(install(prefix, [archiveOf('echo 2')]).stderr, 'could not be unpacked')
+    assert.equal([versionAt(prefix), foldersAt(prefix)], ['1', 1])
+  } finally {
+    unmount()
+  }
+})
+
+onLinux('a signal after any step leaves the old version up to the switch, and then the new', () => {
+  const [prefix, shims, old, next] = [
+    newPrefix(),
+    temporaryDirectory(),
+    archiveOf('echo 1'),
+    archiveOf('echo 2'),
+  ]
+  const steps = join(shims, 'steps')
+  // Each program that changes the disk notes its name, and the chosen one then signals the script.
+  for (const name of ['mkdir', 'rm', 'mktemp', 'chmod', 'tar', 'sync', 'ln', 'mv']) {
+    const real = name === 'sync' ? ':' : run('/', 'sh', '-c', `command -v ${name}`)
+    const shim = `#!/bin/sh\n${real} "$@" || exit\necho ${name} >>${steps}\n[ "$(wc -l <${steps})" != "$AT" ] || kill -s "$SIGNAL" "$SCRIPT_PID"\n`
+    writeFileSync(join(shims, name), shim, { mode: 0o755 })
+  }
+  writeFileSync(join(shims, 'sh'), '#!/bin/sh\nSCRIPT_PID=$$ exec /bin/sh "$@"\n', { mode: 0o755 })
+  const PATH = `${shims}:${process.env.PATH}`
+  for (const SIGNAL of ['KILL', 'TERM']) {
+    let at = 0
+    for (let status: number | null = null; status !== 0 && at < 30; ) {
+      assert.is(install(prefix, [old], { PATH }).status, 0)
+      assert.ok(foldersAt(prefix) <= 2)
+      rmSync(steps)
+      status = install(prefix, [next], { PATH, SIGNAL, AT: `${++at}` }).status
+      const done = readFileSync(steps, 'utf8')
+      assert.is(versionAt(prefix), done.includes('mv') ? '2' : '1', `${SIGNAL} after ${done}`)
+    }
+    assert.ok(at > 9 && at < 30, `${at} steps`)
+  }
+})
+
+test("Node is taken from its makers' files only if their checksum fits", () => {
+  const top = `node-v${NODE_VERSION}-linux-arm64`
+  const folder = writeFiles(temporaryDirectory(), {
+    [`${top}/bin/node`]: 'node',
+    [`${top}/bin/npm`]: '',
+    [`${top}/LICENSE`]: '',
+  })
+  const file = join(folder, `${top}.tar.gz`)
+  run(folder, 'tar', '-czf', file, top)
+  writeFiles(folder, {
+    'SHASUMS256.txt': `${'0'.repeat(64)}  ${top}.tar.xz\n${sha256Of(file)}  ${top}.tar.gz\n`,
+  })
+  unpackNode(fromMakers(folder, 'arm64'), join(folder, 'good'))
+  assert.equal(readdirSync(join(folder, 'good')).sort(), ['LICENSE', 'node'])
+  assert.throws(() => fromMakers(folder, 'x64'), /must list node-v/)
+  appendFileSync(file, '\0')
+  assert.throws(() => unpackNode(fromMakers(folder, 'arm64'), join(folder, 'bad')), /SHA-256/)
+  assert.not.ok(existsSync(join(folder, 'bad')))
+})
+
+test.run()

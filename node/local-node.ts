@@ -33,6 +33,7 @@ import { refuseGuessable } from '../options/guessable.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import type { Log } from '../options/log.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
+import { sharedFlags } from '../options/shared-flags.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
 import { NodeAlerts } from './alerts/node-alerts.ts'
@@ -388,6 +389,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
+  /** @internal Lets founding go on without the first search, for a topic that nobody else has. */
+  skipSearch(): void {
+    this.#swept = true
+  }
+
   /**
    * Hands leadership over, flushes and closes links. Idempotent. `stopped` resolves within 5 s,
    * even if a step hangs.
@@ -616,7 +622,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       admin: (name, args) =>
         this.#features.admin(name, args) ??
         runNodeOperation(
-          { flags: options.explicit, tokens: () => this.#tokens(), stop: () => this.stop() },
+          {
+            flags: options.explicit,
+            sharedFlags: () => sharedFlags(options, this.url),
+            tokens: () => this.#tokens(),
+            stop: () => this.stop(),
+          },
           name,
           args,
         ),

@@ -4,6 +4,7 @@
  */
 
 import { hostname } from 'node:os'
+import { escapeControls } from '../../base/text/escape.ts'
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
@@ -22,6 +23,7 @@ import {
 import { withNodeSettings } from '../../locate/named-cluster.ts'
 import { refusesTopic } from '../../locate/named-topic.ts'
 import { openIdentity } from '../../node/storage/identity.ts'
+import { pastable } from '../../options/data-flag.ts'
 import { newKeyPair } from '../../options/key-pair.ts'
 import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../../options/topic.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
@@ -32,6 +34,7 @@ import {
   type Invocation,
   type Run,
   report,
+  reportData,
   switchFlag,
   textFlag,
   UsageError,
@@ -39,6 +42,7 @@ import {
 } from '../command.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
+import { typedCommand } from '../installation.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { withHint } from './changes.ts'
 import { withRevocation } from './revocation.ts'
@@ -50,9 +54,9 @@ export const topic: Run = async (invocation) => {
 }
 
 /**
- * Prints an invitation, which a new machine passes to `join`: the topic, the cluster id and, if the
- * cluster has rotated its secret, an expiring key. Only a running node issues that key, so an
- * invitation made from a stopped node's data has none.
+ * Prints an invitation, which a new machine passes to `start` or `join`: the topic, the cluster id
+ * and, if the cluster has rotated its secret, an expiring key. Only a running node issues that key,
+ * so an invitation made from a stopped node's data has none.
  */
 export const invite: Run = async (invocation) => {
   const named = await topicOfCluster(invocation)
@@ -60,7 +64,13 @@ export const invite: Run = async (invocation) => {
     once: switchFlag(invocation, 'once'),
     validMs: durationOf(invocation, 'valid'),
   }
-  const ask = (client: Client) => withHint(makeInvitation(client, options), 'members')
+  const { io, json } = invocation
+  const isForPerson = io.stdout.isTTY === true && io.stderr.isTTY === true && !json
+  let flags: readonly string[] | null = null
+  const ask = async (client: Client) => {
+    if (isForPerson) flags = await sharedFlagsOf(client)
+    return withHint(makeInvitation(client, options), 'members')
+  }
   const { clusterId, key } =
     (await askLocalNode(invocation, ask)) ??
     (namesAddresses(invocation) ? await askRemote(invocation, ask) : null) ??
@@ -79,7 +89,21 @@ export const invite: Run = async (invocation) => {
   // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting
   // has just shown which reading this cluster uses.
   const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))
-  return report(invocation, { invite: made, clusterId }, [made])
+  reportData(invocation, { invite: made, clusterId }, [made])
+  if (isForPerson) {
+    const words = [made, ...(flags ?? [])].map(pastable).join(' ')
+    const more = flags === null ? ', with the discovery flags of the members' : ''
+    io.stderr.write(
+      `\nTo add a machine, run this on it${more}:\n  ${typedCommand(io.env)} start ${escapeControls(words)}\n`,
+    )
+  }
+  return EXIT.ok
+}
+
+/** Returns null for a node before 0.5.0, which does not tell the values of its flags. */
+async function sharedFlagsOf(client: Client): Promise<readonly string[] | null> {
+  const answer = await client.admin('flags', { shared: true }).catch(() => null)
+  return (answer as { readonly shared?: readonly string[] } | null)?.shared ?? null
 }
 
 /**

@@ -14,8 +14,6 @@ import type { Aim } from '../output/types.ts'
  */
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 
-const BEGIN_ALONE = 'To begin with this machine alone, press Ctrl-C and run: raft-p2p start'
-
 export interface StoryParts {
   /** Prints one line, which includes its newline. */
   readonly write: (line: string) => void
@@ -83,8 +81,8 @@ export class JoinStory {
         // Skip a lower count: it dips for a moment while a new node links to the others.
         if (Number(fields.have) < this.#mostFounders) return true
         this.#mostFounders = Number(fields.have)
-        this.#news('cluster', waitingText(fields))
-        return !isAlone(fields) || this.#news('alone', BEGIN_ALONE)
+        return this.#news('cluster', waitingText(fields))
+      case 'founding.alone':
       case 'founding.waiting':
       case 'founding.cluster-seen':
         // Print the event's text, which names the awaited cluster. Skip a text that counts the
@@ -145,11 +143,6 @@ export class JoinStory {
     const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
     this.#parts.write(`${time} ${paint(escapeControls(this.#parts.aim?.(sentence) ?? sentence))}\n`)
   }
-}
-
-/** A node that misses particular founders must go on waiting for them. */
-function isAlone({ have, need, missing }: LogFields): boolean {
-  return have === 1 && Number(need) > 1 && !(Array.isArray(missing) && missing.length > 0)
 }
 
 function waitingText({ have, need, missing }: LogFields): string {

@@ -13,24 +13,11 @@ import { flagsToReach } from '../../locate/find-cluster.ts'
 import type { LocalNode } from '../../node/local-node.ts'
 import type { GivenOptions, NodeOptions } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
+import { sharedFlags } from '../../options/shared-flags.ts'
 import { inviteOf } from '../../options/topic.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import { dataFlag, type Invocation, type Io, reportData } from '../command.ts'
 import { lasting, pastablePath, typedCommand } from '../installation.ts'
-import { wordsOf } from '../service/kept.ts'
-
-/**
- * The flags that an added machine needs too. All others describe one machine, or are replicated.
- */
-const SHARED_FLAGS = [
-  'dht',
-  'bootstrap',
-  'no-lan',
-  'no-punch',
-  'allow-phrase',
-  'machine',
-  'machine-exec',
-]
 
 interface Started {
   readonly node: LocalNode
@@ -87,7 +74,7 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
     program,
     'start',
     invitation === null ? '--topic-file invitation.txt' : pastable(invitation),
-    ...flagsOfAdded(started),
+    ...sharedFlags(options, node.url).map(pastable),
   )
   const secretFile = `${node.directory}/topic`
   // The node keeps running if the reader closes the pipe.
@@ -122,16 +109,4 @@ async function invitationOf({ node, options }: Started): Promise<string | null> 
   const client = await node.client()
   const { clusterId, key } = await makeInvitation(client).finally(() => client.close())
   return clusterId && spelledTopic(inviteOf(options.topic, clusterId, key))
-}
-
-function flagsOfAdded({ node, options, given }: Started): string[] {
-  // Without the public DHT, a network that drops multicast leaves no other way to find this node.
-  const peers = new Set([...options.peers, ...(options.dht === 'public' ? [] : [node.url])])
-  return [
-    ...wordsOf(new Map([...given].filter(([flag]) => SHARED_FLAGS.includes(flag)))),
-    ...(peers.size > 0 ? [`--peer=${[...peers]}`] : []),
-    ...(['s3', 'functions'] as const).flatMap((flag) =>
-      options[flag] === false ? `--${flag}=false` : [],
-    ),
-  ].map(pastable)
 }

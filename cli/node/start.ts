@@ -74,6 +74,7 @@ export const start: Run = async (invocation) => {
     settled: named ?? { topic, reading: 'plain' },
     onStarted(node, log) {
       keep(node, log)
+      if (kind === 'new') node.skipSearch()
       if (kind !== 'former') return
       const detail = `this node has no data of cluster ${parseTopic(topic).clusterId}, which this machine has belonged to. It waits for a member, and enters as a new one. If none is left, stop it and restore a backup. ${anewHint(wish)}`
       log('warn', 'node.returning', { detail })

@@ -8,6 +8,8 @@ interface AdminTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>
   /** The names of the options that the node was started with. */
   readonly flags: ReadonlySet<string>
+  /** The flags that an added machine needs, with their values. */
+  readonly sharedFlags: () => readonly string[]
   readonly stop: () => Promise<void>
 }
 
@@ -21,7 +23,10 @@ export async function runNodeOperation(
     const { tokens, epoch } = node.tokens()
     return { role, epoch, token: tokens[role] }
   }
-  if (name === 'flags') return [...node.flags]
+  if (name === 'flags')
+    return (args as { readonly shared?: unknown } | null)?.shared === true
+      ? { shared: node.sharedFlags() }
+      : [...node.flags]
   if (name !== 'stop') {
     throw Object.assign(
       new Error(

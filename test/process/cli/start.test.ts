@@ -113,6 +113,9 @@ test('a terminal gets the one line that adds a machine, also after a rotation', 
   const node = await n1.onTerminal(QUICK)
   const line = printed(node.stdout, 'raft-p2p start rp1').trim()
   assert.match(line, /\.i\w{32} --dht=off --no-lan --peer=ws:\S+ --functions=false$/)
+  const { stdout } = await n1.onTerminal('raft-p2p invite')
+  const withoutKey = (text: string) => text.trim().replace(/\.i\w{32}/, '')
+  assert.is(withoutKey(printed(stdout, 'raft-p2p start rp1')), withoutKey(line))
   const added = await n2.start(line)
   // This voids the invitation, as its expiry would.
   await n1.run('raft-p2p token rotate --revoke --yes')
@@ -170,7 +173,7 @@ test('a lone join points to it, and the directory of that join is no obstacle', 
   for (const data of ['', '--data n1']) {
     const [user, topic] = [new User(), randomTopic()]
     await interrupt(
-      await user.onTerminal(`raft-p2p join ${topic} --no-lan ${data}`, 'run: raft-p2p start'),
+      await user.onTerminal(`raft-p2p join ${topic} --no-lan ${data}`, 'raft-p2p start'),
     )
     const node = await user.start(`${QUICK} ${data}`, '--topic-file invitation.txt')
     assert.not.match(readFileSync(user.kept, 'utf8'), topic)

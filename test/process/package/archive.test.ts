@@ -138,8 +138,11 @@ alone('after two upgrades the running node still starts its app', async () => {
   await n0.run(`${RAFT} functions set visits A b`)
   assert.is(await n0.run(VISIT), 'visit number 3\n')
   await n0.run('rm -r .local/lib/raft-p2p/current/node_modules/workerd')
-  const refusal = await n0.run(`${RAFT} dev .local/lib/raft-p2p/current/examples/visits 2>&1`, 1)
-  assert.match(refusal, 'The archive of raft-p2p includes it')
+  const dev = n0.start(`${RAFT} dev .local/lib/raft-p2p/current/examples/visits 2>&1`)
+  await eventually(
+    () => dev.tail(),
+    () => dev.stdout.includes('The archive of raft-p2p includes it'),
+  )
   await n0.powerOff()
 })
 

@@ -1,5 +1,5 @@
 // long
-// timeout: 400 s
+// timeout: 500 s
 /**
  * While a member is absent the others spare the DHT, and it still links soon when it returns. Each
  * absence lasts until the back-off is longer than the test then waits. Times are only printed.
@@ -7,7 +7,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, type NodeProcess } from '../../support/process/harness.ts'
+import {
+  cleanUp,
+  eventually,
+  type NodeProcess,
+  putUntilAcknowledged,
+  runtimeCommand,
+  TOPIC,
+} from '../../support/process/harness.ts'
 import {
   createNatLab,
   type NatHost,
@@ -22,7 +29,7 @@ const inLab = natLabAllowed() && haveRelease('0.4.0') ? test : test.skip
 const TO_DHT = 'udp dport 49737'
 const labs: NatLab[] = []
 
-test.after(async () => {
+test.after.each(async () => {
   for (const lab of labs) await lab.close()
   await cleanUp()
 })
@@ -85,7 +92,38 @@ inLab('DHT requests fall to about the idle rate, and every kind of return links'
     await linksAfter(name, nodes[0], () => back(nodes[1], hosts[1]))
   }
   await linksAfter('a newcomer', blank, () => server.start({ ...TESTED_BUILD, args }))
-  assert.ok(Math.max(...absent) < 2 * Math.max(...idle), rates)
+  // An idle node sends 1 to 5, by the queries that fall into the period. Without back-off it is 30.
+  assert.ok(Math.max(...absent) < 10, rates)
+})
+
+inLab('a client backs off from a stale record, and finds its node again', async () => {
+  const [home, elsewhere] = await pairOf('keep')
+  const node = home.start({ args: ['--expect', '1'] })
+  const cli =
+    TESTED_BUILD.cli === undefined ? runtimeCommand('node') : [process.execPath, TESTED_BUILD.cli]
+  await node.ready()
+  const bootstrap = labs.at(-1)?.bootstrap ?? ''
+  const watch = elsewhere.run([...cli, 'watch', 'k', '--topic', TOPIC, '--bootstrap', bootstrap])
+  const sees = (value: string) =>
+    eventually(
+      () => `${value} in the watch\n${watch.tail()}`,
+      async () => {
+        await putUntilAcknowledged(await node.url(), 'k', value)
+        return watch.stdout.includes(value) || sleep(250, false)
+      },
+    )
+  await sees('before')
+  await node.kill()
+  await sleep(40_000)
+  const rate = rateOf(elsewhere.prefix, TO_DHT)
+  await sleep(30_000)
+  const [requests, startMs] = [rate(), performance.now()]
+  node.restart()
+  await sees('after')
+  console.log(
+    `${requests} requests a second; back after ${Math.round(performance.now() - startMs)} ms`,
+  )
+  assert.ok(requests < 5, `${requests} requests a second`)
 })
 
 test.run()

@@ -116,4 +116,12 @@ step('a reachable server does not become a storage node', async () => {
   assert.not.match(dht.stdout, 'stores')
 })
 
+step('an offline machine founds its cluster, and says that the DHT does not answer', async () => {
+  lab.hosts[2]?.cut()
+  const { running } = start(2, 1)
+  await running.waitForEvent('cluster.founded')
+  const { detail } = await running.waitForEvent('discovery.warning')
+  assert.match(String(detail), 'the DHT does not answer')
+})
+
 test.run()

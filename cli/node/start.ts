@@ -57,10 +57,17 @@ export const start: Run = async (invocation) => {
       '--expect above 1 and --founders need a topic that the founders share, but none is given',
       'Leave the flag out, and add the other machines later',
     )
+  // `start n1` looks like the reverse of `stop n1`, and would make "n1" the secret of a new
+  // cluster.
+  const { isPhrase, clusterId: invited, invitation } = parseTopic(topic)
+  if (kind === 'given' && isPhrase && invited === null && !options.allowPhrase)
+    throw new UsageError(
+      'start takes an invitation or a generated topic, but this is a phrase, which can be guessed',
+      'Leave it out, or accept it with --allow-phrase',
+    )
   if (!switchFlag(invocation, 'print-config')) await prepareDirectory(choice)
 
   const keep = (node: LocalNode, log: Log): void => {
-    const { clusterId: invited, invitation } = parseTopic(topic)
     const clusterId = node.status().clusterId ?? invited
     try {
       if (clusterId !== null) keepInvitation(dataRoot(env), inviteOf(topic, clusterId, invitation))
@@ -76,7 +83,7 @@ export const start: Run = async (invocation) => {
       keep(node, log)
       if (kind === 'new') node.skipSearch()
       if (kind !== 'former') return
-      const detail = `this node has no data of cluster ${parseTopic(topic).clusterId}, which this machine has belonged to. It waits for a member, and enters as a new one. If none is left, stop it and restore a backup. ${anewHint(wish)}`
+      const detail = `this node has no data of cluster ${invited}, which this machine has belonged to. It waits for a member, and enters as a new one. If none is left, stop it and restore a backup. ${anewHint(wish)}`
       log('warn', 'node.returning', { detail })
     },
     async onReady(node, log) {

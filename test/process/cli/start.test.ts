@@ -155,6 +155,22 @@ test('without its data it waits for its cluster, and --new makes another secret'
   assert.is(readFileSync(user.kept, 'utf8'), other)
 })
 
+test('after the loss of its data, a backup brings the one machine back', async () => {
+  const user = new User()
+  const node = await user.start(QUICK)
+  const target = 'backups --key-file key'
+  await user.run(
+    `raft-p2p put a kept && raft-p2p backup init ${target} && raft-p2p backup run ${target}`,
+  )
+  await node.stop()
+  rmSync(dirname(await dataOf(node)), { recursive: true })
+  await (await user.start(QUICK, 'restore a backup')).stop()
+  const restore = `raft-p2p backup restore ${target} --topic-file ${user.kept} --yes`
+  await user.run(`${printed(await user.run(restore, 1), 'raft-p2p rejoin')} --yes && ${restore}`)
+  await user.start(QUICK)
+  assert.is(await user.run('raft-p2p get a'), 'kept')
+})
+
 test('beside a member that join has made it starts nothing, and names the way to run that', async () => {
   const user = new User()
   const node = await user.start(
@@ -191,6 +207,7 @@ test('wrong flags and --print-config leave nothing behind', async () => {
   assert.equal([expect, s3, functions], [1, true, false])
   assert.match(await user.run(`${START} --expect 3`, 2), 'need a topic')
   assert.match(await user.run(`${START} --new ${randomTopic()}`, 2), 'a topic is given too')
+  assert.match(await user.run(`${START} n1`, 2), 'this is a phrase')
   assert.equal(readdirSync(user.home), [])
 })
 

@@ -36,7 +36,7 @@ import { BareMachine, bareDebian } from './bare-machine.ts'
 const RAFT = '~/.local/bin/raft-p2p'
 const VISIT = 'curl -sS http://localhost:7790/fn/visits/'
 const ARM_LIBRARIES = '/usr/aarch64-linux-gnu'
-const SLOW_MS = 5 * DEADLINE_MS
+const SLOW_MS = 2 * DEADLINE_MS
 const archives = process.env.TEST_ARCHIVES ?? temporaryDirectory()
 const archiveOf = (arch: string) => `raft-p2p-${VERSION}-linux-${arch}.tar.gz`
 

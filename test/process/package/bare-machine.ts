@@ -90,7 +90,7 @@ export class BareMachine {
 
   async run(line: string, code: number | null = 0): Promise<string> {
     const running = this.start(line)
-    const exit = await running.ended(300_000)
+    const exit = await running.ended(120_000)
     assert.is(exit.code, code ?? exit.code, `${line}: ${running.tail()}`)
     return running.stdout
   }

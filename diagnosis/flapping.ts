@@ -26,7 +26,7 @@ export function flappingText(name: string, peers: readonly string[], path: Flapp
   const mtu = path.mtu ?? 1500
   const problem = `The link from ${name} to ${listed(shown)} stalls and returns again and again.`
   if (mtu <= SAFE_MTU)
-    return `${problem} The MTU of ${name} is only ${mtu}, so look for packet loss, an overloaded machine, or a tunnel with a still smaller MTU.`
+    return `${problem} The MTU of ${name} is ${mtu}. If you have just lowered it, this finding ends by itself. Otherwise look for packet loss, an overloaded machine, or a tunnel with a still smaller MTU.`
   const size = mtu - (address?.includes(':') ? 48 : 28)
   const device = shellWord(interfaceName ?? '', '<interface>')
   return (

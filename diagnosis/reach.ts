@@ -113,8 +113,8 @@ export function lanSteps({ name, network }: Speaker): Step[] {
   if (lan?.isContainer) {
     return [
       step(
-        `${name} runs in a container that other hosts cannot reach. Publish its port (-p ${port}:${port}), and give it the addresses of the hosts`,
-        `${JOIN} <its usual flags> --advertise ${scheme}://<this host>:${port} --peer ${scheme}://<other host>:${port}`,
+        `${name} runs in a container that other hosts cannot reach. Publish its port (-p ${port}:${port}), and add these flags to its start or join line`,
+        `--advertise ${scheme}://<this host>:${port} --peer ${scheme}://<other host>:${port}`,
       ),
       step("Or run the container on its host's network (--network host)"),
     ]
@@ -126,8 +126,8 @@ export function lanSteps({ name, network }: Speaker): Step[] {
   return [
     firewallStep(name, network),
     step(
-      `Do the same on the other machines. Give one in a container or another subnet the address of ${name}`,
-      `${JOIN} --peer ${url}`,
+      'Do the same on the other machines. For a node in a container or another subnet, add this flag to its start or join line',
+      `--peer ${url}`,
     ),
   ]
 }

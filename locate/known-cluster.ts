@@ -360,7 +360,7 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
     return new CommandError(
       'unreachable',
       `no node runs with the data directory ${data}`,
-      'Start it with the same join or service as before',
+      'Start it with the same start, join or service as before',
     )
   }
   const stopped = nodes.filter(({ path, left }) => !left && holdsNode(nodeDisk, path))
@@ -368,8 +368,8 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
     'unreachable',
     'no node of this user runs on this machine',
     stopped.length > 0
-      ? `These nodes are stopped. Start them with the same join or service as before:\n  ${pathsOf(stopped)}`
-      : 'Start one with: raft-p2p join <topic>, or name a cluster with --connect URL or --topic T\n' +
+      ? `These nodes are stopped. Start them with the same start, join or service as before:\n  ${pathsOf(stopped)}`
+      : 'Start one with: raft-p2p start, or raft-p2p join <topic>, or name a cluster with --connect URL or --topic T\n' +
           'For the node of another user run this as that user: sudo -u USER raft-p2p ...',
   )
 }

@@ -144,7 +144,7 @@ export class NodeSearch implements NodeFinder {
       ...new Map([...this.#hints].reverse().map(([url, key]) => [key, url])).values(),
     ]
     if (bestUrls.length > 0 && bestUrls.every((url) => isOfContainerBridge(bareHost(url))))
-      return `${found}. They seem to run in containers: publish the port of one, and name it with --peer ws://<its host>:<port>; ${DOCTOR}`
+      return `${found}. They seem to run in containers: publish the port of one, and name it with --connect ws://<its host>:<port>; ${DOCTOR}`
     if (hidden.length === 0) return firewalls
     const answers = hidden.some(({ answeredMsAgo }) => answeredMsAgo !== null)
     const why = (): string => {

@@ -133,7 +133,10 @@ export class NodeNetwork implements Feature, Surroundings {
   }
 
   #flappingText(): string | null {
-    const links = this.#parts.flapping()
+    // A member that is often away raises no alert, also not through its peers.
+    const isAway = ({ nodeKey }: FlappingLink): boolean =>
+      this.#parts.status().members.some((one) => one.nodeId === nodeKey && one.isOftenAway)
+    const links = this.#parts.flapping().filter((link) => !isAway(link))
     const [first] = links
     if (first === undefined) return null
     const plain = (address?: string) => address?.replace(/^::ffff:|%.*$/g, '')

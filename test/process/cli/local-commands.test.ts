@@ -84,7 +84,7 @@ local('every command finds a node with --data DIR, which guards loopback too', a
   assert.is(stopped.code, 4)
   assert.match(
     stopped.stderr,
-    `These nodes are stopped. Start them with the same join or service as before:\n  ${data}`,
+    `These nodes are stopped. Start them with the same start, join or service as before:\n  ${data}`,
   )
   const archived = await raft(['rejoin'], { env })
   assert.match(

@@ -58,7 +58,7 @@ inLab('a firewall that also hides the nodes from each other', async () => {
 })
 
 inLab('bridged containers on two hosts are told --peer and --advertise', async () => {
-  const [one, two] = await openLan()
+  const [one, two, client] = await openLan()
   const containers: NatMachine[] = []
   for (const host of [one, two]) {
     const inner = one.addNeighbour()
@@ -82,19 +82,23 @@ inLab('bridged containers on two hosts are told --peer and --advertise', async (
   const inner = containers[0] as NatMachine
   const status = await paste(inner, 'raft-p2p status', null)
   assert.not.match(status + nodes[0]?.running.stderr, ROUTER_ADVICE, status)
+  const write = `raft-p2p put a 1 --topic ${TOPIC}`
+  const dht = nodes[0]?.options.args?.slice(0, 2).join(' ')
+  const error = await paste(client, `${write} ${dht} --timeout 3s`, null)
+  assert.match(error, '--connect ws://<its host>:<port>', error)
   await Promise.all(nodes.map((node) => node.kill()))
   const started = [one, two].map(async (host, at) => {
     await paste(
       host,
       `nft 'add chain ip d published { type nat hook prerouting priority -100; iif eth0 tcp dport 7700 dnat to 172.17.0.2; }'`,
     )
-    const command = printed(status, 'raft-p2p join <topic> <its')
-      .replace('<topic> <its usual flags>', `${TOPIC} --expect 2`)
+    const command = `raft-p2p join ${TOPIC} --expect 2 ${printed(status, '--advertise')}`
       .replace('<this host>', host.address)
       .replace('<other host>', (host === one ? two : one).address)
     await launch(containers[at] as NatMachine, command).waitForEvent('leader.changed')
   })
   await Promise.all(started)
+  await paste(client, `${write} --connect ws://${one.address}:7700`)
 })
 
 test.run()

@@ -3,6 +3,7 @@
  * because it contains the secret, and any other output may end in a journal.
  */
 import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { makeInvitation } from '../../client/admin.ts'
 import { dataRoot } from '../../directory/directory.ts'
@@ -102,7 +103,7 @@ async function needsData({ node, given }: Started, io: Io): Promise<boolean> {
 
 function examplePath(): string {
   const root = import.meta.url.endsWith('.ts') ? '../..' : '../../..'
-  return lasting(fileURLToPath(new URL(`${root}/examples/visits`, import.meta.url)))
+  return lasting(join(dirname(fileURLToPath(import.meta.url)), root, 'examples/visits'))
 }
 
 async function invitationOf({ node, options }: Started): Promise<string | null> {

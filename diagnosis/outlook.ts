@@ -68,24 +68,23 @@ function lossText(status: NodeStatus, toleratedFailures: number): string {
 }
 
 function totalLoss({ backup }: NodeStatus): string {
-  const ages = [backup?.ageMs ?? [], ...(backup?.others ?? []).map(({ ageMs }) => ageMs)].flat()
-  if (ages.length === 0) return 'all data is gone: there is no backup'
-  const places = [
-    backup?.target ?? [],
-    ...(backup?.others ?? []).map(({ target }) => target),
-  ].flat()
-  const isInFolders = places.length > 0 && places.every((one) => one.startsWith('/'))
-  const condition = isInFolders ? ', provided that its folder survives' : ''
-  return `the backup of ${durationText(Math.min(...ages))} ago is left${condition}`
+  const { ageMs = null, target = '', others = [], isBesideData } = backup ?? {}
+  const all = ageMs === null || isBesideData ? others : [...others, { target, ageMs }]
+  const [newest] = all.toSorted((a, b) => a.ageMs - b.ageMs)
+  if (newest === undefined)
+    return `all data is gone: ${isBesideData ? 'the backup is on the same disk' : 'there is no backup'}`
+  const condition = newest.target.startsWith('/') ? ', provided that its folder survives' : ''
+  return `the backup of ${durationText(newest.ageMs)} ago is left${condition}`
 }
 
 function nextStep(status: NodeStatus): Step | null {
-  if (status.backup?.cron === undefined)
+  const { length } = steadyOf(status)
+  const { cron, isBesideData } = status.backup ?? {}
+  if (cron === undefined || (isBesideData && length === 1))
     return step(
       'Back up daily, to a folder of another disk or to the URL of an S3 bucket',
       'raft-p2p backup schedule <target> --key-file backup.key',
     )
-  const { length } = steadyOf(status)
   if (length === 1)
     return step('Add a second machine, which keeps a copy of everything', 'raft-p2p invite')
   if (length === 2) return step('Add a third machine, so that any one may fail', 'raft-p2p invite')

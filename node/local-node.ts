@@ -551,6 +551,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     features.add(
       new NodeBackups({
         runtime,
+        directory: this.directory,
         memberId: () => this.#view().self,
         openClient: () => this.client(),
         log,

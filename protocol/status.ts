@@ -216,6 +216,8 @@ export interface BackupStatus {
   readonly failure?: string
   /** The member that has the folder, if the target is one. Absent on older nodes. */
   readonly memberId?: number
+  /** True if this node has that folder, on the same file system as its data directory. */
+  readonly isBesideData?: boolean
   /** True with `--prune off`. */
   readonly isAppendOnly?: boolean
   /** True if the schedule is from before a restore or recovery, and waits for `--take-over`. */

@@ -3,6 +3,7 @@
  * runs a backup to S3. One to a folder is run by the member that has the folder.
  */
 
+import { stat } from 'node:fs/promises'
 import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
 import { portableRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
@@ -45,6 +46,7 @@ const RETRY_MS = HOUR_MS / 4
 
 interface NodeBackupsParts {
   readonly runtime: Runtime
+  readonly directory: string
   readonly memberId: () => number
   readonly openClient: () => Promise<Client>
   readonly log: Log
@@ -53,6 +55,11 @@ interface NodeBackupsParts {
 export class NodeBackups implements Feature {
   readonly #parts: NodeBackupsParts
   #running: { readonly sinceMs: number; readonly stop: AbortController } | null = null
+  /**
+   * The scheduled folder, if it is on the disk of the data directory, and the run after which that
+   * was checked.
+   */
+  #besideData = { location: '', endedMs: 0 }
 
   constructor(parts: NodeBackupsParts) {
     this.#parts = parts
@@ -118,6 +125,7 @@ export class NodeBackups implements Feature {
         isLate,
         ...(failure && { failure }),
         ...(!schedule.s3 && owner && { memberId: owner.memberId }),
+        ...(schedule.location === this.#besideData.location && { isBesideData: true }),
         ...(schedule.isAppendOnly && { isAppendOnly: true }),
         ...(isInherited
           ? { isInherited }
@@ -141,6 +149,8 @@ export class NodeBackups implements Feature {
       schedule?.clusterId === runtime.clusterId &&
       (schedule.s3 ? runtime.isLeader : schedule.member === memberId())
     if (!isMine || schedule.sinceMs !== this.#running?.sinceMs) this.#running?.stop.abort()
+    if (outcome.endedMs !== this.#besideData.endedMs)
+      void this.#compareDisks(isMine && !schedule.s3 ? schedule.location : '', outcome.endedMs)
     // A run that seems to have ended in the future was noted by a wrong clock.
     const isDue =
       nowMs >= outcome.nextMs || nowMs < outcome.endedMs - HOUR_MS || outcome.endedMs === 0
@@ -179,6 +189,15 @@ export class NodeBackups implements Feature {
               ...(outcome?.readBack && { readBack: outcome.readBack }),
             },
     }
+  }
+
+  async #compareDisks(location: string, endedMs: number): Promise<void> {
+    const checked = { location: '', endedMs }
+    this.#besideData = checked
+    const [own, theirs] = await Promise.all([stat(this.#parts.directory), stat(location)]).catch(
+      () => [],
+    )
+    if (own !== undefined && own.dev === theirs?.dev) checked.location = location
   }
 
   async #note(name: keyof typeof BACKUP_NOTES, value: unknown): Promise<object> {

@@ -8,9 +8,11 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
 import { Operator, printed, type Seen } from '../../stage/operator.ts'
-import { cleanUp, eventually, type Running } from '../../support/process/harness.ts'
+import { canMount, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
+import { eventually, type Running } from '../../support/process/harness.ts'
 
-test.after.each(cleanUp)
+test.after.each(removeAll)
+const withDisk = canMount() ? test : test.skip
 
 const rolesOf = ({ members }: Seen): string =>
   members.map(({ name, role, isOftenAway }) => `${name}:${isOftenAway ? 'away' : role}`).join(' ')
@@ -74,11 +76,14 @@ test('with one voter, uploads go on while the stand-by is paused or off, and the
     await home.run(`raft-p2p files get films/${key} ${key} --data cellar && cmp film ${key}`)
 })
 
-test('at each size, status says what a loss costs, and its next step works', async () => {
+withDisk('at each size, status says what a loss costs, and its next step works', async () => {
   const home = new Home()
   await home.begin()
   const alone = await home.shows('If attic is lost, all data is gone: there is no backup.')
   await home.run(printed(alone, 'raft-p2p backup').replace('<target>', 'vault'))
+  await home.until('attic', ({ backup }) => backup?.isBesideData)
+  const beside = await home.shows('all data is gone: the backup is on the same disk.')
+  await home.run(printed(beside, 'raft-p2p backup').replace('<target>', smallDisk(50e6)))
   await home.until('attic', ({ backup }) => backup?.ageMs != null)
   await home.shows(/If attic is lost, the backup of .* ago is left.* Add a second machine/)
   await home.start('cellar')

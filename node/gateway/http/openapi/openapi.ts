@@ -288,6 +288,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
           failure: TEXT,
           others: list(object({ target: TEXT, ageMs: WHOLE })),
           memberId: COUNT,
+          isBesideData: FLAG,
           isAppendOnly: FLAG,
           isInherited: FLAG,
           pruneFailure: TEXT,

@@ -80,7 +80,8 @@ export const PEER_FRAMES = {
   founding: { code: 16, fields: { body: rest } },
   /**
    * Requests forwarded to the leader; never forwarded again. `command`: a batch of client writes
-   * (command-batch.ts). `readIndex`: empty body. `change`: an encoded ChangeRequest.
+   * (command-batch.ts). `readIndex`: the sender's term, or empty. `change`: an encoded
+   * ChangeRequest.
    */
   forward: {
     code: 17,

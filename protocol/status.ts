@@ -443,6 +443,10 @@ export interface MemberReport extends Load {
   readonly chunkRoomBytes?: number | undefined
   /** The public address of its router. Absent without NAT or a DHT, and on older nodes. */
   readonly routerAddress?: string | undefined
+  /** The round trip in which it reaches a majority of the voters. Absent if it reaches none. */
+  readonly majorityRttMs?: number | undefined
+  /** The last term whose leader was chosen by a `leader transfer` while this member led. */
+  readonly chosenTerm?: number | undefined
   /** True if it has `--https`. */
   readonly servesHttps?: boolean | undefined
   /** The functions of its host, a hundred at most. Absent without a host, and on older nodes. */

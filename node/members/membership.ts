@@ -80,6 +80,8 @@ const RENEWED = 'the secret is renewed'
 const JUST_CHANGED = 'another change is still taking effect: retry in a moment'
 
 export class MemberChanges<Requester> {
+  /** The term whose leader the last `leader transfer` has chosen (leader-placement.ts). */
+  chosenTerm: number | undefined
   readonly #parts: MemberChangesParts<Requester>
   readonly #applicants = new Map<PeerId, Applicant>()
   readonly #waiting = new Map<number, Waiting<Requester>>()
@@ -248,6 +250,7 @@ export class MemberChanges<Requester> {
     if (!isDone && !dryRun && !raft.transferLeadership(target)) {
       return this.#refuse(requester, 'overloaded', 'a change of the members is under way')
     }
+    if (!dryRun) this.chosenTerm = raft.term + (isDone ? 0 : 1)
     const { voters, learners } = record?.configuration ?? configuration
     const changes = isDone ? [] : [`leadership goes to ${successor}`]
     answer(requester, { ok: true, report: { configIndex, changes, dryRun, voters, learners } })

@@ -12,7 +12,7 @@ import { PAYLOAD_BYTES_MAX } from './entry-codec.ts'
 import { type RaftLog, sliceOf } from './log.ts'
 import type { AppendResponse, HeartbeatResponse, RaftMessage } from './messages.ts'
 import type { Progress, WindowLimits } from './progress.ts'
-import { type ReadReady, ReadRounds } from './read-rounds.ts'
+import { type Asker, type ReadReady, ReadRounds } from './read-rounds.ts'
 import type { RaftEvent, ResignReason } from './ready.ts'
 import {
   busy,
@@ -221,8 +221,12 @@ export class Leadership {
     return this.#changes.hasPending
   }
 
-  readIndex(requestId: number): void {
-    this.#reads.add(requestId)
+  /** A request from this term confirms the leader as an answer to a heartbeat does (rule 59). */
+  readIndex(requestId: number, asker?: Asker): void {
+    const isConfirmed = asker?.term === this.#term && this.#tracker.isQuorumWith(asker.peer)
+    if (!isConfirmed || !this.termCommitted) return this.#reads.add(requestId)
+    mark('reads: the asking voter completes the quorum')
+    this.#readsReady.push({ requestId, index: this.#log.commitIndex })
   }
 
   transferTo(target: PeerId): boolean {

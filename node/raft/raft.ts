@@ -23,6 +23,7 @@ import {
   type RaftMessage,
 } from './messages.ts'
 import type { Random } from './random.ts'
+import type { Asker } from './read-rounds.ts'
 import type { RaftEvent, Ready, ResignReason } from './ready.ts'
 import type { ChangeOptions, ChangeOutcome, PlannedChange } from './reconfiguration.ts'
 import { type SnapshotAt, Snapshots } from './snapshots.ts'
@@ -287,9 +288,9 @@ export class Raft {
    * leader. The answer arrives in Ready.reads, or in Ready.readsLost when the leadership ends
    * first.
    */
-  readIndex(requestId: number): boolean {
+  readIndex(requestId: number, asker?: Asker): boolean {
     if (this.#leadership === null) return false
-    this.#leadership.readIndex(requestId)
+    this.#leadership.readIndex(requestId, asker)
     return true
   }
 

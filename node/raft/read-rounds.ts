@@ -6,12 +6,18 @@
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
-import type { Index } from './types.ts'
+import type { Index, PeerId, Term } from './types.ts'
 
 export interface ReadReady {
   readonly requestId: number
   /** The read may be served once this index is applied. */
   readonly index: Index
+}
+
+/** The node that asks for a read index, and its term when it sent the request. */
+export interface Asker {
+  readonly peer: PeerId
+  readonly term: Term
 }
 
 export class ReadRounds {

@@ -112,6 +112,11 @@ export class Tracker {
     return this.#holds((peer) => (this.progress.get(peer)?.readRound ?? 0) >= readRound)
   }
 
+  /** Whether this node and the peer together are a quorum. */
+  isQuorumWith(peer: PeerId): boolean {
+    return this.#holds((voter) => voter === peer)
+  }
+
   /**
    * The voter with the longest matching log, among the other voters that were heard lately and are
    * not in `excluded`.

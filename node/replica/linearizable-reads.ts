@@ -6,7 +6,8 @@
 
 import { mark } from '../../base/pure/marks.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Index } from '../raft/types.ts'
+import type { Asker } from '../raft/read-rounds.ts'
+import type { Index, PeerId, Term } from '../raft/types.ts'
 import type { ForwardedRequest, Requester } from './answers.ts'
 import type { Pending } from './request-table.ts'
 
@@ -47,6 +48,22 @@ const PREFETCHED_GROUP = 32
  */
 const PREFETCHED_MAX = 256
 
+const TERM_BYTES = 8
+
+/** Returns the body of a `readIndex` forward: the sender's term, as a big-endian u64. */
+export function askingBody(term: Term): Uint8Array {
+  const body = new Uint8Array(TERM_BYTES)
+  for (let at = TERM_BYTES - 1, rest = term; rest > 0; at--, rest = Math.floor(rest / 256))
+    body[at] = rest % 256
+  return body
+}
+
+/** Releases up to 0.4.0 send an empty body, and ignore any other. */
+export function askerOf(peer: PeerId, body: Uint8Array): Asker | undefined {
+  if (body.length !== TERM_BYTES) return undefined
+  return { peer, term: body.reduce((term, byte) => 256 * term + byte, 0) }
+}
+
 export class LinearizableReads {
   readonly #parts: ReadParts
   /** Reads without an index, by the id of the ReadIndex request that they share. */
@@ -65,11 +82,11 @@ export class LinearizableReads {
     return this.#rounds.size + this.#waiting.length
   }
 
-  start(requesters: readonly Requester[]): void {
+  start(requesters: readonly Requester[], asker?: Asker): void {
     const isFull = this.#rounds.size >= ROUNDS_MAX
     if (isFull) mark('reads: too many reads wait for an index')
     const id = this.#nextId++
-    if (!isFull && this.#parts.raft.readIndex(id)) this.#rounds.set(id, requesters)
+    if (!isFull && this.#parts.raft.readIndex(id, asker)) this.#rounds.set(id, requesters)
     else requesters.forEach(this.#parts.refuse)
   }
 

@@ -40,7 +40,7 @@ import { Autopilot, type AutopilotDefaults } from './autopilot-driver.ts'
 import { StateComparison } from './divergence.ts'
 import { carriesChange, type Forward, Forwards, HeardForwards, requestsOf } from './forwards.ts'
 import { type LeaderView, LeaderViews } from './leader-view.ts'
-import { LinearizableReads } from './linearizable-reads.ts'
+import { askerOf, askingBody, LinearizableReads } from './linearizable-reads.ts'
 import { EffectQueue, type ReplicaEffects, type UrgentEffects } from './replica-effects.ts'
 import {
   noteSent,
@@ -316,6 +316,11 @@ export class Replica {
     return this.#memberChanges.applicants
   }
 
+  /** The last term whose leader an operator has chosen through this node. */
+  get chosenTerm(): number | undefined {
+    return this.#memberChanges.chosenTerm
+  }
+
   // --- inputs ------------------------------------------------------------------------------------
 
   tick(): void {
@@ -540,7 +545,8 @@ export class Replica {
     else this.#forwardWrites(leader, writes)
     // All reads of a turn share one ReadIndex request and one confirmation round.
     if (reads.length === 0) return
-    if (role !== 'leader') return this.#forward(leader, 'readIndex', reads, NOTHING)
+    if (role !== 'leader')
+      return this.#forward(leader, 'readIndex', reads, askingBody(this.#raft.term))
     for (const read of reads) read.dispatched = true
     this.#reads.start(reads)
   }
@@ -645,7 +651,7 @@ export class Replica {
         if (refused !== null) this.#answers.reply({ ...requester, position }, refused)
       }
     } else if (!leads) this.#answers.reply(requester, 'not-leader')
-    else if (request === 'readIndex') this.#reads.start([requester])
+    else if (request === 'readIndex') this.#reads.start([requester], askerOf(from, body))
     else this.#memberChanges.request(requester, body)
   }
 

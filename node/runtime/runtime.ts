@@ -62,6 +62,7 @@ import { Admission } from './admission.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
 import { heartbeatIn } from './held-appends.ts'
 import { LeaderNews } from './leader-news.ts'
+import { LeaderPlacement } from './leader-placement.ts'
 import { LogLoader } from './log-loader.ts'
 import { MemberAdmin } from './member-admin.ts'
 import { Alarms } from './monitors/alarms.ts'
@@ -103,6 +104,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #quorumNews: LostQuorumNews
   readonly #copy: OwnCopy
   readonly #reports: MemberReports | null
+  readonly #placement = new LeaderPlacement()
   readonly #reach: ReachMonitor | null
   readonly #startedMs: number
   readonly #limits: RuntimeLimits
@@ -284,7 +286,14 @@ export class Runtime implements Service, TransportEvents {
     const cause = this.#alarms.whyUnlinked
     this.#quorum.tick(this.#replica, cause === null ? this.#reach : { cause })
     this.#quorumNews.tick(this.#replica, this.#quorum.lost)
-    if (this.#replica !== null) this.#reports?.tick(this.#replica)
+    if (this.#replica !== null && this.#reports?.tick(this.#replica)) {
+      const reason = this.#placement.consider(
+        this.#replica,
+        this.#reports.list,
+        this.#parts.nowMs(),
+      )
+      if (reason !== null) this.#parts.log('info', 'autopilot.decided', { reason })
+    }
     this.#replica?.keyHistory?.tick?.(elapsedMs)
     this.#watches.tick(elapsedMs)
     this.#claimWaiters.tick(elapsedMs)

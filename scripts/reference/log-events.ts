@@ -7,7 +7,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'alarm.cleared':
     'The alarm `no-quorum` or `no-leader` has ended. Other alarms end without an event.',
   'alarm.raised': 'An [alarm](#alarms) was raised: `kind`, `detail`, `since`.',
-  'autopilot.decided': 'The leader starts a membership change by itself, for `reason`.',
+  'autopilot.decided':
+    'The leader starts a membership change or a transfer by itself, for `reason`.',
   'certificate.kept': 'The changed TLS files cannot be used. The node keeps its certificate.',
   'certificate.renewed': 'The node has loaded a new TLS certificate.',
   'cluster.founded': 'The cluster has formed, with this node among its first `members`.',

@@ -62,7 +62,7 @@ writes(
     )
     assert.equal(bodies, [
       ['command', encodeCommandBatch(write.type === 'command' ? [write.command] : [])],
-      ['readIndex', new Uint8Array(0)],
+      ['readIndex', Uint8Array.of(0, 0, 0, 0, 0, 0, 0, follower.replica.raft.term)],
     ])
     assert.is(follower.replica.raft.log.lastIndex, lastIndex)
     // These frames are lost; what was asked is asked again.

@@ -31,6 +31,7 @@ import { MEMBERS_MAX } from '../../raft/configuration.ts'
 import { type Member, type MemberId, type PeerId, peerIdOf } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { DialFailure, MemberReport } from '../../service.ts'
+import { majorityRttMs } from '../leader-placement.ts'
 import type { PeerBook } from '../peer-book.ts'
 import type { Alarms } from './alarms.ts'
 import { CatchUp, type CatchUpParts } from './catch-up.ts'
@@ -97,6 +98,8 @@ const isSentReport = objectOf<SentReport>({
   freeBytes: orNull(amount),
   chunkRoomBytes: optional(amount),
   routerAddress: optional(text(64)),
+  majorityRttMs: optional(amount),
+  chosenTerm: optional(integer(0)),
   servesHttps: optional(flag),
   functions: optional(listOf(isFunctionLoad, REPORTED_FUNCTIONS_MAX)),
   clients: integer(0),
@@ -195,13 +198,13 @@ export class MemberReports {
     return reports.sort((a, b) => a.memberId - b.memberId)
   }
 
-  /** Sends this node's report when it is due. */
-  tick(replica: Replica): void {
+  /** Sends this node's report when it is due, and returns whether it was. */
+  tick(replica: Replica): boolean {
     const nowMs = this.#parts.nowMs()
-    if (nowMs < this.#dueMs) return
+    if (nowMs < this.#dueMs) return false
     const members = replica.committed?.configuration.members ?? []
     const self = members.find((member) => peerIdOf(member) === replica.raft.self)
-    if (self === undefined) return
+    if (self === undefined) return false
     const others = members.filter((member) => member !== self)
     this.#pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_MS_PER_PEER * others.length)
     this.#dueMs = nowMs + this.#pauseMs
@@ -211,6 +214,7 @@ export class MemberReports {
     this.#heard.set(self.memberId, { report, atMs: nowMs, offsetsMs })
     const body = encodeAsciiJson(report)
     for (const member of others) this.#parts.send(peerIdOf(member), [{ type: 'report', body }])
+    return true
   }
 
   /**
@@ -256,6 +260,8 @@ export class MemberReports {
       stalledMs: this.#stalledMs(replica, nowMs),
       lastEntry: { term: log.lastTerm, index: log.lastIndex },
       isLogFull: this.#parts.isLogFull(),
+      majorityRttMs: majorityRttMs(replica, peers),
+      chosenTerm: replica.chosenTerm,
       behind: this.#catchUp.sample(replica, nowMs),
       missingLinks: others.flatMap((member) => {
         const sinceMs = this.#unlinkedSinceMs.get(member.memberId)

@@ -16,7 +16,7 @@ import { Names } from './names.ts'
 
 const LOOK_MS = 250
 const REQUEST_MS = 2000
-const GAUGES: Gauges = {
+export const GAUGES: Gauges = {
   sample: () => ({
     ...{ directory: DATA_DIRECTORY, freeBytes: null, clients: 0 },
     ...{ writesPerSecond: 0, readsPerSecond: 0, fsync: null, commit: null },

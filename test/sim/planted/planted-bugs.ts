@@ -276,6 +276,22 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     seed: 1,
   },
   {
+    name: 'any asker confirms the leader',
+    file: 'node/raft/leadership.ts',
+    find: ' && this.#tracker.isQuorumWith(asker.peer)',
+    replace: '',
+    breaks: 'rule 59',
+    seed: 1,
+  },
+  {
+    name: 'an asker confirms a leader that has committed nothing',
+    file: 'node/raft/leadership.ts',
+    find: '!isConfirmed || !this.termCommitted',
+    replace: '!isConfirmed',
+    breaks: 'rule 59',
+    seed: 1,
+  },
+  {
     name: 'a read joins a round that has already been sent',
     file: 'node/raft/read-rounds.ts',
     find: '    this.#waiting.push(requestId)\n',

@@ -19,6 +19,8 @@ export interface LineQuality {
   readonly jitterMs: number
   readonly lossPpm: number
   readonly uplinkBytesPerSecond: number
+  /** The machines that share a LAN. Packets between them take no time to travel. */
+  readonly lan?: readonly number[]
   /** Whether a dial from one machine to another gets through. */
   readonly reaches: (from: number, to: number) => boolean
 }
@@ -71,6 +73,9 @@ export class Lines {
           if (to === undefined || !this.#quality.reaches(index, to.owner.index))
             return connected(null)
           const [near, far] = [new Socket(this, uplink), new Socket(this, to.uplink)]
+          near.isOnLan = far.isOnLan = [index, to.owner.index].every((one) =>
+            this.#quality.lan?.includes(one),
+          )
           near.other = far
           far.other = near
           to.transport.accept(secure(far, to.owner.nodeKey))
@@ -138,6 +143,7 @@ class Uplink {
 
 class Socket extends EventEmitter implements ByteStream {
   other: Socket = this
+  isOnLan = false
   readonly #lines: Lines
   readonly #uplink: Uplink
   #packets: Buffer[] = []
@@ -193,7 +199,7 @@ class Socket extends EventEmitter implements ByteStream {
 
   #tell(event: 'data' | 'close', packet?: Buffer): void {
     const { timeline } = this.#lines
-    const travelUs = this.#lines.travelUs(this.#packets.length === 0)
+    const travelUs = this.isOnLan ? 0 : this.#lines.travelUs(this.#packets.length === 0)
     this.#arrivalUs = Math.max(this.#arrivalUs, timeline.nowUs + travelUs)
     timeline.after(this.#arrivalUs - timeline.nowUs, () => this.other.emit(event, packet))
   }

@@ -161,6 +161,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'chunkRoomBytes'
         | 'routerAddress'
         | 'servesHttps'
+        | 'majorityRttMs'
+        | 'chosenTerm'
         | 'functions'
       >,
       Json
@@ -170,6 +172,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       isLogFull: FLAG,
       routerAddress: TEXT,
       servesHttps: FLAG,
+      majorityRttMs: { type: 'number' },
+      chosenTerm: WHOLE,
       functions: list(
         object({ name: TEXT, requests: WHOLE, errors: WHOLE, sumMs: WHOLE, restarts: WHOLE }),
       ),

@@ -15,6 +15,8 @@ export interface Member {
   readonly isOftenAway?: boolean
   /** The round-trip time of the link to it. */
   readonly rttMs?: number
+  /** Whether even its least round trip is too long for a LAN. */
+  readonly isDistant?: boolean
 }
 
 export interface ClusterView {

@@ -33,6 +33,7 @@ const GONE_MS = 24 * 3_600_000
 const DEFAULT_AWAY_MS = 600_000
 /** Larger pieces would stay with the allocator after they are freed. */
 const SNAPSHOT_PIECE_BYTES = 64 * 1024
+const DISTANT_MS = 8
 const SYNC_POLL_MS = 2
 const PENDING_WRITES_MAX = 4096
 const WARNING_REPEAT_MS = 60_000
@@ -245,6 +246,9 @@ export function clusterViewOf(
     ownId,
     0,
   )
+  const distant = links.flatMap(({ hello, leastRttMs }) =>
+    (leastRttMs ?? 0) >= DISTANT_MS ? peerIdOf(hello) : [],
+  )
   const { members = [], voters } = runtime.replica?.committed?.configuration ?? {}
   const peers = members.map(peerIdOf)
   return {
@@ -258,6 +262,7 @@ export function clusterViewOf(
         isReachable: rttMs !== undefined,
         isVoter: voters?.includes(memberId) === true,
         isOftenAway,
+        isDistant: distant.includes(peers[at] ?? ''),
         rttMs: rttMs ?? 0,
       }
     }),

@@ -20,6 +20,8 @@ export interface Link {
   readonly hello: Hello
   /** Smoothed time from a ping to its pong in ms, null before the first. */
   readonly rttMs: number | null
+  /** The least such time of the last minutes, which neither a queue nor a busy machine raises. */
+  readonly leastRttMs?: number | null
   readonly carrier: Carrier
   /** The node key of the relay; null unless the carrier is `relayed`. */
   readonly relayKey: string | null

@@ -12,7 +12,7 @@ import {
 import { Semaphore } from '../../base/semaphore.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
-import { CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
+import { blobOf, CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
 import { type ChunkFile, checked, type MemberRoom, OwnCopies } from './own-copies.ts'
@@ -31,6 +31,9 @@ export interface ByteRange {
 const WRITES_MAX = 12
 /** Round trips that differ by less than this count as equal, so that a LAN shares the reads. */
 const RTT_STEP_MS = 10
+/** The blobs that this node has last sent out are remembered up to this number. */
+const SENT_BLOBS_MAX = 4096
+const SENT_ALREADY = 'this member has sent that chunk once already'
 
 const isOffset = integer(0, CHUNK_BYTES)
 const isFile = objectOf({
@@ -47,6 +50,8 @@ const isRead = objectOf({
   start: isOffset,
   end: isOffset,
   isImpatient: optional(flag),
+  /** Whether the read is for a further copy on a distant member. */
+  isSpreading: optional(flag),
 })
 const isPinned = objectOf({ type: oneOf(['pinned']), blobs: listOf(isId, BATCH_MAX) })
 const isUnknown = objectOf({ type: oneOf(['unknown']), names: listOf(isChunkName, BATCH_MAX) })
@@ -60,6 +65,7 @@ export class Copies {
   readonly #host: Host
   readonly #writes = new Map<number, Semaphore>()
   readonly #sending = new Set<Pick<Chunk, 'name'>>()
+  readonly #sentBlobs = new Set<string>()
 
   constructor(host: Host) {
     this.#host = host
@@ -111,6 +117,8 @@ export class Copies {
     this.#writes.set(member, queue)
     const sent = isFile.pick(file)
     this.#sending.add(sent)
+    if (this.#sentBlobs.add(blobOf(file.name)).size > SENT_BLOBS_MAX)
+      this.#sentBlobs.delete(this.#sentBlobs.values().next().value as string)
     await queue
       .run(() => this.#ask(member, { type: 'write', file: sent }, bytes))
       .finally(() => this.#sending.delete(sent))
@@ -126,19 +134,29 @@ export class Copies {
 
   /**
    * Reads the nearest copy. It waits for a slow disk only if no other member can serve the read.
+   * Repair also asks a distant uploader last.
    */
   async fetch(
     layout: Layout,
     file: ChunkFile & Pick<Chunk, 'holders'>,
     range: ByteRange,
+    isRepair = false,
   ): Promise<Uint8Array> {
     const tries = sourcesOf(layout, file).map((member) => ({ member, isImpatient: true }))
     for (const { member, isImpatient } of tries) {
       try {
-        const bytes = await this.#read(member, file, range, isImpatient)
+        const isSpreading =
+          isRepair &&
+          isImpatient &&
+          file.holders.length > 1 &&
+          layout.member(member).isDistant === true
+        const bytes = await this.#read(member, file, range, { isImpatient, isSpreading })
         if (bytes.length === range.end - range.start) return bytes
       } catch (error) {
-        if (isImpatient && (error as Error).message.includes(SLOW_DISK)) {
+        if (
+          isImpatient &&
+          [SLOW_DISK, SENT_ALREADY].some((one) => (error as Error).message.includes(one))
+        ) {
           mark('copies: a slow disk is passed over')
           tries.push({ member, isImpatient: false })
         } else mark('copies: a member cannot serve a read')
@@ -161,9 +179,9 @@ export class Copies {
     member: number,
     file: ChunkFile,
     { start, end }: ByteRange,
-    isImpatient = false,
+    manner = { isImpatient: false, isSpreading: false },
   ): Promise<Uint8Array> {
-    return this.#ask(member, { type: 'read', file: isFile.pick(file), start, end, isImpatient })
+    return this.#ask(member, { type: 'read', file: isFile.pick(file), start, end, ...manner })
   }
 
   async #query<Answer>(member: number, head: object): Promise<Answer> {
@@ -177,8 +195,11 @@ export class Copies {
   }
 
   async #serve(head: unknown, body: Uint8Array): Promise<Uint8Array> {
-    if (isRead(head))
+    if (isRead(head)) {
+      if (head.isSpreading && this.#sentBlobs.has(blobOf(head.file.name)))
+        throw new Error(SENT_ALREADY)
       return (await this.own.read(head.file, head.isImpatient)).subarray(head.start, head.end)
+    }
     if (!isWrite(head)) return encodeMessage((await this.#reply(head)) ?? null)
     await this.own.write(head.file, checked(head.file, body))
     return new Uint8Array(0)

@@ -31,6 +31,9 @@ const HEDGE_MS = 500
  */
 const SECOND_COPY_MS = 1000
 
+/** A chunk of up to this size goes to all its members at once: repair would cost as much. */
+const SMALL_BYTES = 32 * 1024
+
 export interface Demands {
   readonly isOfApp?: boolean
   /** The number of zones that must have a copy. */
@@ -57,7 +60,8 @@ export interface Spread {
  * Had n3 failed in the last step, n5 would not have been tried.
  *
  * Another zone gets a second copy only if that is required. Repair makes it within that zone, so
- * the chunk crosses the line once.
+ * the chunk crosses the line once. Likewise a second distant member fetches its copy from the
+ * first, which spares this node's uplink.
  */
 class QuorumWrite {
   /** Invariant: the holders are distinct. */
@@ -71,11 +75,12 @@ class QuorumWrite {
   readonly #zones: number
   readonly #isSlow: (member: number) => boolean
   readonly #soleHolders: readonly number[]
+  readonly #isSmall: boolean
   #isPatient = true
 
   constructor(
     layout: Layout,
-    name: string,
+    { name, size }: ChunkFile,
     { isOfApp = false, zones = 1 }: Demands,
     isSlow: (member: number) => boolean,
   ) {
@@ -83,6 +88,7 @@ class QuorumWrite {
     this.#wanted = layout.copiesWanted(isOfApp)
     this.#required = layout.copiesRequired(isOfApp)
     this.#zones = zones
+    this.#isSmall = size <= SMALL_BYTES
     this.#isSlow = isSlow
     this.#soleHolders = zones > 1 ? [] : layout.soleHolders
     const able = reachableIds(layout.members).filter((one) => takesChunks(layout.member(one)))
@@ -165,8 +171,13 @@ class QuorumWrite {
     const expected = [...this.holders, ...this.inflight]
     const zones = layout.zonesOf(expected).size
     const addsZone = (one: number): boolean => layout.zonesOf([...expected, one]).size > zones
+    const isDistant = (one: number): boolean =>
+      !this.#isSmall && layout.member(one).isDistant === true
     const isCheap = (one: number): boolean =>
-      this.#isFit(one) && !this.#isSlow(one) && (!layout.isFar(one) || addsZone(one))
+      this.#isFit(one) &&
+      !this.#isSlow(one) &&
+      (!layout.isFar(one) || addsZone(one)) &&
+      !(isDistant(one) && expected.some(isDistant))
     const lacksZone = this.#lacksZone(expected)
     const candidates = lacksZone ? this.#untried.filter(addsZone) : this.#untried
     const hasSole = this.#soleHolders.some((one) => expected.includes(one))
@@ -218,7 +229,7 @@ export class Spreader {
     demands: Demands = {},
   ): Promise<Spread> {
     const isSlow = (member: number): boolean => (this.#lateBytes.get(member) ?? 0) >= LATE_BYTES_MAX
-    const write = new QuorumWrite(layout, file.name, demands, isSlow)
+    const write = new QuorumWrite(layout, file, demands, isSlow)
     return new Promise((resolve, reject) => {
       const finish = (): void => {
         for (const late of write.inflight) this.#addLate(late, file.size)

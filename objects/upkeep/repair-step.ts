@@ -125,12 +125,14 @@ export class RepairStep {
         mark('repair: a copy waits for another in its zone')
         return 'blocked'
       }
+    }
+    if (sources.every((one) => layout.isFar(one) || layout.member(one).isDistant)) {
       const senders = await Promise.all(reachable.map((one) => copies.isSending(one, chunk.name)))
       if (senders.includes(true)) return 'again'
     }
     await this.#throttle.take(chunk.size)
     mark('repair: a missing copy is fetched')
-    const bytes = await copies.fetch(layout, chunk, { start: 0, end: chunk.size })
+    const bytes = await copies.fetch(layout, chunk, { start: 0, end: chunk.size }, true)
     await copies.own.write(chunk, checked(chunk, bytes))
     await this.#list(situation, true)
     return 'done'

@@ -249,6 +249,10 @@ export class PeerLink implements Link {
     return this.#queue.bytes
   }
 
+  get leastRttMs(): number | null {
+    return this.#queue.leastRttMs
+  }
+
   get sentBytes(): number {
     return this.#queue.sentBytes
   }

@@ -3,7 +3,7 @@
  * and votes leave before Appends and requests, and those before snapshots and streams. To keep
  * little data ahead of a heartbeat, a window (send-window.ts) limits these two lower priorities,
  * and a large frame leaves in parts if the peer can read them. It must never reorder the frames of
- * one lane.
+ * one lane, except that streams take turns (stream-turns.ts).
  */
 import { TURN_BYTES } from '../../../base/turn-budget.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
@@ -13,6 +13,7 @@ import { firstPart, splitPart } from './frame-parts.ts'
 import { HeartbeatEcho } from './heartbeat-echo.ts'
 import { ORDERED_LANES, type OrderedLane } from './link-exit.ts'
 import { SendWindow } from './send-window.ts'
+import { StreamTurns } from './stream-turns.ts'
 
 /** The memory overhead that is counted for each queued frame, besides its bytes. */
 export const WAITING_FRAME_BYTES = 64
@@ -26,6 +27,10 @@ const WINDOW_NONCE = 0x8000_0000
  * window has far fewer unanswered pings.
  */
 const URGENT_FRAMES_MAX = 1024
+
+interface Lane {
+  push(frame: WireFrame): unknown
+}
 
 export interface SendQueueOptions {
   readonly clock: Clock
@@ -48,13 +53,13 @@ export class SendQueue {
   /** The frames of relayed links. They carry heartbeats too, and have their own flow control. */
   readonly #circuits: WireFrame[] = []
   readonly #bulk: WireFrame[] = []
-  readonly #chunks: WireFrame[] = []
+  readonly #chunks = new StreamTurns()
   readonly #lanes = { circuits: this.#circuits, bulk: this.#bulk, chunks: this.#chunks }
   /**
    * The held frames of each lane, which must not overtake those still in flight on the previous
    * link.
    */
-  readonly #held = new Map<WireFrame[], WireFrame[]>()
+  readonly #held = new Map<Lane, WireFrame[]>()
   #waitingBytes = 0
   #blocked = false
   #pings = 0
@@ -75,6 +80,10 @@ export class SendQueue {
    */
   get isLight(): boolean {
     return this.#window.isLight
+  }
+
+  get leastRttMs(): number | null {
+    return this.#window.leastRttMs
   }
 
   /** `bytes` is the size of the frames, including WAITING_FRAME_BYTES for each. */
@@ -123,7 +132,8 @@ export class SendQueue {
   }
 
   clear(): void {
-    this.#urgent.length = this.#circuits.length = this.#bulk.length = this.#chunks.length = 0
+    this.#urgent.length = this.#circuits.length = this.#bulk.length = 0
+    this.#chunks.clear()
     this.#held.clear()
     this.#waitingBytes = 0
   }
@@ -133,7 +143,7 @@ export class SendQueue {
    * founding. Nor does the leader's view of the members (`leaderView`): with heartbeats alone a
    * follower would consider itself up to date while committed entries wait in the queue.
    */
-  #laneOf(frame: WireFrame): WireFrame[] {
+  #laneOf(frame: WireFrame): Lane {
     switch (frame.type) {
       case 'ping':
       case 'pong':
@@ -157,15 +167,16 @@ export class SendQueue {
     }
   }
 
-  get #hasDue(): boolean {
+  #hasDue(nowMs: number): boolean {
     if (this.#urgent.length + this.#circuits.length > 0) return true
-    return this.#bulk.length + this.#chunks.length > 0 && !this.#window.isFull
+    if (this.#window.isFull) return false
+    return this.#bulk.length > 0 || this.#chunks.peek(this.#window.streamRoom(nowMs)) !== undefined
   }
 
   #flush(): void {
     const { clock, clusterId } = this.#options
-    while (!this.#blocked && this.#hasDue) {
-      this.sentMs = clock.nowMs()
+    for (let nowMs = clock.nowMs(); !this.#blocked && this.#hasDue(nowMs); nowMs = clock.nowMs()) {
+      this.sentMs = nowMs
       const waitingBytes = this.#waitingBytes
       const frames = this.#takeBatch()
       const echo = this.#echo.after(
@@ -200,18 +211,13 @@ export class SendQueue {
     }
     if (window.isFull || this.#urgent.length > 0) return taken
     const pieceBytes = Math.min(window.pieceBytes, batchBytesMax)
-    let bytes = 0
-    for (const lane of [this.#bulk, this.#chunks]) {
-      if (bytes === 0) this.#splitFirst(lane, pieceBytes)
-      bytes += this.#take(
-        lane,
-        taken,
-        Math.min(pieceBytes, TURN_BYTES, batchBytesMax - urgentBytes) - bytes,
-      )
-      if (lane.length > 0) break
-    }
+    const bytesMax = Math.min(pieceBytes, TURN_BYTES, batchBytesMax - urgentBytes)
+    const pieces = this.#bulk[0] && this.#split(this.#bulk[0], pieceBytes, false)
+    if (pieces) this.#bulk.splice(0, 1, ...pieces)
+    const bytes = this.#take(this.#bulk, taken, bytesMax)
     window.wrote(bytes)
-    if (window.wantsPing) {
+    if (this.#bulk.length === 0) this.#takeChunks(taken, bytesMax - bytes, pieceBytes)
+    if (window.wantsPing(this.sentMs)) {
       const nonce = (WINDOW_NONCE | this.#pings++) >>> 0
       window.pinged(nonce, this.sentMs)
       taken.push({ type: 'ping', nonce })
@@ -238,23 +244,47 @@ export class SendQueue {
     return bytes
   }
 
+  /** Like `take`, for the lane in which streams take turns. */
+  #takeChunks(taken: WireFrame[], bytesMax: number, pieceBytes: number): void {
+    const [window, nowMs] = [this.#window, this.sentMs]
+    for (let bytes = 0; taken.length < FRAMES_MAX - 2; ) {
+      const room = window.streamRoom(nowMs)
+      const frame = this.#chunks.peek(room)
+      if (frame === undefined) return
+      const isStream = frame.type === 'stream'
+      const limit = isStream ? Math.min(pieceBytes, window.streamPieceBytes(nowMs)) : pieceBytes
+      if (taken.length > 0 && bytes + frameBytes(frame) > Math.min(bytesMax, limit)) return
+      const [sent, rest] = this.#split(frame, limit, true) ?? [frame]
+      this.#chunks.shift(room, sent, rest)
+      taken.push(sent)
+      const size = frameBytes(sent)
+      bytes += size
+      window.wrote(size, isStream)
+      this.#waitingBytes -= size + WAITING_FRAME_BYTES
+    }
+  }
+
   /**
-   * Cuts `pieceBytes` off the first frame of the lane, if the frame is clearly larger and the peer
-   * can read parts.
+   * Cuts `pieceBytes` off a frame that is clearly larger. Returns null if it must leave whole. The
+   * data of a stream needs no parts, so other streams can come between its pieces.
    */
-  #splitFirst(lane: WireFrame[], pieceBytes: number): void {
-    const frame = lane[0]
-    if (frame === undefined || !this.maySplit) return
+  #split(frame: WireFrame, pieceBytes: number, isChunk: boolean): [WireFrame, WireFrame] | null {
     const size = frameBytes(frame)
     // The 25% slack avoids copying a maximum-size value, which with its key and headers is slightly
     // larger than the largest piece.
-    if (size <= pieceBytes * 1.25) return
-    const whole =
-      frame.type === 'part'
-        ? frame
-        : firstPart(this.#options.clusterId(), frame, lane === this.#chunks)
-    const [piece, rest] = splitPart(whole, pieceBytes)
-    lane.splice(0, 1, piece, rest)
-    this.#waitingBytes += frameBytes(piece) + frameBytes(rest) + WAITING_FRAME_BYTES - size
+    if (size <= pieceBytes * 1.25) return null
+    if (frame.type === 'stream' ? frame.event !== 'data' : !this.maySplit) return null
+    const pieces: [WireFrame, WireFrame] =
+      frame.type === 'stream'
+        ? [
+            { ...frame, body: frame.body.subarray(0, pieceBytes) },
+            { ...frame, at: frame.at + pieceBytes, body: frame.body.subarray(pieceBytes) },
+          ]
+        : splitPart(
+            frame.type === 'part' ? frame : firstPart(this.#options.clusterId(), frame, isChunk),
+            pieceBytes,
+          )
+    this.#waitingBytes += frameBytes(pieces[0]) + frameBytes(pieces[1]) + WAITING_FRAME_BYTES - size
+    return pieces
   }
 }

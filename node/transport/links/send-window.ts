@@ -4,8 +4,11 @@
  * uplink. Pings acknowledge them: a pong shows that the peer has read everything before its ping.
  * The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the target, and
  * shrinks when they come later. Data leaves in *pieces* of an eighth of the window, with a ping
- * after each.
+ * after each. Streams have a smaller window within this one (stream-window.ts), so the rest is free
+ * for Appends.
  */
+import type { Room } from './stream-turns.ts'
+import { StreamWindow } from './stream-window.ts'
 
 /**
  * The window of a new or idle link, whose bandwidth may have dropped meanwhile. It takes a quarter
@@ -27,6 +30,8 @@ const QUEUE_MS = 200
 const GROWTH_MAX = 3
 const PIECES = 8
 const PIECE_BYTES_MIN = 4 * 1024
+/** Sparse streams may exceed the window of streams by this much, so they wait for no pong. */
+const SPARSE_BYTES = 32 * 1024
 
 interface Mark {
   readonly nonce: number
@@ -37,7 +42,10 @@ interface Mark {
 }
 
 export class SendWindow {
+  readonly #streams = new StreamWindow()
   #sizeBytes = FIRST_BYTES
+  /** Whether data of streams was written after the last ping. */
+  #isStreaming = false
   #written = 0
   #marked = 0
   #acknowledged = 0
@@ -56,6 +64,23 @@ export class SendWindow {
     return Math.max(PIECE_BYTES_MIN, Math.floor(this.#sizeBytes / PIECES))
   }
 
+  /** The least round trip of the last minutes, or null. */
+  get leastRttMs(): number | null {
+    return Number.isFinite(this.#streams.baseMs) ? this.#streams.baseMs : null
+  }
+
+  /** The size of a piece of streams. */
+  streamPieceBytes(nowMs: number): number {
+    const bytes = Math.floor(this.#streams.sizeBytes(nowMs) / PIECES)
+    return Math.min(this.pieceBytes, Math.max(PIECE_BYTES_MIN, bytes))
+  }
+
+  streamRoom(nowMs: number): Room {
+    if (this.#marks.length === 0) return 'all'
+    const excess = this.#written - this.#acknowledged - this.#streams.sizeBytes(nowMs)
+    return excess < 0 ? 'all' : excess < SPARSE_BYTES ? 'sparse' : 'none'
+  }
+
   get isFull(): boolean {
     return this.#marks.length > 0 && this.#written - this.#acknowledged >= this.#sizeBytes
   }
@@ -65,24 +90,28 @@ export class SendWindow {
     return this.#marked - this.#acknowledged <= BYTES_MIN
   }
 
-  get wantsPing(): boolean {
-    return this.#written - this.#marked >= this.pieceBytes
+  wantsPing(nowMs: number): boolean {
+    const pieceBytes = this.#isStreaming ? this.streamPieceBytes(nowMs) : this.pieceBytes
+    return this.#written - this.#marked >= pieceBytes
   }
 
   /** Call it before writing. If the link was idle, it shrinks the window to at most FIRST_BYTES. */
   resume(nowMs: number): void {
     if (this.#marks.length > 0 || nowMs - this.#busyMs < IDLE_MS) return
     this.#sizeBytes = Math.min(this.#sizeBytes, FIRST_BYTES)
+    this.#streams.restart()
     this.#marked = this.#acknowledged = this.#written
   }
 
-  wrote(bytes: number): void {
+  wrote(bytes: number, hasStreams = false): void {
+    this.#isStreaming ||= hasStreams
     this.#written += bytes
   }
 
   /** Records a ping that was sent after everything written so far. */
   pinged(nonce: number, nowMs: number): void {
-    if (this.wantsPing) this.#busyMs = nowMs
+    if (this.wantsPing(nowMs)) this.#busyMs = nowMs
+    this.#isStreaming = false
     const position = this.#written
     this.#marked = position
     this.#marks.push({
@@ -101,6 +130,7 @@ export class SendWindow {
     const bytes = mark.position - this.#acknowledged
     this.#acknowledged = mark.position
     const rttMs = Math.max(1, nowMs - mark.sentMs)
+    this.#streams.sample(mark.inFlightBytes, rttMs, nowMs)
     // Update the base delay. A delay with little in flight is not caused by this link's own data:
     // the route has changed, or the peer is busy.
     if (rttMs < this.#baseMs) this.#baseMs = rttMs

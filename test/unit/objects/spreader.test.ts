@@ -42,6 +42,7 @@ function cluster(
   host = new FakeHost(),
   zones = '',
   voters = RANKING,
+  distant: number[] = [],
 ): (marks?: Partial<StoreRecord>, isOfApp?: boolean, zonesMin?: number) => Attempt {
   const members = RANKING.slice(0, size)
     .sort()
@@ -49,6 +50,7 @@ function cluster(
       memberId,
       zone: zones[RANKING.indexOf(memberId)] ?? '',
       isVoter: voters.includes(memberId),
+      isDistant: distant.includes(memberId),
       isReachable: !down.includes(memberId),
     }))
   host.cluster = { self: n1, isLeader: false, members }
@@ -127,6 +129,14 @@ test('a hung stand-by delays one chunk, gets a bounded number, and is awaited ag
   const attempt = start()
   await attempt.end(n1)
   assert.is(attempt.spread, null)
+})
+
+test('a chunk crosses the uplink once, and again only if that copy fails', async () => {
+  const attempt = cluster(3, [], new FakeHost(), '', RANKING, [n2, n3])()
+  assert.equal(attempt.writing, [n1, n2])
+  await attempt.end(n2, 'EIO')
+  assert.equal(attempt.writing, [n1, n3])
+  assert.equal(cluster(3, [], new FakeHost(), '', RANKING, [n3])().writing, [n1, n2, n3])
 })
 
 test('a copy that fails after the majority is left to repair', async () => {

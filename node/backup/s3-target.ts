@@ -2,11 +2,13 @@
 import { createHash } from 'node:crypto'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
+import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import aws4 from 'aws4'
 import { CommandError } from '../../base/command-error.ts'
 import { Element } from '../../objects/s3/xml.ts'
 import { FIRST_CONTACT_MS, persistently } from './cluster-calls.ts'
+import { LinePace } from './line-pace.ts'
 import { bucketAndPrefixOf, type S3Access, type Target } from './target.ts'
 
 const SILENT_MS_MAX = 120_000
@@ -29,6 +31,7 @@ export class S3Target implements Target {
   readonly #bucket: string
   readonly #prefix: string
   readonly #stop: AbortSignal | undefined
+  readonly #pace = new LinePace()
   #hasAnswered = false
 
   constructor(location: string, access: S3Access, stop?: AbortSignal) {
@@ -160,8 +163,11 @@ export class S3Target implements Target {
       request
         .on('error', reject)
         .on('timeout', () => request.destroy(new Error('it does not answer')))
-        .end(body)
+      if (body === undefined) request.end()
+      else Readable.from(this.#pace.pieces(body), { highWaterMark: 1 }).pipe(request)
     })
+    const { remoteAddress, remotePort } = head.socket ?? {}
+    if (remoteAddress && remotePort) this.#pace.peer = { host: remoteAddress, port: remotePort }
     return { head, bytes: await buffer(head) }
   }
 }

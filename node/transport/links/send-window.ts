@@ -66,7 +66,7 @@ export class SendWindow {
 
   /** The least round trip of the last minutes, or null. */
   get leastRttMs(): number | null {
-    return Number.isFinite(this.#streams.baseMs) ? this.#streams.baseMs : null
+    return Number.isFinite(this.#streams.base.ms) ? this.#streams.base.ms : null
   }
 
   /** The size of a piece of streams. */

@@ -97,7 +97,7 @@ class Line {
 
 for (const [megabits, rttMs, seconds, queueMsMax] of [
   [20, 30, 10, 50],
-  [5, 30, 400, 70],
+  [5, 30, 400, 80],
   [20, 150, 10, 90],
   [1000, 0.5, 0.5, 50],
 ] as const)

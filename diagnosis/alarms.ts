@@ -73,7 +73,7 @@ function findingOf(status: NodeStatus, alarm: Raised): Finding {
 
 export const ADD_VOTER: readonly Step[] = [
   step('Print an invitation', 'raft-p2p invite'),
-  step('On each new machine', JOIN_INVITED),
+  step('On each new machine, run the line that it prints, or without S3 and apps', JOIN_INVITED),
 ]
 
 type Advised = Partial<Pick<Finding, 'members' | 'problem' | 'steps'>>

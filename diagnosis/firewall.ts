@@ -31,8 +31,9 @@ export function firewallStep(name: string, { port, lan }: NetworkStatus): Step {
     : `If ${name} has a firewall, let ${ports} from ${subnet} through it`
   const command = firewall ? commandOf(firewall, openings, isSix) : null
   if (!command) return step(text)
+  const guess = firewall?.isActive ? '' : ` (this is for ${firewall?.tool})`
   const isSaved = firewall?.tool === 'ufw' || firewall?.tool === 'firewalld'
-  return step(isSaved ? text : `${text}, and add that to its saved rules`, command)
+  return step(isSaved ? text : `${text}, and add that to its saved rules${guess}`, command)
 }
 
 function commandOf({ tool, chains }: Firewall, openings: Opening[], isSix: boolean): string | null {

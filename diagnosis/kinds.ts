@@ -151,7 +151,7 @@ export const KINDS = {
   unreachable: { severities: ['warning'], alarm: 'cluster', check: 'links', meaning:
     'No direct, punched or relayed link to a node of the topic works. The text names both nodes and the port to open.' },
   'uploads-blocked': { severities: ['critical'], meaning:
-    'Keys can be written, but too few of the members that store files are in reach for an upload.' },
+    'Keys can be written, but too few of the members or zones that store files are in reach for an upload.' },
   version: { severities: ['warning'], alarm: 'cluster', meaning:
     'A peer was refused because its version or feature level does not fit.' },
   'voter-lost': { severities: ['warning'], alarm: 'member', meaning:

@@ -185,7 +185,7 @@ function outOfReach(
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
   const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
   const start = step(
-    `On ${names}, start the node as before: by \`raft-p2p service restart\`, or by hand with the same topic, flags and data`,
+    `On ${names}, start the node as before: by \`raft-p2p service restart\`, by \`start\`, or with the same topic, flags and data`,
     `${JOIN} <its usual flags>`,
   )
   if (dial === 'silent') {

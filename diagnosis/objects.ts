@@ -14,6 +14,7 @@ import {
   namesOf,
   raiseStateStep,
   type Step,
+  shellWord,
   sizeText,
   step,
 } from './finding.ts'
@@ -55,7 +56,7 @@ export function filesCaveat(status: NodeStatus, failures: number): string {
 
 /** Example: "1.2 TiB for files, limited by the disk of n3". Returns null while that is unknown. */
 export function roomText(status: NodeStatus): string | null {
-  const { room, disks = [] } = objectsOf(status) ?? {}
+  const { room, disks = [], soleHolders = [] } = objectsOf(status) ?? {}
   if (room?.bytes == null) return null
   const metadata = `${sizeText(room.metadataBytes)} for metadata`
   if (room.limit === 'max-state')
@@ -70,7 +71,12 @@ export function roomText(status: NodeStatus): string | null {
     names.length === 0
       ? 'too few members that hold chunks'
       : `${room.limit === 'log' ? "the log's reserve" : 'the space'} on ${listed(names)}`
-  return `${sizeText(room.bytes)} for files with all copies, limited by ${limit}; ${metadata}`
+  const aloneBytes = disks.find(({ memberId }) => soleHolders.includes(memberId))?.roomBytes
+  const alone =
+    room.bytes === 0 && room.limit === 'chunks' && aloneBytes
+      ? `, and ${sizeText(aloneBytes)} with one copy`
+      : ''
+  return `${sizeText(room.bytes)} for files with all copies, limited by ${limit}${alone}; ${metadata}`
 }
 
 /** Example: "50 GiB, 1,000 objects, 2 zones". */
@@ -106,6 +112,7 @@ export function objectFindings(status: NodeStatus): Finding[] {
     unreadable,
     failedDisks,
     blockedUploads,
+    blockedBuckets,
     missingCopies,
     fullDisks,
     fullState,
@@ -244,8 +251,8 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   if (count <= 0) return []
   const absent = status.members.filter(isMissed)
   const usable = usableOf(status, objects)
-  const some = oneCopyBytes ? `${sizeText(oneCopyBytes)} of files` : 'Some chunks'
-  const last = oneCopyBytes || fewestCopies === 1 ? ` ${some} have only one.` : ''
+  const some = fewestCopies === 1 ? ' Some chunks have only one in reach.' : ''
+  const last = oneCopyBytes ? ` ${sizeText(oneCopyBytes)} of files have only one.` : some
   const listing = oneCopyBytes
     ? [step('List the files that have one copy', `${CHECK_FILES} --one-copy`)]
     : []
@@ -277,9 +284,47 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   return [finding('copies-missing', { problem, steps })]
 }
 
+const GIVE_ROOM = step('Or give another member room for files', 'raft-p2p layout')
+
+function unmarkingSteps(status: NodeStatus): Step[] {
+  return status.members
+    .filter(({ isOftenAway }) => isOftenAway)
+    .map((one) =>
+      step(`If ${one.name} should count again`, `raft-p2p members away ${idOf(status, one)} --off`),
+    )
+}
+
+function blockedBuckets(status: NodeStatus, { bucketsWithoutZone = [] }: ObjectsStatus): Finding[] {
+  if (status.leaderId === null) return []
+  return bucketsWithoutZone.map((bucket) =>
+    finding('uploads-blocked', {
+      subject: bucket,
+      problem: `Uploads to ${bucket} fail: it requires two zones, but no second one that counts is in reach.`,
+      steps: [
+        step('Start a member in another zone'),
+        ...unmarkingSteps(status),
+        step(
+          'Or accept new files in one zone',
+          `raft-p2p bucket set ${shellWord(bucket, '<bucket>')} --zones 1`,
+        ),
+      ],
+    }),
+  )
+}
+
 /** The findings about full and failed disks tell when those alone stop uploads. */
 function blockedUploads(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const usable = usableOf(status, objects)
+  const isKept = status.members.some(
+    ({ memberId, isOftenAway }) =>
+      !isOftenAway &&
+      objects.disks.some((one) => one.memberId === memberId && one.capacityBytes !== 0),
+  )
+  const unmarking = unmarkingSteps(status)
+  if (!isKept && unmarking.length > 0) {
+    const problem = 'Uploads fail, because only members that are often away have room for files.'
+    return [finding('uploads-blocked', { problem, steps: [...unmarking, GIVE_ROOM] })]
+  }
   const members = usable.filter(isMissed).map(({ name }) => name)
   const present = usable.filter((one) => !isMissed(one))
   if (status.leaderId === null || takeUploads(present, objects) || !takeUploads(usable, objects))
@@ -288,10 +333,7 @@ function blockedUploads(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     finding('uploads-blocked', {
       members,
       problem: `Uploads and larger writes of apps fail without ${listed(members)}, because too few other members can take their copies.`,
-      steps: [
-        step(`Bring ${listed(members)} back`),
-        step('Or give another member room for files', 'raft-p2p layout'),
-      ],
+      steps: [step(`Bring ${listed(members)} back`), GIVE_ROOM],
     }),
   ]
 }

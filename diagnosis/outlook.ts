@@ -39,11 +39,10 @@ function steadyOf({ members }: NodeStatus): MemberStatus[] {
 function lossText(status: NodeStatus, toleratedFailures: number): string {
   const steady = steadyOf(status)
   const voters = steady.filter(({ role }) => role === 'voter')
-  const { oneCopyBytes = 0, chunks = 0, fewestCopies = 0 } = objectsOf(status) ?? {}
-  const files =
-    chunks === 0 || fewestCopies > 1
-      ? []
-      : [`${oneCopyBytes > 0 ? `${sizeText(oneCopyBytes)} of ` : ''}files with one copy`]
+  const { oneCopyBytes, chunks = 0, fewestCopies = 0 } = objectsOf(status) ?? {}
+  const hasSingle = oneCopyBytes ?? (chunks > 0 && fewestCopies < 2)
+  const size = oneCopyBytes ? `${sizeText(oneCopyBytes)} of ` : ''
+  const files = hasSingle ? [`${size}files with one copy`] : []
   const ofAll = `If all are lost, ${totalLoss(status)}.`
   if (steady.length === 1) return `If ${voters[0]?.name} is lost, ${totalLoss(status)}.`
   if (voters.length === 1) {
@@ -73,8 +72,10 @@ function totalLoss({ backup }: NodeStatus): string {
   const [newest] = all.toSorted((a, b) => a.ageMs - b.ageMs)
   if (newest === undefined)
     return `all data is gone: ${isBesideData ? 'the backup is on the same disk' : 'there is no backup'}`
+  const isDoubtful = newest.target === target && (backup?.damagedFiles || backup?.readFailure)
+  const doubt = isDoubtful ? ', but it may not be whole' : ''
   const condition = newest.target.startsWith('/') ? ', provided that its folder survives' : ''
-  return `the backup of ${durationText(newest.ageMs)} ago is left${condition}`
+  return `the backup of ${durationText(newest.ageMs)} ago is left${condition}${doubt}`
 }
 
 function nextStep(status: NodeStatus): Step | null {

@@ -31,12 +31,20 @@ export function healthOf(
   const zones = [...names].sort().map((name) => zoneOf(name, layout, catalog, sight))
   if (catalog.store === null) return zones.length > 0 ? { zones } : {}
   const disks = disksOf(layout, catalog, sight)
+  const blocked = bucketsWithoutZone(layout, catalog)
   const objects = {
     ...copiesOf(layout, catalog),
     disks,
+    ...(blocked.length > 0 && { bucketsWithoutZone: blocked }),
     room: roomOf(host, layout, catalog, disks),
   }
   return { objects, ...(zones.length > 0 && { zones }) }
+}
+
+function bucketsWithoutZone(layout: Layout, catalog: Catalog): string[] {
+  const hasZones = layout.members.some(({ zone }) => zone !== undefined)
+  if (!hasZones || layout.zonesOf(reachableIds(layout.members)).size >= 2) return []
+  return catalog.buckets().flatMap(({ name, zonesMin }) => (zonesMin === 2 ? name : []))
 }
 
 function sumOf<T>(items: readonly T[], of: (item: T) => number): number {
@@ -62,7 +70,9 @@ function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'
       Math.min(wanted, reachableIds(steady).length),
     ),
     missingCopies: sumOf(sets, (set) => set.count * Math.max(0, wanted - countOf(set))),
-    oneCopyBytes: sumOf(sets, (set) => (isReadable(set) && countOf(set) <= 1 ? set.bytes : 0)),
+    oneCopyBytes: sumOf(sets, (set) =>
+      isReadable(set) && layout.hasOneCopy(set.holders) ? set.bytes : 0,
+    ),
     soleHolders: layout.soleHolders,
     unreadableChunks: sumOf(sets, (set) => (isReadable(set) ? 0 : set.count)),
     isCollectionHeld: layout.store.isHeld,

@@ -157,7 +157,14 @@ export interface ObjectsStatus {
   readonly fewestCopies: number
   /** How many copies are missing, over all chunks. */
   readonly missingCopies: number
-  /** The size of the chunks that have only one copy. Absent on older nodes. */
+  /**
+   * The buckets that refuse uploads, because they require a second zone. Absent if there is none.
+   */
+  readonly bucketsWithoutZone?: readonly string[]
+  /**
+   * The size of the chunks that have only one copy, also with the members that are down. Absent on
+   * older nodes.
+   */
   readonly oneCopyBytes?: number
   /**
    * The members whose copy is enough for an upload if no second one can be made. Only a cluster

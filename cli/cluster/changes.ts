@@ -28,6 +28,7 @@ import { printLeader } from './status.ts'
 import { leaderName } from './status-screen.ts'
 
 const POLL_MS = 50
+const ONE_VOTER = 'One member then has the only vote, and acknowledges writes from its own disk.'
 
 interface MemberOperation {
   /**
@@ -96,6 +97,12 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
         running.filter((one) => ![...voters, ...learners].includes(one)),
       )
     return text ? [`${text} \`raft-p2p layout drain\` moves them before a removal.`] : []
+  }
+  if (change.operation === 'away' && !change.off && !options.dryRun && view.confirm !== null) {
+    const { changes, voters } = await make({ ...options, dryRun: true })
+    const takesVotes = changes.length > 1 && voters.length === 1
+    if (takesVotes && !(await view.confirm([...changes, ONE_VOTER])))
+      throw new CommandError('not-confirmed', 'the mark was not confirmed, so nothing was changed')
   }
   if (!isForGood || options.dryRun === true || view.confirm === null) {
     const result = await make(options)

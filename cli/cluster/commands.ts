@@ -78,7 +78,12 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
       {
         usage: 'members away <id>',
         help: 'mark a member as often away, such as a laptop: no vote, no copy that counts, no alert',
-        flags: { off: 'end the mark, also if the node runs with --away', ...CHANGE, ...CLIENT },
+        flags: {
+          off: 'end the mark, also if the node runs with --away',
+          ...CHANGE,
+          ...YES,
+          ...CLIENT,
+        },
         ...memberChange('away', 'MEMBERS AWAY id [--off] [--dry-run]'),
       },
       {

@@ -58,12 +58,13 @@ export const START: CommandSpec = {
   help: 'serve keys, files and apps on this machine; with an invitation, add it to a cluster',
   flags: {
     new: 'begin a new cluster with a new secret, although this machine knows another',
+    'without FLAG,...': 'drop these flags of the last start',
     ...JOIN.flags,
   },
-  flagHeadings: { 'Beginning anew': ['new'], ...JOIN_HEADINGS },
+  flagHeadings: { 'Beginning anew': ['new', 'without'], ...JOIN_HEADINGS },
   notes: [
     'It is `join` with --expect 1, --s3 and --functions, and it makes and keeps the secret.',
-    '--s3=false and --functions=false turn those off. Give the same flags at each start.',
+    '--s3=false and --functions=false turn those off. A later start keeps the flags that it omits.',
   ],
   load: async () => (await import('./start.ts')).start,
 }

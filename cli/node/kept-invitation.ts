@@ -9,7 +9,7 @@ import { writeInvitation } from '../../directory/invitation-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { topicInFile } from '../../locate/topic-file.ts'
 import { parseTopic } from '../../options/topic.ts'
-import { meantTopic } from '../../protocol/secure/written-topic.ts'
+import { meantTopic, spelledTopic } from '../../protocol/secure/written-topic.ts'
 import { identityOf } from '../data/local-data.ts'
 
 /**
@@ -26,9 +26,17 @@ export function keptInvitation(root: string): string | null {
 }
 
 export function keepInvitation(root: string, invitation: string): void {
-  if (keptInvitation(root) === invitation) return
+  const before = keptInvitation(root)
+  if (before === invitation) return
   const folder = join(root, APPLICATION_FOLDER)
   nodeDisk.makeDirectory(folder)
+  // After a loss of data, this may be the last copy of the earlier cluster's secret.
+  const earlier = before === null ? null : parseTopic(before)
+  if (earlier !== null && earlier.text !== parseTopic(invitation).text)
+    nodeDisk.replace(
+      join(folder, `${earlier.clusterId}.invitation`),
+      Buffer.from(`${spelledTopic(before ?? '')}\n`),
+    )
   writeInvitation(nodeDisk, folder, invitation)
 }
 

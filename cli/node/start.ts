@@ -23,10 +23,12 @@ import {
   type Invocation,
   type Run,
   switchFlag,
+  textFlag,
   UsageError,
 } from '../command.ts'
 import { wordsOf } from '../service/kept.ts'
 import { givenOf, givenTopic, launch, optionsOf } from './join.ts'
+import { keepFlags, keptFlags } from './kept-flags.ts'
 import { keepInvitation } from './kept-invitation.ts'
 import { printNextSteps } from './next-steps.ts'
 import { anewHint, type Choice, chooseNode, type Wish } from './start-choice.ts'
@@ -45,9 +47,16 @@ export const start: Run = async (invocation) => {
   }
   const choice = await chooseNode(wish)
   const { kind, topic, data } = choice
+  const earlier = keptFlags(dataRoot(env), data, textFlag(invocation, 'without'))
+  // A config file says all by itself, so a key that is deleted there must end.
+  const isRepeated = (kind === 'member' || kind === 'former') && !invocation.config
+  const kept = new Map([...earlier].filter(([flag]) => isRepeated && !given.has(flag)))
+  for (const [flag, value] of kept) given.set(flag, value)
+  const [chosen, keptWords] = [new Map(given), wordsOf(kept).map(pastable)]
   const added = addedFlags(given)
   for (const flag of added) given.set(flag, { text: 'true', origin: `--${flag}` })
-  const isAlone = !given.has('expect') && !given.has('founders')
+  // A topic from the caller may be that of a cluster whose members are off.
+  const isAlone = kind !== 'given' && !given.has('expect') && !given.has('founders')
   // This default is not explicit, or a cluster that three have founded would warn of it.
   const explicit = new Set(given.keys())
   if (isAlone) given.set('expect', { text: '1', origin: '--expect' })
@@ -70,10 +79,11 @@ export const start: Run = async (invocation) => {
   const keep = (node: LocalNode, log: Log): void => {
     const clusterId = node.status().clusterId ?? invited
     try {
+      keepFlags(dataRoot(env), node.directory, chosen)
       if (clusterId !== null) keepInvitation(dataRoot(env), inviteOf(topic, clusterId, invitation))
     } catch (error) {
       const reason = (error as Error).message
-      log('warn', 'file.not-written', { name: 'the invitation that start keeps', reason })
+      log('warn', 'file.not-written', { name: 'the invitation and flags that start keeps', reason })
     }
   }
   return launch(invocation, {
@@ -82,13 +92,17 @@ export const start: Run = async (invocation) => {
     onStarted(node, log) {
       keep(node, log)
       if (kind === 'new') node.skipSearch()
+      if (kept.size > 0)
+        log('info', 'config.kept', {
+          text: `Kept from the last start: ${keptWords.join(' ')}. --without FLAG drops one.`,
+        })
       if (kind !== 'former') return
       const detail = `this node has no data of cluster ${invited}, which this machine has belonged to. It waits for a member, and enters as a new one. If none is left, stop it and restore a backup. ${anewHint(wish)}`
       log('warn', 'node.returning', { detail })
     },
     async onReady(node, log) {
       keep(node, log)
-      const serviceFlags = [...flags, ...added.map((flag) => `--${flag}`)]
+      const serviceFlags = [...flags, ...keptWords, ...added.map((flag) => `--${flag}`)]
       await printNextSteps(invocation, { node, options, given, serviceFlags })
     },
   })

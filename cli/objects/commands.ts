@@ -137,7 +137,7 @@ export const FILES: CommandGroup = {
       usage: 'files check [bucket]',
       help: 'list the objects with a chunk that no reachable member holds; exit code 1 if there are any',
       flags: {
-        'one-copy': 'also list the objects with a chunk that has only one copy in reach',
+        'one-copy': 'also list the objects with a chunk that has only one copy',
         ...CLIENT,
       },
       load: async () => (await import('./copies.ts')).check,

@@ -57,6 +57,7 @@ export class FunctionHost {
   readonly #unsigned = new Set<string>()
   readonly #stop = new AbortController()
   #client: Client | null = null
+  #lastFailure = ''
   #lease: number | null = null
   #statuses: Readonly<Record<string, FunctionStatus>> = {}
   #wakeReporter = (): void => {}
@@ -211,6 +212,7 @@ export class FunctionHost {
         const access = await this.#connect()
         await this.#signAnew(access)
         this.#lease = await grantLease(access.client)
+        this.#lastFailure = ''
         await Promise.all([
           this.#follow(access, presence, this.#lease, signal),
           keepLease(access.client, this.#lease, signal),
@@ -218,8 +220,10 @@ export class FunctionHost {
           reportToNode(access, () => this.#report(entrance), signal),
         ])
       } catch (error) {
-        if (!signal.aborted)
-          this.#parts.log('functions', `connecting again: ${(error as Error).message}`)
+        const { message } = error as Error
+        if (!signal.aborted && message !== this.#lastFailure)
+          this.#parts.log('functions', `connecting again: ${message}`)
+        this.#lastFailure = message
       }
       round.abort()
       this.#logs.dropReaders()

@@ -249,17 +249,10 @@ function add(draft: Draft, member: Newcomer): Fault | null {
       draft.access = { ...draft.access, invites: invites.filter((one) => one !== known) }
   }
   const { nodeKey, storageId, name, urls } = member
+  const marked = member.isOftenAway && draft.featureLevel >= AWAY_LEVEL && { isOftenAway: true }
   const memberId = draft.nextMemberId
   draft.nextMemberId++
-  const isOftenAway = member.isOftenAway === true && draft.featureLevel >= AWAY_LEVEL
-  draft.members.push({
-    memberId,
-    nodeKey,
-    storageId,
-    name,
-    urls,
-    ...(isOftenAway && { isOftenAway }),
-  })
+  draft.members.push({ memberId, nodeKey, storageId, name, urls, ...marked })
   return put(draft.learners, memberId)
 }
 

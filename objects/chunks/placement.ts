@@ -136,6 +136,13 @@ export class Layout {
     return this.isSound(id) && !this.member(id).isOftenAway
   }
 
+  /** Whether there is no second copy, even on a member that is only off for a while. */
+  hasOneCopy(holders: readonly number[]): boolean {
+    const lasts = ({ memberId, fault, isGone, isOftenAway }: PlacedMember): boolean =>
+      holders.includes(memberId) && !fault && !isGone && !isOftenAway
+    return this.members.filter(lasts).length < 2
+  }
+
   /**
    * The members whose copy is enough if no second one can be made. With one voter the keys need no
    * other member, so the files must not either. The copy must be the voter's, if that keeps any:

@@ -34,6 +34,9 @@ const SECOND_COPY_MS = 1000
 /** A chunk of up to this size goes to all its members at once: repair would cost as much. */
 const SMALL_BYTES = 32 * 1024
 
+/** A write may hang after this time, plus what all open chunks take at the least rate of a link. */
+const HANGING = { ms: 1500, bytesPerMs: 200 }
+
 export interface Demands {
   readonly isOfApp?: boolean
   /** The number of zones that must have a copy. */
@@ -75,7 +78,8 @@ class QuorumWrite {
   readonly #zones: number
   readonly #isSlow: (member: number) => boolean
   readonly #soleHolders: readonly number[]
-  readonly #isSmall: boolean
+  /** While this is set, a second distant member gets a copy only if that is required. */
+  #sparesUplink: boolean
   #isPatient = true
 
   constructor(
@@ -88,7 +92,7 @@ class QuorumWrite {
     this.#wanted = layout.copiesWanted(isOfApp)
     this.#required = layout.copiesRequired(isOfApp)
     this.#zones = zones
-    this.#isSmall = size <= SMALL_BYTES
+    this.#sparesUplink = size > SMALL_BYTES
     this.#isSlow = isSlow
     this.#soleHolders = zones > 1 ? [] : layout.soleHolders
     const able = reachableIds(layout.members).filter((one) => takesChunks(layout.member(one)))
@@ -145,6 +149,20 @@ class QuorumWrite {
     return this.needsHedge ? this.#takeNext() : []
   }
 
+  /** Whether every write in flight is needed, because a distant member was spared. */
+  get lacksSpare(): boolean {
+    const isSpared = this.#untried.some((one) => this.#layout.member(one).isDistant)
+    const isTight = this.holders.length + this.inflight.size <= this.#required
+    return this.#sparesUplink && isSpared && isTight && this.phase === 'writing'
+  }
+
+  /** Returns that member, for a write that takes longer than the line explains. */
+  addSpare(): number[] {
+    if (!this.lacksSpare) return []
+    this.#sparesUplink = false
+    return this.#takeNext()
+  }
+
   error(): ObjectError {
     invariant(this.phase === 'failed', 'a chunk may be refused only after every member was tried')
     mark('spreader: a chunk gets no majority')
@@ -172,7 +190,7 @@ class QuorumWrite {
     const zones = layout.zonesOf(expected).size
     const addsZone = (one: number): boolean => layout.zonesOf([...expected, one]).size > zones
     const isDistant = (one: number): boolean =>
-      !this.#isSmall && layout.member(one).isDistant === true
+      this.#sparesUplink && layout.member(one).isDistant === true
     const isCheap = (one: number): boolean =>
       this.#isFit(one) &&
       !this.#isSlow(one) &&
@@ -216,6 +234,8 @@ export class Spreader {
   readonly #lateBytes = new Map<number, number>()
   /** The members that have missed SECOND_COPY_MS, until all their late copies have ended. */
   readonly #overdue = new Set<number>()
+  /** The size of the chunks that are being written without a spare member. */
+  #tightBytes = 0
 
   constructor(host: Host, copies: Pick<Copies, 'writeNew'>) {
     this.#host = host
@@ -262,9 +282,21 @@ export class Spreader {
           for (const member of write.hedge()) void writeTo(member)
         }
       }
+      const addSpare = async (): Promise<void> => {
+        this.#tightBytes += file.size
+        for (let waitedMs = 0, mostBytes = 0; write.lacksSpare; waitedMs += HEDGE_MS) {
+          mostBytes = Math.max(mostBytes, this.#tightBytes)
+          const isOnLine = [...write.inflight].some((one) => layout.member(one).isDistant)
+          if (waitedMs >= HANGING.ms + (isOnLine ? mostBytes / HANGING.bytesPerMs : 0))
+            for (const member of write.addSpare()) void writeTo(member)
+          else await this.#host.sleep(HEDGE_MS)
+        }
+        this.#tightBytes -= file.size
+      }
       const settled: Promise<unknown> = Promise.all(write.start().map(writeTo))
       if (write.phase === 'failed') reject(write.error())
       else hedge().catch(reject)
+      if (write.lacksSpare) addSpare().catch(reject)
     })
   }
 

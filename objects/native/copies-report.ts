@@ -40,9 +40,7 @@ export async function checkPage(
     )
     const missing = copies.filter(({ holders }) => !holders.some((one) => layout.isSound(one)))
     const isDamaged = missing.length > 0
-    const short = isDamaged
-      ? missing
-      : copies.filter(({ holders }) => holders.filter((one) => layout.counts(one)).length < 2)
+    const short = isDamaged ? missing : copies.filter(({ holders }) => layout.hasOneCopy(holders))
     const holders = layout.members
       .map(({ memberId }) => memberId)
       .filter(

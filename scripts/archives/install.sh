@@ -83,9 +83,9 @@ remove_unused() {
     readlink -f "$home/current/runtime/node" || :
     ls -l /proc/[0-9]*/exe 2>/dev/null || :
   )
-  for folder in "$home"/versions/*; do
+  for folder in "$home"/versions/[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]-??????; do
     case $used in
-      *"/versions/${folder##*/}/"*) ;;
+      *"/${folder##*/}/"*) ;;
       *) rm -rf "$folder" ;;
     esac
   done

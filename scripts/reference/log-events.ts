@@ -15,6 +15,7 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'cluster.joined': 'This node has chosen an existing cluster, and waits for admission.',
   'cluster.waiting': 'The cluster has not formed yet: `have` of `need` nodes are present.',
   'config.changed': 'A new configuration is in effect, at log `index`.',
+  'config.kept': '`start` uses flags of the last start. `text` names them.',
   'config.overruled': 'A flag differs from the cluster setting, and is ignored.',
   'discovery.warning': 'One way to find peers, such as multicast or the DHT, has a problem.',
   'election.started': 'This node asks for votes, or for pre-votes if `preVote` is true.',

@@ -39,13 +39,17 @@ interface Mark {
   /** Bytes of this link that were written before the ping. */
   readonly position: number
   readonly inFlightBytes: number
+  /** The bytes of streams between the ping before and this one, and all of them in flight. */
+  readonly streamBytes: number
+  readonly streamInFlightBytes: number
 }
 
 export class SendWindow {
   readonly #streams = new StreamWindow()
   #sizeBytes = FIRST_BYTES
-  /** Whether data of streams was written after the last ping. */
-  #isStreaming = false
+  /** The bytes of streams that were written after the last ping, and all that are in flight. */
+  #streamBytes = 0
+  #streamInFlightBytes = 0
   #written = 0
   #marked = 0
   #acknowledged = 0
@@ -77,7 +81,7 @@ export class SendWindow {
 
   streamRoom(nowMs: number): Room {
     if (this.#marks.length === 0) return 'all'
-    const excess = this.#written - this.#acknowledged - this.#streams.sizeBytes(nowMs)
+    const excess = this.#streamInFlightBytes - this.#streams.sizeBytes(nowMs)
     return excess < 0 ? 'all' : excess < SPARSE_BYTES ? 'sparse' : 'none'
   }
 
@@ -91,7 +95,7 @@ export class SendWindow {
   }
 
   wantsPing(nowMs: number): boolean {
-    const pieceBytes = this.#isStreaming ? this.streamPieceBytes(nowMs) : this.pieceBytes
+    const pieceBytes = this.#streamBytes > 0 ? this.streamPieceBytes(nowMs) : this.pieceBytes
     return this.#written - this.#marked >= pieceBytes
   }
 
@@ -100,18 +104,20 @@ export class SendWindow {
     if (this.#marks.length > 0 || nowMs - this.#busyMs < IDLE_MS) return
     this.#sizeBytes = Math.min(this.#sizeBytes, FIRST_BYTES)
     this.#streams.restart()
+    this.#streamBytes = this.#streamInFlightBytes = 0
     this.#marked = this.#acknowledged = this.#written
   }
 
-  wrote(bytes: number, hasStreams = false): void {
-    this.#isStreaming ||= hasStreams
+  wrote(bytes: number, isOfStream = false): void {
     this.#written += bytes
+    if (!isOfStream) return
+    this.#streamBytes += bytes
+    this.#streamInFlightBytes += bytes
   }
 
   /** Records a ping that was sent after everything written so far. */
   pinged(nonce: number, nowMs: number): void {
     if (this.wantsPing(nowMs)) this.#busyMs = nowMs
-    this.#isStreaming = false
     const position = this.#written
     this.#marked = position
     this.#marks.push({
@@ -119,18 +125,22 @@ export class SendWindow {
       sentMs: nowMs,
       position,
       inFlightBytes: position - this.#acknowledged,
+      streamBytes: this.#streamBytes,
+      streamInFlightBytes: this.#streamInFlightBytes,
     })
+    this.#streamBytes = 0
   }
 
   answered(nonce: number, nowMs: number): void {
     const at = this.#marks.findIndex((one) => one.nonce === nonce)
     const mark = this.#marks[at]
     if (mark === undefined) return
-    this.#marks.splice(0, at + 1)
+    for (const { streamBytes } of this.#marks.splice(0, at + 1))
+      this.#streamInFlightBytes -= streamBytes
     const bytes = mark.position - this.#acknowledged
     this.#acknowledged = mark.position
     const rttMs = Math.max(1, nowMs - mark.sentMs)
-    this.#streams.sample(mark.inFlightBytes, rttMs, nowMs)
+    this.#streams.sample(mark.streamInFlightBytes, rttMs, nowMs)
     // Update the base delay. A delay with little in flight is not caused by this link's own data:
     // the route has changed, or the peer is busy.
     if (rttMs < this.#baseMs) this.#baseMs = rttMs

@@ -7,6 +7,8 @@ import { BaseDelay, drainingMs } from '../../../base/pure/base-delay.ts'
 
 const FIRST_BYTES = 32 * 1024
 const BYTES_MIN = 16 * 1024
+/** Streams yield only down to this rate, so that another's upload makes none of them time out. */
+const BYTES_PER_MS_MIN = 200
 /** Each link wants this much more than its share, so links on one line converge to equal shares. */
 const FAIRNESS_BYTES = 1024
 /**
@@ -17,7 +19,8 @@ const DRAIN_BYTES = 4 * 1024
 
 export class StreamWindow {
   #sizeBytes = FIRST_BYTES
-  #estimates: number[] = []
+  readonly #estimates: number[] = []
+  readonly #roundTripsMs: number[] = []
   readonly base = new BaseDelay()
 
   sizeBytes(nowMs: number): number {
@@ -39,6 +42,8 @@ export class StreamWindow {
     const fitting = inFlightBytes * ratio + FAIRNESS_BYTES
     const estimate = ratio > 1 ? Math.max(fitting, this.#sizeBytes) : fitting
     if (this.#estimates.push(estimate) > SAMPLES) this.#estimates.shift()
-    this.#sizeBytes = Math.max(BYTES_MIN, ...this.#estimates)
+    if (this.#roundTripsMs.push(rttMs) > SAMPLES) this.#roundTripsMs.shift()
+    const leastBytes = BYTES_PER_MS_MIN * Math.min(...this.#roundTripsMs)
+    this.#sizeBytes = Math.max(BYTES_MIN, leastBytes, ...this.#estimates)
   }
 }

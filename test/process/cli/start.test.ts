@@ -150,6 +150,10 @@ test('without its data it waits for its cluster, and --new makes another secret'
   await (await user.start(anew)).stop()
   const other = readFileSync(user.kept, 'utf8')
   assert.not.match(other, `${topic}`)
+  assert.match(
+    readFileSync(join(dirname(user.kept), `${clusterId}.invitation`), 'utf8'),
+    `${topic}`,
+  )
   assert.match(await user.run(anew, 2), 'leave out --new')
   await user.start(QUICK)
   assert.is(readFileSync(user.kept, 'utf8'), other)
@@ -199,6 +203,31 @@ test('a lone join points to it, and the directory of that join is no obstacle', 
       await dataOf(node),
     )
   }
+})
+
+test('closed ports stay closed at a bare start and on an added machine, and a copy of the secret founds nothing', async () => {
+  const [user, other] = [new User(), new User()]
+  const node = await user.start(
+    `${QUICK} --s3 127.0.0.1:7788 --require-token`,
+    '--topic-file invitation.txt',
+  )
+  assert.match(
+    printed(node.stdout, 'raft-p2p start'),
+    /--require-token .*--s3=127.0.0.1:7788 --functions=false/,
+  )
+  await node.stop()
+  const configOf = async (one: User, flags = '') =>
+    JSON.parse(await one.run(`raft-p2p start --print-config ${flags}`))
+  assert.equal(
+    await configOf(user),
+    await configOf(
+      user,
+      '--dht off --no-lan --functions=false --s3 127.0.0.1:7788 --require-token',
+    ),
+  )
+  assert.is((await configOf(user, '--without s3')).s3, true)
+  assert.match(await user.run('raft-p2p start --without s4', 2), '"s4" is none')
+  assert.is((await configOf(other, `--topic-file ${await dataOf(node)}/topic`)).expect, 3)
 })
 
 test('wrong flags and --print-config leave nothing behind', async () => {

@@ -62,7 +62,11 @@ test('with one voter, uploads go on while the stand-by is paused or off, and the
   await home.ask('files put film films/three')
   assert.match(await home.ask('files put film safe/one', 4), 'two zones')
   const screen = await home.shows(/\d KiB have one copy.*all writes since cellar went out of reach/)
-  assert.match(await home.run(printed(screen, 'raft-p2p files check')), /attic +films\/three/)
+  assert.match(screen, 'Uploads to safe fail')
+  assert.match(
+    await home.run(printed(screen, 'raft-p2p files check')),
+    /attic +films\/three\nattic +films\/two\n2 objects/,
+  )
 
   await home.start('cellar')
   const { clusterId } = await home.settled('attic:voter cellar:learner')

@@ -85,6 +85,17 @@ onLinux('a wrong archive is refused, and the old version stays', () => {
   assert.equal([install(prefix, args).status, versionAt(prefix)], [0, '2'])
 })
 
+onLinux(
+  'with versions/ on another disk, it removes neither other folders nor the one in use',
+  () => {
+    const [prefix, disk] = [newPrefix(), writeFiles(temporaryDirectory(), { 'photos/1': '' })]
+    run('/', 'mkdir', '-p', join(prefix, 'lib/raft-p2p'))
+    run('/', 'ln', '-s', disk, join(prefix, 'lib/raft-p2p/versions'))
+    for (const program of ['echo 1', 'exit 1']) install(prefix, [archiveOf(program)])
+    assert.equal([versionAt(prefix), existsSync(join(disk, 'photos/1'))], ['1', true])
+  },
+)
+
 onLinux('it leaves the command of another install alone', () => {
   const prefix = writeFiles(newPrefix(), { 'bin/raft-p2p': 'of npm' })
   assert.match(install(prefix, [archiveOf('echo 1')]).stderr, 'belongs to another install')

@@ -101,7 +101,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     file: 'node/raft/change.ts',
     find:
       '  const memberId = draft.nextMemberId\n  draft.nextMemberId++\n' +
-      '  draft.members.push({ memberId, nodeKey, storageId, name, urls })\n',
+      '  draft.members.push({ memberId, nodeKey, storageId, name, urls, ...marked })\n',
     replace:
       '  let memberId = 1\n' +
       '  while (draft.members.some((known) => known.memberId === memberId)) memberId++\n' +

@@ -139,6 +139,22 @@ test('a chunk crosses the uplink once, and again only if that copy fails', async
   assert.equal(cluster(3, [], new FakeHost(), '', RANKING, [n3])().writing, [n1, n2, n3])
 })
 
+test('the spared member gets a copy when a write takes longer than a thin line explains', async () => {
+  for (const [done, hung, afterMs] of [
+    [n1, n2, 11_000],
+    [n2, n1, 1000],
+  ] as const) {
+    const host = new FakeHost()
+    const attempt = cluster(3, [], host, '', RANKING, [n2, n3])()
+    await attempt.end(done)
+    await host.run(afterMs)
+    assert.equal(attempt.writing, [hung])
+    await host.run(1500)
+    await attempt.end(n3)
+    assert.equal(attempt.spread?.holders, [done, n3])
+  }
+})
+
 test('a copy that fails after the majority is left to repair', async () => {
   const attempt = cluster(5)()
   await attempt.end(n1)

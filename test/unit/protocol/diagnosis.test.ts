@@ -204,6 +204,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'one voter, a stand-by and a laptop': [{ ...ONE_VOTER, n3: LAPTOP }, 'healthy 1 single-voter()', 'invite'],
   'a laptop is away with a full disk': [{ n4: LAPTOP, ...stores({}, [4], [1, 2, 3, 4]) }, 'healthy 3'],
   'a laptop reaches only some': [{ n1: lacks(4), n4: { isOftenAway: true, ...lacks(1), ...raises('unreachable') } }, 'healthy 3'],
+  'only a laptop has room': [{ n4: LAPTOP, ...stores({}, [], [4]) }, 'degraded 3 uploads-blocked()', 'away n4 --off'],
   'a member may be a laptop': [{ ...N3_GONE, featureLevel: 5 }, 'degraded 2 member-down(n3)', 'members away n3'],
   'one of two members with files is down':
     [{ ...N3_GONE, ...stores({ copiesWanted: 2 }, [], [1, 3]) }, 'degraded 2 uploads-blocked(n3) member-down(n3)'],

@@ -312,25 +312,36 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       ),
     },
   ),
-  Objects: object({
-    ...{ buckets: WHOLE, objects: WHOLE, bytes: WHOLE, inlineBytes: WHOLE, chunks: WHOLE },
-    ...{ copiesWanted: WHOLE, fewestCopies: WHOLE, missingCopies: WHOLE, unreadableChunks: WHOLE },
-    ...{ oneCopyBytes: WHOLE, soleHolders: list(COUNT) },
-    isCollectionHeld: FLAG,
-    disks: list(
-      object(
-        { memberId: COUNT, bytes: WHOLE, isFull: FLAG },
-        { capacityBytes: WHOLE, roomBytes: WHOLE, isDraining: FLAG, fault: TEXT },
+  Objects: object(
+    {
+      ...{ buckets: WHOLE, objects: WHOLE, bytes: WHOLE, inlineBytes: WHOLE, chunks: WHOLE },
+      ...{
+        copiesWanted: WHOLE,
+        fewestCopies: WHOLE,
+        missingCopies: WHOLE,
+        unreadableChunks: WHOLE,
+      },
+      ...{ oneCopyBytes: WHOLE, soleHolders: list(COUNT) },
+      isCollectionHeld: FLAG,
+      disks: list(
+        object(
+          { memberId: COUNT, bytes: WHOLE, isFull: FLAG },
+          { capacityBytes: WHOLE, roomBytes: WHOLE, isDraining: FLAG, fault: TEXT },
+        ),
       ),
-    ),
-    isWeighted: FLAG,
-    room: object({
-      bytes: orNull(WHOLE),
-      limit: oneOfWords('chunks', 'log', 'max-state'),
-      memberIds: list(COUNT),
-      metadataBytes: WHOLE,
-    }),
-  } satisfies Record<keyof NonNullable<NodeStatus['objects']>, Json>),
+      isWeighted: FLAG,
+      room: object({
+        bytes: orNull(WHOLE),
+        limit: oneOfWords('chunks', 'log', 'max-state'),
+        memberIds: list(COUNT),
+        metadataBytes: WHOLE,
+      }),
+    } satisfies Record<
+      Exclude<keyof NonNullable<NodeStatus['objects']>, 'bucketsWithoutZone'>,
+      Json
+    >,
+    { bucketsWithoutZone: list(TEXT) },
+  ),
   Change: object({
     configIndex: WHOLE,
     changes: { ...list(TEXT), description: 'one sentence each' },

@@ -33,7 +33,7 @@ function lab() {
     self: peerIdOf(N1),
     leader: null,
     log: world,
-    tracker: { configuration, progress: [] },
+    tracker: { configuration, progress: [], voters: [] },
   }
   const replica = { raft, view: world, committed: { configuration } } as unknown as Replica
   const wallClock = () => new Date(world.nowMs)

@@ -128,6 +128,18 @@ test('a small stream and a request pass twelve uploads', () => {
   )
 })
 
+test("behind another's queue and beside writes, streams keep their least rate", () => {
+  const line = new Line(20, 20)
+  const send = line.link()
+  line.rttMs += 200
+  line.stream(send, 4)
+  for (let step = 0; step < 1000; step++) {
+    send({ type: 'forward', requestId: step, request: 'command', body: PIECE.subarray(0, 6000) })
+    line.run(20)
+  }
+  assert.ok(line.bytes / 20 > 150_000 && line.bytes / 20 < 300_000, `${line.bytes / 20} B/s`)
+})
+
 test('many small streams leave an upload a share of the line', () => {
   const line = new Line(20, 30)
   const send = line.link()

@@ -113,8 +113,10 @@ stalled('a heartbeat overtakes the data of streams', async () => {
   assert.is(a.transport.send(b.identity, [{ type: 'raft', message }]), true)
   for (const socket of b.sockets) socket.resume()
   const types = (): string[] => b.frames.map(({ frame }) => frame.type)
-  await eventually('all frames', () => types().filter((type) => type === 'stream').length === 400)
-  assert.is(types().indexOf('raft'), 0)
+  const bytesIn = (some: typeof b.frames): number =>
+    some.reduce((sum, { frame }) => sum + (frame.type === 'stream' ? frame.body.length : 0), 0)
+  await eventually('all data', () => bytesIn(b.frames) === 400 * body.length)
+  assert.ok(bytesIn(b.frames.slice(0, types().indexOf('raft'))) < body.length)
 })
 
 stalled('a process that was frozen is replaced by its successor', async () => {

@@ -1,0 +1,52 @@
+/**
+ * The flags that `start` keeps for each data directory. Without them a bare `start` would turn the
+ * public DHT on again, or open apps that were on loopback.
+ */
+import { join } from 'node:path'
+import { decodeJsonObject, encodeJson } from '../../base/json.ts'
+import { APPLICATION_FOLDER } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { type GivenOptions, JOIN_FLAGS } from '../../options/config.ts'
+import { UsageError } from '../command.ts'
+import { wordsOf } from '../service/kept.ts'
+
+const FILE = 'start-flags.json'
+/** These describe one run, or only the founding. */
+const PASSING = ['log', 'log-level', 'expect', 'founders']
+
+function storedIn(root: string): Record<string, unknown> {
+  try {
+    const bytes = nodeDisk.read(join(root, APPLICATION_FOLDER, FILE))
+    return { ...(bytes && decodeJsonObject(bytes)) }
+  } catch {
+    // With --data, a node needs no usable home folder.
+    return {}
+  }
+}
+
+/**
+ * Returns the kept flags, except those that `--without` names. If the directory is lost, they are
+ * those of the last start.
+ */
+export function keptFlags(root: string, data: string | null, without: string | null): GivenOptions {
+  const dropped = without?.split(',').map((one) => one.trim().replace(/^--/, '')) ?? []
+  const unknown = dropped.find((one) => !JOIN_FLAGS.some(({ flag }) => flag === one))
+  if (unknown !== undefined)
+    throw new UsageError(`--without must name flags of start, but "${unknown}" is none`)
+  const stored = storedIn(root)
+  const words = data === null ? Object.values(stored).at(-1) : stored[data]
+  return new Map(
+    (Array.isArray(words) ? words : []).flatMap((word) => {
+      const [, flag, text = 'true'] = /^--([^=]+)(?:=(.*))?$/s.exec(word) ?? []
+      if (flag === undefined || dropped.includes(flag)) return []
+      return [[flag, { text, origin: `--${flag} of the last start` }] as const]
+    }),
+  )
+}
+
+export function keepFlags(root: string, data: string, given: GivenOptions): void {
+  const words = wordsOf(new Map([...given].filter(([flag]) => !PASSING.includes(flag))))
+  const { [data]: _, ...others } = storedIn(root)
+  nodeDisk.makeDirectory(join(root, APPLICATION_FOLDER))
+  nodeDisk.replace(join(root, APPLICATION_FOLDER, FILE), encodeJson({ ...others, [data]: words }))
+}

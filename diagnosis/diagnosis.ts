@@ -178,7 +178,10 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
   const { have, need, missing, unlinked, heldBy } = founding
   if (heldBy !== undefined) return finding('not-founded', { severity: 'warning', problem: heldBy })
   const names = missing.length === 0 ? '' : ` Missing: ${listed(missing)}.`
-  const problem = `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`
+  const problem =
+    have === 0 && need === 1
+      ? `${status.name} has not reached its cluster yet.${names}`
+      : `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`
   if (unlinked !== undefined) {
     return finding('not-founded', {
       severity: 'warning',
@@ -205,7 +208,12 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
       ),
       ...unheardSteps(status),
       ...(have === 1 && announced === 0 && missing.length === 0
-        ? [step('Or stop this node, and begin with this machine alone', 'raft-p2p start')]
+        ? [
+            step(
+              'Or stop this node, and begin with this machine alone and a new secret. Add your network flags to',
+              'raft-p2p start',
+            ),
+          ]
         : []),
       ...(missing.length === 0 || have === 0
         ? []

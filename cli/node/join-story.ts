@@ -21,6 +21,8 @@ export interface StoryParts {
   /** The ordinary log. It receives the events that have no sentence and are not hidden. */
   readonly log: Log
   readonly aim?: Aim | undefined
+  /** The flags of this command that `start` needs too, quoted for a shell. */
+  readonly startFlags?: readonly string[]
 }
 
 export class JoinStory {
@@ -83,6 +85,7 @@ export class JoinStory {
         this.#mostFounders = Number(fields.have)
         return this.#news('cluster', waitingText(fields))
       case 'founding.alone':
+        return this.#news(event, [fields.text, ...(this.#parts.startFlags ?? [])].join(' '))
       case 'founding.waiting':
       case 'founding.cluster-seen':
         // Print the event's text, which names the awaited cluster. Skip a text that counts the

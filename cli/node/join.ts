@@ -20,6 +20,7 @@ import {
   resolveOptions,
   UsageError,
 } from '../../options/config.ts'
+import { pastable } from '../../options/data-flag.ts'
 import { createLog, type Log } from '../../options/log.ts'
 import { type ParsedTopic, parseTopic } from '../../options/topic.ts'
 import { FORMER_WARNING } from '../../protocol/secure/written-topic.ts'
@@ -39,6 +40,7 @@ import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
 import { onEndingSignal } from '../signals.ts'
 import { surviveExhaustion } from './exhaustion.ts'
 import { JoinStory } from './join-story.ts'
+import { lastingWords } from './kept-flags.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
 import { idleIfLeft, markWhenLeft } from './stay-left.ts'
@@ -94,8 +96,11 @@ export async function launch(invocation: Invocation, wanted: Launch): Promise<nu
   }
   const log = createLog({ format: options.logFormat, level: options.logLevel, ...output })
   const wantsLog = options.explicit.has('log') || options.explicit.has('log-level')
+  const startFlags = lastingWords(givenOf(invocation)).map(pastable)
   const story =
-    io.stderr.isTTY === true && !wantsLog ? new JoinStory({ ...output, log, aim: io.aim }) : null
+    io.stderr.isTTY === true && !wantsLog
+      ? new JoinStory({ ...output, log, aim: io.aim, startFlags })
+      : null
   logReading(story?.log ?? log, settled)
   try {
     return await runNode(invocation, { ...wanted, parsed, log: story?.log ?? log, story })

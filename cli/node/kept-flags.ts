@@ -44,8 +44,12 @@ export function keptFlags(root: string, data: string | null, without: string | n
   )
 }
 
+export function lastingWords(given: GivenOptions): string[] {
+  return wordsOf(new Map([...given].filter(([flag]) => !PASSING.includes(flag))))
+}
+
 export function keepFlags(root: string, data: string, given: GivenOptions): void {
-  const words = wordsOf(new Map([...given].filter(([flag]) => !PASSING.includes(flag))))
+  const words = lastingWords(given)
   const { [data]: _, ...others } = storedIn(root)
   nodeDisk.makeDirectory(join(root, APPLICATION_FOLDER))
   nodeDisk.replace(join(root, APPLICATION_FOLDER, FILE), encodeJson({ ...others, [data]: words }))

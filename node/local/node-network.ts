@@ -127,7 +127,9 @@ export class NodeNetwork implements Feature, Surroundings {
   #warnIfShutIn(): void {
     const { name, founding, network } = this.#parts.status()
     if (founding === null || founding.have > 1 || network?.unreached.length !== 0) return
-    if (!network.lan?.isContainer && !network.lan?.firewall?.isActive) return
+    // An invited node does not count itself, and knows that there are others.
+    const isInvited = founding.have === 0 && network.lan !== undefined
+    if (!isInvited && !network.lan?.isContainer && !network.lan?.firewall?.isActive) return
     const detail = `${name} has met no other node yet. If they run nearby: ${lanAdvice({ name, network })}`
     this.#parts.log('warn', 'discovery.warning', { code: 'shut-in', detail })
   }

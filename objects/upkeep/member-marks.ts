@@ -19,6 +19,11 @@ import { type Host, propose } from '../host.ts'
  * failed.
  */
 const LEAVING_MS_MAX = 60_000
+/**
+ * Garbage waits only this long for a member that is often away. Meanwhile it takes room, its copies
+ * can count as missing, and it can keep another member from leaving.
+ */
+const OFTEN_AWAY_MS = 5000
 
 /** A smaller change of a disk's size is not reported, because pooled file systems vary in size. */
 export const SIZE_TOLERANCE = 0.1
@@ -83,11 +88,12 @@ export class MemberMarks {
         await propose(host, { type: 'mark', member, mark, isSet })
     }
     const { awayMs, goneMs, featureLevel } = host.settings()
-    for (const { memberId, isReachable, isGone = false } of members) {
+    for (const { memberId, isReachable, isOftenAway, isGone = false } of members) {
       const absentMs = this.#lastedMs(`away ${memberId}`, !isReachable)
       const leavingMs = this.#lastedMs(`leaving ${memberId}`, store.leaving.includes(memberId))
       if (!host.view().isLeader) continue
-      if (isReachable || absentMs >= awayMs) await set(memberId, 'away', !isReachable)
+      const isAway = absentMs >= awayMs || (isOftenAway && absentMs >= OFTEN_AWAY_MS)
+      if (isReachable || isAway) await set(memberId, 'away', !isReachable)
       if (featureLevel >= LAYOUT_LEVEL && (isGone ? isReachable : absentMs >= goneMs))
         await this.#describe(memberId, { isGone: !isGone })
       if (leavingMs >= LEAVING_MS_MAX) await set(memberId, 'leaving', false)

@@ -192,9 +192,9 @@ test('beside a member that join has made it starts nothing, and names the way to
 test('a lone join points to it, and the directory of that join is no obstacle', async () => {
   for (const data of ['', '--data n1']) {
     const [user, topic] = [new User(), randomTopic()]
-    await interrupt(
-      await user.onTerminal(`raft-p2p join ${topic} --no-lan ${data}`, 'raft-p2p start'),
-    )
+    const lone = await user.onTerminal(`raft-p2p join ${topic} --no-lan ${data}`, 'raft-p2p start')
+    assert.match(printed(lone.stdout, 'raft-p2p start'), '--no-lan')
+    await interrupt(lone)
     const node = await user.start(`${QUICK} ${data}`, '--topic-file invitation.txt')
     assert.not.match(readFileSync(user.kept, 'utf8'), topic)
     await node.stop()
@@ -220,10 +220,7 @@ test('closed ports stay closed at a bare start and on an added machine, and a co
     JSON.parse(await one.run(`raft-p2p start --print-config ${flags}`))
   assert.equal(
     await configOf(user),
-    await configOf(
-      user,
-      '--dht off --no-lan --functions=false --s3 127.0.0.1:7788 --require-token',
-    ),
+    await configOf(user, '--no-lan --functions=false --s3 127.0.0.1:7788 --require-token'),
   )
   assert.is((await configOf(user, '--without s3')).s3, true)
   assert.match(await user.run('raft-p2p start --without s4', 2), '"s4" is none')

@@ -225,6 +225,13 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   ]
   const problem = `${status.name} reaches no copy of ${counted(unreadableChunks, 'chunk')}, so some objects cannot be read.`
   const steps = [
+    ...(objects.isCollectionHeld
+      ? [
+          step(
+            'After a restore or recovery, first wait until each node has listed the chunks on its disk',
+          ),
+        ]
+      : []),
     absent.length > 0
       ? step(`Bring ${listed(absent)} back`)
       : step(

@@ -101,8 +101,15 @@ export function nextRecord(
     const fault = applyChange(draft, change)
     if (fault !== null) return fault
   }
-  if (draft.voters.length === 0)
-    return refused('bad-request', 'the cluster would have no voter left')
+  if (draft.voters.length === 0) {
+    const heir = draft.members.find(
+      (one) => configuration.learners.includes(one.memberId) && !one.isOftenAway,
+    )
+    const remedy = heir
+      ? `; first give a stand-by a vote with \`raft-p2p members promote ${heir.memberId}\``
+      : ''
+    return refused('bad-request', `the cluster would have no voter left${remedy}`)
+  }
   const away = draft.members.find((one) => one.isOftenAway && draft.voters.includes(one.memberId))
   if (away !== undefined)
     return refused(

@@ -154,6 +154,10 @@ test('a first machine with --away hands its vote and its files to the second', a
   await home.settled('attic:learner cellar:voter')
   await home.start('laptop', '--away')
   await home.settled('attic:learner cellar:voter laptop:away')
+  const leave = 'raft-p2p leave --data cellar'
+  await home.run(printed(await home.run(leave, 1), 'raft-p2p members promote').replace('`', ''))
+  await home.run(leave)
+  await home.settled('attic:voter laptop:away')
 })
 
 test.run()

@@ -77,7 +77,7 @@ const HINT_OF_CODE: Readonly<Record<string, string>> = {
   'forbidden-origin': 'Call the node as 127.0.0.1, or with a token: raft-p2p token',
   closing: 'The node is stopping: try again when another node leads',
   overloaded: 'Try again in a moment',
-  quota: 'Delete keys, or raise the limit with: raft-p2p config set max-state=BYTES',
+  quota: 'Delete keys, or see how to raise the limit with: raft-p2p status',
   'too-large': 'Split it, or raise the limit of every node: --max-value, --max-key or --max-steps',
   locked: 'Stop the node that uses it with: raft-p2p stop',
   'port-in-use': 'Name another port with --listen, or leave --listen out to take a free one',

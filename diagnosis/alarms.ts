@@ -7,16 +7,16 @@ import {
   listed,
   memberOf,
   nodeWords,
-  raiseStateStep,
   rejoinCommand,
   type Step,
   step,
 } from './finding.ts'
 import { flappingAdvice } from './flapping.ts'
-import { DISK_ALARMS } from './hosts.ts'
+import { DISK_ALARMS, hasAlarm } from './hosts.ts'
 import { type AlarmKind, specOf } from './kinds.ts'
 import { isUnlinked, leaderElsewhere } from './links.ts'
 import { absenceText, recoverSteps } from './lost-disks.ts'
+import { fullStateAdvice } from './memory.ts'
 import { overdueOf, reachSteps, unreachedOf, unreachedProblem } from './reach.ts'
 
 /**
@@ -121,11 +121,18 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
       ],
     }),
-    'function-down': () => ({
-      steps: [
-        step('Remove the cause. The function then starts again by itself'),
-        step('See the whole error', 'raft-p2p functions logs <name>'),
-      ],
+    'function-down': (status) => ({
+      // The lines of `functions logs` travel as keys, so that command fails in a full state.
+      steps: hasAlarm(status, 'quota')
+        ? [
+            step(
+              'Make room in the state first: apps and their logs need some. See the finding quota',
+            ),
+          ]
+        : [
+            step('Remove the cause. The function then starts again by itself'),
+            step('See the whole error', 'raft-p2p functions logs <name>'),
+          ],
     }),
     'alerts-failing': () => ({
       steps: [
@@ -159,7 +166,8 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
       ],
     }),
-    quota: (status) => ({ steps: [raiseStateStep(status, 'Delete keys')] }),
+    quota: fullStateAdvice,
+    'limit-state': fullStateAdvice,
     'even-voters': () => ({ steps: ADD_VOTER }),
     'applicants-waiting': () => ({
       steps: [

@@ -13,6 +13,7 @@ import { admitCommand, type Finding, finding, JOIN, listed, step } from './findi
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
 import { type Severity, specOf } from './kinds.ts'
 import { missingLink } from './links.ts'
+import { memoryFindings } from './memory.ts'
 import { filesCaveat, objectFindings } from './objects.ts'
 import { steadyLinkFindings } from './often-away.ts'
 import { type Outlook, outlookOf, singleVoterFindings } from './outlook.ts'
@@ -48,6 +49,7 @@ const FINDERS = [
   alarmFindings,
   steadyLinkFindings,
   hostFindings,
+  memoryFindings,
   objectFindings,
   zoneFindings,
   backupFindings,
@@ -74,9 +76,12 @@ export function diagnose(status: NodeStatus): Diagnosis {
 }
 
 /** The node is bound to a cluster that has not admitted it yet. */
-export function awaitsAdmission({ clusterId, memberId, members, snapshot }: NodeStatus): boolean {
-  const isLoading = snapshot?.state === 'loading'
-  return clusterId !== null && memberId === null && members.length === 0 && !isLoading
+export function awaitsAdmission(status: NodeStatus): boolean {
+  const { clusterId, memberId, members, snapshot, lastIndex } = status
+  // Only a member is sent entries or offered a snapshot.
+  const isAdmitted =
+    lastIndex > 0 || (snapshot?.state ?? 'idle') !== 'idle' || hasAlarm(status, 'memory-short')
+  return clusterId !== null && memberId === null && members.length === 0 && !isAdmitted
 }
 
 export function needsInvitationText({ name }: NodeStatus): string {
@@ -132,6 +137,8 @@ function nextFailure(status: NodeStatus): string {
   const { members, quorum, leaderId, snapshot } = status
   const voters = members.filter(({ role }) => role === 'voter').length
   if (voters === 0 && snapshot?.state === 'loading') return 'this node loads its snapshot'
+  if (voters === 0 && snapshot?.state === 'receiving')
+    return "this node receives the leader's snapshot"
   if (status.lostQuorum !== undefined && voters === 0) return 'the cluster has lost its quorum'
   if (voters === 0) return 'this node is no member of a cluster yet'
   const count = votesAlive(status)

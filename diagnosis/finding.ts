@@ -68,15 +68,6 @@ export function rejoinCommand(words: string): string {
   return `raft-p2p stop ${words} && raft-p2p rejoin ${words}`
 }
 
-/** The step that doubles `max-state`. `first` names the alternative. */
-export function raiseStateStep({ state }: NodeStatus, first: string): Step {
-  const size = state === null ? '<size>' : `${Math.ceil(state.bytesMax / 2 ** 19)}MiB`
-  return step(
-    `${first}, or raise the limit if every member has the memory`,
-    `raft-p2p config set max-state=${size}`,
-  )
-}
-
 /**
  * Returns the command that admits a node. It uses the whole key: a stranger can take any name, and
  * make a key with the same prefix.

@@ -36,8 +36,8 @@ export function hostFindings(status: NodeStatus): Finding[] {
     const member = memberOf(status, report.memberId)
     if (member === undefined) return []
     const room = roomFinding(status, member, report)
-    // A full disk explains why the member is slow or makes no progress.
-    if (room?.kind === 'disk-full') return [room]
+    // A full disk or a lack of memory explains why the member is slow or makes no progress.
+    if (room?.kind === 'disk-full' || hasAlarm(report, 'memory-short')) return [room]
     const progress = stuckFinding(status, member, report) ?? behindFinding(status, member)
     return [room, speedFinding(member, report) ?? progress]
   })

@@ -91,7 +91,7 @@ export const KINDS = {
   'limit-sessions': { severities: ['warning'], alarm: 'cluster', meaning:
     '80% of the 16,384 client sessions are open.' },
   'limit-state': { severities: ['warning'], alarm: 'cluster', meaning:
-    'The state takes 80% of the room that `max-state` leaves for data.' },
+    'The state takes 80% of the room that `max-state` or the memory of a voter leaves for data.' },
   'link-broken': { severities: ['warning'], meaning:
     'Two members run, and have had no link to each other for four seconds.' },
   'link-flapping': { severities: ['warning'], alarm: 'member', check: 'links', meaning:
@@ -102,6 +102,10 @@ export const KINDS = {
     'A member is out of reach: none of the others has a link to it.' },
   'member-stuck': { severities: ['warning'], meaning:
     'A member hears the leader and has applied nothing for ten seconds, or its port accepts connections and the process does not answer.' },
+  'memory-low': { severities: ['warning'], meaning:
+    "The state takes 80% of what a member's memory has room for, and the cluster's limit is higher." },
+  'memory-short': { severities: ['warning'], alarm: 'member', meaning:
+    "The member has too little memory for the leader's snapshot, and does not fetch it." },
   'no-leader': { severities: ['critical'], alarm: 'cluster', isOutage: true, meaning:
     'A quorum of voters is reachable, but none has led for twenty election timeouts.' },
   'no-quorum': { severities: ['critical'], alarm: 'cluster', isOutage: true, meaning:
@@ -125,7 +129,7 @@ export const KINDS = {
   'points-evicted': { severities: ['warning'], meaning:
     'Within the last day a restore point was removed early to make room.' },
   quota: { severities: ['critical'], alarm: 'cluster', meaning:
-    'The state is at or near `max-state`. Writes that would grow it may be refused.' },
+    'The state is at or near the limit that `max-state` or the memory of a voter sets. Writes that would grow it may be refused.' },
   'refused-copy': { severities: ['critical'], alarm: 'member', meaning:
     'A majority of the voters has refused this data directory as a copy. The node makes no links, also after a restart.' },
   'removal-unconfirmed': { severities: ['warning'], alarm: 'member', meaning:

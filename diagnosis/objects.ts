@@ -12,12 +12,12 @@ import {
   listed,
   memberOf,
   namesOf,
-  raiseStateStep,
   type Step,
   shellWord,
   sizeText,
   step,
 } from './finding.ts'
+import { raiseStateStep } from './memory.ts'
 import { isMissed } from './often-away.ts'
 
 export const CHECK_FILES = 'raft-p2p files check'
@@ -211,8 +211,8 @@ function fullState(status: NodeStatus, { room }: ObjectsStatus): Finding[] {
     ]
   }
   if (room?.metadataBytes !== 0) return []
-  const problem = `The metadata of files has filled its share of max-state. ${effect}`
-  const steps = [raiseStateStep(status, 'Delete objects')]
+  const problem = `The metadata of files has filled its share of the room that the keys leave in the state. ${effect}`
+  const steps = [raiseStateStep(status, 'Delete keys or objects')]
   return [finding('objects-state-full', { problem, steps })]
 }
 

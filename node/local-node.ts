@@ -8,6 +8,7 @@ import { randomBytes } from 'node:crypto'
 import { EventEmitter } from 'node:events'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
+import type { MachineMemory } from '../base/machine-memory.ts'
 import { fromHex, toHex } from '../base/pure/hex.ts'
 import type { CallOptions, Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
@@ -32,6 +33,7 @@ import { LIMITS, type NodeOptions, overruledFlags, UsageError } from '../options
 import { refuseGuessable } from '../options/guessable.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import type { Log } from '../options/log.ts'
+import { limitsFor } from '../options/memory.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
 import { sharedFlags } from '../options/shared-flags.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
@@ -56,6 +58,7 @@ import { addIPv6 } from './local/ipv6.ts'
 import { listenOnPort } from './local/listen.ts'
 import { leaveEndpoint } from './local/local-endpoint.ts'
 import { runNodeOperation } from './local/node-admin.ts'
+import { checkStoredData, memoryGauge } from './local/node-memory.ts'
 import { NodeNetwork } from './local/node-network.ts'
 import { NodeRestored } from './local/node-restored.ts'
 import { runNoteOperation } from './local/note-admin.ts'
@@ -167,6 +170,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #derived: DerivedTopic
   readonly #directory: DataDirectory
   readonly #log: Log
+  readonly #memory: () => MachineMemory
   readonly #identity: Identity
   readonly #transport: ReturnType<typeof createTransport>
   readonly #streams: MemberStreams
@@ -226,6 +230,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const { record } = this.#identity
     checkInvite(directory.path, record, options.topic)
     if (record.removed) throw new StartError('removed', REMOVED)
+    this.#memory = memoryGauge(options.memoryBytes)
+    checkStoredData(directory.path, this.#memory(), log)
     const bootId = toHex(randomBytes(8))
     this.#transport = createTransport({
       keyPair: { publicKey: fromHex(record.publicKey), secretKey: fromHex(record.secretKey) },
@@ -264,7 +270,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       ...this.#tokens(),
       requireToken: options.requireToken,
       networkUsers: options.networkUsers.flatMap((rule) => parseNetworkUser(rule) ?? []),
-      limits: gatewayLimits(options),
+      limits: gatewayLimits(options, this.#memory().bytes),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
       openFiles: store?.objects.openFiles,
@@ -586,7 +592,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       identity: this.#identity,
       transport: this.#transport,
       ...guardedStorage(storage, this.#guard),
-      limits: { snapshotEntries: options.snapshotEntries },
+      memory: this.#memory,
+      limits: { ...limitsFor(this.#memory().bytes), snapshotEntries: options.snapshotEntries },
       streams: this.#streams,
       machine: machine ?? new KvMachine(),
       machineName,
@@ -659,6 +666,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         ...this.#features.report(),
         directory: this.directory,
         freeBytes: this.#freeBytes(),
+        memoryBytes: this.#memory().bytes,
         routerAddress: routerOf(this.#discovery?.view().nat ?? UNKNOWN_NAT),
         clients: this.#gateway.clientCount,
       }),

@@ -127,7 +127,7 @@ export function errorOfOutcome(outcome: Exclude<Outcome, 'done'>): ObjectError {
   if (outcome === 'catalog-full')
     return overQuota(
       'InsufficientStorage',
-      'the metadata of files has filled its share of max-state; delete objects, or raise the limit with `raft-p2p config set max-state=SIZE`',
+      'the metadata of files has filled its share of the room that the keys leave in the state (max-state, or the memory of a voter); delete keys or objects, or see how to raise the limit with `raft-p2p status`',
     )
   if (outcome === 'has-quota')
     return new ObjectError(

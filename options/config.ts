@@ -277,8 +277,14 @@ const OPTIONS = {
   maxStateBytes: {
     flag: 'max-state',
     ...size(64 * KIB, 1024 * GIB),
-    help: 'quota of the state; beyond it writes that would grow it fail',
+    help: 'quota of the state; beyond it writes that would grow it fail. Unless it is set, the memory of the voters may lower it',
     default: '1GiB',
+  },
+  memoryBytes: {
+    flag: 'memory',
+    ...size(128 * 1024 * KIB, 65_536 * GIB),
+    absent: null,
+    help: 'memory that this node may count on; without it, that of the machine or its cgroup',
   },
   historyBytes: {
     flag: 'history-size',
@@ -764,6 +770,9 @@ export const REPLICATED_SETTINGS = [
 export type SettingName = (typeof REPLICATED_SETTINGS)[number]
 type SeedSettings = Pick<NodeOptions, Exclude<SettingName, 'repairAfterMs'>>
 
+/** An operator's choice of just this value is marked by the setting `isMaxStateChosen`. */
+export const DEFAULT_MAX_STATE = GIB
+
 export function flagOf(name: SettingName): string {
   return OPTIONS[name].flag
 }
@@ -776,7 +785,8 @@ export function seedSettings(options: NodeOptions): SeedSettings {
   const settings = REPLICATED_SETTINGS.map((name) => [name, options[name]]).filter(
     ([, value]) => value !== null,
   )
-  return Object.fromEntries(settings)
+  const isMarked = options.explicit.has('max-state') && options.maxStateBytes === DEFAULT_MAX_STATE
+  return { ...Object.fromEntries(settings), ...(isMarked && { isMaxStateChosen: true }) }
 }
 
 /** One warning for each given flag that differs from the cluster's settings, which win. */

@@ -3,6 +3,7 @@
  * as the flags of `join` (config.ts).
  */
 import {
+  DEFAULT_MAX_STATE,
   flagOf,
   gatherOptions,
   REPLICATED_SETTINGS,
@@ -21,7 +22,7 @@ export const SETTING_FLAGS: readonly string[] = REPLICATED_SETTINGS.map(flagOf)
  * as text such as `10m`. Validates them together with `present`, the cluster's current settings.
  * Returns only the given ones, in milliseconds and bytes. Throws UsageError.
  */
-export function readSettings(given: unknown, present: Settings): Record<string, number | string> {
+export function readSettings(given: unknown, present: Settings): Settings {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     throw new UsageError('settings must be an object of names and values')
   }
@@ -35,6 +36,8 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
     wanted.set(name, value)
   }
   if (wanted.size === 0) throw new UsageError(`name a setting: ${SETTING_FLAGS.join(', ')}`)
+  const isAuto = wanted.get('maxStateBytes') === 'auto'
+  if (isAuto) wanted.set('maxStateBytes', DEFAULT_MAX_STATE)
   const flags: Record<string, unknown> = {}
   for (const name of REPLICATED_SETTINGS) flags[flagOf(name)] = wanted.get(name) ?? present[name]
   // `resolveOptions` refuses `maxVoters` < `expect`, but a running cluster may have that. Passing 1
@@ -45,9 +48,12 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
     isPhrase: true,
     isTty: false,
   })
-  return Object.fromEntries(
+  const settings = Object.fromEntries(
     [...wanted.keys()].map((name) => [name, options[name] as number | string]),
   )
+  return settings.maxStateBytes === DEFAULT_MAX_STATE
+    ? { ...settings, isMaxStateChosen: !isAuto }
+    : settings
 }
 
 /**

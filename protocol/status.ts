@@ -49,9 +49,14 @@ export interface NodeStatus {
   /** What this node is doing with a snapshot; null while the node is blank. */
   readonly snapshot: SnapshotStatus | null
   /**
-   * The size of keys, values and sessions in bytes, and the limit that `max-state` sets for them.
+   * The size of keys, values and sessions in bytes, and their limit. `limitedBy` is the id of the
+   * voter whose memory sets that limit, and is absent if `max-state` does.
    */
-  readonly state: { readonly bytes: number; readonly bytesMax: number } | null
+  readonly state: {
+    readonly bytes: number
+    readonly bytesMax: number
+    readonly limitedBy?: number
+  } | null
   /**
    * The number of keys in the store. Absent on a blank node, with a custom state machine, and on
    * older nodes.
@@ -454,6 +459,8 @@ export interface MemberReport extends Load {
   readonly majorityRttMs?: number | undefined
   /** The last term whose leader was chosen by a `leader transfer` while this member led. */
   readonly chosenTerm?: number | undefined
+  /** The memory of its machine or cgroup, or its `--memory`. Absent up to 0.4.0. */
+  readonly memoryBytes?: number | undefined
   /** True if it has `--https`. */
   readonly servesHttps?: boolean | undefined
   /** The functions of its host, a hundred at most. Absent without a host, and on older nodes. */
@@ -549,6 +556,8 @@ export interface MemberStatus {
   readonly isOftenAway?: boolean
   /** Whether this node believes it to be the leader. */
   readonly isLeader: boolean
+  /** Its memory, and the largest state that this has room for. Absent if it is unknown. */
+  readonly memory?: { readonly bytes: number; readonly stateBytesMax: number } | undefined
   /** The last log entry that the leader knows it to have; null without a leader's report. */
   readonly matchIndex: number | null
   /** How many entries it is behind the leader's log; null without a leader's report. */

@@ -75,8 +75,8 @@ export async function printLeader(status: NodeStatus, view: View): Promise<numbe
 }
 
 /**
- * Throws `not-founded` when the node is in no cluster yet, or still waits for admission to one: it
- * knows neither members nor leader.
+ * Throws `not-founded` when the node is in no cluster yet, waits for admission or loads the state:
+ * it knows neither members nor leader.
  */
 function refuseOutsider(status: NodeStatus): void {
   const { clusterId, founding } = status
@@ -84,13 +84,14 @@ function refuseOutsider(status: NodeStatus): void {
     const here = founding === null ? '' : `: ${founding.have} of ${founding.need} nodes are here`
     throw new CommandError('not-founded', `the cluster is not founded yet${here}`)
   }
-  if (!awaitsAdmission(status)) return
+  if (status.memberId !== null || status.members.length > 0) return
   const hint = 'It knows no members yet: ask another node with --data DIR or --connect URL'
   throw new CommandError('not-founded', waitingText(status), hint)
 }
 
 function waitingText(status: NodeStatus): string {
   const { name, nodeId, lostQuorum } = status
+  if (!awaitsAdmission(status)) return `${name} has not loaded the state yet`
   if (hasAlarm(status, 'not-invited'))
     return `${needsInvitationText(status)} On a member, run: raft-p2p invite`
   if (lostQuorum !== undefined) return `${name} waits for admission. ${lostQuorumText(lostQuorum)}`

@@ -29,7 +29,7 @@ export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Raft and etcd': ['heartbeat', 'election', 'snapshot-entries', 'etcd-version'],
   Limits: [
-    ...['max-state', 'history-size', 'max-key', 'max-value', 'max-steps', 'max-watches'],
+    ...['memory', 'max-state', 'history-size', 'max-key', 'max-value', 'max-steps', 'max-watches'],
     'max-clients',
   ],
   'Your own state machine': ['machine', 'machine-exec', 'machine-timeout'],

@@ -5,13 +5,17 @@ import { isLoopback } from '../../discovery/addresses.ts'
 import { type NodeOptions, seedSettings } from '../../options/config.ts'
 import { whyPhraseMayNotPunch } from '../../options/guessable.ts'
 import type { Log } from '../../options/log.ts'
+import { bufferShareOf } from '../../options/memory.ts'
 import { parseTopic } from '../../options/topic.ts'
 import { connectionSlots, descriptorLimit } from '../gateway/descriptors.ts'
-import type { GatewayLimits } from '../gateway/limits.ts'
+import { GATEWAY_LIMITS, type GatewayLimits } from '../gateway/limits.ts'
 import type { RuntimeParts } from '../runtime/parts.ts'
 
-export function gatewayLimits(options: NodeOptions): Partial<GatewayLimits> {
+export function gatewayLimits(options: NodeOptions, memoryBytes: number): Partial<GatewayLimits> {
+  const scaled = (bytes: number): number => Math.floor(bytes * bufferShareOf(memoryBytes))
   return {
+    unreadBytesMax: scaled(GATEWAY_LIMITS.unreadBytesMax),
+    longReadBytesMax: scaled(GATEWAY_LIMITS.longReadBytesMax),
     keyBytesMax: options.maxKeyBytes,
     valueBytesMax: options.maxValueBytes,
     stepsMax: options.maxSteps,

@@ -11,6 +11,7 @@ export type StartErrorCode =
   | 'storage-lost'
   | 'removed'
   | 'preview-data'
+  | 'memory'
   | 'io'
 
 /** A node that could not start. The message says why, and usually what to try next. */

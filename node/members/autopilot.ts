@@ -71,6 +71,8 @@ export interface AutopilotInput {
   readonly askingAway?: readonly MemberId[]
   /** Returns a member's zone, or '' if it has none. */
   readonly zoneOf?: ((member: MemberId) => string) | undefined
+  /** Says whether a member has the memory for the present state. By default each has. */
+  readonly memoryOf?: ((member: Member) => 'enough' | 'short' | 'unknown') | undefined
 }
 
 export interface Decision {
@@ -192,6 +194,7 @@ class Situation {
     const staying = this.voters.filter((voter) => voter !== leaving)
     return this.learners.filter((learner) => {
       if (learner.isOftenAway || this.asksAway(learner)) return false
+      if ((this.input.memoryOf?.(learner) ?? 'enough') !== 'enough') return false
       // One node must not have two votes, one for its lost disk and one for its new disk.
       if (staying.some((voter) => voter.nodeKey === learner.nodeKey)) return false
       const sight = this.#sights.get(learner.memberId)
@@ -277,6 +280,7 @@ const RULES: readonly Rule[] = [
   makeOdd,
   shrink,
   swapOverdue,
+  swapSmall,
   admit,
   growByTwo,
   removeLost,
@@ -366,6 +370,21 @@ function swapOverdue(situation: Situation): Decision | null {
     }
   }
   return null
+}
+
+/**
+ * Passes on the vote of a member that is too small for the state. Without a stand-by it keeps its
+ * vote, because fewer voters would tolerate no more failures.
+ */
+function swapSmall(situation: Situation): Decision | null {
+  const voter = situation.voters.find((one) => situation.input.memoryOf?.(one) === 'short')
+  const [heir] = situation.standBys(null)
+  if (voter === undefined || heir === undefined) return null
+  const { memberId } = voter
+  return {
+    changes: [{ type: 'replace', memberId, with: heir.memberId, keep: true }],
+    reason: `member ${memberId} has too little memory: member ${heir.memberId} votes in its place`,
+  }
 }
 
 /**

@@ -50,6 +50,8 @@ export interface MemberChangesParts<Requester> {
   readonly answer: (requester: Requester, answer: ChangeAnswer) => void
   /** The members whose state may have diverged. */
   readonly unfit: () => ReadonlySet<PeerId>
+  /** Whether the member has too little memory for the state. */
+  readonly isTooSmall?: (member: Member) => boolean
   /** This node's estimate of the log time, in ms. */
   readonly logTimeMs: () => number
   /** Called when this node is not the leader, so that the request can be retried. */
@@ -161,6 +163,14 @@ export class MemberChanges<Requester> {
     if (before === undefined) return this.#parts.retryLater(requester)
     const changes = [meant].flat()
     if (this.#waitsForSecret(changes)) return this.#refuse(requester, 'overloaded', JUST_CHANGED)
+    const small = configuration.members.find(
+      (member) =>
+        changes.some((change) => givesVote(change, member)) && this.#parts.isTooSmall?.(member),
+    )
+    if (small !== undefined) {
+      const message = `a voter needs the memory for the state, but ${small.name} has too little: see \`raft-p2p status\``
+      return this.#refuse(requester, 'unsafe', message)
+    }
     if (request.revoke !== undefined) {
       const { access } = before
       if (access === undefined || featureLevelOf(before) < REVOKING_LEVEL) {
@@ -442,9 +452,14 @@ export class MemberChanges<Requester> {
       tracker.progress.get(peerIdOf(member))?.matchIndex ?? 0
     return members
       .filter((one) => learners.includes(one.memberId) && !one.isOftenAway && !this.asksAway(one))
-      .filter((member) => tracker.isHeard(peerIdOf(member)))
+      .filter((member) => tracker.isHeard(peerIdOf(member)) && !this.#parts.isTooSmall?.(member))
       .sort((a, b) => reached(b) - reached(a))
   }
+}
+
+function givesVote(change: ConfChange, { memberId }: Member): boolean {
+  if (change.type === 'replace') return change.with === memberId
+  return change.type === 'promote' && change.memberId === memberId
 }
 
 /**

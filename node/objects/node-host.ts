@@ -85,6 +85,8 @@ export class NodeHost implements Host {
     const settings = runtime.settings ?? {}
     const awayMs = Number(settings.replaceAfterMs ?? options.replaceAfterMs)
     const { zone, capacity } = options
+    const size = runtime.replica?.quota.size
+    const stateBytesMax = size?.limitedBy === undefined ? maxStateOf(settings) : size.bytesMax
     return {
       featureLevel: featureLevelOf(runtime.replica?.committed ?? null),
       awayMs,
@@ -93,8 +95,8 @@ export class NodeHost implements Host {
         Number(settings.repairAfterMs ?? options.repairAfterMs) ||
         (awayMs === DEFAULT_AWAY_MS ? GONE_MS : awayMs),
       initial: { ...(zone !== null && { zone }), ...(capacity !== null && { capacity }) },
-      shareBytes: Math.floor(maxStateOf(settings) / INLINE_SHARE),
-      stateBytesMax: maxStateOf(settings),
+      shareBytes: Math.floor(stateBytesMax / INLINE_SHARE),
+      stateBytesMax,
       repairBytesPerSecond: options.repairBytesPerSecond,
       scrubIntervalMs: options.scrubIntervalMs,
       restorePoints: typeof settings.restorePoints === 'string' ? settings.restorePoints : null,

@@ -28,7 +28,8 @@ type ForwardRefusal = Exclude<ForwardReply['outcome'], 'done' | 'not-leader'>
 const REFUSALS: Readonly<Record<ForwardRefusal, string>> = {
   'bad-request': 'the leader cannot decode the forwarded request',
   'too-large': 'the leader cannot take a write of this size',
-  quota: 'the state has reached its limit (max-state): delete keys, or raise it',
+  quota:
+    'the state has reached its limit (max-state, or the memory of a voter): delete keys, or see `raft-p2p status`',
   overloaded: 'the leader is overloaded',
   'disk-full': 'the disk of the leader is full',
   closing: 'the leader is stopping',

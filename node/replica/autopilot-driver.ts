@@ -12,6 +12,7 @@ import {
   type Advice,
   type Applicant,
   type AutopilotAlarm,
+  type AutopilotInput,
   type AutopilotSettings,
   decide,
   type MemberSight,
@@ -57,6 +58,7 @@ export interface AutopilotParts {
     'applicants' | 'isLinked' | 'asksAway' | 'unfit' | 'decide'
   >
   readonly zoneOf?: (member: MemberId) => string
+  readonly memoryOf?: AutopilotInput['memoryOf']
   readonly decided: (reason: string) => void
 }
 
@@ -184,6 +186,7 @@ export class Autopilot {
             : this.#parts.changes.asksAway(one),
         )
         .map(({ memberId }) => memberId),
+      memoryOf: this.#parts.memoryOf,
       zoneOf: this.#parts.zoneOf,
     })
   }

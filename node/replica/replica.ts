@@ -33,7 +33,7 @@ import {
 } from '../state/command-batch.ts'
 import { LogClock, OUTAGE_LEVEL } from '../state/log-clock.ts'
 import type { LongRead } from '../state/machine.ts'
-import type { StateQuota } from '../state/state-quota.ts'
+import type { MemoryLimit, StateQuota } from '../state/state-quota.ts'
 import { Answers, answerOf, failed, type Requester } from './answers.ts'
 import { Applier } from './applier.ts'
 import { Autopilot, type AutopilotDefaults } from './autopilot-driver.ts'
@@ -83,6 +83,14 @@ export interface ReplicaOptions extends AppliedStateOptions {
   readonly leaderViewTicks: number
   /** Null disables the autopilot: the members then change only when an operator asks for it. */
   readonly autopilot: AutopilotDefaults | null
+  /** What the members' memory allows (runtime/memory-budget.ts). Without it, memory is ample. */
+  readonly memory?:
+    | {
+        limit(stateBytes: number): MemoryLimit | null
+        isTooSmall(member: Member, stateBytes: number): boolean
+        isAwaited(member: Member, stateBytes: number): boolean
+      }
+    | undefined
 }
 
 const NOTHING = new Uint8Array(0)
@@ -152,7 +160,12 @@ export class Replica {
       applied: () => this.#applied,
       retryLater: (requester) => this.#redirect(requester),
       clock: this.#clock,
+      // Without `growth` a full state would refuse deletes too.
+      memoryLimit: (stateBytes) =>
+        (options.machine.growth && options.memory?.limit(stateBytes)) ?? null,
     })
+    const isTooSmall = (member: Member): boolean =>
+      options.memory?.isTooSmall(member, this.#applied.size.bytes) === true
     const { electionTicks, random } = options.raft
     this.#forwards = new Forwards({ patienceTicks: electionTicks, life: random.next() })
     this.#reads = new LinearizableReads({
@@ -168,6 +181,7 @@ export class Replica {
       raft: this.#raft,
       committed: () => this.committedAt,
       answer: (requester, answer) => this.#answers.change(requester, answer),
+      isTooSmall,
       unfit: () => this.#comparison.odd,
       logTimeMs: () => this.#clock.estimateMs,
       retryLater: (requester) => this.#redirect(requester),
@@ -183,6 +197,10 @@ export class Replica {
       options: { defaults: options.autopilot, tickMs: options.tickMs, electionTicks, everyTicks },
       committed: () => this.committedAt,
       changes: this.#memberChanges,
+      memoryOf: (member) => {
+        if (isTooSmall(member)) return 'short'
+        return options.memory?.isAwaited(member, this.#applied.size.bytes) ? 'unknown' : 'enough'
+      },
       zoneOf: (member) => this.keyHistory?.catalog?.member(member).zone ?? '',
       decided: (reason) => this.#out.event('autopilot.decided', 'info', { reason }),
     })
@@ -258,7 +276,8 @@ export class Replica {
   }
 
   get usedShares(): AppliedState['usedShares'] {
-    return this.#applied.usedShares
+    const { bytes, bytesMax } = this.quota.size
+    return { ...this.#applied.usedShares, state: bytes / bytesMax }
   }
 
   /**

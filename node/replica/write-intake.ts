@@ -17,7 +17,7 @@ import {
   encodeCommandBatch,
 } from '../state/command-batch.ts'
 import { type LogClock, STAMP_AGE_MS_MAX } from '../state/log-clock.ts'
-import { StateQuota } from '../state/state-quota.ts'
+import { StateQuota, type StateQuotaParts } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'
 import { Proposals } from './proposals.ts'
 
@@ -49,7 +49,7 @@ const SMALL_WORK_MAX = 16
  */
 const BATCH_WORK_MAX = 2000
 
-interface WriteIntakeParts {
+interface WriteIntakeParts extends Pick<StateQuotaParts, 'memoryLimit'> {
   readonly raft: Pick<Raft, 'propose' | 'proposalRefusal' | 'log' | 'term'>
   readonly committed: () => ConfigurationRecord | null
   readonly applied: () => Pick<

@@ -3,6 +3,7 @@
  * tests.
  */
 
+import type { MachineMemory } from '../../base/machine-memory.ts'
 import type { LIMITS } from '../../options/config.ts'
 import type { Features } from '../features.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
@@ -87,6 +88,8 @@ export interface RuntimeParts {
    */
   readonly meter?: Meter
   readonly report?: (readings: Readings) => string
+  /** Returns this node's memory, which `gauges` must report too. When absent, memory is ample. */
+  readonly memory?: () => MachineMemory
   /** Returns the free space on the data directory's disk. Null or absent means unknown. */
   readonly freeBytes?: () => number | null
   /**

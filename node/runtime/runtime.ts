@@ -10,6 +10,7 @@
 
 import { StorageError } from '../../directory/storage-error.ts'
 import { LIMITS, tickMsFor } from '../../options/config.ts'
+import { bufferShareOf, mayHold } from '../../options/memory.ts'
 import type { NoteChange } from '../../protocol/notes.ts'
 import {
   type ClaimRequest,
@@ -20,6 +21,7 @@ import {
   type WatchCursor,
 } from '../../protocol/protocol.ts'
 import { AUTOPILOT_ALARMS } from '../members/autopilot.ts'
+import { encodeChangeRequest } from '../members/change-request.ts'
 import {
   beyondThisBuild,
   FEATURE_LEVEL,
@@ -65,10 +67,12 @@ import { LeaderNews } from './leader-news.ts'
 import { LeaderPlacement } from './leader-placement.ts'
 import { LogLoader } from './log-loader.ts'
 import { MemberAdmin } from './member-admin.ts'
+import { MemoryBudget } from './memory-budget.ts'
 import { Alarms } from './monitors/alarms.ts'
 import { LeaderContact } from './monitors/leader-contact.ts'
 import { describeLostQuorum, LostQuorumNews } from './monitors/lost-quorum.ts'
 import { MemberReports } from './monitors/member-reports.ts'
+import { shortageText } from './monitors/memory-shortage.ts'
 import { OwnCopy } from './monitors/own-copy.ts'
 import { QuorumMonitor } from './monitors/quorum-monitor.ts'
 import { ReachMonitor } from './monitors/reach-monitor.ts'
@@ -104,6 +108,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #quorumNews: LostQuorumNews
   readonly #copy: OwnCopy
   readonly #reports: MemberReports | null
+  readonly #budget: MemoryBudget | undefined
   readonly #placement = new LeaderPlacement()
   readonly #reach: ReachMonitor | null
   readonly #startedMs: number
@@ -161,6 +166,12 @@ export class Runtime implements Service, TransportEvents {
       send: (to, frames) => this.#sender.send(to, frames),
     })
     this.#reports = this.#makeReports()
+    this.#budget =
+      parts.memory &&
+      new MemoryBudget({
+        record: () => this.#replica?.committed ?? null,
+        reports: () => this.#reports?.list ?? [],
+      })
     const { surroundings, nowMs } = parts
     const monitored = { name, nowMs, peers: this.#peers, alarms: this.#alarms }
     this.#reach =
@@ -287,6 +298,7 @@ export class Runtime implements Service, TransportEvents {
     this.#quorum.tick(this.#replica, cause === null ? this.#reach : { cause })
     this.#quorumNews.tick(this.#replica, this.#quorum.lost)
     if (this.#replica !== null && this.#reports?.tick(this.#replica)) {
+      this.#reviewMemory(this.#replica)
       const reason = this.#placement.consider(
         this.#replica,
         this.#reports.list,
@@ -294,7 +306,9 @@ export class Runtime implements Service, TransportEvents {
       )
       if (reason !== null) this.#parts.log('info', 'autopilot.decided', { reason })
     }
-    this.#replica?.keyHistory?.tick?.(elapsedMs)
+    const memory = this.#parts.memory?.()
+    this.#replica?.keyHistory?.tick?.(elapsedMs, memory && bufferShareOf(memory.bytes))
+    this.#stopIfOutgrown()
     this.#watches.tick(elapsedMs)
     this.#claimWaiters.tick(elapsedMs)
     this.#contact?.tick(this.#watches.count + this.#claimWaiters.count > 0)
@@ -305,6 +319,29 @@ export class Runtime implements Service, TransportEvents {
       this.#claimWaiters.wakeAll()
     }
     this.#wake()
+  }
+
+  /** A change of the note that fails is made again after the next report. */
+  #reviewMemory(replica: Replica): void {
+    this.#budget?.refresh()
+    const change = replica.raft.role === 'leader' && this.#budget?.noteChange()
+    if (!change) return
+    const body = encodeChangeRequest({ verb: 'access', access: { type: 'note', ...change } })
+    this.request({ type: 'change', body, timeoutMs: this.#limits.leaderViewMs }, () => {})
+  }
+
+  /**
+   * The limit does not protect a learner. It stops with a reason, which the kernel would not give.
+   */
+  #stopIfOutgrown(): void {
+    const memory = this.#parts.memory?.()
+    if (memory === undefined || this.#replica?.raft.tracker.selfIsVoter !== false) return
+    const bytes = this.#snapshots?.heldBytes ?? 0
+    if (!mayHold(memory, bytes))
+      this.#parts.fatal(
+        'memory',
+        `${shortageText('the state', bytes, memory)} Give it more memory.`,
+      )
   }
 
   /**
@@ -381,7 +418,8 @@ export class Runtime implements Service, TransportEvents {
     } else if (frame.type === 'report') {
       this.#copy.heardFrom(link.hello.nodeKey)
       this.#quorumNews.hear(this.#replica, frame.body)
-      return this.#reports?.hear(this.#replica?.memberOf(peer) ?? null, frame.body)
+      this.#reports?.hear(this.#replica?.memberOf(peer) ?? null, frame.body)
+      return this.#budget?.refresh()
     } else if (this.#replica !== null && this.#receive(this.#replica, peer, frame)) return
     this.#wake()
   }
@@ -843,6 +881,7 @@ export class Runtime implements Service, TransportEvents {
       limits: this.#limits,
       tickMs: this.tickMs,
       freeBytes: () => this.#parts.freeBytes?.() ?? null,
+      memory: this.#parts.memory,
       restorer: (use) => AppliedState.restorer(appliedOptions(machine, this.#limits), use),
       alarms: this.#alarms,
       send: (to, frames) => this.#sender.send(to, frames),
@@ -857,7 +896,7 @@ export class Runtime implements Service, TransportEvents {
       const settings = { self: this.#self, machine, electionMs, heartbeatMs, seed, autopilot }
       const options = replicaOptions(settings, this.#limits, start, restored)
       this.#electionMs = options.raft.electionTicks * options.raft.tickMs
-      this.#replica = new Replica({ ...options, nowMs: this.#parts.nowMs })
+      this.#replica = new Replica({ ...options, nowMs: this.#parts.nowMs, memory: this.#budget })
       const parts = { replica: this.#replica, service: this, peers: this.#peers }
       this.#contact = new LeaderContact(parts, options.raft)
       storage.releaseRecovered()
@@ -912,6 +951,7 @@ export class Runtime implements Service, TransportEvents {
       uptimeMs: Math.round(this.#parts.nowMs() - this.#startedMs),
       ownUrl: this.#parts.urls()[0] ?? null,
       peers: this.#peers,
+      budget: this.#budget,
       replica: this.#replica,
       snapshot: this.#snapshots?.progress ?? null,
       electionMs: this.#electionMs,

@@ -9,6 +9,7 @@ import type { LeaderView } from '../replica/leader-view.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from '../service.ts'
 import type { Link } from '../transport/transport.ts'
+import type { MemoryBudget } from './memory-budget.ts'
 import type { PeerBook } from './peer-book.ts'
 
 /** The defaults for a node whose consensus core has not started. */
@@ -41,11 +42,12 @@ type OfReplica = Pick<NodeStatus, keyof typeof BLANK | 'keys' | 'logTimeMs'>
 export interface StatusParts extends Omit<NodeStatus, keyof OfReplica> {
   readonly ownUrl: string | null
   readonly peers: PeerBook
+  readonly budget?: MemoryBudget | undefined
   readonly replica: Replica | null
 }
 
 export function buildStatus(parts: StatusParts): NodeStatus {
-  const { ownUrl: _, peers: __, replica, ...shown } = parts
+  const { ownUrl: _, peers: __, budget: ___, replica, ...shown } = parts
   // Object.assign is used because `{ ...a, ...b }` gives every status object a V8 hidden class of
   // its own.
   if (replica !== null) return Object.assign(shown, replicaStatus(parts, replica))
@@ -122,7 +124,10 @@ export function whyNotReady(
     const cause = unlinked === undefined ? replica.cause : unlinkedText(unlinked)
     return `waits for founders: ${have} of ${need} are here${cause === null ? '' : `. ${cause}`}`
   }
-  if (replica.committed === null) return 'waits for admission'
+  if (replica.committed === null) {
+    const isAdmitted = replica.raft.leader !== null || replica.raft.log.lastIndex > 0
+    return isAdmitted ? 'has not caught up yet' : 'waits for admission'
+  }
   if (replica.raft.leader === null) return 'knows no leader'
   const { quarantined, alarm } = replica.comparison
   if (quarantined) return alarm ?? 'in quarantine'
@@ -168,6 +173,7 @@ function memberStatus(
   const link = isSelf ? null : parts.peers.linkTo(peer)
   const seen = view?.members.find((other) => other.memberId === member.memberId)
   const learners = replica.committed?.configuration.learners ?? []
+  const memory = parts.budget?.memoryOf(member)
   return {
     memberId: member.memberId,
     nodeId: member.nodeKey,
@@ -176,6 +182,7 @@ function memberStatus(
     role: learners.includes(member.memberId) ? 'learner' : 'voter',
     ...(member.isOftenAway !== undefined && { isOftenAway: member.isOftenAway }),
     isLeader: peer === replica.raft.leader,
+    ...(memory && { memory }),
     matchIndex: seen?.matchIndex ?? null,
     lag: view === null || seen === undefined ? null : Math.max(0, view.lastIndex - seen.matchIndex),
     link: isSelf ? 'self' : link === null ? 'down' : 'direct',

@@ -5,16 +5,19 @@
  * is durable and was read back (rule 54).
  */
 
+import type { MachineMemory } from '../../base/machine-memory.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import type { LIMITS } from '../../options/limits.ts'
+import { mayHold } from '../../options/memory.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { Save } from '../raft/ready.ts'
 import type { SnapshotAt, SnapshotOffer } from '../raft/snapshots.ts'
 import type { Index, PeerId } from '../raft/types.ts'
 import type { Captured, Replica } from '../replica/replica.ts'
+import { shortageText } from '../runtime/monitors/memory-shortage.ts'
 import type { Backup, SnapshotStatus } from '../service.ts'
 import type { AppliedState, RestorerUse, StateRestorer } from '../state/applied-state.ts'
 import type {
@@ -39,6 +42,7 @@ export interface SnapshotDriverParts {
   readonly tickMs: number
   /** Returns the free bytes on the disk, or null when they are unknown. */
   readonly freeBytes: () => number | null
+  readonly memory?: (() => MachineMemory) | undefined
   readonly restorer: (use: RestorerUse) => StateRestorer
   readonly alarms: {
     raise(kind: AlarmKind, detail: string): void
@@ -82,6 +86,12 @@ const ENTRIES_MAX_TIMES = 4
  */
 const RETRY_DOUBLINGS_MAX = 7
 
+/**
+ * A snapshot is due when deletes have freed this much of the state. Until then a start, and a new
+ * member, would need the memory for the deleted data.
+ */
+const SHRINKAGE = { bytesMin: 32 * 1024 * 1024, share: 1 / 3 }
+
 export class SnapshotDriver {
   readonly #parts: SnapshotDriverParts
   readonly #taking: SnapshotTaking
@@ -97,6 +107,10 @@ export class SnapshotDriver {
   #bytesBefore = 0
   /** The size of the applied log when the snapshot that is being written was captured. */
   #bytesAtCapture = 0
+  /** The largest size of the state since the last snapshot began. */
+  #peakBytes = 0
+  /** The index of the snapshot that was last refused for lack of memory, or 0. */
+  #refusedIndex: Index = 0
   /** How many ticks to wait before the next snapshot. */
   #restTicks = 0
   /** How many snapshots in a row could not be written and read back. */
@@ -167,7 +181,14 @@ export class SnapshotDriver {
 
   get progress(): SnapshotStatus {
     const idle = { state: 'idle', index: null, bytes: 0, sizeBytes: null } as const
+    if (this.#replica === null) return { ...idle, state: 'loading' }
     return this.#fetching.progress ?? this.#taking.progress ?? this.#sending.progress ?? idle
+  }
+
+  /** A low estimate of the state's memory. The quota counts more for small keys than they take. */
+  get heldBytes(): number {
+    const storedBytes = (this.#newest?.sizeBytes ?? 0) + this.#appliedLogBytes
+    return Math.min(this.#replica?.quota.size.bytes ?? 0, storedBytes)
   }
 
   /**
@@ -209,6 +230,7 @@ export class SnapshotDriver {
    */
   attach(replica: Replica): void {
     this.#replica = replica
+    this.#peakBytes = replica.quota.size.bytes
     const { log } = replica.raft
     for (let index = log.firstIndex; index <= log.snapshotIndex; index++) {
       this.#bytesBefore += log.bytesAt(index)
@@ -243,7 +265,10 @@ export class SnapshotDriver {
     if (replica === null || this.#isClosed) return
     const { log } = replica.raft
     this.#fetching.committed(log.commitIndex)
-    for (const offer of offers) this.#fetching.onOffer(offer)
+    for (const offer of offers) if (this.#hasMemoryFor(offer)) this.#fetching.onOffer(offer)
+    // Another leader may still have the entries that the refused snapshot would have replaced.
+    if (log.commitIndex >= this.#refusedIndex) this.#endRefusal()
+    this.#peakBytes = Math.max(this.#peakBytes, replica.quota.size.bytes)
     this.#taking.step()
     if (this.#isDue(replica)) this.#take(replica)
   }
@@ -328,6 +353,8 @@ export class SnapshotDriver {
     if (this.#fetching.progress !== null || log.unsavedBase !== null) return false
     if (this.#needsAnother || this.#backups.isRequested) return true
     if (this.#unreadableIndex > log.snapshotIndex) return true
+    const freedBytes = this.#peakBytes - quota.size.bytes
+    if (freedBytes >= Math.max(SHRINKAGE.bytesMin, SHRINKAGE.share * this.#peakBytes)) return true
     const logBytes = log.payloadBytes - this.#bytesBefore
     return this.#hasEnoughEntries(count, logBytes) || this.#hasEnoughBytes(logBytes, quota)
   }
@@ -378,6 +405,7 @@ export class SnapshotDriver {
       return
     }
     this.#needsAnother = false
+    this.#peakBytes = replica.quota.size.bytes
     this.#bytesAtCapture = this.#appliedLogBytes
     this.#taking.start(captured)
   }
@@ -391,6 +419,8 @@ export class SnapshotDriver {
     // A newer snapshot from the leader was installed while this one was being written.
     if (info.index < replica.raft.log.snapshotIndex) return this.#removeUnneeded()
     const { sizeBytes, checksum } = info
+    // An estimated size falls when a snapshot measures it, which must not make another one due.
+    this.#peakBytes = Math.min(this.#peakBytes, sizeBytes)
     replica.raft.snapshotSaved({ id, configuration, sizeBytes, checksum })
     this.#sending.setNewest(info)
     this.#newest = info
@@ -428,6 +458,27 @@ export class SnapshotDriver {
 
   // --- installing --------------------------------------------------------------------------------
 
+  /** Raises an alarm if not. The old state stays in memory until the new one is verified. */
+  #hasMemoryFor({ id, sizeBytes }: SnapshotOffer): boolean {
+    const memory = this.#parts.memory?.()
+    if (memory === undefined || mayHold(memory, this.heldBytes + sizeBytes)) {
+      this.#endRefusal()
+      return true
+    }
+    this.#refusedIndex = id.index
+    const shortage = shortageText("the leader's snapshot", sizeBytes, memory)
+    this.#parts.alarms.raise(
+      'memory-short',
+      `${shortage} It catches up once it has more memory, or enough keys or files are deleted.`,
+    )
+    return false
+  }
+
+  #endRefusal(): void {
+    if (this.#refusedIndex > 0) this.#parts.alarms.clear('memory-short')
+    this.#refusedIndex = 0
+  }
+
   #loaded({ snapshot, applied }: Loaded, info: SnapshotInfo): void {
     const replica = this.#replica
     if (replica === null) return
@@ -436,6 +487,7 @@ export class SnapshotDriver {
     // Any snapshot that this node is writing holds the state that was just replaced.
     this.#taking.abort()
     this.#installing = info
+    this.#peakBytes = 0
     this.#newest = info
     this.#sending.setNewest(info)
     // The received snapshot is recent enough for every waiting backup request. Serve them now,

@@ -38,7 +38,7 @@ export interface ChangeHistory {
    * @internal Reports the passing of local time, by which the changes that only this node keeps
    * expire.
    */
-  tick?(elapsedMs: number): void
+  tick?(elapsedMs: number, memoryShare?: number): void
   /** @internal The named users, or null below the feature level that has them. */
   readonly users?: UserDirectory | null
   /** @internal The catalog of objects, or null below the feature level that has them. */

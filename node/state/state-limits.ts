@@ -44,3 +44,13 @@ export function maxStateOf(settings: Readonly<Record<string, unknown>> | undefin
   const isLimit = Number.isSafeInteger(maxStateBytes) && (maxStateBytes as number) > 0
   return isLimit ? (maxStateBytes as number) : MAX_STATE_BYTES
 }
+
+/**
+ * Whether an operator has chosen `max-state`. Every release stores the default at founding, so that
+ * value counts as chosen only with a mark.
+ */
+export function hasChosenMaxState(
+  settings: Readonly<Record<string, unknown>> | undefined,
+): boolean {
+  return maxStateOf(settings) !== MAX_STATE_BYTES || settings?.isMaxStateChosen === true
+}

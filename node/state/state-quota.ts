@@ -1,7 +1,7 @@
 /**
- * Keeps the replicated state within `max-state`: the leader asks here before a write enters the
- * log. In-flight writes count too, so that a thousand in one event-loop turn cannot exceed the
- * limit (rule 55). Pure.
+ * Keeps the replicated state within `max-state` and the voters' memory: the leader asks here before
+ * a write enters the log. In-flight writes count too, so that a thousand in one event-loop turn
+ * cannot exceed the limit (rule 55). Pure.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -15,6 +15,7 @@ import {
 } from '../../protocol/protocol.ts'
 import { headBytesOf } from '../../protocol/users.ts'
 import type { Raft } from '../raft/raft.ts'
+import type { Member } from '../raft/types.ts'
 import type { AppliedState } from './applied-state.ts'
 
 /** A command that is admitted now lands within this many entries of the current end of the log. */
@@ -25,7 +26,14 @@ const LARGEST_GROWTH_BYTES = KEY_BYTES_MAX + VALUE_BYTES_MAX + 64
 const SMALL_STATE_SHARE = 8
 const MIB = 1024 * 1024
 
-interface StateQuotaParts {
+/** The largest state that a voter's memory has room for. */
+export interface MemoryLimit {
+  readonly member: Member
+  readonly bytesMax: number
+}
+
+export interface StateQuotaParts {
+  readonly memoryLimit?: (stateBytes: number) => MemoryLimit | null
   readonly raft: Pick<Raft, 'log' | 'term'>
   readonly applied: () => Pick<AppliedState, 'size' | 'growthOf'>
 }
@@ -44,8 +52,11 @@ export class StateQuota {
   }
 
   /** The size of the state, and its limit. */
-  get size(): AppliedState['size'] {
-    return this.#parts.applied().size
+  get size(): AppliedState['size'] & { readonly limitedBy?: number } {
+    const { size } = this.#parts.applied()
+    const limit = this.#parts.memoryLimit?.(size.bytes)
+    if (!limit || limit.bytesMax >= size.bytesMax) return size
+    return { bytes: size.bytes, bytesMax: limit.bytesMax, limitedBy: limit.member.memberId }
   }
 
   /**
@@ -101,11 +112,15 @@ export class StateQuota {
 
   /** Returns the message that clients and operators see when the state is full. */
   explain(): string {
-    const { bytesMax } = this.size
+    const { bytes, bytesMax, limitedBy } = this.size
+    const cause =
+      limitedBy === undefined
+        ? 'max-state'
+        : `the memory of ${this.#parts.memoryLimit?.(bytes)?.member.name}`
     const room = bytesMax >= MIB ? `${Math.floor(bytesMax / MIB)} MiB` : `${bytesMax} bytes`
     return (
-      `the state has filled the ${room} that max-state leaves for data; a write that would grow it is refused. ` +
-      'Delete keys, or raise the limit: raft-p2p config set max-state=SIZE'
+      `the state has filled the ${room} that ${cause} leaves for data; a write that would grow it is refused. ` +
+      'Delete keys, or see how to raise the limit: raft-p2p status'
     )
   }
 }

@@ -28,6 +28,8 @@ export const DATA_DIRECTORY = '/data'
 const SEGMENT_BYTES = 16 * 1024
 /** The wall-clock time at which virtual time begins. It is for display only. */
 const EPOCH_MS = Date.UTC(2026, 0, 1)
+/** With swap even a tiny machine runs, so that a few writes reach the limit of its memory. */
+const SWAP_BYTES = 2 ** 30
 /** How long a removed node takes to stop. */
 const STOP_US = 100_000
 const HAND_OVER_US_MAX = 1_500_000
@@ -137,6 +139,8 @@ export class SimMachine {
   starts = 0
   /** The offset that is added to this machine's wall clock, to simulate clock skew. */
   wallShiftMs = 0
+  /** The memory for the next start, or null if it is ample. It needs `gauges`. */
+  memoryBytes: number | null = null
 
   constructor(world: World, dice: Dice, options: MachineOptions) {
     this.world = world
@@ -435,6 +439,7 @@ export class SimProcess implements EndpointOwner {
   #makeRuntime(transport: Transport, identity: Identity): Runtime {
     const { options, dice, disk, world } = this.machine
     const { hooks } = world
+    const [{ gauges }, { memoryBytes }] = [options, this.machine]
     const storage = storageIn(disk, DATA_DIRECTORY, {
       storageId: identity.record.storageId,
       segmentBytes: options.segmentBytes ?? SEGMENT_BYTES,
@@ -464,7 +469,12 @@ export class SimProcess implements EndpointOwner {
       electionMs: options.electionMs,
       autopilot: options.autopilot ?? null,
       ...(options.limits === undefined ? {} : { limits: options.limits }),
-      ...(options.gauges && { gauges: options.gauges }),
+      ...(gauges && { gauges }),
+      ...(gauges &&
+        memoryBytes !== null && {
+          gauges: { ...gauges, sample: () => ({ ...gauges.sample(), memoryBytes }) },
+          memory: () => ({ bytes: memoryBytes, swapBytes: SWAP_BYTES }),
+        }),
       seed: dice.next(),
       defer: (run) => {
         this.later(options.turnUs, () => {

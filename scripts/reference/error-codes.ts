@@ -52,8 +52,10 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   service: 'systemd has refused a step, or the service does not start.',
   webhook: 'The webhook did not take the test message.',
   'port-in-use': 'The port of `--listen`, or of `dev --port`, is taken.',
+  memory: 'The machine has too little memory for the stored data.',
   'preview-data': 'The data directory was written by the preview version, and must be imported.',
-  quota: 'The write would grow the state beyond `max-state`.',
+  quota:
+    'The write would grow the state beyond `max-state`, or beyond what the memory of a voter allows.',
   removed: 'The cluster has removed this node. `raft-p2p rejoin` lets it enter as a new member.',
   'rolled-back-or-cloned':
     'While the cluster formed, a peer showed a record of this node that contradicts its disk: the data directory was copied or rolled back.',

@@ -80,6 +80,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'machine.skipped':
     'The `--machine-exec` program answered a command with an error and `undo`: its changes are dropped.',
   'member.regressed': 'A `member` denies entries that it had acknowledged. Raises `restored-copy`.',
+  'memory.short':
+    'The snapshot and the log that this node is about to load may not fit into its memory.',
   'node.failed':
     'The node cannot start or go on. `code` is an [error code](errors.md#start-errors).',
   'node.returning':

@@ -14,7 +14,7 @@ import type { Finished } from './run-file.ts'
  */
 export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(network namespaces|namespaces of process ids): not permitted here$/,
-  /^(tmpfs mount|loop devices): not permitted here$/,
+  /^(tmpfs mount|loop devices|memory cgroups): not permitted here$/,
   /^nftables with NAT is not available here$/,
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,

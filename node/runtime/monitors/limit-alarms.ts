@@ -12,7 +12,7 @@ const CLEARED_BELOW = 0.75
 
 const DETAILS = {
   'limit-state':
-    'The state is close to max-state. At the limit, writes that grow it are refused. Delete keys, or raise the limit: raft-p2p config set max-state=SIZE',
+    'The state is close to the limit that max-state or the memory of a voter sets. At the limit, writes that grow it are refused. Delete keys, or see how to raise the limit: raft-p2p status',
   'limit-leases':
     'The cluster is close to its limit of 131,072 leases. At the limit, locks, elections and `once` fail. Look at `raft-p2p lease list`: ' +
     'a key with ttlMs needs no lease, and `once` of 0.1.0 takes one for each result.',

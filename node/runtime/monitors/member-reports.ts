@@ -100,6 +100,7 @@ const isSentReport = objectOf<SentReport>({
   routerAddress: optional(text(64)),
   majorityRttMs: optional(amount),
   chosenTerm: optional(integer(0)),
+  memoryBytes: optional(integer(1)),
   servesHttps: optional(flag),
   functions: optional(listOf(isFunctionLoad, REPORTED_FUNCTIONS_MAX)),
   clients: integer(0),
@@ -204,7 +205,10 @@ export class MemberReports {
     if (nowMs < this.#dueMs) return false
     const members = replica.committed?.configuration.members ?? []
     const self = members.find((member) => peerIdOf(member) === replica.raft.self)
-    if (self === undefined) return false
+    if (self === undefined) {
+      this.#tellShortage(replica, nowMs)
+      return false
+    }
     const others = members.filter((member) => member !== self)
     this.#pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_MS_PER_PEER * others.length)
     this.#dueMs = nowMs + this.#pauseMs
@@ -215,6 +219,16 @@ export class MemberReports {
     const body = encodeAsciiJson(report)
     for (const member of others) this.#parts.send(peerIdOf(member), [{ type: 'report', body }])
     return true
+  }
+
+  /** A new member that cannot load the snapshot knows no member but the leader. */
+  #tellShortage(replica: Replica, nowMs: number): void {
+    const { leader } = replica.raft
+    if (leader === null || !this.#parts.alarms.list.some(({ kind }) => kind === 'memory-short'))
+      return
+    this.#dueMs = nowMs + this.#pauseMs
+    const body = encodeAsciiJson(this.#ownReport(replica, [], nowMs))
+    this.#parts.send(leader, [{ type: 'report', body }])
   }
 
   /**

@@ -148,8 +148,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return isLost ? null : this.#keyspace.history.changesIn(range, position)
   }
 
-  tick(elapsedMs: number): void {
-    this.#keyspace.history.tick(elapsedMs)
+  tick(elapsedMs: number, memoryShare = 1): void {
+    this.#keyspace.history.tick(elapsedMs, memoryShare)
     this.#keyspace.leaseIds.prune(this.oldestRevision)
   }
 

@@ -60,7 +60,7 @@ export const ADMIN_DECODERS: readonly AnyRow[] = [
       assert.ok(ifConfig === undefined || Number.isSafeInteger(ifConfig))
     },
   }),
-  row<unknown, Record<string, number | string>>({
+  row<unknown, Record<string, number | string | boolean>>({
     name: 'replicated settings',
     covers: ['options/settings.ts#readSettings'],
     kind: 'json',

@@ -1,6 +1,8 @@
-/** Notes and alerts, while machines lose power. */
+/** Notes, alerts and the limit of memory, while machines lose power. */
 import { isSender, Ledger } from '../../../node/alerts/ledger.ts'
 import { encodeChangeRequest } from '../../../node/members/change-request.ts'
+import { stateRoomOf } from '../../../options/memory.ts'
+import { wrong } from '../failure.ts'
 import type { Site } from './site.ts'
 
 const AFTER_MS = 5000
@@ -28,6 +30,41 @@ async function racingNotes(site: Site): Promise<void> {
     texts().every((text) => acknowledged.every((one) => text.startsWith(one)))
       ? null
       : `the note is ${texts()}, after ${acknowledged}`,
+  )
+}
+
+/** The smallest voter limits the state, also while it is down and the others restart. */
+async function smallVoter(site: Site): Promise<void> {
+  const { dice } = site.world
+  const [small, smallBytes] = [dice.pick(site.machines), dice.pick([1, 2]) * 2 ** 20]
+  const restart = (memoryOf: (machine: typeof small) => number): Promise<void> => {
+    for (const machine of site.machines) {
+      machine.kill('killed')
+      machine.memoryBytes = memoryOf(machine)
+      machine.start()
+    }
+    return site.wait(15_000)
+  }
+  const largest = (): number =>
+    Math.max(...site.running.map((one) => site.statusOf(one)?.state?.bytes ?? 0))
+  const room = stateRoomOf(smallBytes)
+  await restart((machine) => (machine === small ? smallBytes : 2 ** 33))
+  small.kill('powerCut')
+  for (let round = 1; round <= 120; round++) {
+    for (const key of ['a', 'b', 'c']) site.put(`${key}${round}`, dice.between(2000, 6000))
+    await site.wait(dice.pick([10, 500, 1000]))
+    if (largest() > room) wrong('memory', `the state has ${largest()} bytes, with room for ${room}`)
+    for (const victim of round % 30 === 15 ? site.running : []) {
+      victim.kill('powerCut')
+      victim.start()
+    }
+  }
+  if (largest() < 0.9 * room) wrong('memory', `writes were refused at ${largest()} of ${room}`)
+  await restart(() => 2 ** 33)
+  await site.expect(
+    { check: 'memory', withinMs: 30_000 },
+    () => (largest() > room ? null : 'more memory has not lifted the limit'),
+    () => site.put('more', 20_000),
   )
 }
 
@@ -67,5 +104,6 @@ async function alertedOutage(site: Site): Promise<void> {
 
 export const UNATTENDED: Readonly<Record<string, (site: Site) => Promise<void>>> = {
   'racing notes': racingNotes,
+  'a small voter': smallVoter,
   'an outage with alerts': alertedOutage,
 }

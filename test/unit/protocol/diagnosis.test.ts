@@ -231,6 +231,16 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a failed disk for chunks': [
     stores({ disks: [DISK, { ...DISK, memberId: 2 }, { ...DISK, memberId: 3, fault: '/d: EIO' }] }),
     'degraded 3 objects-disk-failed(n3)', 'accept-disk n3'],
+  'a learner with little memory': [
+    { state: { bytes: 1e8, bytesMax: 9e8 }, n4: { memory: { bytes: 5e8, stateBytesMax: 1.2e8 } } },
+    'degraded 3 memory-low(n4)'],
+  'the memory of a voter is nearly used': [
+    { state: { bytes: 1e8, bytesMax: 1.2e8, limitedBy: 3 },
+      n3: { ...raises('limit-state'), memory: { bytes: 5e8, stateBytesMax: 1.2e8 } } },
+    'degraded 3 limit-state(n3)'],
+  'max-state is raised no further than the memory': [
+    { state: { bytes: 7e7, bytesMax: 7e7 }, n3: { ...raises('quota'), memory: { bytes: 5e8, stateBytesMax: 1.2e8 } } },
+    'degraded 3 quota()', 'max-state=114MiB'],
   'no room for metadata': [
     stores({ room: { bytes: 0, limit: 'max-state', memberIds: [], metadataBytes: 0 } }),
     'degraded 3 objects-state-full()'],

@@ -90,8 +90,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       link: oneOfWords('direct', 'down', 'self'),
       ...CARRIED,
       rttMs: orNull({ type: 'number' }),
-    } satisfies Record<Exclude<keyof MemberStatus, 'isOftenAway'>, Json>,
-    { isOftenAway: FLAG },
+    } satisfies Record<Exclude<keyof MemberStatus, 'isOftenAway' | 'memory'>, Json>,
+    { isOftenAway: FLAG, memory: object({ bytes: WHOLE, stateBytesMax: WHOLE }) },
   ),
   Network: object(
     {
@@ -163,6 +163,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'servesHttps'
         | 'majorityRttMs'
         | 'chosenTerm'
+        | 'memoryBytes'
         | 'functions'
       >,
       Json
@@ -174,6 +175,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       servesHttps: FLAG,
       majorityRttMs: { type: 'number' },
       chosenTerm: WHOLE,
+      memoryBytes: WHOLE,
       functions: list(
         object({ name: TEXT, requests: WHOLE, errors: WHOLE, sumMs: WHOLE, restarts: WHOLE }),
       ),
@@ -218,7 +220,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
           sizeBytes: orNull(WHOLE),
         }),
       ),
-      state: orNull(object({ bytes: WHOLE, bytesMax: WHOLE })),
+      state: orNull(object({ bytes: WHOLE, bytesMax: WHOLE }, { limitedBy: WHOLE })),
       stateHash: orNull(STATE_HASH),
       stateHashes: list(STATE_HASH),
       quorum: object({ needed: WHOLE, alive: WHOLE }),

@@ -207,7 +207,8 @@ export class History implements KnownEvents {
   }
 
   /** Advances the clock by which retained blocks expire. */
-  tick(elapsedMs: number): void {
+  tick(elapsedMs: number, memoryShare = 1): void {
+    this.#retention.memoryShare = memoryShare
     this.#retention.tick(elapsedMs, this.#bytesMax)
     this.#spares.tick(elapsedMs)
     this.#trimRetained()

@@ -32,15 +32,13 @@ const AHEAD_BYTES_MAX = 8 * MIB
  */
 export const RETAINED_MS = 75_000
 
-function shareOf(historyBytes: number): number {
-  return Math.min(1, historyBytes / FULL_HISTORY_BYTES)
-}
-
 export class Retention {
   /** The oldest block comes first. The replicated history continues after the last one. */
   readonly blocks: EventBlock[] = []
   /** This node's retention clock: the sum of the `elapsedMs` passed to `History.tick`. */
   nowMs = 0
+  /** On a machine with little memory, the limits shrink to this share. */
+  memoryShare = 1
   /** Invariant: it is the total size of the put events in `blocks`. */
   #putBytes = 0
   #pagedUntilMs = 0
@@ -53,7 +51,7 @@ export class Retention {
   #recentBytes = 0
 
   tick(elapsedMs: number, historyBytes: number): void {
-    const share = shareOf(historyBytes)
+    const share = this.#shareOf(historyBytes)
     const aheadBytes = AHEAD_BYTES_MAX * share
     const stepBytes = BYTES_PER_MS * share * elapsedMs
     // The cap lets growth resume about three seconds after a flood of any length.
@@ -62,6 +60,10 @@ export class Retention {
     const grown = Math.max(this.#grownBytes, BYTES_MIN * share) + (isFlooded ? 0 : stepBytes)
     this.nowMs += elapsedMs
     this.#grownBytes = Math.min(grown, this.#putBytes + aheadBytes)
+  }
+
+  #shareOf(historyBytes: number): number {
+    return Math.min(this.memoryShare, historyBytes / FULL_HISTORY_BYTES)
   }
 
   add(block: EventBlock): void {
@@ -87,7 +89,7 @@ export class Retention {
   takeSurplus(historyBytes: number): EventBlock | null {
     const [oldest] = this.blocks
     if (oldest === undefined) return null
-    const share = shareOf(historyBytes)
+    const share = this.#shareOf(historyBytes)
     const byAge = Math.min(BYTES_MIN + BYTES_PER_MS * (this.nowMs - oldest.retainedMs), BYTES_MAX)
     const earned = Math.min(byAge * share, Math.max(this.#grownBytes, BYTES_MIN * share))
     const fits = this.#putBytes < (this.nowMs < this.#pagedUntilMs ? BYTES_MAX * share : earned)

@@ -1,0 +1,62 @@
+/** Findings about members with little memory, and the remedies for a full state. */
+import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
+import { type Finding, finding, listed, type Step, sizeText, step } from './finding.ts'
+
+const WARNED_FROM = 0.8
+const MIB = 1024 * 1024
+/** At least this share of `max-state` is room for data. */
+const DATA_SHARE = 3 / 4
+
+function roomOf({ memory }: MemberStatus): number {
+  return memory?.stateBytesMax ?? Number.POSITIVE_INFINITY
+}
+
+/** Warns of members that the limit does not protect. `limit-state` and `quota` cover the others. */
+export function memoryFindings({ state, members }: NodeStatus): Finding[] {
+  return members.flatMap((member) => {
+    const [{ name, role, memory }, room] = [member, roomOf(member)]
+    if (!state || !memory || room >= state.bytesMax || state.bytes < WARNED_FROM * room) return []
+    const effect =
+      role === 'voter'
+        ? 'Writes go on beyond that, and it may run out of memory.'
+        : 'Beyond that it gets no vote, and stops once it cannot hold the state.'
+    return finding('memory-low', {
+      members: [name],
+      problem: `${name} has ${sizeText(memory.bytes)} of memory, enough for a state of ${sizeText(room)}. The state takes ${sizeText(state.bytes)}. ${effect}`,
+      steps: [step(`Delete keys or files, or give ${name} more memory`)],
+    })
+  })
+}
+
+/**
+ * The step that doubles `max-state`, as far as the voters' memory allows. `first` names the
+ * alternative.
+ */
+export function raiseStateStep({ state, members }: NodeStatus, first: string): Step {
+  if (state === null) return step(first)
+  const voters = members.filter(({ role }) => role === 'voter')
+  const small = voters.filter((one) => DATA_SHARE * (roomOf(one) - MIB) <= state.bytesMax)
+  if (small.length > 0)
+    return step(`${first}, or give ${listed(small.map(({ name }) => name))} more memory`)
+  const size = Math.min(
+    Math.ceil((2 * state.bytesMax) / MIB),
+    ...voters.map((one) => Math.floor(roomOf(one) / MIB)),
+  )
+  const doubt = voters.every(({ memory }) => memory) ? '' : ' if every member has the memory'
+  return step(`${first}, or raise the limit${doubt}`, `raft-p2p config set max-state=${size}MiB`)
+}
+
+/** Describes a state that is full or nearly so. The alarm's own text would repeat the remedy. */
+export function fullStateAdvice(
+  status: NodeStatus,
+): Partial<Pick<Finding, 'members' | 'problem' | 'steps'>> {
+  const { state, members } = status
+  if (state === null) return {}
+  const name = members.find(({ memberId }) => memberId === state.limitedBy)?.name
+  const cause = name === undefined ? 'max-state' : `the memory of ${name}`
+  return {
+    members: name === undefined ? [] : [name],
+    problem: `The state takes ${sizeText(state.bytes)} of the ${sizeText(state.bytesMax)} that ${cause} leaves for data. At that limit, writes that would grow it are refused.`,
+    steps: [raiseStateStep(status, 'Delete keys or files')],
+  }
+}

@@ -1,0 +1,8 @@
+/** The words of a node that is too small for the data that it should load. Pure. */
+import type { MachineMemory } from '../../../base/machine-memory.ts'
+import { sizeText } from '../../../diagnosis/finding.ts'
+import { memoryFor } from '../../../options/memory.ts'
+
+export function shortageText(what: string, dataBytes: number, { bytes }: MachineMemory): string {
+  return `This node needs about ${sizeText(memoryFor(dataBytes))} of memory for ${what} (${sizeText(dataBytes)}), but has ${sizeText(bytes)}.`
+}

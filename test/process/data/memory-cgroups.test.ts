@@ -1,0 +1,163 @@
+// long
+// timeout: 900 s
+/**
+ * Three nodes with default settings, each in a real memory cgroup, are filled until they refuse.
+ * Each test prints the peak of anonymous memory in each phase, for docs/operating/memory.md.
+ * `TEST_MEMORY_MIB` sets another limit than 512 MiB.
+ */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Client } from '../../../client/node.ts'
+import { DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
+import { agreed, DEADLINE_MS, temporaryDirectory } from '../../support/process/harness.ts'
+import { canLimitMemory, MemoryCgroup, removeCgroups } from '../../support/process/memory-cgroup.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
+
+const MIB = 2 ** 20
+const LIMIT_BYTES = Number(process.env.TEST_MEMORY_MIB ?? 512) * MIB
+const PATIENT = { timeoutMs: 5 * DEADLINE_MS }
+
+const test = suite('memory cgroups')
+let groups: MemoryCgroup[] = []
+let cluster: DiskCluster
+test.after.each(() => removeAll().then(removeCgroups))
+
+async function start(): Promise<void> {
+  groups = [1, 2, 3].map(() => new MemoryCgroup(LIMIT_BYTES))
+  cluster = await DiskCluster.of(
+    groups.map(({ prefix }) => ({ prefix, args: ['--election', '3s'] })),
+  )
+}
+
+async function phase(name: string, work: () => Promise<unknown>): Promise<void> {
+  let peak = 0
+  const timer = setInterval(() => {
+    peak = Math.max(peak, ...groups.map((group) => group.anonymousBytes))
+  }, 20)
+  try {
+    await work()
+    const { state } = await cluster.n(1).status()
+    console.log(
+      `${name}: state ${Math.round((state?.bytes ?? 0) / MIB)} MiB, peak ${Math.round(peak / MIB)} MiB`,
+    )
+  } finally {
+    clearInterval(timer)
+    assert.equal(
+      groups.map(({ kills }) => kills),
+      [0, 0, 0],
+      `killed during: ${name}`,
+    )
+  }
+}
+
+/** Runs `write` with rising numbers, many at once, until it returns false. Returns the count. */
+async function flood(writers: number, write: (at: number) => Promise<boolean>): Promise<number> {
+  let next = 0
+  const run = async (): Promise<void> => {
+    while (await write(next++));
+  }
+  await Promise.all(Array.from({ length: writers }, run))
+  return next
+}
+
+function isAccepted(write: Promise<unknown>): Promise<boolean> {
+  return write.then(
+    () => true,
+    (error) => (error.code === 'quota' ? false : Promise.reject(error)),
+  )
+}
+
+async function restartAll(): Promise<void> {
+  for (const node of cluster.nodes) await node.kill()
+  for (const node of cluster.nodes) node.restart()
+  await agreed(cluster.nodes, PATIENT.timeoutMs)
+}
+
+const keyOf = (at: number): string => `k/${Math.imul(at, 0x9e3779b1) >>> 0}`
+
+function putBatch(client: Client, at: number, options: { ttlMs?: number } = {}): Promise<unknown> {
+  const steps = Array.from(
+    { length: 128 },
+    (_, i) => ['put', keyOf(128 * at + i), 'v', options] as const,
+  )
+  return client.txn({ do: steps }, PATIENT)
+}
+
+const LOADS: Record<string, (client: Client, at: number) => Promise<unknown>> = {
+  'large values': (client, at) => client.put(keyOf(at), Buffer.alloc(MIB, 'v'), PATIENT),
+  'medium values': (client, at) => client.put(keyOf(at), Buffer.alloc(5000, 'v'), PATIENT),
+  'tiny keys': putBatch,
+  'expiring keys': (client, at) => putBatch(client, at, { ttlMs: 86_400_000 }),
+}
+
+for (const [name, write] of Object.entries(LOADS)) {
+  test(`filled with ${name}, they catch up, restart, serve and delete`, async () => {
+    if (!canLimitMemory()) return
+    await start()
+    const use = <T>(work: (client: Client) => Promise<T>): Promise<T> => asAdmin(cluster.n(1), work)
+    let count = 0
+    await phase(`${name}, fill`, async () => {
+      count = await use((client) => flood(32, (at) => isAccepted(write(client, at))))
+    })
+    await cluster.shows(/quota.*the memory of n\d.*more memory/)
+    await cluster.n(3).kill()
+    await phase('overwrite', async () => {
+      // More is written than the leader keeps of its log, so n3 will need a snapshot.
+      await use(async (client) => {
+        await client.deleteRange({ prefix: 'k/9' }, PATIENT)
+        const rounds = name.endsWith('values') ? count : 0
+        await flood(
+          32,
+          async (at) =>
+            at < rounds && (keyOf(at).startsWith('k/9') || isAccepted(write(client, at))),
+        )
+        await client.deleteRange({ prefix: 'k/8' }, PATIENT)
+        for (let at = 0; at < 20; at++) await client.put(keyOf(0), Buffer.alloc(MIB, 'v'), PATIENT)
+      })
+      for (const node of [cluster.n(1), cluster.n(2)])
+        await cluster.run(`snapshot save ${temporaryDirectory()}/file --timeout 5m`, { node })
+    })
+    await phase('install a snapshot', async () => {
+      cluster.n(3).restart()
+      await cluster.n(3).running.waitForEvent('snapshot.installed', () => true, PATIENT.timeoutMs)
+    })
+    await phase('restart', restartAll)
+    await phase('delete', () =>
+      use(async (client) => {
+        assert.match(`${await client.get(keyOf(1))}`, /^v+$/)
+        await client.deleteRange({ prefix: 'k/' }, PATIENT)
+        await write(client, 0)
+      }),
+    )
+  })
+}
+
+test('filled with objects, they restart, serve and delete', async () => {
+  if (!canLimitMemory()) return
+  await start()
+  const headers = { 'x-amz-meta-note': 'n'.repeat(1900) }
+  await phase('objects, fill', () =>
+    flood(
+      32,
+      async (at) =>
+        (await cluster.put(`${at}`.padEnd(900, 'x'), at < 2500 ? 16_000 : 0, headers)) === 200,
+    ),
+  )
+  assert.is(await cluster.put('more', 0, headers), 507)
+  await cluster.shows(/objects-state-full.*more memory/)
+  await phase('restart', restartAll)
+  for (const key of [...cluster.stored.keys()].slice(300)) cluster.stored.delete(key)
+  await phase('read and delete', async () => {
+    await cluster.readAll(cluster.n(2))
+    await cluster.deleteAll()
+    assert.is(await cluster.put('more', 0, headers), 200)
+  })
+  await phase('upload', () =>
+    flood(8, async (at) => {
+      assert.is(await cluster.put(`large-${at}`, 6 * MIB), 200)
+      return false
+    }),
+  )
+})
+
+test.run()

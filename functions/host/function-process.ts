@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream'
 import { isWork } from '../../protocol/host-ports.ts'
 import { PEER_HEADER, peerOf } from '../caller.ts'
 import { childCommand, childEnvironment } from '../child-command.ts'
+import { killFirstWhenShort } from '../memory-shortage.ts'
 import type {
   FromFunction,
   FunctionEvent,
@@ -81,6 +82,7 @@ export class FunctionProcess implements Running {
       cwd: '/',
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
+    killFirstWhenShort(this.#child.pid)
     this.ended = new Promise((resolve) => {
       this.#child.on('error', ({ message }) => resolve(message))
       this.#child.once('close', (code, signal) => {

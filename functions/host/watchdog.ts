@@ -1,7 +1,8 @@
 /**
- * The time limits of a function's process. Its clock advances with each ping, so a suspension of
- * the machine counts as one second.
+ * The time limits of a function's process, and its end on a machine that runs out of memory. Its
+ * clock advances with each ping, so a suspension of the machine counts as one second.
  */
+import { memoryShortage } from '../memory-shortage.ts'
 
 const PING_MS = 1000
 /** A process that answers no ping for this long, as in an endless loop, is killed. */
@@ -21,6 +22,8 @@ export class Watchdog {
     const timer = setInterval(() => {
       this.nowMs += PING_MS
       for (const { atMs, problem } of this.#deadlines) if (this.nowMs > atMs) process.kill(problem)
+      const shortage = memoryShortage()
+      if (shortage !== null) return process.kill(shortage)
       if (this.nowMs - this.#heardMs <= SILENT_MS_MAX) return ping()
       process.kill(`it did not answer for ${SILENT_MS_MAX / 1000} s: its event loop may be blocked`)
     }, PING_MS)

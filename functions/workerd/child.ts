@@ -10,6 +10,7 @@ import { promisify } from 'node:util'
 import { invariant } from '../../base/pure/assert.ts'
 import { systemPath } from '../../base/system-path.ts'
 import { childEnvironment } from '../child-command.ts'
+import { killFirstWhenShort } from '../memory-shortage.ts'
 import { withSystemStore } from './config/authorities.ts'
 import { type Struct, writeConfig } from './config/capnp.ts'
 import { CONTROL_SOCKET, type Plan } from './config/config.ts'
@@ -92,6 +93,7 @@ export class WorkerdChild {
       detached: true,
     })
     this.#child = child
+    killFirstWhenShort(child.pid)
     this.#sockets = plan.sockets
     child.on('error', ({ message }) => this.#end(message))
     child.once('close', (code, signal) => {

@@ -82,8 +82,8 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   {
     name: 'expiry: log time follows the wall clock',
     file: 'node/runtime/runtime.ts',
-    find: '{ ...options, nowMs: this.#parts.nowMs }',
-    replace: '{ ...options, nowMs: () => this.#parts.wallClock().getTime() }',
+    find: '{ ...options, nowMs: this.#parts.nowMs,',
+    replace: '{ ...options, nowMs: () => this.#parts.wallClock().getTime(),',
     breaks: 'rule 11',
     seed: 420,
   },

@@ -281,7 +281,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: ' && this.#tracker.isQuorumWith(asker.peer)',
     replace: '',
     breaks: 'rule 59',
-    seed: 1,
+    seed: 64,
   },
   {
     name: 'an asker confirms a leader that has committed nothing',
@@ -289,7 +289,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '!isConfirmed || !this.termCommitted',
     replace: '!isConfirmed',
     breaks: 'rule 59',
-    seed: 1,
+    seed: 18,
   },
   {
     name: 'a read joins a round that has already been sent',

@@ -106,9 +106,9 @@ export class DurableLog {
       restoreConfirmed()
       if (doubt !== null) this.#write(doubt)
       if (!this.#is(recovered)) continue
+      // The compacted entries stay known. After a rewritten tail a newer segment starts at a lower
+      // index than an older one, so the next restart may bring some of them back.
       this.#doubts = []
-      this.#entries = [...entries]
-      this.#base = base
       return
     }
     restoreConfirmed()

@@ -230,8 +230,8 @@ const SETS: readonly AnyRow[] = [
     values: optionSet,
     encode: fileOf,
     decode: throwing(options, UsageError),
-    // Which of them were written down is not part of their meaning.
-    shown: ({ explicit: _, ...rest }) => rest,
+    // The printed form names every option, and the host of `listen` as in 0.4.0.
+    shown: ({ explicit: _, hasListenHost: __, ...rest }) => rest,
     sound: optionsAreSound,
     noise: flags.map((all) => JSON.stringify(all)),
     weightMax: 1024,
@@ -247,7 +247,7 @@ const SETS: readonly AnyRow[] = [
       const sources = { flags: plain(typed), env: texts(env) }
       return resolveOptions(gatherOptions(sources), AROUND)
     }, UsageError),
-    shown: ({ explicit: _, ...rest }) => rest,
+    shown: ({ explicit: _, hasListenHost: __, ...rest }) => rest,
     sound: optionsAreSound,
     noise: fc.record({
       flags,

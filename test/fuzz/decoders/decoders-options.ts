@@ -166,6 +166,8 @@ const flags = fc.dictionary(fc.constantFrom(...FLAGS), fc.oneof(flagText, flagTe
  */
 function fileOf(options: NodeOptions): string {
   const { topic: _, ...written } = printableConfig(options, '')
+  // The printed `listen` always names a host, as in 0.4.0, and a named host turns IPv6 off.
+  if (!options.hasListenHost) written.listen = `${options.listen.port}`
   const lists = (value: unknown): unknown =>
     Array.isArray(value) && value.length === 0 ? undefined : value
   const entries = Object.entries(written).map(([flag, value]) => [flag, lists(value)])
@@ -230,8 +232,8 @@ const SETS: readonly AnyRow[] = [
     values: optionSet,
     encode: fileOf,
     decode: throwing(options, UsageError),
-    // The printed form names every option, and the host of `listen` as in 0.4.0.
-    shown: ({ explicit: _, hasListenHost: __, ...rest }) => rest,
+    // Which of them were written down is not part of their meaning.
+    shown: ({ explicit: _, ...rest }) => rest,
     sound: optionsAreSound,
     noise: flags.map((all) => JSON.stringify(all)),
     weightMax: 1024,
@@ -247,7 +249,7 @@ const SETS: readonly AnyRow[] = [
       const sources = { flags: plain(typed), env: texts(env) }
       return resolveOptions(gatherOptions(sources), AROUND)
     }, UsageError),
-    shown: ({ explicit: _, hasListenHost: __, ...rest }) => rest,
+    shown: ({ explicit: _, ...rest }) => rest,
     sound: optionsAreSound,
     noise: fc.record({
       flags,

@@ -15,11 +15,10 @@
  *
  * Nothing leaves this machine.
  */
-import { execFileSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { connect } from '../client/node.ts'
-import { slowLines } from '../test/process/nat/slow-lines.ts'
+import { slowLines, useCongestionControl } from '../test/process/nat/slow-lines.ts'
 import {
   agreed,
   cleanUp,
@@ -65,13 +64,6 @@ function start(host: NatHost): NodeProcess {
   const node = host.start({ args, ...(values.cli === undefined ? {} : { cli: values.cli }) })
   nodes.push(node)
   return node
-}
-
-/** By route: a namespace may not choose every algorithm as its default. */
-function useCongestionControl({ prefix, kind }: NatHost, name: string): void {
-  const route = kind === 'open' ? '10.78.0.0/24 dev eth0' : 'default via 192.168.1.1'
-  const [file = '', ...args] = [...prefix, 'ip', '-batch', '-']
-  execFileSync(file, args, { input: `route replace ${route} congctl ${name}` })
 }
 
 function count(event: string, counts: (fields: Record<string, unknown>) => boolean): number {
@@ -152,6 +144,7 @@ try {
     loss: Number(values.loss) / 100,
     uplinkMbit: Number(values.uplink),
     downlinkMbit: 100,
+    bufferMs: 200,
   })
   print('', 'seconds', 'Mbit/s', 'read, ms', 'elections', 'pre-votes', 'links lost')
   await step('founding', () => agreed(lab.hosts.slice(0, 3).map(start), PATIENCE_MS))

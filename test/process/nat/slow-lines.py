@@ -1,14 +1,11 @@
-"""Carries Ethernet frames between the tap devices aN (a home) and bN (the internet), late, slowly and not all of them.
+"""Carries Ethernet frames between the tap devices aN (a home) and bN (the internet), with delay, loss and a rate.
 
-Arguments: lines, one-way delay in ms, jitter in ms, loss (0 to 1), uplink and downlink in bytes a second.
-It ends with its standard input. Python, because Node cannot open a tap device.
+Its argument is the number of lines. Each line of its input is a JSON list with the settings of all lines, and it answers
+with the counters of their uplinks. It ends with its input. It is in Python, because Node cannot open a tap device.
 """
-import collections, fcntl, os, random, select, struct, sys, time
+import collections, fcntl, json, os, random, select, struct, sys, time
 
 TUNSETIFF, TAP_WITHOUT_HEADER = 0x400454CA, 0x1002
-# A router drops what would wait longer than this.
-QUEUE_S = 0.2
-lines, delay_ms, jitter_ms, loss, up, down = map(float, sys.argv[1:])
 
 
 def tap(name):
@@ -18,15 +15,20 @@ def tap(name):
 
 
 class Way:
-    def __init__(self, target, rate):
-        self.target, self.rate, self.free_at, self.frames = target, rate, 0, collections.deque()
+    def __init__(self, target):
+        self.target, self.free_at, self.bytes, self.frames = target, 0, 0, collections.deque()
+
+    def set(self, quality, mbit):
+        # A packet between two hosts passes two ways, and its round trip four.
+        self.delay, self.jitter, self.loss = quality['rttMs'] / 4000, quality['jitterMs'] / 2000, quality['loss'] / 2
+        self.rate, self.buffer = mbit * 125_000, quality['bufferMs'] / 1000
 
     def take(self, frame, now):
-        if self.free_at - now > QUEUE_S or random.random() < loss:
+        if self.free_at - now > self.buffer or random.random() < self.loss:
             return
+        self.bytes += len(frame)
         self.free_at = max(self.free_at, now) + len(frame) / self.rate
-        late = (delay_ms + random.uniform(-jitter_ms, jitter_ms)) / 1000
-        self.frames.append((self.free_at + late, frame))
+        self.frames.append((self.free_at + self.delay + self.jitter * (2 * random.random() - 1), frame))
 
     def deliver(self, now):
         while self.frames and self.frames[0][0] <= now:
@@ -36,18 +38,26 @@ class Way:
                 pass  # The device is down.
 
 
-ways = {}
-for line in range(int(lines)):
+def answer(now):
+    for (up, down), quality in zip(lines, json.loads(sys.stdin.readline() or sys.exit())):
+        up.set(quality, quality['uplinkMbit'])
+        down.set(quality, quality['downlinkMbit'])
+    print(json.dumps([{'bytes': up.bytes, 'queuedMs': 1000 * max(0, up.free_at - now)} for up, _ in lines]), flush=True)
+
+
+ways, lines = {}, []
+for line in range(int(sys.argv[1])):
     home, internet = tap(f'a{line}'), tap(f'b{line}')
-    ways[home], ways[internet] = Way(internet, up), Way(home, down)
-print('ready', flush=True)
+    lines.append((Way(internet), Way(home)))
+    ways[home], ways[internet] = lines[-1]
 while True:
     due = [way.frames[0][0] for way in ways.values() if way.frames]
     readable = select.select([0, *ways], [], [], max(0.001, min(due) - time.monotonic()) if due else None)[0]
     now = time.monotonic()
     for fd in readable:
         if fd == 0:
-            sys.exit()
+            answer(now)
+            continue
         try:
             while True:
                 ways[fd].take(os.read(fd, 2048), now)

@@ -50,8 +50,10 @@ export interface DiskReader {
 export interface Disk {
   /** Returns null when there is nothing at `path`. */
   stat(path: string): FileStat | null
-  /** Returns the whole file, or null when it does not exist. */
-  read(path: string): Uint8Array | null
+  /**
+   * Returns the whole file, or null when it does not exist. It uses `into` if that has its size.
+   */
+  read(path: string, into?: Uint8Array): Uint8Array | null
   /**
    * Reads a part of a file: fewer bytes at its end, and null when it does not exist. It is meant
    * for headers; use `reader` for long files.

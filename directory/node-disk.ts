@@ -41,25 +41,18 @@ export const nodeDisk: HostDisk = {
     })
   },
 
-  read(target) {
-    return guarded('read', target, () => unlessMissing(() => fs.readFileSync(target), null))
+  read(target, into) {
+    const whole = (): Uint8Array =>
+      into !== undefined && into.length === fs.statSync(target).size
+        ? readInto(into, target, 0)
+        : fs.readFileSync(target)
+    return guarded('read', target, () => unlessMissing(whole, null))
   },
 
   readPart(target, position, length) {
-    return guarded('read', target, () => {
-      if (!fs.existsSync(target)) return null
-      const fd = fs.openSync(target, 'r')
-      try {
-        const bytes = new Uint8Array(length)
-        let end = 0
-        for (let count = -1; count !== 0 && end < length; end += count) {
-          count = fs.readSync(fd, bytes, end, length - end, position + end)
-        }
-        return bytes.subarray(0, end)
-      } finally {
-        fs.closeSync(fd)
-      }
-    })
+    return guarded('read', target, () =>
+      fs.existsSync(target) ? readInto(new Uint8Array(length), target, position) : null,
+    )
   },
 
   list(target) {
@@ -217,6 +210,19 @@ function openFile(fd: number, target: string): DiskFile {
     close(done) {
       fs.close(fd, () => done())
     },
+  }
+}
+
+function readInto(bytes: Uint8Array, target: string, position: number): Uint8Array {
+  const fd = fs.openSync(target, 'r')
+  try {
+    let end = 0
+    for (let count = -1; count !== 0 && end < bytes.length; end += count) {
+      count = fs.readSync(fd, bytes, end, bytes.length - end, position + end)
+    }
+    return bytes.subarray(0, end)
+  } finally {
+    fs.closeSync(fd)
   }
 }
 

@@ -229,8 +229,11 @@ export class SimDisk implements Disk {
     return this.#directories.has(path) ? { kind: 'directory', sizeBytes: 0 } : null
   }
 
-  read(path: string): Uint8Array | null {
-    return this.#files.get(path)?.bytes.slice() ?? null
+  read(path: string, into?: Uint8Array): Uint8Array | null {
+    const bytes = this.#files.get(path)?.bytes
+    if (bytes === undefined || into?.length !== bytes.length) return bytes?.slice() ?? null
+    into.set(bytes)
+    return into
   }
 
   readPart(path: string, position: number, length: number): Uint8Array | null {

@@ -115,10 +115,14 @@ function readSegments(
   const segments: SegmentLocation[] = []
   let tail: Tail | null = null
   let repairs: Repair[] = []
+  // No entry is a view of a spare segment, so all spares share one buffer. Sixteen buffers would be
+  // 256 MiB, which a small machine does not have.
+  let unused: Uint8Array | undefined
   for (const [position, { path, number }] of listSegments(disk, directory).entries()) {
-    const { bytes, header } = loadSegment(disk, path, number, storageId)
+    const { bytes, header } = checkSegment(disk.read(path, unused), path, number, storageId)
     const location = { path, number, sizeBytes: bytes.length }
     const read = replay.segment(path, bytes, header)
+    unused = read.last === null ? bytes : undefined
     const seed = recordSeed(storageId, number)
     segments.push({ ...location, lastIndex: read.lastIndex })
     if (read.last !== null || tail === null) {
@@ -180,13 +184,12 @@ export function listSegments(disk: Disk, directory: string): Named[] {
   return found
 }
 
-function loadSegment(
-  disk: Disk,
+function checkSegment(
+  file: Uint8Array | null,
   path: string,
   number: number,
   storageId: string,
 ): { bytes: Uint8Array; header: SegmentHeader } {
-  const file = disk.read(path)
   if (file === null) throw corrupt(path, 0, 'the segment has vanished')
   // Convert to a plain Uint8Array, whose `slice` copies. `Buffer.slice` returns a view, so one
   // stored key would keep the whole segment in memory.

@@ -99,7 +99,7 @@ export class Home {
 
   /** Gets `/NAME/...` from the port of functions. It rejects unless the status is 200. */
   async app(path: string): Promise<string> {
-    const answer = await fetch(`${await this.host.door(FUNCTIONS_PORT)}${path}`)
+    const answer = await fetch(`${await this.host.door(FUNCTIONS_PORT)}/fn${path}`)
     if (answer.status !== 200) throw new Error(`${path}: ${answer.status} ${await answer.text()}`)
     return answer.text()
   }

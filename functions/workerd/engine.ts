@@ -144,6 +144,7 @@ export class WorkerdEngine {
       gate: membership.gate,
       hidesAlarms: isDrill,
       unlisted: () => membership.unlisted,
+      isCurrent: (record, etag) => membership.isCurrent(record, etag),
     })
     return {
       bucket: `s3://${bucketOf(name)}`,

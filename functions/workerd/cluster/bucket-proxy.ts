@@ -7,7 +7,7 @@ import { listenOnLoopback } from '../../../base/streams.ts'
 import type { Gate } from '../../host/gate.ts'
 import type { WorkerdChild } from '../child.ts'
 import { relayHttp, type Verdict } from './http-relay.ts'
-import { RECORDS_PREFIX, withExpiry } from './node-records.ts'
+import { OwnRecord, RECORDS_PREFIX, withExpiry } from './node-records.ts'
 
 export interface BucketProxyParts {
   readonly gate: Gate
@@ -16,6 +16,8 @@ export interface BucketProxyParts {
   readonly child: Pick<WorkerdChild, 'files' | 'failed' | 'ended'>
   /** Returns the keys of the instances' records that listings omit. */
   readonly unlisted: () => readonly string[]
+  /** Whether a renewal of this version of a record need not be stored. */
+  readonly isCurrent: (key: string, etag: string) => Promise<boolean>
   /** Whether the index of alarms seems empty, so that no alarm, queue or Workflow is taken over. */
   readonly hidesAlarms?: boolean
 }
@@ -34,15 +36,21 @@ export async function serveBucket({
   child,
   gate,
   unlisted,
+  isCurrent,
   hidesAlarms,
 }: BucketProxyParts): Promise<string> {
-  const judge = async (method: string, url: string): Promise<Verdict> => {
+  const record = new OwnRecord()
+  const judge = async (method: string, url: string, whole: Buffer | null): Promise<Verdict> => {
     const key = url.slice(url.indexOf('/', 1) + 1)
     if (key.startsWith(DEPLOYS_PREFIX)) return NO_SUCH_KEY
     // workerd compares a record's expiry with its own wall clock. Here a record lives until its
     // instance or a host marks it as expired, so only the host's lease decides on a takeover.
     if (method === 'GET' && key.startsWith(RECORDS_PREFIX))
-      return (record) => withExpiry(record, Number.MAX_SAFE_INTEGER)
+      return (text) => withExpiry(text, Number.MAX_SAFE_INTEGER)
+    if (method === 'PUT' && key.startsWith(RECORDS_PREFIX) && whole !== null) {
+      const etag = await record.spare(`${whole}`, (stored) => isCurrent(key, stored))
+      if (etag !== null) return { etag }
+    }
     if (method === 'GET' && key.startsWith('?') && key.includes(RECORDS_LISTING))
       return (listing) => without(listing, unlisted())
     if (hidesAlarms && method === 'GET' && key.startsWith('?') && key.includes(ALARMS_LISTING))

@@ -11,14 +11,24 @@ import type { Head } from '../../host/pass-back.ts'
 import { HEAD_BYTES_MAX, refuseOn } from '../../http-server.ts'
 
 export type Edit = (body: string) => string
-/** An Edit passes a GET, and changes the body of its answer. */
-export type Verdict = 'pass' | Edit | { readonly status: number; readonly text: string }
+/**
+ * An Edit passes a GET, and changes the body of its answer. An `etag` answers a small PUT as if it
+ * had been stored.
+ */
+export type Verdict =
+  | 'pass'
+  | Edit
+  | { readonly status: number; readonly text: string }
+  | { readonly etag: string }
+
+/** A request up to this size is judged once it is complete, and `judge` gets it as `whole`. */
+const SMALL_BYTES_MAX = 2048
 
 /** Both connections close if `judge` rejects. */
 export function relayHttp(
   near: Socket,
   far: Socket,
-  judge: (method: string, url: string) => Promise<Verdict>,
+  judge: (method: string, url: string, whole: Buffer | null) => Promise<Verdict>,
 ): void {
   let editor: ((bytes: Buffer) => Buffer | null) | null = null
   let begun: Buffer | null = null
@@ -28,9 +38,17 @@ export function relayHttp(
     const bytes = begun === null ? piece : Buffer.concat([begun, piece])
     if (leftBytes === 0) {
       const request = requestIn(bytes)
-      begun = request === null ? bytes : null
-      if (request === null) return
-      const verdict = await judge(request.method, request.url)
+      const isSmall = request !== null && request.sizeBytes <= SMALL_BYTES_MAX
+      begun = bytes
+      if (request === null || (isSmall && bytes.length < request.sizeBytes)) return
+      begun = null
+      const verdict = await judge(request.method, request.url, isSmall ? bytes : null)
+      if (typeof verdict === 'object' && 'etag' in verdict) {
+        near.write(
+          `HTTP/1.1 200 OK\r\netag: "${verdict.etag}"\r\ndate: ${new Date().toUTCString()}\r\ncontent-length: 0\r\n\r\n`,
+        )
+        return
+      }
       if (typeof verdict === 'object') return refuseOn(near.unpipe(), verdict.status, verdict.text)
       editor = verdict === 'pass' ? null : editorOf(verdict)
       leftBytes = request.sizeBytes

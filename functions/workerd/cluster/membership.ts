@@ -79,6 +79,10 @@ export class Membership {
       .map(({ key }) => key)
   }
 
+  isCurrent(key: string, etag: string): Promise<boolean> {
+    return this.#records.isCurrent(key, etag)
+  }
+
   /**
    * Registers the instance before its process starts, and returns the address that its peers dial.
    * `peerPort` is where the process listens, and `key` is that of its workerd cluster.

@@ -2,6 +2,7 @@
  * The records in which workerd's instances announce themselves. The others take an instance's
  * objects over only when its record is marked as expired (bucket-proxy.ts).
  */
+import { hash } from 'node:crypto'
 import { decodeJsonObject } from '../../../base/json.ts'
 import type { Client } from '../../../client/client.ts'
 import { findFile, listFiles, putFile } from '../files.ts'
@@ -15,6 +16,8 @@ export interface NodeRecord {
 }
 
 export const RECORDS_PREFIX = 'v1/nodes/'
+/** From this feature level on, every host ignores the time in a record. Those of 0.3.0 do not. */
+const TIMELESS_LEVEL = 4
 
 /**
  * Sets the expiry of a record, unless that is marked as expired. The text is edited, because the
@@ -24,10 +27,39 @@ export function withExpiry(text: string, expiresMs: number): string {
   return text.replace(/("expires_ms"\s*:\s*)[1-9]\d*/, (_, field) => `${field}${expiresMs}`)
 }
 
+/**
+ * Keeps an instance's renewals of its record out of the log. They come every 3 s, and change only a
+ * time that no reader sees and the number of the write.
+ */
+export class OwnRecord {
+  /** The body of the last PUT that went to the bucket. */
+  #passed = ''
+
+  /**
+   * Returns the ETag with which to answer the PUT, or null if it must go to the bucket. It must if
+   * a host has marked the record as expired: its condition then fails, and so the instance notices.
+   */
+  async spare(put: string, isCurrent: (etag: string) => Promise<boolean>): Promise<string | null> {
+    const body = put.slice(put.indexOf('\r\n\r\n') + 4)
+    const etag = hash('md5', this.#passed)
+    const isRenewal =
+      /\r\nif-match: *"?(\w+)/i.exec(put)?.[1] === etag &&
+      lastingPartOf(body) === lastingPartOf(this.#passed)
+    if (isRenewal && (await isCurrent(etag).catch(() => false))) return etag
+    this.#passed = body
+    return null
+  }
+}
+
+function lastingPartOf(text: string): string {
+  return withExpiry(text, 1).replace(/"write"\s*:\s*\d+/, '')
+}
+
 export class NodeRecords {
   readonly #client: () => Client
   readonly #bucket: string
   #known = new Map<string, NodeRecord>()
+  #isTimeless = false
 
   constructor(client: () => Client, bucket: string) {
     this.#client = client
@@ -47,6 +79,14 @@ export class NodeRecords {
     }
     this.#known = new Map(records.map((record) => [record.key, record]))
     return records.filter(({ isExpired }) => !isExpired)
+  }
+
+  /** Whether the bucket has this version of the record, and no host needs a newer time in it. */
+  async isCurrent(key: string, etag: string): Promise<boolean> {
+    this.#isTimeless ||= (await this.#client().status()).featureLevel >= TIMELESS_LEVEL
+    if (!this.#isTimeless) return false
+    const files = await listFiles(this.#client(), { bucket: this.#bucket, key })
+    return files.some((file) => file.key === key && file.etag === etag)
   }
 
   /**

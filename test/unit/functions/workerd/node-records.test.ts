@@ -1,10 +1,14 @@
 /** The records of workerd's instances, and the handshake between them. */
-import { createHmac } from 'node:crypto'
+import { createHmac, hash } from 'node:crypto'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../../client/client.ts'
 import { withLocalTime } from '../../../../functions/workerd/cluster/handshake.ts'
-import { NodeRecords, withExpiry } from '../../../../functions/workerd/cluster/node-records.ts'
+import {
+  NodeRecords,
+  OwnRecord,
+  withExpiry,
+} from '../../../../functions/workerd/cluster/node-records.ts'
 import { decodeMessage, encodeMessage } from '../../../../protocol/objects.ts'
 
 const recordOf = (expiresMs: number) =>
@@ -42,6 +46,36 @@ test('an expired record stays expired', () => {
   assert.equal(
     [withExpiry(recordOf(10), 99), withExpiry(recordOf(0), 99)],
     [recordOf(99), recordOf(0)],
+  )
+})
+
+test('only a mere renewal of the stored record stays out of the bucket', async () => {
+  const textOf = (ms: number, draining = false) =>
+    JSON.stringify({ expires_ms: ms, draining, write: ms })
+  const etag = hash('md5', textOf(1))
+  const second = async (body: string, isCurrent = async () => true, match = etag) => {
+    const record = new OwnRecord()
+    assert.is(await record.spare(`PUT /a\r\n\r\n${textOf(1)}`, isCurrent), null)
+    return record.spare(`PUT /a\r\nIf-Match: "${match}"\r\n\r\n${body}`, isCurrent)
+  }
+  assert.is(await second(textOf(2)), etag)
+  assert.is(await second(textOf(0)), null)
+  assert.is(await second(textOf(2, true)), null)
+  assert.is(await second(textOf(2), async () => false), null)
+  assert.is(await second(textOf(2), () => Promise.reject(new Error('timeout'))), null)
+  assert.is(await second(textOf(2), undefined, 'other'), null)
+})
+
+test('renewals are stored while a host of 0.3.0 may read their time', async () => {
+  let featureLevel = 3
+  const admin = async () => encodeMessage({ files: [{ key: 'a', etag: '1' }], next: null })
+  const client = { admin, status: async () => ({ featureLevel }) } as unknown as Client
+  const records = new NodeRecords(() => client, 'fn-a')
+  assert.not(await records.isCurrent('a', '1'))
+  featureLevel = 4
+  assert.equal(
+    [await records.isCurrent('a', '1'), await records.isCurrent('a', '2')],
+    [true, false],
   )
 })
 

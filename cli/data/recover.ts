@@ -14,6 +14,7 @@ import {
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { successorId } from '../../node/founding/succession.ts'
+import { storedSize } from '../../node/local/node-memory.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
 import { importDirectory } from '../../node/preview/import.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -39,6 +40,7 @@ import { serviceCommand } from '../service/systemd.ts'
 import { hasObjects, heldCollection } from './held-collection.ts'
 import { randomId, withFormerLayout } from './inheritance.ts'
 import { AFTER_ROTATION, inStoppedNode } from './local-data.ts'
+import { checkMemory } from './memory-check.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 import { type Salvaged, salvage } from './salvage.ts'
 
@@ -79,6 +81,7 @@ export const recover: Run = (invocation) =>
       throw new UsageError(
         '--salvage cannot read data of the preview, the version before 0.1.0: leave it out to import the data',
       )
+    checkMemory(invocation, 'its snapshot and log', storedSize(path).bytes)
     const { identity, old, loss } = await (isSalvage ? salvage : readWhole)(invocation, path)
     const clusterId = identity.clusterId ?? old.record.clusterId
     const what = [summary(clusterId, old), ...loss]

@@ -46,6 +46,7 @@ import {
 import { hasObjects, heldCollection } from './held-collection.ts'
 import { randomId, withFormerLayout, withInvitation, withNotes } from './inheritance.ts'
 import { type InputStream, inputStream } from './input-stream.ts'
+import { checkMemory } from './memory-check.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 
 /** Where the snapshot comes from, and what comes with it. */
@@ -163,6 +164,7 @@ async function stateOf(
   directory: string,
 ): Promise<OldState> {
   await copyBackup(invocation, backup, directory)
+  checkMemory(invocation, 'the snapshot', backup.offer.sizeBytes)
   const info = openSnapshots({ disk: nodeDisk, directory }).newest
   const record = info === null ? null : decodeConfigurationRecord(info.configuration.payload)
   if (info === null || record === null) {

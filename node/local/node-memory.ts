@@ -31,16 +31,21 @@ export function memoryGauge(givenBytes: number | null): () => MachineMemory {
   }
 }
 
-/**
- * Throws StartError if the snapshot and the log cannot fit, and warns if they may not. It goes by
- * the sizes of the files, because opening the log already reads it into memory.
- */
-export function checkStoredData(directory: string, memory: MachineMemory, log: Log): void {
+/** It goes by the sizes of the files, because opening the log already reads it into memory. */
+export function storedSize(directory: string): {
+  readonly bytes: number
+  readonly logBytes: number
+} {
   // The last segment in use may be nearly empty.
   const segments = sizesIn(join(directory, 'wal'), holdsEntries).slice(0, -1)
   const logBytes = segments.reduce((sum, bytes) => sum + bytes, 0)
   const snapshots = sizesIn(join(directory, 'snapshots'), (path) => path.endsWith('.snapshot'))
-  const bytes = logBytes + (snapshots.length === 0 ? 0 : Math.min(...snapshots))
+  return { bytes: logBytes + (snapshots.length === 0 ? 0 : Math.min(...snapshots)), logBytes }
+}
+
+/** Throws StartError if the snapshot and the log cannot fit, and warns if they may not. */
+export function checkStoredData(directory: string, memory: MachineMemory, log: Log): void {
+  const { bytes, logBytes } = storedSize(directory)
   const text = `${shortageText('its snapshot and log', bytes, memory)} ${WAY_OUT}.`
   if (!mayHold(memory, bytes))
     throw new StartError(

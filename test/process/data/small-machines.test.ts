@@ -8,9 +8,11 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
 import {
+  CLI,
   DEADLINE_MS,
   eventually,
   http,
+  Running,
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
@@ -76,11 +78,24 @@ test('data that is too large is not loaded, and fits again after deletes with mo
     node.restart()
   }
   await fill(cluster, 190)
+  const file = `${temporaryDirectory()}/file`
+  await cluster.run(`snapshot save ${file} --timeout 5m`)
   await restartWith(224)
   assert.match(
     `${(await node.running.waitForEvent('node.failed')).message}`,
-    /needs about \d+ MiB .* but has 224 MiB/,
+    /needs about .* but has 224 MiB/,
   )
+  await node.running.ended()
+  for (const line of [
+    `recover --dry-run --data ${node.options.data}`,
+    `snapshot restore ${file} --data ${temporaryDirectory()}/new`,
+  ]) {
+    const command = new Running({
+      command: [...group.prefix, process.execPath, CLI, ...line.split(' ')],
+    })
+    assert.is((await command.ended()).code, 1, command.tail())
+    assert.match(command.stderr, /needs about .* but has 224 MiB.*Add memory or swap/s)
+  }
   await restartWith(640)
   await node.ready()
   await cluster.shows(/the memory of n1 leaves.*give n1 more memory/)

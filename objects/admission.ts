@@ -41,7 +41,9 @@ export function isQuorumCramped({ members }: Layout, cramped: readonly number[])
   )
 }
 
-/** Returns the size of the points' snapshots and of the deleted blobs that they keep. */
+/**
+ * Returns the size of the points' own blobs, and of the segments and deleted blobs that they keep.
+ */
 export function bytesOfPoints(catalog: Catalog): number {
   const keptBytes = catalog.counter(KEYS.keptUsage).bytes
   return catalog.points().reduce((sum, { stored }) => sum + (stored?.size ?? 0), keptBytes)

@@ -5,6 +5,7 @@
 import type { MemberSettings, ObjectRights } from '../protocol/objects.ts'
 import type { Catalog } from './catalog/catalog.ts'
 import { type Change, decodeOutcomes, encodeChange, type Outcome } from './catalog/changes.ts'
+import type { Span } from './segments/cutter.ts'
 
 export interface Member {
   readonly memberId: number
@@ -113,6 +114,21 @@ export interface HostSettings {
   readonly pointsPercent: number
 }
 
+/** A point has only the keys and the catalog, and a backup has the whole state. */
+export type StateUse = 'point' | 'backup'
+
+/** A snapshot file that is made while it is read. */
+export interface StateStream {
+  readonly clusterId: string
+  readonly index: number
+  /** The size of the keys and the catalog, or 0 with a custom state machine. */
+  readonly estimatedBytes: number
+  /** Each span is valid until the next. */
+  readonly spans: AsyncIterable<Span>
+  /** Releases the clone of the state. It is idempotent. */
+  readonly close: () => void
+}
+
 export interface Host {
   readonly disk: ChunkDisk
   readonly notes: Notes
@@ -137,6 +153,8 @@ export interface Host {
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array>
   /** Runs `use` on a snapshot of the state with all that was acknowledged before the call. */
   withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T>
+  /** Clones the state as this node has applied it. Unlike `withSnapshot`, it saves no file. */
+  openState(use: StateUse): Promise<StateStream>
   /** Returns a text that changes with the keys of users, or '' if there are none. */
   keysFingerprint(): Promise<string>
   /** Returns ID_DIGITS random hex digits. */

@@ -1,6 +1,8 @@
 /** What clients and nodes agree on about restore points and backups. Pure. */
 
 export const POINTS_LEVEL = 4
+/** From this level on, points and backups share segments (docs/internals/segments.md). */
+export const SEGMENTS_LEVEL = 5
 /** A point that is in use is renewed this often. It counts as unused after ten times as long. */
 export const RENEW_MS = 60_000
 /** The admin operation that sets or ends the schedule of backups. */
@@ -15,7 +17,7 @@ export interface PointInfo {
   /** Why it was taken, or '' if by the schedule. */
   readonly reason: string
   readonly objects: number
-  /** The blob with its snapshot, and the size of that. */
+  /** `readChunk` gives its snapshot as the chunks of a blob with this id and size. */
   readonly blob: string
   readonly size: number
 }
@@ -23,6 +25,14 @@ export interface PointInfo {
 /** Returns the name by which an operator knows a point that has no snapshot, and so no number. */
 export function holdName(blob: string): string {
   return `hold-${blob.slice(0, 8)}`
+}
+
+/** Decides where a snapshot is cut into segments. */
+export interface Cutting {
+  /** The least size of a segment, in bytes. */
+  readonly unit: number
+  /** 24 random hex digits. */
+  readonly seed: string
 }
 
 export type Revival = 'same' | 'added' | 'changed'

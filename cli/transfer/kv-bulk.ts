@@ -1,5 +1,6 @@
 /** `import --namespace`: loads the file of `wrangler kv bulk put`, after checking all of it. */
 
+import { inParallel } from '../../base/in-parallel.ts'
 import { isObject } from '../../base/pure/shapes.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
@@ -7,7 +8,6 @@ import { infoOf, KvNamespace } from '../../functions/bindings/kv-namespace.ts'
 import { checkKey } from '../../functions/bindings/kv-values.ts'
 import { accessOf } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
-import { inParallel } from '../../node/backup/cluster-calls.ts'
 import {
   CommandError,
   EXIT,

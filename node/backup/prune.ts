@@ -1,7 +1,8 @@
 /** Removes old backups, and then the files that no remaining backup names. */
 import { CommandError } from '../../base/command-error.ts'
+import { inParallel } from '../../base/in-parallel.ts'
 import { retained, type Tier } from '../../base/retention.ts'
-import { inParallel, PARALLEL_CHUNKS } from './cluster-calls.ts'
+import { PARALLEL_CHUNKS } from './cluster-calls.ts'
 import type { Turn } from './exclusive.ts'
 import {
   absentChunks,

@@ -3,9 +3,10 @@
  * A run sends only what the target lacks, so nothing else would notice changed bytes.
  */
 import { basename } from 'node:path'
+import { inParallel } from '../../base/in-parallel.ts'
 import type { Client } from '../../client/client.ts'
 import { encodeExtents } from '../../objects/catalog/records.ts'
-import { inParallel, isPassing, PARALLEL_CHUNKS, reachableChunk } from './cluster-calls.ts'
+import { isPassing, PARALLEL_CHUNKS, reachableChunk } from './cluster-calls.ts'
 import { nullIfDamaged, ownerOf, PATHS, type Repository } from './repository.ts'
 import { pacer } from './run.ts'
 import { DAMAGED_LISTED_MAX, type ReadBack } from './schedule.ts'

@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../../base/command-error.ts'
 import { inChunks } from '../../base/in-chunks.ts'
+import { inParallel } from '../../base/in-parallel.ts'
 import { encodeJson } from '../../base/json.ts'
 import { RateLimit } from '../../base/pure/rate-limit.ts'
 import type { Client } from '../../client/client.ts'
@@ -20,7 +21,6 @@ import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/hos
 import {
   currentStatus,
   holdPoint,
-  inParallel,
   PARALLEL_CHUNKS,
   persistently,
   reachableChunk,

@@ -11,6 +11,8 @@ import type {
   LogRoom,
   Notes,
   StateRoom,
+  StateStream,
+  StateUse,
 } from '../../objects/host.ts'
 import { LIMITS, type NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
@@ -24,6 +26,7 @@ import type { Backup } from '../service.ts'
 import { maxStateOf } from '../state/state-limits.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
 import type { Link } from '../transport/transport.ts'
+import { streamState } from './state-stream.ts'
 
 export const CHUNKS_PROTOCOL = 'raft-p2p/chunks'
 /** Inline objects may take `max-state` divided by this. */
@@ -49,6 +52,8 @@ const CATCH_UP = {
 export interface NodeHostParts {
   readonly runtime: Runtime
   readonly options: NodeOptions
+  /** The data directory, unless the node is simulated. */
+  readonly directory?: string
   readonly disk: ChunkDisk
   readonly notes: Notes
   readonly logRoom: () => LogRoom
@@ -138,6 +143,20 @@ export class NodeHost implements Host {
   }
 
   read<T>(look: (catalog: Catalog) => T): Promise<T> {
+    return this.#betweenEntries(() => {
+      const catalog = this.#parts.runtime.catalog()
+      if ('code' in catalog) throw clusterError(catalog)
+      return look(catalog)
+    })
+  }
+
+  openState(use: StateUse): Promise<StateStream> {
+    return this.#betweenEntries(() =>
+      streamState({ ...this.#parts, sleep: (ms) => this.sleep(ms) }, use),
+    )
+  }
+
+  #betweenEntries<T>(look: () => T): Promise<T> {
     const { runtime } = this.#parts
     return new Promise((resolve, reject) => {
       // `look` runs inside the runtime's callback, because the next entry may have begun by the
@@ -146,9 +165,8 @@ export class NodeHost implements Host {
         if (!this.#isClosed && !runtime.isReadable(attempt)) return void this.#waits.add(attempt)
         this.#waits.delete(attempt)
         try {
-          const catalog = this.#isClosed ? CLOSING : runtime.catalog()
-          if ('code' in catalog) reject(clusterError(catalog))
-          else resolve(look(catalog))
+          if (this.#isClosed) reject(clusterError(CLOSING))
+          else resolve(look())
         } catch (error) {
           reject(error)
         }

@@ -54,7 +54,7 @@ import type {
 } from '../service.ts'
 import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
 import { SnapshotDriver } from '../snapshots/snapshot-driver.ts'
-import { AppliedState } from '../state/applied-state.ts'
+import { AppliedState, type StateRestorer } from '../state/applied-state.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
 import { noteFeatureLevel } from '../storage/identity.ts'
@@ -702,6 +702,11 @@ export class Runtime implements Service, TransportEvents {
       return this.#snapshots?.backup(answer) ?? (() => {})
     }
     return backupAfterRead((request, given) => this.request(request, given), begin, answer)
+  }
+
+  /** Returns a restorer that only verifies the pieces of a snapshot. */
+  stateChecker(): StateRestorer {
+    return AppliedState.restorer(appliedOptions(this.#parts.machine, this.#limits), 'check')
   }
 
   // --- stopping ----------------------------------------------------------------------------------

@@ -19,8 +19,8 @@ export const PIECE_BYTES_MAX = 64 * 1024 - 1
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
 const NOTHING = new Uint8Array(0)
-const WHOLE = 0
-const FIRST = 1
+export const WHOLE = 0
+export const FIRST = 1
 const MORE = 2
 const FIRST_HEADER_BYTES = 1 + 4
 

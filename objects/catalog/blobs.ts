@@ -9,6 +9,8 @@
  *   garbage      chunks, garbage          the end of its last reference or point
  *   unknown      none                     `freeBlobs`, or `abandonBlobs` for a pending blob
  *
+ * The segment of a point goes from pending to kept.
+ *
  * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that
  * is not pending is refused.
  */
@@ -88,7 +90,11 @@ export function releaseBlob(catalog: Catalog, { blob, size }: Extent): void {
   const horizon = catalog.counter(KEYS.horizon).count
   const born = horizon === 0 ? 0 : (catalog.chunk(chunkName(blob, 0))?.born ?? 0)
   if (horizon === 0 || born > horizon || size === 0) return discardBlob(catalog, blob)
-  const kept: KeptBlob = [born, catalog.counter(KEYS.era).count, size]
+  keep(catalog, blob, [born, catalog.counter(KEYS.era).count, size])
+}
+
+export function keep(catalog: Catalog, blob: string, kept: KeptBlob): void {
+  const [, , size] = kept
   catalog.table.set(KEYS.kept(blob), encodeMessage(kept))
   addTo(catalog, KEYS.keptUsage, 1, size)
 }
@@ -112,7 +118,8 @@ export function isAvailable(catalog: Catalog, { blob, size }: Extent): boolean {
   const isWhole =
     catalog.chunk(chunkName(blob, count - 1))?.size === size - (count - 1) * CHUNK_BYTES &&
     !catalog.has(KEYS.chunk(chunkName(blob, count)))
-  return isWhole && !catalog.has(KEYS.garbage(blob)) && !catalog.has(KEYS.point(blob))
+  const [, , , isSegment] = catalog.kept(blob) ?? []
+  return isWhole && !isSegment && !catalog.has(KEYS.garbage(blob)) && !catalog.has(KEYS.point(blob))
 }
 
 export function* freeBlobs(catalog: Catalog, { blobs }: Change<'freeBlobs'>): Sliced<Outcome> {

@@ -183,6 +183,10 @@ export const CHANGES = {
   beginPoint: [4, record({ point: [4, isId], store: [4, optional(isId)] })],
   renewPoint: [4, record({ point: [4, isId], isTaken: [4, flag] })],
   storePoint: [4, record({ blob: [4, isNewBlob], summary: [4, isPointSummary] })],
+  /** Commits a pending blob as a segment of a point's snapshot. */
+  storeSegment: [5, record({ point: [5, isId], blob: [5, isNewBlob], size: [5, integer(1)] })],
+  /** Lets a point keep segments of another. It is refused if one of them has been released. */
+  shareSegments: [5, record({ point: [5, isId], blobs: [5, list(isId, BATCH_MAX)] })],
   /** With `renewals`, it is refused if the point has been renewed since. */
   removePoint: [
     4,

@@ -1,11 +1,11 @@
 /**
- * Applies the changes of restore points. A point is a snapshot of the state, which is stored as a
- * blob, and keeps the blobs that it names from becoming garbage. Pure. `Point` in records.ts
+ * Applies the changes of restore points. A point is a snapshot of the state, which is stored in
+ * blobs, and keeps the blobs that it names from becoming garbage. Pure. `Point` in records.ts
  * explains the eras by an example.
  */
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { encodeMessage } from '../../protocol/objects.ts'
-import { commitBlob, discardBlob, unkeep } from './blobs.ts'
+import { commitBlob, discardBlob, keep, unkeep } from './blobs.ts'
 import type { Catalog } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
 import { KEYS, type KeptBlob, type Point } from './records.ts'
@@ -16,7 +16,9 @@ const OPEN = 0xffff_ffff
 
 export function* changePoint(
   catalog: Catalog,
-  change: Change<'beginPoint' | 'renewPoint' | 'storePoint' | 'removePoint'>,
+  change: Change<
+    'beginPoint' | 'renewPoint' | 'storePoint' | 'removePoint' | 'storeSegment' | 'shareSegments'
+  >,
 ): Sliced<Outcome> {
   const blob = change.type === 'storePoint' ? change.blob.id : change.point
   const point = catalog.point(blob)
@@ -36,6 +38,8 @@ export function* changePoint(
     if (point.stored) discardBlob(catalog, blob)
     return write(catalog, blob, null)
   }
+  if (change.type === 'shareSegments') return yield* shareSegments(catalog, point, change.blobs)
+  if (change.type === 'storeSegment') return yield* storeSegment(catalog, point, change)
   const outcome = yield* commitBlob(catalog, change, change.summary.size)
   if (outcome !== 'done') return outcome
   return write(catalog, blob, {
@@ -44,8 +48,34 @@ export function* changePoint(
   })
 }
 
-export function isNamedBy(points: readonly Point[], [born, died]: KeptBlob): boolean {
-  return points.some(({ from, to }) => born <= to && died >= from)
+function* storeSegment(
+  catalog: Catalog,
+  { from }: Point,
+  change: Change<'storeSegment'>,
+): Sliced<Outcome> {
+  const outcome = yield* commitBlob(catalog, change, change.size)
+  if (outcome === 'done') keep(catalog, change.blob.id, [from, from, change.size, true])
+  return outcome
+}
+
+function* shareSegments(
+  catalog: Catalog,
+  { from }: Point,
+  blobs: readonly string[],
+): Sliced<Outcome> {
+  const [widened, pace] = [new Map<string, KeptBlob>(), new Pace()]
+  for (const blob of blobs) {
+    const [born, died, size, isSegment] = catalog.kept(blob) ?? [0, 0, 0]
+    if (!isSegment) return 'outdated'
+    widened.set(blob, [Math.min(born, from), Math.max(died, from), size, true])
+    if (pace.isDue()) yield
+  }
+  for (const [blob, kept] of widened) catalog.table.set(KEYS.kept(blob), encodeMessage(kept))
+  return 'done'
+}
+
+export function isNamedBy(points: readonly Point[], [born, died, , isSegment]: KeptBlob): boolean {
+  return points.some(({ from, to }) => born <= (isSegment ? from : to) && died >= from)
 }
 
 export function* releaseKept(catalog: Catalog, blobs: readonly string[]): Sliced<Outcome> {

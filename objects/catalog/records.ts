@@ -45,7 +45,7 @@ export const KEYS = {
   garbage: (blob: string) => `g${blob}`,
   /** A KeptBlob: it has no references, but a restore point may name it. */
   kept: (blob: string) => `j${blob}`,
-  /** A Point, by the id of the blob that holds its snapshot. */
+  /** A Point, by the id of the blob that holds its snapshot or the index of that. */
   point: (blob: string) => `y${blob}`,
   chunk: (name: string) => `c${name}`,
   /** A Counter of the chunks that exactly these members hold. */
@@ -359,8 +359,10 @@ export const isPointSummary = record({
   atMs: [4, integer(0)],
   /** Why it was taken, or '' if by the schedule. */
   reason: [4, text(200)],
-  /** The size of its snapshot. */
+  /** The size of its blob. */
   size: [4, integer(1)],
+  /** If present, the blob is no snapshot, but the index of the segments of one with this size. */
+  snapshotBytes: [5, optional(integer(1))],
   objects: [4, integer(0)],
   /** It is equal for two points only if no key or file has changed between them. */
   fingerprint: [4, text(100)],
@@ -394,5 +396,8 @@ export interface Point {
   readonly stored?: Checked<typeof isPointSummary> & { readonly id: number }
 }
 
-/** The eras in which the blob was committed and lost its last reference, and its size. */
-export type KeptBlob = readonly [born: number, died: number, size: number]
+/**
+ * The eras in which the blob was committed and lost its last reference, and its size. A segment
+ * never has a reference: its eras are the `from` of the first and the last point that names it.
+ */
+export type KeptBlob = readonly [born: number, died: number, size: number, isSegment?: true]

@@ -51,7 +51,7 @@ export class Transfers {
 
   /**
    * Writes a new blob, which stays pending until `commit` has ended. This node must have applied
-   * the creation of the store. `to` is the id of the blob for the snapshot of a restore point.
+   * the creation of the store. `to` is the id of the blob if that belongs to a restore point.
    */
   async write<T>(
     to: Destination | string,

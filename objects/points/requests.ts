@@ -21,9 +21,11 @@ import { type Caller, propose } from '../host.ts'
 import { requireLevel } from '../native/layout-requests.ts'
 import { PiecewiseUpload } from '../native/pieces.ts'
 import type { ObjectStore, PutRequest } from '../store.ts'
+import { changePoint, pointGone } from './changing.ts'
 import { importObject } from './importing.ts'
+import { ChunkReader, findChunk } from './reading.ts'
 import { planPoints } from './retention.ts'
-import { changePoint, pointGone, storedPoints, takePoint } from './taking.ts'
+import { storedPoints, takePoint } from './taking.ts'
 
 export type PointRequest = {
   [Type in keyof PointRequests]: { readonly type: Type } & PointRequests[Type][0]
@@ -35,17 +37,19 @@ const REVIVALS_MAX = 64
 export class PointSession {
   readonly #store: ObjectStore
   readonly #caller: Caller
+  readonly #chunks: ChunkReader
   /** The pieces so far of the chunk that is being refilled. */
   #refill = Buffer.alloc(0)
 
   constructor(store: ObjectStore, caller: Caller) {
     this.#store = store
     this.#caller = caller
+    this.#chunks = new ChunkReader(store)
   }
 
   /** The node has caught up, and the caller is an administrator. */
   async run(request: PointRequest, body: Uint8Array): Promise<unknown> {
-    const { host, copies } = this.#store
+    const { host } = this.#store
     requireLevel(host)
     switch (request.type) {
       case 'points':
@@ -75,14 +79,8 @@ export class PointSession {
             : { type: 'renewPoint', point, isTaken: step === 'taken' },
         )
       }
-      case 'readChunk': {
-        const { layout, file } = await this.#find(request.chunk)
-        return copies
-          .fetch(layout, file, { start: 0, end: file.size })
-          .catch(({ code, message, body }: ObjectError) => {
-            throw new ObjectError(code, message, { ...body, chunkLost: true })
-          })
-      }
+      case 'readChunk':
+        return this.#chunks.read(request.chunk)
       case 'reviveBucket': {
         const settings = headOf(body)
         if (!isBucketSettings(settings)) throw invalid('the body', 'the row of a bucket', settings)
@@ -125,23 +123,12 @@ export class PointSession {
     )
   }
 
-  #find(
-    name: string,
-  ): Promise<{ layout: ReturnType<typeof layoutOf>; file: Chunk & { store: string } }> {
-    const { host } = this.#store
-    return host.read((catalog) => {
-      const [chunk, layout] = [catalog.chunk(name), layoutOf(catalog, host)]
-      if (chunk === null) throw pointGone()
-      return { layout, file: { ...chunk, store: layout.store.id } }
-    })
-  }
-
   /** The members that get a copy list themselves as its holders (repair-step.ts). */
   async #refillWith(
     { chunk, start }: PointRequests['refillChunk'][0],
     piece: Uint8Array,
   ): Promise<void> {
-    const { layout, file } = await this.#find(chunk)
+    const { layout, file } = await findChunk(this.#store.host, chunk)
     if (start !== 0 && start !== this.#refill.length)
       throw new ObjectError('ServiceUnavailable', 'a piece of the chunk is missing; send it again')
     const bytes = Buffer.concat([this.#refill.subarray(0, start), piece])

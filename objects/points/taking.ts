@@ -1,43 +1,46 @@
 /** Takes restore points, on request and by the schedule. */
 import { parseRetention } from '../../base/retention.ts'
-import { POINTS_LEVEL, type PointInfo, RENEW_MS } from '../../protocol/points.ts'
+import { POINTS_LEVEL, type PointInfo, RENEW_MS, SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import type { Catalog } from '../catalog/catalog.ts'
-import type { Change } from '../catalog/changes.ts'
 import { KEYS, type Point } from '../catalog/records.ts'
-import { ObjectError, requireDone } from '../errors.ts'
-import { type Host, propose } from '../host.ts'
+import type { Bytes } from '../chunks/transfers.ts'
+import { OutdatedError } from '../errors.ts'
+import { propose } from '../host.ts'
+import { encodeIndex, framedSize } from '../segments/segment-index.ts'
 import type { ObjectStore } from '../store.ts'
+import { changePoint, pointGone } from './changing.ts'
+import { SegmentWriter } from './segment-writer.ts'
 
 const RETRY_MS_MAX = 300_000
+/** How often a point is begun, if the one whose segments it shares is removed meanwhile. */
+const ATTEMPTS_MAX = 3
 
 export function storedPoints(catalog: Catalog): (PointInfo & NonNullable<Point['stored']>)[] {
-  return catalog.points().flatMap(({ blob, stored }) => (stored ? { ...stored, blob } : []))
-}
-
-export function pointGone(): ObjectError {
-  return new ObjectError(
-    'NoSuchKey',
-    'the restore point is gone: it was removed, has expired, or had to make room',
-  )
-}
-
-export async function changePoint(host: Host, change: Change): Promise<void> {
-  const outcome = await propose(host, change)
-  if (outcome === 'outdated') throw pointGone()
-  requireDone(outcome)
+  return catalog
+    .points()
+    .flatMap(({ blob, stored }) =>
+      stored ? { ...stored, blob, size: stored.snapshotBytes ?? stored.size } : [],
+    )
 }
 
 /** `keys` is a fingerprint from before the call. A change after it only causes one more point. */
-export async function takePoint(
-  { host, transfers }: ObjectStore,
-  reason: string,
-  keys = '',
-): Promise<PointInfo> {
+export async function takePoint(store: ObjectStore, reason: string, keys = ''): Promise<PointInfo> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await attemptPoint(store, reason, keys)
+    } catch (error) {
+      if (!(error instanceof OutdatedError) || attempt === ATTEMPTS_MAX) throw error
+    }
+  }
+}
+
+async function attemptPoint(store: ObjectStore, reason: string, keys: string): Promise<PointInfo> {
+  const { host, transfers } = store
   const point = host.randomId()
   const renew = (): Promise<void> => changePoint(host, { type: 'renewPoint', point, isTaken: true })
-  async function* renewing(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async function* renewing<Piece>(pieces: AsyncIterable<Piece>): AsyncGenerator<Piece> {
     let dueMs = 0
-    for await (const piece of bytes) {
+    for await (const piece of pieces) {
       if (host.nowMs() >= dueMs) dueMs = await renew().then(() => host.nowMs() + RENEW_MS)
       yield piece
     }
@@ -50,11 +53,24 @@ export async function takePoint(
       objects: catalog.counter(KEYS.usage('')).count,
       fingerprint: fingerprintOf(catalog, keys),
     }))
-    await host.withSnapshot((size, bytes) =>
-      transfers.write(point, renewing(bytes), ({ blob }) =>
-        changePoint(host, { type: 'storePoint', blob, summary: { ...facts, atMs, reason, size } }),
-      ),
-    )
+    const commit = (bytes: Bytes, sizes: { size: number; snapshotBytes?: number }): Promise<void> =>
+      transfers.write(point, bytes, ({ blob }) =>
+        changePoint(host, {
+          type: 'storePoint',
+          blob,
+          summary: { ...facts, atMs, reason, ...sizes },
+        }),
+      )
+    if (host.settings().featureLevel < SEGMENTS_LEVEL)
+      await host.withSnapshot((size, bytes) => commit(renewing(bytes), { size }))
+    else {
+      const state = await host.openState('point')
+      const index = await new SegmentWriter(store, point)
+        .write({ ...state, spans: renewing(state.spans) })
+        .finally(state.close)
+      const bytes = encodeIndex(index)
+      await commit([bytes], { size: bytes.length, snapshotBytes: framedSize(index.segments) })
+    }
   } catch (error) {
     // If this fails too, the point expires.
     await propose(host, { type: 'removePoint', point }).catch(() => {})

@@ -38,6 +38,11 @@ import {
   percentEncode,
 } from '../../../objects/s3/values.ts'
 import { Element, xmlDocument } from '../../../objects/s3/xml.ts'
+import {
+  decodeIndex,
+  encodeIndex,
+  type SegmentIndex,
+} from '../../../objects/segments/segment-index.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
 import { parseZone } from '../../../protocol/objects.ts'
 import { type AnyRow, always, guard, orNull, row, throwing } from './rows.ts'
@@ -76,6 +81,8 @@ const change = fc.constantFrom<Change>(
     blob,
     summary: { atMs: 0, reason: '', objects: 0, size: 3, fingerprint: '' },
   },
+  { type: 'storeSegment', point: BLOB, blob, size: 3 },
+  { type: 'shareSegments', point: BLOB, blobs: [BLOB] },
   { type: 'removePoint', point: BLOB, renewals: 0, evictedMs: 1 },
   { type: 'setAcl', ...PATH, isPublic: true },
   { type: 'releaseKept', blobs: [BLOB] },
@@ -151,6 +158,26 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
     values: fc.array(fc.constantFrom(...OUTCOMES), { maxLength: 4 }),
     encode: encodeOutcomes,
     decode: always(decodeOutcomes),
+  }),
+  row<Uint8Array, SegmentIndex>({
+    name: 'the index of segments',
+    covers: ['objects/segments/segment-index.ts#decodeIndex'],
+    kind: 'bytes',
+    values: fc.record({
+      cutting: fc.record({ unit: u32, seed: fc.constant(UPLOAD) }),
+      segments: fc.array(
+        fc.record({
+          id: fc.constant(BLOB),
+          hash: fc.constant('ab'.repeat(32)),
+          size: u32,
+          framing: fc.uint8Array(),
+        }),
+        { maxLength: 3 },
+      ),
+    }),
+    encode: encodeIndex,
+    decode: throwing(decodeIndex, MalformedError),
+    again: 'bytes',
   }),
   row({
     name: 'the extents of an object',

@@ -15,7 +15,7 @@ import type { SimProcess } from '../../../node/testing/sim-machine.ts'
 import { MemberStreams } from '../../../node/transport/member-streams.ts'
 import type { Transport } from '../../../node/transport/transport.ts'
 import { type Change, decodeChange } from '../../../objects/catalog/changes.ts'
-import { ID_DIGITS, KEYS } from '../../../objects/catalog/records.ts'
+import { ID_DIGITS } from '../../../objects/catalog/records.ts'
 import { clusterError } from '../../../objects/errors.ts'
 import type { ChunkDisk, Notes } from '../../../objects/host.ts'
 import { ObjectStore } from '../../../objects/store.ts'
@@ -80,7 +80,7 @@ class SimHost extends NodeHost {
     if (evictedMs === undefined) {
       if (renewals !== undefined && catalog?.point(point)?.stored)
         wrong('point', `point ${point} expires early`)
-    } else if (catalog?.counter(KEYS.keptUsage).bytes === 0)
+    } else if (catalog?.keptBlobs('', Infinity).every(([, [, , , isSegment]]) => isSegment))
       wrong('point', `point ${point} is evicted, although points keep no file`)
   }
 
@@ -93,6 +93,7 @@ class SimHost extends NodeHost {
       this.#world.failed(error)
     }
     const { dice, count } = this.#world
+    if (change?.type === 'shareSegments') count('a point shares segments')
     if (!dice.chance(this.latePpm)) return super.write(operation)
     this.lateWrites++
     const written = pause(dice.between(1, LATE_MS_MAX))

@@ -97,6 +97,7 @@ if (IS_WHOLE) {
         'a laptop is marked later',
         'a cluster has grown and shrunk',
         'a deleted object is revived',
+        'a point shares segments',
         'a backup has held its chunks',
         'an upload has reached two zones',
         'the loss of a zone is called safe',

@@ -2,13 +2,17 @@
  * Takes, uses and removes restore points. The oracle learns what a point names from its snapshot,
  * and not from the eras.
  */
+
+import { inParallel } from '../../../base/in-parallel.ts'
 import { StateReader } from '../../../node/backup/state-reader.ts'
 import { decodeObject } from '../../../objects/catalog/catalog.ts'
-import { isContent, KEYS } from '../../../objects/catalog/records.ts'
+import { INLINE_BYTES_MAX, isContent, KEYS } from '../../../objects/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import { propose } from '../../../objects/host.ts'
+import { readIndex } from '../../../objects/points/reading.ts'
 import { PointSession } from '../../../objects/points/requests.ts'
 import { takePoint } from '../../../objects/points/taking.ts'
+import type { ObjectStore } from '../../../objects/store.ts'
 import { DAY_MS } from '../../../objects/upkeep/expiry.ts'
 import { pause } from '../apps/app-context.ts'
 import type { ObjectNode } from './object-node.ts'
@@ -23,19 +27,21 @@ export const POINT_TROUBLES: Readonly<Record<string, Trouble>> = {
   'restore points': (site) =>
     repeat(site, async ({ store, host }) => {
       const { dice, count } = site.world
+      await addBallast(site, store)
       const [point, session] = [await takePoint(store, 'simulated'), new PointSession(store, ROOT)]
       const state = new StateReader(point.size, async function* () {
         for (const chunk of chunksOf([point]))
           yield (await session.run({ type: 'readChunk', chunk }, Uint8Array.of())) as Uint8Array
       })
-      site.oracle.points.set(point.blob, chunksOf([point, ...(await state.blobs())]))
+      const { segments } = await readIndex(store, point)
+      const own = [point, ...segments.map(({ id, size }) => ({ blob: id, size }))]
+      site.oracle.points.set(point.blob, chunksOf([...own, ...(await state.blobs())]))
       await pause(dice.between(1, 8000))
       // Half of the objects are revived, while their point may be on its way out.
       const rows = []
       for await (const { value } of state.items('catalog', KEYS.object(BUCKET, '')))
         rows.push(decodeObject(value))
       if (dice.below(2) === 0) await propose(host, { type: 'removePoint', point: point.blob })
-      if (!site.oracle.catalog?.bucket(RESTORED)) await store.createBucket(ROOT, RESTORED, {})
       for (const row of rows.filter(({ isInline }) => !isInline && dice.below(2) === 0)) {
         await pause(dice.between(1, 1000))
         const { extents, attributes } = row
@@ -79,6 +85,21 @@ export const POINT_TROUBLES: Readonly<Record<string, Trouble>> = {
       await propose(host, { type: 'removePoint', point })
       count('a backup has held its chunks')
     }),
+}
+
+/** Adds inline objects that never change, so that points have segments to share. */
+async function addBallast({ oracle }: Site, store: ObjectStore): Promise<void> {
+  if (!oracle.catalog?.bucket(RESTORED)) await store.createBucket(ROOT, RESTORED, {})
+  const content = { size: INLINE_BYTES_MAX, etag: '', modifiedMs: 0 }
+  const keys = Array.from({ length: 8 }, (_, at) => `unchanged ${at}`)
+  const absent = keys.filter((key) => !oracle.catalog?.summary(RESTORED, key))
+  await inParallel(absent, keys.length, (key) =>
+    store.put(
+      ROOT,
+      { bucket: RESTORED, key, condition: {}, attributes: { headers: [] } },
+      { ...content, bytes: [Buffer.alloc(content.size, key)], digest: () => content },
+    ),
+  )
 }
 
 async function repeat(site: Site, task: (node: ObjectNode) => Promise<void>): Promise<void> {

@@ -71,6 +71,15 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     seed: 1,
   },
   {
+    name: 'objects: a shared segment goes with the point that stored it',
+    file: 'objects/catalog/points.ts',
+    find: 'Math.max(died, from)',
+    replace: 'died',
+    breaks,
+    objectTroubles: ['restore points'],
+    seed: 1,
+  },
+  {
     name: 'objects: garbage is freed while it is read',
     file: 'objects/upkeep/collector.ts',
     find: '!pinned.has(blob)',

@@ -94,7 +94,17 @@ export class FakeHost implements Host {
 
   keysFingerprint = async () => ''
 
-  withSnapshot: Host['withSnapshot'] = (use) => use(1, Readable.from([Uint8Array.of(1)]))
+  withSnapshot: Host['withSnapshot'] = (use) =>
+    use(this.snapshot.length, Readable.from([this.snapshot]))
+
+  /** The bytes that stand for a snapshot. */
+  snapshot: Uint8Array = Uint8Array.of(1)
+
+  openState: Host['openState'] = async () => ({
+    ...{ clusterId: '', index: 0, estimatedBytes: this.snapshot.length },
+    spans: Readable.from([{ content: this.snapshot }]),
+    close() {},
+  })
 
   stateRoom() {
     return this.room

@@ -1,7 +1,7 @@
 /**
  * Plays a year of restore points on one member, with the production schedule, keeper, marks,
  * collector and catalog. The model knows the true time, and lists the files of each point. Files
- * have sizes but no data.
+ * have sizes but no data, and a snapshot is one segment of one byte.
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,7 +9,7 @@ import { parseRetention } from '../../../base/retention.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { isAvailable } from '../../../objects/catalog/blobs.ts'
 import { decodeChange } from '../../../objects/catalog/changes.ts'
-import { CHUNK_BYTES, type Extent, KEYS } from '../../../objects/catalog/records.ts'
+import { CHUNK_BYTES, chunkName, type Extent, KEYS } from '../../../objects/catalog/records.ts'
 import { PointKeeper, pointsStatusOf } from '../../../objects/points/keeper.ts'
 import { type PointRequest, PointSession } from '../../../objects/points/requests.ts'
 import { planPoints } from '../../../objects/points/retention.ts'
@@ -34,6 +34,7 @@ interface Known {
   readonly trueMs: number
   readonly isMisdated: boolean
   readonly files: Files
+  readonly snapshot: Uint8Array
   usedMs: number
 }
 
@@ -72,10 +73,18 @@ class Year extends FakeHost {
     if (this.writesLeft-- <= 0) throw new Error('the node is dead')
     const change = decodeChange(operation)?.head
     const know = (blob: string, kind: Known['kind'], usedMs: number) => {
-      const { trueMs, skewMs, live } = this
-      this.known.set(blob, { kind, trueMs, usedMs, isMisdated: skewMs !== 0, files: new Map(live) })
+      const { trueMs, skewMs, live, snapshot } = this
+      this.known.set(blob, {
+        kind,
+        trueMs,
+        usedMs,
+        snapshot,
+        isMisdated: skewMs !== 0,
+        files: new Map(live),
+      })
     }
     if (change?.type === 'beginPoint') know(change.point, 'hold', this.trueMs)
+    if (change?.type === 'shareSegments') this.reached.add('a segment is shared')
     if (change?.type === 'storePoint')
       know(change.blob.id, change.summary.reason ? 'requested' : 'scheduled', 0)
     if (change?.type === 'removePoint') {
@@ -123,17 +132,14 @@ class Year extends FakeHost {
     for (const ms of [1000, 6000, 1000]) await this.pass(ms)
   }
 
-  /** Returns the size of the files and points, if these points were gone. */
+  /** Returns the size of the files, if these points were gone. */
   bytesWithout(gone: readonly string[]): number {
     const staying = [...this.known].filter(([blob]) => !gone.includes(blob)).map(([, one]) => one)
     const files = [this.live, ...staying.map((one) => one.files)].flatMap((one) => [
       ...one.values(),
     ])
     const sizes = new Map(files.map(({ blob, size }) => [blob, size]))
-    return [...sizes.values()].reduce(
-      (a, b) => a + b,
-      staying.filter((one) => one.kind !== 'hold').length,
-    )
+    return [...sizes.values()].reduce((a, b) => a + b, 0)
   }
 
   checkExpiry(blob: string): void {
@@ -184,7 +190,7 @@ class Year extends FakeHost {
     for (const blob of gone) this.known.delete(blob)
   }
 
-  checkWhole(): void {
+  async checkWhole(): Promise<void> {
     assert.equal(
       this.catalog.points().map(({ blob }) => blob),
       [...this.known.keys()],
@@ -193,6 +199,11 @@ class Year extends FakeHost {
       [...this.known.values()].flatMap(({ files }) => [...files.values()]),
     ))
       assert.ok(isAvailable(this.catalog, file), 'a point has lost a file')
+    for (const { blob } of storedPoints(this.catalog))
+      assert.equal(
+        await this.request({ type: 'readChunk', chunk: chunkName(blob, 0) }),
+        this.known.get(blob)?.snapshot,
+      )
   }
 
   put(key: string): boolean {
@@ -261,7 +272,7 @@ const EVENTS: Readonly<Record<string, (year: Year, dice: Dice) => Promise<unknow
       await year.pass(4 * MINUTE)
       await year.use(blob, 'renew')
     }
-    year.checkWhole()
+    await year.checkWhole()
     if (dice.below(2) === 0) await year.repeated(() => year.request({ type: 'removePoint', blob }))
   },
 
@@ -306,7 +317,7 @@ const EVENTS: Readonly<Record<string, (year: Year, dice: Dice) => Promise<unknow
 const WANTED = [
   ...['expiry: scheduled', 'expiry: requested', 'expiry: hold'],
   ...['eviction: the disks are full', 'eviction: the points exceed restore-points-share'],
-  ...['a command is interrupted', 'a point is restored'],
+  ...['a command is interrupted', 'a point is restored', 'a segment is shared'],
 ]
 
 for (let round = rounds('years of points', { short: 1, long: 2 }); round > 0; round--) {
@@ -318,11 +329,12 @@ for (let round = rounds('years of points', { short: 1, long: 2 }); round > 0; ro
       const key = `${dice.below(8)}`
       if (dice.below(3) === 0) year.delete(key)
       else year.put(key)
+      if (dice.below(4) === 0) year.snapshot = Uint8Array.of(dice.below(3))
       await year.pass(dice.pick([1, 1, 2, 12, 36]) * HOUR)
       if (dice.below(4) > 0) continue
       await dice.pick(Object.values(EVENTS))(year, dice)
       await year.settle()
-      year.checkWhole()
+      await year.checkWhole()
     }
     assert.equal(
       WANTED.filter((one) => !year.reached.has(one)),

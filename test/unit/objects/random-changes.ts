@@ -30,11 +30,13 @@ const OFTEN: readonly Drawn[] = [
   'beginBlob',
 ]
 
-/** points.test.ts has the model of these. */
+/** points.test.ts and points-year.test.ts have the models of these. */
 export const POINT_CHANGES = [
   'beginPoint',
   'renewPoint',
   'storePoint',
+  'storeSegment',
+  'shareSegments',
   'removePoint',
   'releaseKept',
   'revive',

@@ -1,0 +1,96 @@
+/**
+ * Reads chunks for `undo` and `backup`. To a client, each point is one blob with a snapshot file:
+ * the chunks of a point that has segments are assembled here.
+ */
+import { inParallel } from '../../base/in-parallel.ts'
+import {
+  blobOf,
+  CHUNK_BYTES,
+  type Chunk,
+  chunkName,
+  chunksOfExtent,
+  type Extent,
+  KEYS,
+} from '../catalog/records.ts'
+import { type Layout, layoutOf } from '../chunks/placement.ts'
+import { ObjectError } from '../errors.ts'
+import type { Host } from '../host.ts'
+import {
+  decodeIndex,
+  framed,
+  framedSize,
+  type Segment,
+  type SegmentIndex,
+} from '../segments/segment-index.ts'
+import type { ObjectStore } from '../store.ts'
+import { pointGone } from './changing.ts'
+
+export const PARALLEL_SEGMENTS = 16
+
+export class ChunkReader {
+  readonly #store: ObjectStore
+  /** The index of the point that was read last. */
+  #last: (SegmentIndex & { readonly blob: string }) | null = null
+
+  constructor(store: ObjectStore) {
+    this.#store = store
+  }
+
+  async read(name: string): Promise<Uint8Array> {
+    const [store, blob] = [this.#store, blobOf(name)]
+    const stored = await store.host.read((catalog) => {
+      // The blob of a removed point stays for a while, and its index must not pass for a snapshot.
+      if (catalog.has(KEYS.garbage(blob))) throw pointGone()
+      return catalog.point(blob)?.stored
+    })
+    if (stored?.snapshotBytes === undefined) return fetchChunk(store, name)
+    const chunks = chunksOfExtent({ blob, size: stored.snapshotBytes })
+    const at = chunks.findIndex((one) => one.name === name)
+    if (at < 0) throw pointGone()
+    if (this.#last?.blob !== blob)
+      this.#last = { blob, ...(await readIndex(store, { blob, size: stored.size })) }
+    const chunk = new Uint8Array(chunks[at]?.size ?? 0)
+    const parts = overlapping(this.#last.segments, at * CHUNK_BYTES)
+    await inParallel(parts, PARALLEL_SEGMENTS, async ([segment, offset]) => {
+      const bytes = framed(segment, await fetchChunk(store, chunkName(segment.id, 0)))
+      chunk.set(bytes.subarray(Math.max(0, -offset), chunk.length - offset), Math.max(0, offset))
+    })
+    return chunk
+  }
+}
+
+/** Yields the segments of the chunk that begins at `start`, each with its offset from there. */
+function* overlapping(segments: readonly Segment[], start: number): Generator<[Segment, number]> {
+  let offset = -start
+  for (const segment of segments) {
+    if (offset >= CHUNK_BYTES) return
+    const size = framedSize([segment])
+    if (offset + size > 0) yield [segment, offset]
+    offset += size
+  }
+}
+
+export async function readIndex(store: ObjectStore, blob: Extent): Promise<SegmentIndex> {
+  const chunks = chunksOfExtent(blob).map(({ name }) => fetchChunk(store, name))
+  return decodeIndex(Buffer.concat(await Promise.all(chunks)))
+}
+
+export function findChunk(
+  host: Host,
+  name: string,
+): Promise<{ layout: Layout; file: Chunk & { store: string } }> {
+  return host.read((catalog) => {
+    const [chunk, layout] = [catalog.chunk(name), layoutOf(catalog, host)]
+    if (chunk === null) throw pointGone()
+    return { layout, file: { ...chunk, store: layout.store.id } }
+  })
+}
+
+async function fetchChunk({ host, copies }: ObjectStore, name: string): Promise<Uint8Array> {
+  const { layout, file } = await findChunk(host, name)
+  return copies
+    .fetch(layout, file, { start: 0, end: file.size })
+    .catch(({ code, message, body }: ObjectError) => {
+      throw new ObjectError(code, message, { ...body, chunkLost: true })
+    })
+}

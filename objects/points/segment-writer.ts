@@ -1,0 +1,107 @@
+/**
+ * Stores the segments of a new restore point. It shares a segment of the newest point only after
+ * as many members have read it as a write would need, so no point inherits a loss.
+ */
+import { inParallel } from '../../base/in-parallel.ts'
+import { BATCH_MAX } from '../catalog/changes.ts'
+import { chunkName } from '../catalog/records.ts'
+import { layoutOf } from '../chunks/placement.ts'
+import { ObjectError, OutdatedError } from '../errors.ts'
+import { propose, type StateStream } from '../host.ts'
+import { cutSegments, cuttingFor } from '../segments/cutter.ts'
+import type { Segment, SegmentIndex } from '../segments/segment-index.ts'
+import type { ObjectStore } from '../store.ts'
+import { changePoint, pointGone } from './changing.ts'
+import { PARALLEL_SEGMENTS, readIndex } from './reading.ts'
+
+export class SegmentWriter {
+  readonly #store: ObjectStore
+  readonly #point: string
+  /** These members have failed a read. They are asked last, because each try may take seconds. */
+  readonly #doubted = new Set<number>()
+
+  constructor(store: ObjectStore, point: string) {
+    this.#store = store
+    this.#point = point
+  }
+
+  /** Throws OutdatedError if the newest point was removed meanwhile. */
+  async write(state: Pick<StateStream, 'spans' | 'estimatedBytes'>): Promise<SegmentIndex> {
+    const base = await this.#newestIndex()
+    const cutting = cuttingFor(state.estimatedBytes, base?.cutting, this.#point)
+    const known = new Map(base?.segments.map(({ hash, id }) => [hash, id]))
+    const segments: Segment[] = []
+    const shared = new Set<string>()
+    for await (const batch of cutSegments(state.spans, cutting)) {
+      const start = segments.length
+      await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, { content, ...entry }]) => {
+        let id = known.get(entry.hash)
+        if (id !== undefined && (await this.#isDurable(id))) shared.add(id)
+        else id = await this.#add(content)
+        segments[start + at] = { ...entry, id }
+      })
+    }
+    await this.#share([...shared])
+    return { cutting, segments }
+  }
+
+  /** Returns null if there is none, or if it is lost. */
+  async #newestIndex(): Promise<SegmentIndex | null> {
+    const points = await this.#store.host.read((catalog) => catalog.points())
+    const newest = points.findLast(({ stored }) => stored?.snapshotBytes)
+    if (!newest?.stored) return null
+    return readIndex(this.#store, { blob: newest.blob, size: newest.stored.size }).catch(
+      (error) => {
+        if (error instanceof ObjectError) return null
+        throw error
+      },
+    )
+  }
+
+  /** It runs once at the end, because each entry costs every member a flush. */
+  async #share(ids: string[]): Promise<void> {
+    const [{ host }, point] = [this.#store, this.#point]
+    while (ids.length > 0) {
+      const blobs = ids.splice(0, BATCH_MAX)
+      if ((await propose(host, { type: 'shareSegments', point, blobs })) === 'done') continue
+      await host.catchUp()
+      if ((await host.read((catalog) => catalog.point(point))) === null) throw pointGone()
+      throw new OutdatedError(
+        'ServiceUnavailable',
+        'the previous restore point was removed meanwhile; try again',
+      )
+    }
+  }
+
+  async #isDurable(id: string): Promise<boolean> {
+    const { host, copies } = this.#store
+    const [chunk, layout] = await host.read(
+      (catalog) => [catalog.chunk(chunkName(id, 0)), layoutOf(catalog, host)] as const,
+    )
+    if (chunk === null) return false
+    const costOf = (one: number): number =>
+      this.#doubted.has(one) ? Number.MAX_SAFE_INTEGER : (layout.member(one).rttMs ?? 0)
+    const holders = chunk.holders.filter((one) => layout.counts(one))
+    const good: number[] = []
+    for (const member of holders.sort((a, b) => costOf(a) - costOf(b))) {
+      if (await copies.verify(member, { ...chunk, store: layout.store.id })) good.push(member)
+      else this.#doubted.add(member)
+      if (good.length > 0 && layout.isEnough(good)) return true
+    }
+    return false
+  }
+
+  /**
+   * The rows of segments are part of the next snapshot. A common prefix keeps them together:
+   * scattered over a large catalog, each new one would alter another segment, without end.
+   * Placement goes by the first eight digits, so two of those stay random.
+   */
+  async #add(content: Uint8Array): Promise<string> {
+    const [{ host, transfers }, point] = [this.#store, this.#point]
+    const id = `000${point.slice(-3)}${host.randomId().slice(6)}`
+    await transfers.write(id, [content], ({ blob }) =>
+      changePoint(host, { type: 'storeSegment', point, blob, size: content.length }),
+    )
+    return id
+  }
+}

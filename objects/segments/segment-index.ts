@@ -1,0 +1,76 @@
+/**
+ * The index that lists the segments of a snapshot. It is stored data (docs/internals/segments.md).
+ */
+import { fromHex, toHex } from '../../base/pure/hex.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import type { Cutting } from '../../protocol/points.ts'
+import { ID_DIGITS } from '../catalog/records.ts'
+
+const HASH_BYTES = 32
+
+export interface Segment {
+  readonly id: string
+  /** The SHA-256 and the size of its content. */
+  readonly hash: string
+  readonly size: number
+  /** The bytes that the snapshot has between those of the content, with their offsets. */
+  readonly framing: Uint8Array
+}
+
+export interface SegmentIndex {
+  readonly cutting: Cutting
+  readonly segments: readonly Segment[]
+}
+
+export function encodeIndex({ cutting, segments }: SegmentIndex): Uint8Array {
+  const writer = new ByteWriter().u32(cutting.unit).raw(fromHex(cutting.seed))
+  for (const { id, hash, size, framing } of segments)
+    writer.raw(fromHex(id)).raw(fromHex(hash)).u32(size).bytes(framing)
+  return writer.finish()
+}
+
+/** Throws MalformedError. */
+export function decodeIndex(bytes: Uint8Array): SegmentIndex {
+  const reader = new ByteReader(bytes)
+  const cutting = { unit: reader.u32(), seed: toHex(reader.raw(ID_DIGITS / 2)) }
+  const segments: Segment[] = []
+  while (reader.remaining > 0) {
+    const [id, hash] = [toHex(reader.raw(ID_DIGITS / 2)), toHex(reader.raw(HASH_BYTES))]
+    segments.push({ id, hash, size: reader.u32(), framing: reader.bytes() })
+  }
+  return { cutting, segments }
+}
+
+export function writeFraming(writer: ByteWriter, offset: number, bytes: Uint8Array): void {
+  writer.u32(offset).u8(bytes.length).raw(bytes)
+}
+
+/** Returns the segment's part of the snapshot. Padding after the content is ignored. */
+export function framed(segment: Segment, content: Uint8Array): Uint8Array {
+  const [reader, writer] = [new ByteReader(content), new ByteWriter(framedSize([segment]))]
+  for (const [offset, bytes] of insertsOf(segment))
+    writer.raw(reader.raw(offset - reader.at)).raw(bytes)
+  return writer.raw(reader.raw(segment.size - reader.at)).finish()
+}
+
+export function framedSize(segments: readonly Segment[]): number {
+  let size = 0
+  for (const segment of segments) {
+    size += segment.size
+    for (const [, bytes] of insertsOf(segment)) size += bytes.length
+  }
+  return size
+}
+
+function* insertsOf({ framing, size }: Segment): Generator<[offset: number, bytes: Uint8Array]> {
+  let last = 0
+  for (const reader = new ByteReader(framing); reader.remaining > 0; ) {
+    const offset = reader.u32()
+    if (offset < last || offset > size)
+      throw new MalformedError(
+        `framing must have an offset of ${last} to ${size}, but has ${offset}`,
+      )
+    last = offset
+    yield [offset, reader.raw(reader.u8())]
+  }
+}

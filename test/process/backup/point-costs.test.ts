@@ -1,0 +1,85 @@
+// long
+// timeout: 400 s
+/**
+ * What a restore point adds to each member's disk after a small change. The others get only what
+ * they store, so this bounds what is sent too. `TEST_RELEASE=0.4.0` fails the first test.
+ */
+import { randomBytes } from 'node:crypto'
+import { readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { removeAll } from '../../support/process/disk-cluster.ts'
+import { leading } from '../../support/process/leading.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
+import { Site } from './site.ts'
+
+const [KEYS, VALUE_BYTES] = [3000, 8000]
+const withRelease = haveRelease('0.4.0') ? test : test.skip
+test.after.each(removeAll)
+
+function filesIn(data: string): string[] {
+  return (readdirSync(data, { recursive: true }) as string[])
+    .filter((path) => /-[0-9a-f]{4}$|\.snapshot$/.test(path))
+    .map((path) => join(data, path))
+}
+
+test('a point stores under a tenth of the state, on any member and after a restart', async () => {
+  const { cluster } = await Site.of('folder', [{}, {}, {}])
+  const put = (count: number, keyOf: (at: number) => string, bytes: number) =>
+    asAdmin(cluster.n(1), (admin) =>
+      Promise.all(
+        Array.from({ length: count }, (_, at) => admin.put(keyOf(at), randomBytes(bytes))),
+      ),
+    )
+  const take = async (node = cluster.n(1)): Promise<number> => {
+    const list = () => cluster.nodes.map(({ options }) => filesIn(`${options.data}`))
+    const before = new Set(list().flat())
+    await cluster.run('points take', { node })
+    await cluster.until(({ missingCopies }) => missingCopies === 0)
+    const sizeOf = (path: string) => (before.has(path) ? 0 : statSync(path).size)
+    const added = list().map((paths) => paths.reduce((sum, one) => sum + sizeOf(one), 0))
+    return Math.max(...added) / (KEYS * VALUE_BYTES)
+  }
+  await put(KEYS, (at) => `key/${at}`, VALUE_BYTES)
+  await cluster.putMany(20, 5000)
+  assert.ok((await take()) > 1)
+  const changes = {
+    'a key at the start': () => put(1, () => '!', 1),
+    'a deleted key': () => cluster.run('del key/2'),
+    'a dozen keys': () => put(12, (at) => `key/${250 * at}`, 10),
+    'a key that fills the history': () => put(300, () => 'hot', VALUE_BYTES),
+    async 'a restart'() {
+      await cluster.n(3).kill()
+      cluster.n(3).restart()
+      await leading(cluster.nodes)
+    },
+  }
+  for (const [at, [name, change]] of Object.entries(changes).entries()) {
+    await change()
+    const share = await take(cluster.nodes[(at + 1) % 3])
+    console.log(`${name}: ${(100 * share).toFixed(1)} %`)
+    assert.ok(share < 0.1, name)
+  }
+  await cluster.run('points remove 1 3 4')
+  assert.match(
+    await cluster.run('undo keys key/ --at 2'),
+    '1 to bring back, 12 to change, 0 to remove, 2987 unchanged',
+  )
+  await cluster.run('points remove all')
+  await cluster.settled()
+})
+
+withRelease('the undo of 0.4.0 reads a point that has segments', async () => {
+  const site = await Site.of('folder')
+  await site.cluster.putMany(200, 15_000)
+  await site.cluster.putMany(1)
+  await site.run('points take')
+  for (const at of [0, 200]) await site.run(`files rm bucket/file-${at}`)
+  site.command = [process.execPath, releaseCli('0.4.0')]
+  assert.match(await site.run('undo files bucket'), '2 to bring back')
+  await site.cluster.readAll()
+})
+
+test.run()

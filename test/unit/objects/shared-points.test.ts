@@ -1,0 +1,138 @@
+/** Points that share segments, while others are taken, removed and damaged. */
+import { createHash } from 'node:crypto'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Dice } from '../../../node/testing/dice.ts'
+import { bytesOfPoints } from '../../../objects/admission.ts'
+import { isAvailable } from '../../../objects/catalog/blobs.ts'
+import { chunksOfExtent } from '../../../objects/catalog/records.ts'
+import { ChunkReader } from '../../../objects/points/reading.ts'
+import { takePoint } from '../../../objects/points/taking.ts'
+import { ObjectStore } from '../../../objects/store.ts'
+import type { PointInfo } from '../../../protocol/points.ts'
+import { SEED } from '../../support/seed.ts'
+import { FakeHost } from './fake-host.ts'
+
+class Points extends FakeHost {
+  readonly store = new ObjectStore(this)
+  /** The step runs before the write that finds the count at zero. */
+  interruption = { writesLeft: -1, step: () => {} }
+
+  constructor(outputLength = 3e5) {
+    super()
+    this.snapshot = createHash('shake128', { outputLength }).digest()
+  }
+
+  override async sleep(): Promise<void> {}
+
+  override write(operation: Uint8Array): Promise<Uint8Array> {
+    if (this.interruption.writesLeft-- === 0) this.interruption.step()
+    return super.write(operation)
+  }
+
+  edit(text: string, offset: number): void {
+    this.snapshot = Buffer.from(this.snapshot).fill(text, offset, offset + text.length)
+  }
+
+  async take() {
+    return { snapshot: this.snapshot, ...(await takePoint(this.store, 'test')) }
+  }
+
+  /** Also frees all that the catalog lets go, at once. */
+  remove({ blob }: Pick<PointInfo, 'blob'>): void {
+    const { catalog, files } = this
+    this.change({ type: 'removePoint', point: blob })
+    this.change({ type: 'releaseKept', blobs: catalog.keptBlobs('', 1000).map(([one]) => one) })
+    this.change({ type: 'freeBlobs', blobs: catalog.garbage('', 1000) })
+    for (const path of files.keys())
+      if (!catalog.knowsChunk(`${path.split('/')[2]}`)) files.delete(path)
+  }
+
+  async checkWhole(point: PointInfo & { snapshot: Uint8Array }): Promise<void> {
+    const reader = new ChunkReader(this.store)
+    const chunks = await Promise.all(chunksOfExtent(point).map(({ name }) => reader.read(name)))
+    assert.ok(Buffer.concat(chunks).equals(point.snapshot), `point ${point.id}`)
+  }
+}
+
+test('a second point stores little, is counted once, and outlives the first', async () => {
+  const host = new Points(5e6)
+  const first = await host.take()
+  host.edit('changed', 3e6)
+  const second = await host.take()
+  assert.ok(host.catalog.bytesOn(1) < 5.5e6)
+  assert.is(bytesOfPoints(host.catalog), host.catalog.bytesOn(1))
+  await host.checkWhole(first)
+  host.remove(first)
+  await host.checkWhole(second)
+})
+
+test('a removal at any step of the next point keeps the others whole, and erases its own', async () => {
+  const [host, dice] = [new Points(), new Dice(SEED)]
+  let points = [await host.take()]
+  for (let round = 0; round < 40; round++) {
+    host.edit(`secret ${round}.`, dice.pick([10, 1e5, 2e5]))
+    const going = points.filter(() => dice.below(3) === 0)
+    const step = () => {
+      for (const one of going) host.remove(one)
+    }
+    host.interruption = { writesLeft: dice.below(7), step }
+    const taken = await Promise.all(Array.from({ length: dice.between(1, 2) }, () => host.take()))
+    points = [...points.filter((one) => !going.includes(one)), ...taken]
+    for (const one of points) await host.checkWhole(one)
+    const secretsIn = (all: Uint8Array[]) =>
+      all.flatMap(
+        (one) =>
+          Buffer.from(one)
+            .toString('latin1')
+            .match(/secret \d+\./g) ?? [],
+      )
+    const named = secretsIn(points.map(({ snapshot }) => snapshot))
+    assert.equal(
+      secretsIn([...host.files.values()]).filter((one) => !named.includes(one)),
+      [],
+    )
+  }
+  for (const one of points) host.remove(one)
+  assert.equal([host.files.size, bytesOfPoints(host.catalog)], [0, 0])
+})
+
+test('the next point inherits no lost or damaged file', async () => {
+  const host = new Points()
+  let before = await host.take()
+  for (let at = 0; at < 2 * host.files.size; at++) {
+    const paths = [...host.files.keys()]
+    // The last file is the index.
+    const path = `${paths.at(at % 5 === 4 ? -1 : 0)}`
+    if (at % 2 === 0) host.files.delete(path)
+    else host.files.get(path)?.reverse()
+    assert.match(await host.checkWhole(before).then(String, String), 'whole copy')
+    const next = await host.take()
+    await host.checkWhole(next)
+    host.remove(before)
+    before = next
+  }
+})
+
+test('no object can name a segment, and a removed point is gone at once', async () => {
+  const host = new Points()
+  const point = await host.take()
+  const segments = host.catalog.keptBlobs('', 1)
+  assert.equal(
+    segments.map(([blob, [, , size]]) => isAvailable(host.catalog, { blob, size })),
+    [false],
+  )
+  host.change({ type: 'removePoint', point: point.blob })
+  assert.match(await host.checkWhole(point).then(String, String), 'is gone')
+})
+
+test('at feature level 4 a point is one blob, which stays readable', async () => {
+  const host = new Points()
+  host.limits = { ...host.limits, featureLevel: 4 }
+  const old = await host.take()
+  assert.is(host.files.size, 1)
+  host.limits = { ...host.limits, featureLevel: 5 }
+  for (const one of [await host.take(), old]) await host.checkWhole(one)
+})
+
+test.run()

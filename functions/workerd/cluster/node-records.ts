@@ -98,7 +98,10 @@ export class NodeRecords {
     const addresses = await registered()
     for (const { key, text, address } of records) {
       if (addresses.includes(address)) continue
-      await putFile(this.#client(), { bucket: this.#bucket, key }, Buffer.from(withExpiry(text, 0)))
+      // An instance that still runs would take a record with its own number for a write whose
+      // answer was lost, and renew it.
+      const marked = withExpiry(text, 0).replace(/"instance"\s*:\s*\d+/, '"instance":0')
+      await putFile(this.#client(), { bucket: this.#bucket, key }, Buffer.from(marked))
     }
   }
 

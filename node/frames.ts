@@ -64,6 +64,37 @@ const replies: Field<readonly ForwardReply[]> = {
   },
 }
 
+/** A renewal of a lease that is not in the log yet (replica/lease-renewals.ts). */
+export interface SentRenewal {
+  readonly lease: number
+  /** The leader's last index at the time of the renewal. The next time entry logs it. */
+  readonly index: number
+  readonly ageMs: number
+}
+
+/** Renewals fill the rest of the frame. */
+const renewals: Field<readonly SentRenewal[]> = {
+  bytes: (all) => all.length * (8 + 8 + 4),
+  write: (into, all) => {
+    for (const { lease, index, ageMs } of all) {
+      u64.write(into, lease)
+      u64.write(into, index)
+      u32.write(into, ageMs)
+    }
+  },
+  read: (from, before) => {
+    const all: SentRenewal[] = []
+    while (from.at < from.end) {
+      all.push({
+        lease: u64.read(from, before),
+        index: u64.read(from, before),
+        ageMs: u32.read(from, before),
+      })
+    }
+    return all
+  },
+}
+
 /** SHA-256 of a snapshot file. */
 const checksum = hex(32)
 
@@ -144,6 +175,13 @@ export const PEER_FRAMES = {
    * The sender's health and load, which the receiver shows in its status; JSON (member-reports.ts).
    */
   report: { code: 28, fields: { body: rest } },
+  /**
+   * The leader's renewals up to the number `serial`, which the receiver keeps in memory. With the
+   * number 0, a new leader asks for those that the receiver has.
+   */
+  renewals: { code: 29, fields: { term: u64, serial: u64, renewals } },
+  /** Answers `renewals`. The sender has forgotten none that is younger than `completeMs`. */
+  renewalsReply: { code: 30, fields: { term: u64, serial: u64, completeMs: u64, renewals } },
 }
 
 export type PeerFrame =

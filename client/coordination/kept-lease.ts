@@ -169,7 +169,7 @@ export class KeptLease {
     while (this.isAlive()) {
       if (!this.#isAsking && this.#elapsedMs() >= this.#ttlMs * KEEP_SHARE) void this.#keep()
       // The checks are aligned to the wall clock, so that the renewals of a thousand waiters are
-      // batched into a few log entries.
+      // batched into a few messages.
       const everyMs = Math.min(this.#ttlMs * LOOK_SHARE, LOOK_MS_MAX)
       const lookMs = everyMs - (this.#clock.now() % everyMs)
       await this.#clock.wait(Math.min(this.#leftMs(), lookMs), this.signal)

@@ -7,7 +7,7 @@
  * Levels 1 to 4 are released (0.1.0 to 0.4.0), and so frozen: whatever is new needs level 5. These
  * tables name what each level brings: protocol/kv/operation-table.ts, COMMANDS in
  * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in objects/catalog/changes.ts,
- * AWAY_LEVEL in raft/change.ts, and LEVELS below.
+ * AWAY_LEVEL in raft/change.ts, UNLOGGED_LEVEL in state/log-clock.ts, and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'
 import type { RaftMessage } from '../raft/messages.ts'
@@ -109,6 +109,8 @@ const LEVELS: Readonly<Record<FrameName, number>> = {
   memberProof: 1,
   reach: 1,
   removed: 1,
+  renewals: 5,
+  renewalsReply: 5,
   report: 1,
   snapshotChunk: 1,
   snapshotPull: 1,

@@ -40,6 +40,7 @@ import { Autopilot, type AutopilotDefaults } from './autopilot-driver.ts'
 import { StateComparison } from './divergence.ts'
 import { carriesChange, type Forward, Forwards, HeardForwards, requestsOf } from './forwards.ts'
 import { type LeaderView, LeaderViews } from './leader-view.ts'
+import { LeaseRenewals } from './lease-renewals.ts'
 import { askerOf, askingBody, LinearizableReads } from './linearizable-reads.ts'
 import { EffectQueue, type ReplicaEffects, type UrgentEffects } from './replica-effects.ts'
 import {
@@ -111,6 +112,7 @@ export class Replica {
   readonly #heardForwards = new HeardForwards()
   readonly #reads: LinearizableReads
   readonly #clock: LogClock
+  readonly #renewals: LeaseRenewals
   readonly #applier: Applier
   #tick = 0
   readonly #roles: RoleMonitor
@@ -137,16 +139,35 @@ export class Replica {
       raft: this.#raft,
       nowMs: options.nowMs ?? (() => this.#tick * options.tickMs),
       logTimeMs: () => this.#applied.logTimeMs,
-      dueMs: () => nextDueMs(this.committed, this.#applied),
+      dueMs: () => {
+        if (this.#renewals.wantsTimeEntry) return 0
+        const { logTimeMs, leases } = this.#applied
+        const leaseDueMs = leases?.dueMsAt(this.#clock.estimateMs) ?? this.#applied.leaseDueMs
+        return nextDueMs(this.committed, { logTimeMs, dueMs: this.#applied.dueMsWith(leaseDueMs) })
+      },
       // Periodic time entries keep a restart from delaying deadlines. Leases, invitations and grace
       // periods need them; a session may expire late.
       wantsCheckpoints: () => {
-        const { logTimeMs, leaseDueMs } = this.#applied
-        return nextDueMs(this.committed, { logTimeMs, dueMs: leaseDueMs }) !== null
+        const { logTimeMs, leaseDueMs, leases } = this.#applied
+        const dueMs = leases?.areAllRenewed(this.#clock.estimateMs) ? null : leaseDueMs
+        return nextDueMs(this.committed, { logTimeMs, dueMs }) !== null
       },
       reportsOutages: () =>
         featureLevelOf(this.committed) >= OUTAGE_LEVEL && (this.counts?.leases ?? 0) > 0,
       electionMs: options.raft.electionTicks * options.tickMs,
+      unlogged: () => this.#renewals.unlogged(),
+      stamped: (index) => this.#renewals.stamped(index),
+    })
+    this.#renewals = new LeaseRenewals({
+      raft: this.#raft,
+      clock: this.#clock,
+      applied: () => this.#applied,
+      send: (to, frame) => this.#out.send(to, frame),
+      done: (requester, index, outcome) => {
+        if (this.#comparison.quarantined) this.#redirect(requester)
+        else this.#answers.done(requester, index, outcome)
+      },
+      resendMs: (options.raft.electionTicks * options.tickMs) / 4,
     })
     this.#applier = new Applier({
       raft: this.#raft,
@@ -160,6 +181,7 @@ export class Replica {
       applied: () => this.#applied,
       retryLater: (requester) => this.#redirect(requester),
       clock: this.#clock,
+      renewals: this.#renewals,
       // Without `growth` a full state would refuse deletes too.
       memoryLimit: (stateBytes) =>
         (options.machine.growth && options.memory?.limit(stateBytes)) ?? null,
@@ -170,7 +192,10 @@ export class Replica {
     this.#forwards = new Forwards({ patienceTicks: electionTicks, life: random.next() })
     this.#reads = new LinearizableReads({
       raft: this.#raft,
-      tell: (requester, index) => this.#answers.reply(requester, 'done', index),
+      tell: (requester, index) => {
+        this.#renewals.update(requester.peer)
+        this.#answers.reply(requester, 'done', index)
+      },
       refuse: (requester) => this.#redirect(requester),
       serve: (read) => this.#answerQuery(read),
       prefetch: this.#prefetch,
@@ -364,6 +389,9 @@ export class Replica {
         return this.#onForward(from, frame)
       case 'forwardReply':
         return this.#onForwardReply(from, frame)
+      case 'renewals':
+      case 'renewalsReply':
+        return this.#renewals.receive(from, frame)
       case 'leaderView':
         return this.#views.hear(from, frame)
       case 'stateHash':
@@ -382,6 +410,7 @@ export class Replica {
    */
   applicantUp(member: Omit<Applicant, 'sinceTick'>): void {
     this.#memberChanges.applicantUp(member, this.#tick)
+    this.#renewals.linked(peerIdOf(member))
   }
 
   /**
@@ -391,6 +420,7 @@ export class Replica {
   linkClosed(peer: PeerId, byUs = false): void {
     this.#memberChanges.applicantDown(peer)
     this.#heardForwards.forget(peer)
+    this.#renewals.unlinked(peer)
     this.#raft.linkClosed(peer, byUs)
     for (const lost of this.#forwards.takeWhere(({ to }) => to === peer)) this.#retryOrFail(lost)
   }
@@ -467,6 +497,7 @@ export class Replica {
     this.#applied = applied
     this.#applier.abandon()
     this.#clock.restart()
+    this.#renewals.attach()
     return true
   }
 
@@ -514,6 +545,7 @@ export class Replica {
     const ready = this.#raft.ready(false)
     for (const { to, message } of ready.messages) this.#out.send(to, { type: 'raft', message })
     this.#applier.run(hasTime)
+    this.#renewals.endTurn()
     for (const { requestId, index } of ready.reads) this.#reads.confirmed(requestId, index)
     for (const id of ready.readsLost) this.#reads.lost(id)
     // Answer the changes even if this node no longer leads: a leader that removed itself has
@@ -709,6 +741,7 @@ export class Replica {
   #answerWrites(entry: Entry, outcomes: readonly Uint8Array[]): void {
     const { proposals, same } = this.#writes.applied(entry) ?? NOT_PROPOSED
     this.#clock.applied(entry)
+    this.#renewals.applied(entry)
     proposals.forEach(({ requesters }, position) => {
       const outcome = outcomes[position]
       // The request must be retried if applying gave no outcome for its command, or if another
@@ -757,6 +790,7 @@ export class Replica {
    */
   #leadershipEnded(): void {
     for (const requester of this.#writes.abandon()) this.#redirect(requester)
+    for (const requester of this.#renewals.abandon()) this.#redirect(requester)
     this.#memberChanges.leadershipEnded()
   }
 }

@@ -9,7 +9,7 @@ import type { Command } from '../../protocol/protocol.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ConfigurationRecord, EntryId } from '../raft/types.ts'
-import { type AppliedState, readCommand } from '../state/applied-state.ts'
+import { type AppliedState, type Renewal, readCommand } from '../state/applied-state.ts'
 import {
   BATCH_BYTES_MAX,
   bytesInBatch,
@@ -19,6 +19,7 @@ import {
 import { type LogClock, STAMP_AGE_MS_MAX } from '../state/log-clock.ts'
 import { StateQuota, type StateQuotaParts } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'
+import type { LeaseRenewals } from './lease-renewals.ts'
 import { Proposals } from './proposals.ts'
 
 /**
@@ -54,9 +55,10 @@ interface WriteIntakeParts extends Pick<StateQuotaParts, 'memoryLimit'> {
   readonly committed: () => ConfigurationRecord | null
   readonly applied: () => Pick<
     AppliedState,
-    'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf'
+    'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf' | 'renewalOf'
   >
   readonly clock: Pick<LogClock, 'stamp' | 'estimateMs'>
+  readonly renewals: Pick<LeaseRenewals, 'renew'>
   /**
    * Called for a write that was accepted but did not enter the log, because this node is
    * transferring its leadership.
@@ -73,6 +75,8 @@ export class WriteIntake {
   #stampedUntilMs = 0
   /** The index of the last entry that `endTurn` proposed. */
   #proposedIndex = 0
+  /** The index of the last write that is no renewal, or Infinity while that is only gathered. */
+  #writeIndex = 0
   readonly quota: StateQuota
 
   constructor(parts: WriteIntakeParts) {
@@ -102,7 +106,8 @@ export class WriteIntake {
 
   /**
    * Returns the refusal, or null if the command is accepted. It then enters the log with its batch
-   * (see `endTurn`), and the requester is answered when it is applied.
+   * (see `endTurn`), and the requester is answered when it is applied. Most renewals of leases are
+   * answered without the log.
    */
   gather(bytes: Uint8Array, command: Command, requester: Requester): WriteRefusal | null {
     const proposals = this.#proposals
@@ -116,9 +121,23 @@ export class WriteIntake {
     if (reason !== null) return reason === 'transferring' ? 'not-leader' : reason
     const extraWork = this.#parts.applied().extraWorkOf(command)
     if (extraWork > SMALL_WORK_MAX && proposals.extraWork >= EXTRA_WORK_MAX) return 'overloaded'
-    if (this.#parts.applied().needsLogTime(command) && !this.#stamp()) return 'not-leader'
+    const needsTime = this.#parts.applied().needsLogTime(command)
+    const renewal = needsTime ? this.#parts.applied().renewalOf(command) : null
+    if (renewal !== null && this.#renewsUnlogged(renewal, requester)) return null
+    if (needsTime && !this.#stamp()) return 'not-leader'
+    if (renewal === null) this.#writeIndex = Number.POSITIVE_INFINITY
     proposals.gather(bytes, command, requester, extraWork)
     return null
+  }
+
+  /**
+   * A renewal does not overtake a write, which may revoke its lease or its user's grant (rule 60).
+   * The disks are busy then anyway.
+   */
+  #renewsUnlogged(renewal: Renewal, requester: Requester): boolean {
+    const { raft, renewals } = this.#parts
+    if (renewal.needsLog || raft.log.appliedIndex < this.#writeIndex) return false
+    return renewals.renew(renewal, requester)
   }
 
   /**
@@ -157,6 +176,7 @@ export class WriteIntake {
     const { gathered } = this.#proposals
     if (gathered.length === 0) return
     const result = this.#parts.raft.propose('command', encodeCommandBatch(gathered))
+    this.#writeIndex = Math.min(this.#writeIndex, this.#parts.raft.log.lastIndex)
     if (result.ok) return this.#proposals.entered(result.id)
     mark('writes: what was gathered does not enter the log')
     for (const requester of this.#proposals.giveUp()) this.#parts.retryLater(requester)
@@ -176,6 +196,7 @@ export class WriteIntake {
 
   /** This node is no longer the leader. Returns every requester that waits. */
   abandon(): Requester[] {
+    this.#writeIndex = 0
     return this.#proposals.abandon()
   }
 

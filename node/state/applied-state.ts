@@ -12,6 +12,7 @@ import { ByteWriter, MalformedError, orNull } from '../../protocol/bytes.ts'
 import {
   type Command,
   decodeCommand,
+  encodeOutcome,
   levelOfCommand,
   operationOf,
 } from '../../protocol/protocol.ts'
@@ -55,6 +56,14 @@ export interface CapturedState {
    * is valid until the next one. A caller that stops early must end the iterator with `return`.
    */
   pieces(): Iterable<Uint8Array>
+}
+
+/** A command that only renews a lease, and its encoded Outcome if that succeeds. */
+export interface Renewal {
+  readonly lease: number
+  readonly outcome: Uint8Array
+  /** Whether its session or idempotency key needs it in the log. */
+  readonly needsLog: boolean
 }
 
 /** Why a snapshot is restored: to use its `state`, or only to `check` that it can be read. */
@@ -230,6 +239,24 @@ export class AppliedState {
     return operation !== null && this.#machine.needsLogTime?.(operation) === true
   }
 
+  /** Returns null unless the command is a renewal that its user may make. */
+  renewalOf(command: Command): Renewal | null {
+    const operation = operationOf(command)
+    const renewal = operation && this.#machine.renewalOf?.(operation)
+    if (!renewal) return null
+    const sessions = this.#sessions
+    return {
+      lease: renewal.lease,
+      outcome: encodeOutcome({ status: 'done', body: renewal.result }),
+      needsLog:
+        command.kind === 'keyed' || !sessions.wouldRun(command) || !sessions.isUsed(command),
+    }
+  }
+
+  get leases(): StateMachine['leases'] {
+    return this.#machine.leases
+  }
+
   /** The feature level from which every member can apply the command. */
   levelOf(command: Command): number {
     const operation = operationOf(command)
@@ -253,10 +280,15 @@ export class AppliedState {
 
   /** The log time at which the next time entry is due, or null if none is needed. */
   get dueMs(): number | null {
+    return this.dueMsWith(this.leaseDueMs)
+  }
+
+  /** Works like `dueMs`, for a caller that knows better when the next lease expires. */
+  dueMsWith(leaseDueMs: number | null): number | null {
     const now = this.#movedMs
     const sessions = this.#sessions.dueMs(now, this.#sessionTtlMs) ?? Number.POSITIVE_INFINITY
     const keys = this.#keys.dueMs(now, this.#keyTtlMs) ?? Number.POSITIVE_INFINITY
-    const leases = this.leaseDueMs ?? Number.POSITIVE_INFINITY
+    const leases = leaseDueMs ?? Number.POSITIVE_INFINITY
     const first = Math.min(leases, Math.max(this.#nextMoveMs, Math.min(sessions, keys)))
     return first === Number.POSITIVE_INFINITY ? null : first
   }
@@ -561,8 +593,14 @@ export class AppliedState {
 
   /** Applies a time entry. A malformed one is ignored, and log time never goes back. */
   *#advance(entry: Entry): Sliced {
-    const { timeMs = 0, outageMs = 0 } = decodeTimeEntry(entry.payload, this.#featureLevel) ?? {}
+    const {
+      timeMs = 0,
+      outageMs = 0,
+      unlogged,
+    } = decodeTimeEntry(entry.payload, this.#featureLevel) ?? {}
     const machine = this.#machine
+    if (unlogged && machine.leases)
+      yield* machine.leases.renew(Math.max(timeMs, this.#logTimeMs), unlogged)
     if (outageMs > 0 && machine.extendLeases) {
       yield* machine.extendLeases(Math.max(timeMs, this.#logTimeMs), outageMs)
     }

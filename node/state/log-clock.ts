@@ -23,7 +23,7 @@
 import { mark } from '../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Entry, EntryId } from '../raft/types.ts'
+import type { Entry, EntryId, Index } from '../raft/types.ts'
 import { OutageMeter } from './outage-meter.ts'
 
 /**
@@ -47,23 +47,50 @@ export const STAMP_AGE_MS_MAX = 100
 /** The feature level from which a time entry may report an outage. */
 export const OUTAGE_LEVEL = 3
 
+/** The feature level from which leases are renewed in memory (replica/lease-renewals.ts). */
+export const UNLOGGED_LEVEL = 5
+
+/** The renewals since the previous time entry that have no entry of their own. */
+export interface Unlogged {
+  readonly renewals: readonly { readonly lease: number; readonly ageMs: number }[]
+  /** Renewals that are older than this may be missing. It is null if none is. */
+  readonly completeMs: number | null
+}
+
+export interface TimeEntry {
+  readonly timeMs: number
+  readonly outageMs: number
+  readonly unlogged?: Unlogged
+}
+
 /**
- * Encodes a time entry: u64 log time, and after an outage (outage-meter.ts) its length as a u32.
+ * Encodes a time entry: u64 log time; u32 length of an outage (outage-meter.ts); u8 whether a u64
+ * `completeMs` follows; and for each renewal u64 lease and u32 age. It ends after the time, or
+ * after the outage, if the rest is empty.
  */
-export function encodeLogTime(ms: number, outageMs = 0): Uint8Array {
+export function encodeLogTime(ms: number, outageMs = 0, unlogged?: Unlogged): Uint8Array {
   const writer = new ByteWriter(8).u64(ms)
-  return (outageMs > 0 ? writer.u32(outageMs) : writer).finish()
+  const { renewals = [], completeMs = null } = unlogged ?? {}
+  if (renewals.length === 0 && completeMs === null)
+    return (outageMs > 0 ? writer.u32(outageMs) : writer).finish()
+  writer.u32(outageMs).u8(+(completeMs !== null))
+  if (completeMs !== null) writer.u64(completeMs)
+  for (const { lease, ageMs } of renewals) writer.u64(lease).u32(ageMs)
+  return writer.finish()
 }
 
 /** Returns null if the payload is malformed at this feature level. */
-export function decodeTimeEntry(
-  payload: Uint8Array,
-  level: number,
-): { readonly timeMs: number; readonly outageMs: number } | null {
+export function decodeTimeEntry(payload: Uint8Array, level: number): TimeEntry | null {
   return orNull(() => {
     const reader = new ByteReader(payload)
     const timeMs = reader.u64()
     const outageMs = level >= OUTAGE_LEVEL && reader.remaining > 0 ? reader.u32() : 0
+    if (level >= UNLOGGED_LEVEL && reader.remaining > 1) {
+      const completeMs = reader.flag() ? reader.u64() : null
+      const renewals = []
+      while (reader.remaining > 0) renewals.push({ lease: reader.u64(), ageMs: reader.u32() })
+      return { timeMs, outageMs, unlogged: { renewals, completeMs } }
+    }
     reader.end()
     return outageMs === 0 && payload.length > 8 ? null : { timeMs, outageMs }
   })
@@ -71,7 +98,7 @@ export function decodeTimeEntry(
 
 /** Returns the log time in a time entry, or null if the payload is malformed. */
 export function decodeLogTime(payload: Uint8Array): number | null {
-  return decodeTimeEntry(payload, OUTAGE_LEVEL)?.timeMs ?? null
+  return decodeTimeEntry(payload, UNLOGGED_LEVEL)?.timeMs ?? null
 }
 
 interface LogClockOptions {
@@ -89,6 +116,9 @@ interface LogClockOptions {
   /** Whether there are granted leases, and the feature level allows extending them. */
   readonly reportsOutages: () => boolean
   readonly electionMs: number
+  /** Returns the renewals for the next time entry, or null while they are not known. */
+  readonly unlogged: () => Unlogged | null
+  readonly stamped: (index: Index) => void
 }
 
 export class LogClock {
@@ -101,6 +131,7 @@ export class LogClock {
   #countedMs: number
   /** The monotonic clock's reading when `#countedMs` was last updated. */
   #readMs: number
+  #uptimeMs = 0
   /**
    * The last term that this node led, and the estimated log time at which that leadership began.
    */
@@ -123,8 +154,23 @@ export class LogClock {
     return Math.floor(this.#countAt(this.#options.nowMs()))
   }
 
+  /** The time that this node has counted since its start. It is never reset. */
+  get uptimeMs(): number {
+    return Math.floor(this.#uptimeMs + this.#sinceReadMs(this.#options.nowMs()))
+  }
+
+  #sinceReadMs(nowMs: number): number {
+    return Math.min(nowMs - this.#readMs, GAP_MS_MAX)
+  }
+
+  #read(nowMs: number): void {
+    this.#uptimeMs += this.#sinceReadMs(nowMs)
+    this.#countedMs = this.#countAt(nowMs)
+    this.#readMs = nowMs
+  }
+
   #countAt(nowMs: number): number {
-    return this.#countedMs + Math.min(nowMs - this.#readMs, GAP_MS_MAX)
+    return this.#countedMs + this.#sinceReadMs(nowMs)
   }
 
   /**
@@ -143,8 +189,8 @@ export class LogClock {
 
   /** Resets the estimate to the applied log time. Call it after a snapshot is loaded. */
   restart(): void {
+    this.#read(this.#options.nowMs())
     this.#countedMs = this.#options.logTimeMs()
-    this.#readMs = this.#options.nowMs()
   }
 
   tick(): void {
@@ -154,8 +200,7 @@ export class LogClock {
       nowMs - this.#readMs,
       raft.role === 'leader' ? this.#knowsTime : raft.leader !== null,
     )
-    this.#countedMs = this.#countAt(nowMs)
-    this.#readMs = nowMs
+    this.#read(nowMs)
     if (raft.role !== 'leader') return
     if (this.#proposed !== null && this.#proposed.term === raft.term) return
     // Until the leader has committed an entry of its term and applied all committed ones, it may
@@ -203,8 +248,12 @@ export class LogClock {
       mark('log clock: a new leader does not know the time yet')
       return false
     }
-    const result = raft.propose('time', encodeLogTime(this.estimateMs, this.#outageMs))
+    // The ages are taken before the time, so that a stall between the two shortens no lease.
+    const unlogged = this.#options.unlogged()
+    if (unlogged === null) return false
+    const result = raft.propose('time', encodeLogTime(this.estimateMs, this.#outageMs, unlogged))
     if (!result.ok) return false
+    this.#options.stamped(result.id.index)
     this.#proposed = result.id
     this.#outage.clear()
     return true

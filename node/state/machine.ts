@@ -8,6 +8,7 @@ import type { Sliced } from '../../base/pure/slices.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import type { ClaimRequest, ClaimStatus, KeyRange, WatchPosition } from '../../protocol/protocol.ts'
 import type { Change } from './kv/history/history.ts'
+import type { Leases } from './kv/leases.ts'
 import type { UserDirectory } from './kv/users/users.ts'
 
 /**
@@ -92,6 +93,15 @@ export interface StateMachine {
    * for the last `outageMs`.
    */
   extendLeases?(timeMs: number, outageMs: number): Sliced
+  /**
+   * @internal The leases, if they are the machine's only deadlines and may be renewed in memory.
+   */
+  readonly leases?: Leases
+  /**
+   * @internal If the operation is a renewal that its user may make, returns its lease, and its
+   * result provided that the lease exists. It changes nothing.
+   */
+  renewalOf?(operation: Uint8Array): { readonly lease: number; readonly result: Uint8Array } | null
   /** @internal Begins a query that `query` has refused as too long for one turn. */
   beginLongRead?(query: Uint8Array, logTimeMs?: number): LongRead
   /**

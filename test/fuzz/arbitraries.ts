@@ -265,6 +265,8 @@ export const raftMessage: fc.Arbitrary<RaftMessage> = fc.oneof(
     })),
 )
 
+const renewals = fc.array(fc.record({ lease: u64, index: u64, ageMs: u32 }), { maxLength: 4 })
+
 /** What the transport hands up besides consensus. */
 export const requestFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
   fc.record({
@@ -295,6 +297,14 @@ export const requestFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
   }),
   fc.record({ type: fc.constant('leaderView' as const), term, body: bytes }),
   fc.record({ type: fc.constant('report' as const), body: bytes }),
+  fc.record({ type: fc.constant('renewals' as const), term, serial: u64, renewals }),
+  fc.record({
+    type: fc.constant('renewalsReply' as const),
+    term,
+    serial: u64,
+    completeMs: u64,
+    renewals,
+  }),
   fc.record({ type: fc.constant('reach' as const), term, body: bytes }),
   fc.record({ type: fc.constant('removed' as const) }),
   fc.record({ type: fc.constant('memberProof' as const), proofs: bytes }),

@@ -194,6 +194,8 @@ export function frameText(words: Words, frame: PeerFrame): string {
       return `stateHash index=${frame.index} ${frame.hash}`
     case 'founding':
     case 'reach':
+    case 'renewals':
+    case 'renewalsReply':
     case 'removed':
     case 'report':
     case 'memberProof':

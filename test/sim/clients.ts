@@ -468,7 +468,10 @@ export class Client {
     if (status !== 'done' && !isLost && !isUnknown && !isRefused) {
       wrong('sessions', `an outstanding write of an open session was answered ${status}`)
     }
-    this.#checkOutcome(call, index, body)
+    const { request } = call
+    const isRenewal =
+      request.type === 'command' && oracle.model.mayRenewUnlogged(index, request.command, body)
+    if (!isRenewal) this.#checkOutcome(call, index, body)
     if (isLost) return this.#expired(call)
     if (isUnknown || isRefused) {
       this.#world.count(`client: ${status}`)
@@ -479,7 +482,7 @@ export class Client {
     const isInSession = call.sequence > 0 && call.session === this.#session
     if (isInSession) this.#usedUs = Math.max(this.#usedUs, call.callUs)
     const ranAt = oracle.model.ranAt(call.id)
-    if (ranAt === undefined || ranAt > index) {
+    if (!isRenewal && (ranAt === undefined || ranAt > index)) {
       wrong('acknowledged', `an acknowledged ${call.kind} is not in the committed log`)
     }
     if (call.work === null) {

@@ -1,12 +1,20 @@
 /**
  * What the committed log means, told a second time and as simply as possible: every reply ever
  * given, and all versions of every key. Nothing of the production machine or its sessions is used,
- * only the codec of commands.
+ * only the codecs of commands and time entries.
  */
 
 import type { Entry, Index } from '../../node/raft/types.ts'
+import { decodeTimeEntry } from '../../node/state/log-clock.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
-import { decodeCommand, ETCD_CODE, encodeOutcome, type KvEvent } from '../../protocol/protocol.ts'
+import {
+  decodeCommand,
+  ETCD_CODE,
+  encodeLeaseResult,
+  encodeMultiKeyOperation,
+  encodeOutcome,
+  type KvEvent,
+} from '../../protocol/protocol.ts'
 import { KvModel, wordOf } from '../support/kv-model.ts'
 import { wrong } from './failure.ts'
 
@@ -77,6 +85,8 @@ export class Model {
    */
   readonly #times: { readonly index: Index; readonly ms: number }[] = []
   readonly #etcdAnswers = new Map<string, readonly Uint8Array[]>()
+  /** By the encoded renewal of a lease: its outcome, and the last index that had it as kept. */
+  readonly #kept = new Map<string, { readonly outcome: Uint8Array; readonly index: Index }>()
   readonly #lives: ModelLives
   readonly kv = new KvModel()
   /** Events that stand in the versions. */
@@ -109,6 +119,12 @@ export class Model {
     })
   }
 
+  /** Whether the command renews a lease that needed no entry for that at this index. */
+  mayRenewUnlogged(index: Index, command: Uint8Array, outcome: Uint8Array): boolean {
+    const kept = this.#kept.get(wordOf(decodeCommand(command).operation))
+    return kept !== undefined && index <= kept.index && equalBytes(kept.outcome, outcome)
+  }
+
   /** The answers of all runs of an operation of etcd. */
   etcdAnswersTo(operation: Uint8Array): readonly Uint8Array[] {
     return this.#etcdAnswers.get(wordOf(operation)) ?? []
@@ -133,6 +149,18 @@ export class Model {
   }
 
   apply(entry: Entry): void {
+    this.#apply(entry)
+    for (const [lease, { isKept, ttlMs }] of this.kv.leases) {
+      if (!isKept) continue
+      const outcome = encodeOutcome({ status: 'done', body: encodeLeaseResult({ lease, ttlMs }) })
+      this.#kept.set(wordOf(encodeMultiKeyOperation({ type: 'keepLease', lease })), {
+        outcome,
+        index: entry.index,
+      })
+    }
+  }
+
+  #apply(entry: Entry): void {
     if (entry.index !== this.#entries.length + 1) throw new Error('bug: the model skips an entry')
     const answered: Answered[] = []
     if (entry.kind === 'command') {
@@ -147,9 +175,13 @@ export class Model {
     this.#entries.push(answered)
     if (entry.kind === 'configuration') this.#limit(entry)
     if (entry.kind !== 'time') return
-    const ms = Number(Buffer.from(entry.payload).readBigUInt64BE())
-    if (entry.payload.length > 8)
-      this.kv.extendLeases(Math.max(ms, this.kv.timeMs), Buffer.from(entry.payload).readUInt32BE(8))
+    const {
+      timeMs: ms = 0,
+      outageMs = 0,
+      unlogged,
+    } = decodeTimeEntry(entry.payload, this.kv.level) ?? {}
+    if (unlogged) this.kv.renewLeases(Math.max(ms, this.kv.timeMs), unlogged)
+    if (outageMs > 0) this.kv.extendLeases(Math.max(ms, this.kv.timeMs), outageMs)
     if (ms <= this.kv.timeMs) return
     this.kv.advance(ms)
     this.#noteVersions(entry.index)

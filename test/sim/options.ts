@@ -149,7 +149,10 @@ export interface SimOptions {
   readonly apps: AppOptions | null
   /** It ends with a cluster of slow event loops (busy-cluster.ts). */
   readonly hasBusyCluster: boolean
-  /** Otherwise it ends with a cluster whose keys expire (expiry-cluster.ts). */
+  /**
+   * Otherwise it ends with clusters whose keys and leases expire (expiry-cluster.ts,
+   * renewal-cluster.ts).
+   */
   readonly hasExpiryCluster: boolean
   /** Otherwise it ends with a cluster behind routers (carriers/carrier-cluster.ts). */
   readonly hasCarrierCluster: boolean

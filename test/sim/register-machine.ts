@@ -55,6 +55,14 @@ export class RegisterMachine implements StateMachine {
     return this.#items.extendLeases(timeMs, outageMs)
   }
 
+  get leases(): KvMachine['leases'] {
+    return this.#items.leases
+  }
+
+  renewalOf(operation: Uint8Array): ReturnType<KvMachine['renewalOf']> {
+    return this.#items.renewalOf(operation)
+  }
+
   beginLongRead(query: Uint8Array): LongRead {
     return this.#items.beginLongRead(query)
   }

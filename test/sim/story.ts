@@ -27,6 +27,9 @@ export function describeFrame(frame: PeerFrame): string {
     case 'leaderView':
     case 'reach':
       return `${frame.type} of term ${frame.term}`
+    case 'renewals':
+    case 'renewalsReply':
+      return `${frame.type} ${frame.serial} of term ${frame.term} (${frame.renewals.length} leases)`
     case 'stream':
       return `stream ${frame.streamId} ${frame.event} ${frame.at} (${frame.body.length} bytes)`
     case 'snapshotPull':

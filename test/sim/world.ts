@@ -34,6 +34,7 @@ import { OperatedCluster } from './operated/operated-cluster.ts'
 import { Operator } from './operator.ts'
 import { livesOf, type SimOptions } from './options.ts'
 import { Oracle } from './oracle.ts'
+import { RenewalCluster } from './renewal-cluster.ts'
 import { RollingHash } from './rolling-hash.ts'
 import { Roster } from './roster.ts'
 import { describeFrame } from './story.ts'
@@ -275,6 +276,8 @@ export class SimWorld {
     else if (options.hasExpiryCluster) await new ExpiryCluster(this.#worldFor(0xe491)).run()
     else if (options.hasCarrierCluster) await new CarrierCluster(this.#worldFor(0xca22)).run()
     else if (options.hasOperatedCluster) await new OperatedCluster(this.#worldFor(0x09e4)).run()
+    if (options.hasExpiryCluster && !options.hasBusyCluster && this.#failure === null)
+      await new RenewalCluster(this.#worldFor(0x4e3a)).run()
   }
 
   /** For a further cluster, with dice of its own. */

@@ -33,6 +33,7 @@ interface Store {
   readonly events: readonly KvEvent[]
   readonly leases: Map<number, { readonly ttlMs: number; endsMs: number }>
   readonly timeMs: number
+  readonly level: number
   readonly lastLease: number
   readonly firstRevision: number
   revision: number
@@ -161,7 +162,11 @@ export class EtcdModel {
       case 'keepAlive': {
         const lease = store.leases.get(this.#leaseOf(request.id))
         if (lease !== undefined)
-          Object.assign(lease, { endsMs: store.timeMs + lease.ttlMs + 100, isExtended: false })
+          Object.assign(lease, {
+            endsMs: store.timeMs + lease.ttlMs + 100,
+            isExtended: false,
+            isKept: store.level >= 5,
+          })
         return status(request.id, Math.floor((lease?.ttlMs ?? 0) / 1000))
       }
       default:

@@ -4,6 +4,7 @@
  * and nothing else.
  */
 
+import type { Unlogged } from '../../node/state/log-clock.ts'
 import { orNull } from '../../protocol/bytes.ts'
 import { decodeEtcdRequest } from '../../protocol/etcd/requests.ts'
 import {
@@ -66,6 +67,7 @@ interface ModelLease {
   readonly ttlMs: number
   endsMs: number
   isExtended?: boolean
+  isKept?: boolean
 }
 
 export class KvModel {
@@ -132,6 +134,19 @@ export class KvModel {
       if (endsMs <= timeMs) this.end(id)
     const shared = [...this.items.values()].map(({ lease }) => lease).filter((id) => id > SHARED)
     for (const id of shared.sort((a, b) => a - b)) if (id - SHARED <= timeMs) this.end(id)
+  }
+
+  /** A time entry brings the renewals that had no entry. */
+  renewLeases(timeMs: number, { renewals, completeMs }: Unlogged): void {
+    for (const [id, lease] of this.leases) {
+      if (!lease.isKept) continue
+      const spanMs = lease.ttlMs + 100
+      for (const { ageMs } of renewals.filter((one) => one.lease === id))
+        lease.endsMs = Math.max(lease.endsMs, timeMs - ageMs + spanMs)
+      if (completeMs === null || lease.endsMs - spanMs < this.timeMs - 60_000) continue
+      const endsMs = timeMs - completeMs + spanMs
+      if (endsMs > lease.endsMs) Object.assign(lease, { endsMs, isKept: false })
+    }
   }
 
   /** An outage has ended at `timeMs`. */
@@ -380,6 +395,7 @@ export class KvModel {
     }
     known.endsMs = this.timeMs + known.ttlMs + 100
     known.isExtended = false
+    known.isKept = this.level >= 5
     return encodeLeaseResult({ lease, ttlMs: Math.min(known.ttlMs, 0xffff_ffff) })
   }
 

@@ -31,6 +31,7 @@ import {
   encodeKvResult,
   encodeKvTtl,
   encodeLeaseList,
+  encodeLeaseResult,
   encodeQueuePage,
   encodeRangePage,
   hasMultiKeyCode,
@@ -60,10 +61,11 @@ import type { ChangeHistory, LongRead, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf, isShortTransaction, mayHaveExtraWork } from './costs.ts'
 import { extraWorkOfEtcd, growthOfEtcd } from './etcd/costs.ts'
 import { beginLongRead, queryEtcd } from './etcd/queries.ts'
-import { applyEtcd } from './etcd/requests.ts'
+import { applyEtcd, keptAlive } from './etcd/requests.ts'
 import type { Change } from './history/history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
+import { type Leases, toldMs } from './leases.ts'
 import { runMultiKey } from './multi-key.ts'
 import { hashOfGetKey, hashOfPlainKey } from './prefetch-hints.ts'
 import { answer, rangePageOf } from './queries.ts'
@@ -196,6 +198,33 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   advance(timeMs: number): void {
     runWhole(this.advanceInSlices(timeMs))
+  }
+
+  get leases(): Leases {
+    return this.#keyspace.leases
+  }
+
+  renewalOf(given: Uint8Array): { lease: number; result: Uint8Array } | null {
+    const code = given[headBytesOf(given)]
+    const operation =
+      code === OPERATIONS.keepLease.code || code === ETCD_CODE ? this.#allowed(given) : null
+    if (operation === null) return null
+    const { leases, leaseIds, revision } = this.#keyspace
+    const request =
+      code === ETCD_CODE
+        ? this.#etcdRequestIn(operation)
+        : orNull(() => decodeMultiKeyOperation(operation))
+    if (request?.type === 'keepLease') {
+      const { lease } = request
+      return {
+        lease,
+        result: encodeLeaseResult({ lease, ttlMs: toldMs(leases.ttlOf(lease) ?? 0) }),
+      }
+    }
+    // The first request of an etcd client also moves an empty store to revision 1.
+    if (request?.type !== 'keepAlive' || revision === 0) return null
+    const lease = leaseIds.find(request.id, leases)
+    return { lease, result: keptAlive(this.#keyspace, request.id, leases.ttlOf(lease) ?? 0) }
   }
 
   extendLeases(timeMs: number, outageMs: number): Sliced {

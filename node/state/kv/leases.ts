@@ -4,7 +4,8 @@
  *
  * A lease never expires before its TTL has passed in real time. Log time never runs ahead of real
  * time (log-clock.ts), and the leader appends the current log time before each command that grants
- * a lease or keeps it alive.
+ * a lease or keeps it alive. Most renewals are no commands in the log: they arrive with the next
+ * time entry (replica/lease-renewals.ts).
  *
  * There are two kinds. A client asks for a *granted* lease. A put with `ttlMs` joins the *shared*
  * lease of its deadline (deadlines.ts), which exists while it has keys, takes any number of them,
@@ -24,7 +25,7 @@ import {
   sharedLeaseOf,
 } from '../../../protocol/protocol.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
-import { STAMP_AGE_MS_MAX } from '../log-clock.ts'
+import { STAMP_AGE_MS_MAX, UNLOGGED_LEVEL, type Unlogged } from '../log-clock.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 
@@ -43,6 +44,14 @@ const LISTED_MS_MAX = 0xffff_ffff
 const LONG_TTL = 0xffff_ffff
 /** The size of a lease in a snapshot: its id, TTL and expiry time. */
 const RECORD_BYTES = 8 + 4 + 8
+/**
+ * A renewal stays out of the log only if the one before is at most this old. So a restart need not
+ * assume a forgotten renewal of a lease that was abandoned long ago. Changing it needs a feature
+ * level.
+ */
+const RENEWAL_GAP_MS_MAX = 60_000
+const EXTENDED = 1
+const KEPT = 2
 
 /**
  * The user id of a lease that was imported from etcd, which records no owner. No real user has this
@@ -55,6 +64,8 @@ interface Lease {
   readonly endsMs: number
   /** Whether an outage has extended the lease since its owner last renewed it. */
   readonly isExtended: boolean
+  /** Whether the lease may have renewals that are not in the log. A logged renewal sets it. */
+  readonly isKept: boolean
   /** The id of the user that was granted the lease, or 0 if that caller was no user. */
   readonly user: number
   readonly keys: Set<string>
@@ -92,6 +103,14 @@ export class Leases {
    * bound saves `advance` a scan of all leases.
    */
   #noEndBeforeMs = 0
+  #keptCount: number
+  /**
+   * Returns the log time of a lease's last renewal that only this node's memory has, or null.
+   * Invariant: applying an entry never calls it.
+   */
+  #unloggedMs: (id: number) => number | null = () => null
+  /** The last result of `dueMsAt` for the granted leases. No renewal makes it too late. */
+  #noDueBeforeMs = 0
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: Leases) {
@@ -101,6 +120,7 @@ export class Leases {
     this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
     this.#lastId = from === undefined ? 0 : from.#lastId
     this.#keyBytes = from === undefined ? 0 : from.#keyBytes
+    this.#keptCount = from === undefined ? 0 : from.#keptCount
     this.#nowMs = from === undefined ? 0 : from.#nowMs
     // With a new token the original, too, copies a shared set of keys before it changes it.
     if (from !== undefined) from.#owner = {}
@@ -173,6 +193,7 @@ export class Leases {
     this.#set(id, {
       ttlMs,
       endsMs: this.#endOf(ttlMs),
+      isKept: false,
       isExtended: false,
       user: this.grantee,
       keys: new Set(),
@@ -214,10 +235,11 @@ export class Leases {
   /**
    * Renews the lease for its full TTL. Returns the TTL, or null if there is no such granted lease.
    */
-  keep(id: number): number | null {
+  keep(id: number, level: number): number | null {
     const lease = this.#leases.get(id)
     if (lease === undefined) return null
-    this.#set(id, { ...lease, endsMs: this.#endOf(lease.ttlMs), isExtended: false })
+    const isKept = level >= UNLOGGED_LEVEL
+    this.#set(id, { ...lease, endsMs: this.#endOf(lease.ttlMs), isExtended: false, isKept })
     return lease.ttlMs
   }
 
@@ -281,6 +303,7 @@ export class Leases {
     if (lease === undefined) return
     this.#hash.remove(hashOf(id, lease))
     this.#leases.delete(id)
+    this.#keptCount -= +lease.isKept
     this.#nextEndMs = null
   }
 
@@ -347,7 +370,7 @@ export class Leases {
     const lease = this.#leases.get(id)
     return lease === undefined
       ? Number.POSITIVE_INFINITY
-      : Math.min(lease.ttlMs, leftOf(lease.endsMs))
+      : Math.min(lease.ttlMs, leftOf(this.#knownEndOf(id, lease)))
   }
 
   #listShared(first: number, limit: number, nowMs: number): LeaseList {
@@ -371,6 +394,8 @@ export class Leases {
     else if (this.#orderedUpTo !== null) this.#orderedUpTo = id > this.#orderedUpTo ? id : null
     this.#leases.set(id, lease)
     this.#hash.add(hashOf(id, lease))
+    this.#keptCount += +lease.isKept - +(before?.isKept ?? false)
+    this.#noDueBeforeMs = Math.min(this.#noDueBeforeMs, lease.endsMs)
     this.#noEndBeforeMs = Math.min(this.#noEndBeforeMs, lease.endsMs)
     this.#nextEndMs = null
   }
@@ -381,6 +406,81 @@ export class Leases {
     const copy = { ...lease, keys: new Set(lease.keys), owner: this.#owner }
     this.#leases.set(id, copy)
     return copy
+  }
+
+  // --- renewals outside the log ------------------------------------------------------------------
+
+  get hasKept(): boolean {
+    return this.#keptCount > 0
+  }
+
+  useUnlogged(unloggedMs: (id: number) => number | null): void {
+    this.#unloggedMs = unloggedMs
+  }
+
+  /**
+   * `nowMs` is the leader's estimate, which no time entry that it has proposed exceeds. So none of
+   * those ends a lease that passes (rule 60).
+   */
+  mayRenewUnlogged(id: number, nowMs: number): boolean {
+    const lease = this.#leases.get(id)
+    if (lease === undefined || !lease.isKept || lease.isExtended) return false
+    const ageMs = nowMs - (this.#knownEndOf(id, lease) - spanOf(lease))
+    return ageMs < Math.min(lease.ttlMs, RENEWAL_GAP_MS_MAX - STAMP_AGE_MS_MAX)
+  }
+
+  /** Works like `dueMs`, but counts the unlogged renewals. A result above `nowMs` may be early. */
+  dueMsAt(nowMs: number): number {
+    if (nowMs >= this.#noDueBeforeMs) {
+      this.#noDueBeforeMs = Number.POSITIVE_INFINITY
+      for (const [id, lease] of this.#leases)
+        this.#noDueBeforeMs = Math.min(this.#noDueBeforeMs, this.#knownEndOf(id, lease))
+    }
+    return Math.min(this.#noDueBeforeMs, this.#deadlines.firstMs)
+  }
+
+  /**
+   * Whether every deadline belongs to a lease that is being renewed in memory. A restart renews
+   * those anyway, so log time needs no checkpoints for them.
+   */
+  areAllRenewed(nowMs: number): boolean {
+    for (const id of this.#leases.keys()) {
+      const renewedMs = this.#unloggedMs(id)
+      if (renewedMs === null || nowMs - renewedMs > RENEWAL_GAP_MS_MAX) return false
+    }
+    return !Number.isFinite(this.#deadlines.firstMs)
+  }
+
+  /**
+   * Applies the renewals of a time entry, before log time advances to `timeMs`. If some may be
+   * missing, each kept lease counts as renewed at the last moment at which that is possible. It
+   * then loses its mark, so an abandoned lease expires however often nodes restart (rule 62).
+   */
+  *renew(timeMs: number, { renewals, completeMs }: Unlogged): Sliced {
+    const pace = new Pace()
+    for (const { lease: id, ageMs } of renewals) {
+      if (pace.isDue()) yield
+      const lease = this.#leases.get(id)
+      if (lease?.isKept) this.#prolong(id, lease, timeMs - ageMs)
+    }
+    if (completeMs === null) return
+    for (const [id, lease] of [...this.#leases]) {
+      if (pace.isDue()) yield
+      const isRecent = this.#nowMs - (lease.endsMs - spanOf(lease)) <= RENEWAL_GAP_MS_MAX
+      if (lease.isKept && isRecent)
+        this.#prolong(id, { ...lease, isKept: false }, timeMs - completeMs)
+    }
+  }
+
+  /** Stores the lease as renewed at this log time, unless it already lasts that long. */
+  #prolong(id: number, lease: Lease, renewedMs: number): void {
+    const endsMs = renewedMs + spanOf(lease)
+    if (endsMs > lease.endsMs) this.#set(id, { ...lease, endsMs })
+  }
+
+  #knownEndOf(id: number, lease: Lease): number {
+    const renewedMs = lease.isKept ? this.#unloggedMs(id) : null
+    return renewedMs === null ? lease.endsMs : Math.max(lease.endsMs, renewedMs + spanOf(lease))
   }
 
   // --- snapshots ---------------------------------------------------------------------------------
@@ -401,13 +501,13 @@ export class Leases {
   }
 
   /**
-   * Encodes the attributes of feature level 3, for each lease that is extended or has a user: u64
-   * id, u8 whether it is extended, u32 user.
+   * Encodes the attributes of feature level 3, for each lease that has any: u64 id, u8 flags
+   * (EXTENDED, and from level 5 KEPT), u32 user.
    */
   encodeAttributes(): Uint8Array {
     const writer = new ByteWriter()
-    for (const [id, { isExtended, user }] of this.#inOrder()) {
-      if (isExtended || user > 0) writer.u64(id).u8(+isExtended).u32(user)
+    for (const [id, lease] of this.#inOrder()) {
+      if (flagsOf(lease) + lease.user > 0) writer.u64(id).u8(flagsOf(lease)).u32(lease.user)
     }
     return writer.finish()
   }
@@ -421,7 +521,13 @@ export class Leases {
         throw new MalformedError(
           `the snapshot has attributes of the lease ${id}, but lacks that lease`,
         )
-      this.#set(id, { ...lease, isExtended: reader.flag(), user: reader.u32() })
+      const flags = reader.u8()
+      if (flags > EXTENDED + KEPT)
+        throw new MalformedError(
+          `the flags of a lease must be at most ${EXTENDED + KEPT}, but are ${flags}`,
+        )
+      const [isExtended, isKept] = [(flags & EXTENDED) > 0, (flags & KEPT) > 0]
+      this.#set(id, { ...lease, isExtended, isKept, user: reader.u32() })
     }
   }
 
@@ -445,6 +551,7 @@ export class Leases {
       leases.#set(id, {
         ttlMs,
         endsMs: reader.u64(),
+        isKept: false,
         isExtended: false,
         user: 0,
         keys: new Set(),
@@ -479,9 +586,19 @@ function* sorted(keys: string[]): Sliced<string[]> {
   return keys.map((_, at) => keys[indices[at] as number] as string)
 }
 
-function hashOf(id: number, { ttlMs, endsMs, isExtended, user }: Lease): Lanes {
+/** Returns the log time from a renewal to the end of the lease. */
+function spanOf({ ttlMs }: Lease): number {
+  return ttlMs + STAMP_AGE_MS_MAX
+}
+
+function flagsOf({ isExtended, isKept }: Lease): number {
+  return (isExtended ? EXTENDED : 0) + (isKept ? KEPT : 0)
+}
+
+function hashOf(id: number, lease: Lease): Lanes {
+  const { ttlMs, endsMs, user } = lease
   const value = new ByteWriter(8).u64(ttlMs)
-  if (isExtended || user > 0) value.u8(+isExtended).u32(user)
+  if (flagsOf(lease) + user > 0) value.u8(flagsOf(lease)).u32(user)
   return hashItem(numbers(id), value.finish(), endsMs)
 }
 

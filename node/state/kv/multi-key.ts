@@ -85,7 +85,10 @@ function* runLease(keyspace: Keyspace, operation: LeaseOperation): Sliced<Uint8A
   if (isSharedLease(lease) || !keyspace.leases.has(lease))
     return encodeLeaseResult({ refused: 'no-lease', lease, ttlMs: 0 })
   if (type === 'keepLease')
-    return encodeLeaseResult({ lease, ttlMs: toldMs(keyspace.leases.keep(lease) ?? 0) })
+    return encodeLeaseResult({
+      lease,
+      ttlMs: toldMs(keyspace.leases.keep(lease, keyspace.level) ?? 0),
+    })
   yield* keyspace.endLease(lease)
   return encodeLeaseResult({ lease, ttlMs: 0 })
 }

@@ -213,6 +213,11 @@ export class Sessions {
     return session !== null && sequence >= session.floor && !session.replies.has(sequence)
   }
 
+  /** Whether the session was used since the last move, so that another use does not prolong it. */
+  isUsed(command: Command): boolean {
+    return this.#find(command)?.used === true
+  }
+
   /** Returns 16 hex digits that hash every session, its floor and its replies, and the last id. */
   hash(): string {
     this.#settle()

@@ -7,7 +7,7 @@ import { defineMachine } from '../../../node/machines/define-machine.ts'
 import { AppliedState } from '../../../node/state/applied-state.ts'
 import { encodeCommandBatch, readCommandBatch } from '../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
-import { decodeTimeEntry, encodeLogTime } from '../../../node/state/log-clock.ts'
+import { decodeTimeEntry, encodeLogTime, type TimeEntry } from '../../../node/state/log-clock.ts'
 import type { StateMachine } from '../../../node/state/machine.ts'
 import { IdempotencyKeys } from '../../../node/state/sessions/idempotency-keys.ts'
 import { Sessions } from '../../../node/state/sessions/sessions.ts'
@@ -159,16 +159,20 @@ export const STATE_DECODERS: readonly AnyRow[] = [
     decode: throwing((input) => restored(input, IdempotencyKeys.restorer()), MalformedError),
     shown: (value) => [value.count, value.lanes, ...value.pieces()],
   }),
-  row<Uint8Array, { readonly timeMs: number; readonly outageMs: number }>({
+  row<Uint8Array, TimeEntry>({
     name: 'log time',
     covers: ['node/state/log-clock.ts#decodeLogTime', 'node/state/log-clock.ts#decodeTimeEntry'],
     kind: 'bytes',
     again: 'bytes',
     values: fc
-      .tuple(fc.maxSafeNat(), fc.nat(3))
-      .map(([timeMs, outageMs]) => ({ timeMs, outageMs })),
-    encode: ({ timeMs, outageMs }) => encodeLogTime(timeMs, outageMs),
-    decode: orNull((bytes) => decodeTimeEntry(bytes, 3)),
+      .tuple(fc.maxSafeNat(), fc.nat(3), fc.array(fc.nat()), fc.option(fc.maxSafeNat()))
+      .map(([timeMs, outageMs, ages, completeMs]) => {
+        const renewals = ages.map((ageMs, lease) => ({ lease, ageMs }))
+        const isPlain = ages.length === 0 && completeMs === null
+        return { timeMs, outageMs, ...(!isPlain && { unlogged: { renewals, completeMs } }) }
+      }),
+    encode: ({ timeMs, outageMs, unlogged }) => encodeLogTime(timeMs, outageMs, unlogged),
+    decode: orNull((bytes) => decodeTimeEntry(bytes, 5)),
   }),
   row<Uint8Array, Uint8Array[]>({
     name: 'the commands of one entry',

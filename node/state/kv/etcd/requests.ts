@@ -77,7 +77,12 @@ function* revoke(keyspace: Keyspace, id: bigint): Sliced<Uint8Array> {
 }
 
 function keepAlive(keyspace: Keyspace, id: bigint): Uint8Array {
-  const ttlMs = keyspace.leases.keep(keyspace.leaseIds.find(id, keyspace.leases)) ?? 0
+  const { leases, leaseIds, level } = keyspace
+  return keptAlive(keyspace, id, leases.keep(leaseIds.find(id, leases), level) ?? 0)
+}
+
+/** Returns the answer to a keep-alive. */
+export function keptAlive(keyspace: Keyspace, id: bigint, ttlMs: number): Uint8Array {
   return statusOf(keyspace, id, Math.floor(ttlMs / 1000))
 }
 

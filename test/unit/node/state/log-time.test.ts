@@ -234,6 +234,8 @@ function clockLab() {
     dueMs: () => lab.dueMs,
     reportsOutages: () => false,
     electionMs: 1000,
+    unlogged: () => ({ renewals: [], completeMs: null }),
+    stamped: () => {},
     wantsCheckpoints: () => lab.hasLeases,
   })
   const apply = (entry: Partial<Entry> & Pick<Entry, 'index' | 'kind'>) =>

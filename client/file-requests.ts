@@ -9,27 +9,36 @@ import {
   type FileRequests,
   type Message,
 } from '../protocol/objects.ts'
+import type { StateRequests } from '../protocol/points.ts'
 import type { CallOptions, Client } from './client.ts'
 import { SINGLE } from './connection/call.ts'
+
+type Requests = FileRequests & StateRequests
 
 /**
  * A second attempt at one of these would hide why the transfer has failed, or would skip a piece.
  */
-const STEPS: readonly (keyof FileRequests)[] = ['write', 'commit', 'read']
+const STEPS: readonly (keyof Requests)[] = [
+  'write',
+  'commit',
+  'read',
+  'nextSegments',
+  'readSegment',
+]
 
 /**
  * A transfer needs a client that stays with its node: `followLeader: false`. A request that may
  * have run is never sent twice.
  */
-export async function askFiles<Type extends keyof FileRequests>(
+export async function askFiles<Type extends keyof Requests>(
   client: Pick<Client, 'admin'>,
   type: Type,
-  args: FileRequests[Type][0],
+  args: Requests[Type][0],
   { body, ...options }: CallOptions & { readonly body?: Uint8Array } = {},
-): Promise<Message<FileRequests[Type][1]>> {
+): Promise<Message<Requests[Type][1]>> {
   const answer = await client.admin(FILES_OPERATION, encodeMessage({ ...args, type }, body), {
     ...options,
     ...(STEPS.includes(type) && { [SINGLE]: true }),
   })
-  return decodeMessage(answer as Uint8Array) as Message<FileRequests[Type][1]>
+  return decodeMessage(answer as Uint8Array) as Message<Requests[Type][1]>
 }

@@ -70,6 +70,7 @@ import { RecentLoad } from './metrics/recent-load.ts'
 import { reportMetrics } from './metrics/report.ts'
 import { clusterViewOf } from './objects/node-host.ts'
 import { NodeObjects } from './objects/node-objects.ts'
+import { withStateDownloads } from './objects/state-download.ts'
 import { previewRefusal } from './preview/directory.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from './raft/types.ts'
 import { REMOVED } from './runtime/admission.ts'
@@ -273,7 +274,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       limits: gatewayLimits(options, this.#memory().bytes),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
-      openFiles: store?.objects.openFiles,
+      openFiles: withStateDownloads(
+        { runtime: this.#runtime, directory: this.directory },
+        store?.objects.openFiles,
+      ),
       etcdVersion: options.etcdVersion,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),

@@ -114,9 +114,6 @@ export interface HostSettings {
   readonly pointsPercent: number
 }
 
-/** A point has only the keys and the catalog, and a backup has the whole state. */
-export type StateUse = 'point' | 'backup'
-
 /** A snapshot file that is made while it is read. */
 export interface StateStream {
   readonly clusterId: string
@@ -153,8 +150,8 @@ export interface Host {
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array>
   /** Runs `use` on a snapshot of the state with all that was acknowledged before the call. */
   withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T>
-  /** Clones the state as this node has applied it. Unlike `withSnapshot`, it saves no file. */
-  openState(use: StateUse): Promise<StateStream>
+  /** Clones this node's keys and catalog for a point. Unlike `withSnapshot`, it saves no file. */
+  openTables(): Promise<StateStream>
   /** Returns a text that changes with the keys of users, or '' if there are none. */
   keysFingerprint(): Promise<string>
   /** Returns ID_DIGITS random hex digits. */

@@ -37,6 +37,22 @@ export interface Cutting {
 
 export type Revival = 'same' | 'added' | 'changed'
 
+/**
+ * The requests of FILES_OPERATION by which a backup downloads what has changed of the state. They
+ * need the admin role, and are tied to their connection. A node of 0.4.0 lacks them.
+ */
+export interface StateRequests {
+  /** Clones the state. The node keeps `cutting` if that still fits. */
+  openState: [
+    { readonly cutting?: Cutting | undefined },
+    { readonly clusterId: string; readonly index: number; readonly cutting: Cutting },
+  ]
+  /** The body of the answer is the index of the next batch. It has no segments at the end. */
+  nextSegments: [object, null]
+  /** The body of the answer is the content of a segment of that batch. */
+  readSegment: [{ readonly segment: string }, null]
+}
+
 /** These are requests of FILES_OPERATION, and need the admin role. */
 export interface PointRequests {
   /** Lists the points, the oldest first. */

@@ -96,6 +96,10 @@ async function damageOf(
       }),
   )
   const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
+  for (const path of backup.isSegmented ? PATHS.indexes(name) : []) {
+    const problem = await repository.read(path).then(() => null, problemOf)
+    if (problem !== null) unexplained.add(problem)
+  }
   const found: Omit<Damage, 'backup'>[] = []
   for await (const [file, { extents }] of unexplained.size > 0
     ? objectsIn(repository.stateOf(backup))

@@ -2,6 +2,8 @@
 import { CommandError } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { retained, type Tier } from '../../base/retention.ts'
+import type { Extent } from '../../objects/catalog/records.ts'
+import type { Segment } from '../../objects/segments/segment-index.ts'
 import { PARALLEL_CHUNKS } from './cluster-calls.ts'
 import type { Turn } from './exclusive.ts'
 import {
@@ -30,7 +32,9 @@ export interface Pruned {
 type Dated = Pick<StoredBackup, 'atMs' | 'clusterId'>
 
 interface Planning {
-  /** Without the lock, only the states of the removed backups go. */
+  /**
+   * Without the lock, only the states of the removed backups go, as far as no other shares them.
+   */
   readonly isAlone: boolean
   /** The paths of files that are known to be damaged. */
   readonly damaged?: readonly string[] | undefined
@@ -63,24 +67,33 @@ export async function planPrune(
       ({ clusterId }) => clusterId,
     )
   const [kept, whole, needed] = [keptOf(all), [] as StoredBackup[], new Set<string>()]
-  const need = (name: string, blobs: readonly { blob: string }[]): void => {
+  const need = (name: string, segments: readonly Segment[], blobs: readonly Extent[]): void => {
     needed.add(name)
+    for (const { id } of segments) needed.add(id)
     for (const { blob } of blobs) needed.add(blob)
   }
   for (const backup of all) {
+    const segments = await repository.segmentsOf(backup).catch(nullIfDamaged)
     const blobs = await repository.blobsOf(backup).catch(nullIfDamaged)
-    if (blobs === null) continue
-    if (kept.has(backup)) need(backup.name, blobs)
-    if (hasState(files, backup) && absentChunks(files, blobs).length === 0) whole.push(backup)
+    if (segments === null || blobs === null) continue
+    if (kept.has(backup)) need(backup.name, segments, blobs)
+    if (hasState(files, backup, segments) && absentChunks(files, blobs).length === 0)
+      whole.push(backup)
   }
   for (const one of keptOf(whole)) kept.add(one)
   const removed = all.filter((one) => !kept.has(one) && (only?.includes(one.name) ?? true))
   const gone = new Set(removed.map(({ name }) => name))
-  for (const name of isAlone ? names : []) {
+  for (const name of names) {
     if (gone.has(name) || needed.has(name)) continue
-    const blobs = await repository.blobsOf({ name }).catch(nullIfDamaged)
-    need(name, blobs ?? (await repository.stateOf(await repository.backup(name)).blobs()))
+    const isSegmented = PATHS.indexes(name).some((path) => files.has(path))
+    const backup = all.find((one) => one.name === name) ?? { name, isSegmented }
+    const listed = isAlone ? await repository.blobsOf(backup).catch(nullIfDamaged) : []
+    const blobs = listed ?? (await repository.stateOf(await repository.backup(name)).blobs())
+    need(name, await repository.segmentsOf(backup), blobs)
   }
+  for (const backup of isAlone ? [] : removed)
+    for (const { id } of (await repository.segmentsOf(backup).catch(nullIfDamaged)) ?? [])
+      if (!needed.has(id)) gone.add(id)
   const unused = [...files].filter(([path]) => {
     const owner = ownerOf(path)
     if (owner === undefined || path === PATHS.manifest(owner)) return false

@@ -1,6 +1,6 @@
 /**
  * Reads a rotating share of a target's files back, and replaces the damaged ones from the cluster.
- * A run sends only what the target lacks, so nothing else would notice changed bytes.
+ * A run sends only what the target lacks, so nothing else would notice changed bytes in a chunk.
  */
 import { basename } from 'node:path'
 import { inParallel } from '../../base/in-parallel.ts'
@@ -65,7 +65,11 @@ function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[]
   const { before, bytesPerSecond = Infinity } = reading
   const { after = '', atMs = Date.now() } = before ?? {}
   const paths = [...files.keys()]
-    .filter((path) => ownerOf(path) !== undefined && /^[^.]{1,99}(\.\d{1,9}|\.blobs)?$/.test(path))
+    .filter(
+      (path) =>
+        ownerOf(path) !== undefined &&
+        /^[^.]{1,99}(\.\d{1,9}|\.blobs|\.index|\.index-copy)?$/.test(path),
+    )
     .sort()
   const totalBytes = paths.reduce((sum, path) => sum + (files.get(path) ?? 0), 0)
   let leftBytes = Math.max(
@@ -93,6 +97,8 @@ async function contentOf(
 ): Promise<Uint8Array | null> {
   if (path === PATHS.chunk(basename(path))) return reachableChunk(client, basename(path), signal)
   const name = `${ownerOf(path)}`
+  const [index, copy] = PATHS.indexes(name)
+  if (path === index || path === copy) return repository.read(path === index ? copy : index)
   if (path !== PATHS.blobs(name)) return null
   return encodeExtents(await repository.stateOf(await repository.backup(name)).blobs())
 }

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
-import { decodeJson, encodeJson } from '../../base/json.ts'
+import { decodeJson, decodeJsonObject, encodeJson } from '../../base/json.ts'
 import {
   type Checked,
   flag,
@@ -22,13 +22,25 @@ import {
   decodeExtents,
   type Extent,
 } from '../../objects/catalog/records.ts'
+import {
+  decodeIndex,
+  encodeIndex,
+  framed,
+  PARALLEL_SEGMENTS,
+  type Segment,
+} from '../../objects/segments/segment-index.ts'
+import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
+import type { Cutting } from '../../protocol/points.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { FolderTarget } from './folder-target.ts'
 import { masterKeyOf, SEAL_BYTES, seal, unseal } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
 import { CONFIG_FILE, type Target, type TargetAddress } from './target.ts'
 
-const FORMAT = 1
+/** A target has the first format until it gets a backup with segments. */
+const FORMAT = { first: 1, segmented: 2 }
+/** The file of a segment is padded to a multiple of this, so that its size says little. */
+const PADDING_BYTES = 4096
 export const MISSING_LISTED_MAX = 1000
 /** `owner` is the sealed id of the cluster, in base64. Opening it proves the key. */
 const isConfig = objectOf({
@@ -53,29 +65,69 @@ const isManifest = objectOf({
   /** The tick of the schedule that has made it. */
   tickMs: optional(integer(0)),
 })
-export type Manifest = Checked<typeof isManifest>
+export type Manifest = Checked<typeof isManifest> & { readonly isSegmented: boolean }
 /** `name` is its number in eight digits, a hyphen and random digits. */
 export type StoredBackup = Manifest & { readonly name: string; readonly id: number }
+
+type NamedBackup = Pick<StoredBackup, 'name' | 'isSegmented'>
+
+/** The segments of a backup's snapshot, and those of its list of blobs. */
+interface BackupIndex {
+  readonly cutting: Cutting
+  readonly state: readonly Segment[]
+  readonly blobs: readonly Segment[]
+}
 
 export const PATHS = {
   manifest: (backup: string) => `backups/${backup}`,
   state: (backup: string, piece: number) => `states/${backup}.${piece}`,
   blobs: (backup: string) => `states/${backup}.blobs`,
+  /** The index is written twice, because without it no prune knows which segments may go. */
+  indexes: (backup: string) => [`states/${backup}.index`, `states/${backup}.index-copy`] as const,
+  segment: (id: string) => `segments/${id.slice(0, 2)}/${id}`,
   chunk: (name: string) => `chunks/${name.slice(0, 2)}/${name}`,
 } as const
 
-/** Returns the name of the backup or the blob to which a file belongs, or undefined. */
-export function ownerOf(path: string): string | undefined {
-  const [, backup, blob] =
-    /^(?:states|backups)\/(\d{8}-[0-9a-f]+)(?:\.|$)|^chunks\/..\/([0-9a-f]{24})-/.exec(path) ?? []
-  return backup ?? blob
+/**
+ * Format 2 has another name for `stateBytes`. A prune of 0.4.0 that opened the target before its
+ * format rose thus cannot read the backup, and stops.
+ */
+export function encodeManifest({ isSegmented, stateBytes, ...rest }: Manifest): Uint8Array {
+  return encodeJson({ ...rest, [isSegmented ? 'snapshotBytes' : 'stateBytes']: stateBytes })
 }
 
-/** Whether a listing has the whole state of a backup. */
+export function encodeBackupIndex({ cutting, state, blobs }: BackupIndex): Uint8Array {
+  const writer = new ByteWriter()
+  for (const segments of [state, blobs]) writer.bytes(encodeIndex({ cutting, segments }))
+  return writer.finish()
+}
+
+/** Returns the size of a segment's content with the zeros that follow it. */
+export function paddedSize({ size }: Segment): number {
+  return Math.ceil((size + SEAL_BYTES) / PADDING_BYTES) * PADDING_BYTES - SEAL_BYTES
+}
+
+/** Returns the name of the backup, blob or segment to which a file belongs, or undefined. */
+export function ownerOf(path: string): string | undefined {
+  const patterns = [
+    /^(?:states|backups)\/(\d{8}-[0-9a-f]+)(?:\.|$)/,
+    /^chunks\/..\/([0-9a-f]{24})-/,
+    /^segments\/..\/([0-9a-f]{24})(?:\.|$)/,
+  ]
+  return patterns.map((one) => one.exec(path)?.[1]).find(Boolean)
+}
+
+/** Whether a listing has the whole state of a backup, whose segments these are. */
 export function hasState(
   files: ReadonlyMap<string, number>,
-  { name, stateBytes }: Pick<StoredBackup, 'name' | 'stateBytes'>,
+  { name, stateBytes, isSegmented }: NamedBackup & Pick<StoredBackup, 'stateBytes'>,
+  segments: readonly Segment[],
 ): boolean {
+  if (isSegmented)
+    return (
+      PATHS.indexes(name).every((path) => files.has(path)) &&
+      segments.every((one) => files.get(PATHS.segment(one.id)) === paddedSize(one) + SEAL_BYTES)
+    )
   const pieces = chunksOfExtent({ blob: name, size: stateBytes })
   return (
     files.has(PATHS.blobs(name)) &&
@@ -99,6 +151,11 @@ export function absentChunks(
 export function nullIfDamaged(error: CommandError): null {
   if (error.code === 'bad-file' || error.code === 'corrupt-snapshot') return null
   throw error
+}
+
+/** Like `nullIfDamaged`, but also for a file that the target refuses to read or to write. */
+export function nullIfUnusable(error: CommandError): null {
+  return error.code === 'io' ? null : nullIfDamaged(error)
 }
 
 /** Where the backups are, and the operator's key; null if they are not encrypted. */
@@ -151,16 +208,16 @@ export class Repository {
     const config =
       bytes === null
         ? {
-            format: FORMAT,
+            format: FORMAT.first,
             isEncrypted: key !== null,
             salt: randomBytes(16).toString('hex'),
             owner: '',
           }
         : decodeJson(bytes)
-    if (isObject(config) && Number(config.format) > FORMAT)
+    if (isObject(config) && Number(config.format) > FORMAT.segmented)
       throw new CommandError(
         'unsupported',
-        `${location} has backups of format ${config.format}, but this version reads ${FORMAT}`,
+        `${location} has backups of format ${config.format}, but this version reads up to ${FORMAT.segmented}`,
         'Use the version of raft-p2p that wrote them',
       )
     if (!isConfig(config))
@@ -213,6 +270,20 @@ export class Repository {
       await this.target.write(path, [encodeJson(this.#config)])
   }
 
+  /**
+   * Raises the format, after which 0.4.0 refuses the target. Returns false if the target does not
+   * let its configuration be replaced.
+   */
+  async allowSegments(): Promise<boolean> {
+    if (this.#config.format >= FORMAT.segmented) return true
+    const config = { ...this.#config, format: FORMAT.segmented }
+    for (const path of [`${CONFIG_FILE}.copy`, CONFIG_FILE])
+      if ((await this.target.write(path, [encodeJson(config)]).catch(nullIfUnusable)) === null)
+        return false
+    this.#config = config
+    return true
+  }
+
   requireOwner({ clusterId, isDrill }: Pick<NodeStatus, 'clusterId' | 'isDrill'>): void {
     if (this.owner === clusterId) return
     throw new CommandError(
@@ -248,10 +319,18 @@ export class Repository {
   }
 
   async backup(name: string): Promise<StoredBackup> {
-    const manifest = decodeJson(await this.read(PATHS.manifest(name)))
+    const { snapshotBytes, ...rest } = {
+      ...decodeJsonObject(await this.read(PATHS.manifest(name))),
+    }
+    const manifest = { stateBytes: snapshotBytes, ...rest }
     if (!isManifest(manifest))
       throw new CommandError('bad-file', `${PATHS.manifest(name)} is no manifest`)
-    return { ...manifest, name, id: Number(name.slice(0, 8)) }
+    return {
+      ...manifest,
+      isSegmented: snapshotBytes !== undefined,
+      name,
+      id: Number(name.slice(0, 8)),
+    }
   }
 
   /** Returns the backups whose manifests are not damaged, the oldest first. */
@@ -264,18 +343,49 @@ export class Repository {
   /** Returns the size of each file of a backup, by its path. */
   async files(): Promise<Map<string, number>> {
     const files = await this.target.list('chunks/')
-    for (const folder of ['states/', 'backups/'])
+    for (const folder of ['segments/', 'states/', 'backups/'])
       for (const [path, size] of await this.target.list(folder)) files.set(path, size)
     return files
   }
 
-  async blobsOf({ name }: Pick<StoredBackup, 'name'>): Promise<Extent[]> {
-    return decodeExtents(await this.read(PATHS.blobs(name)))
+  /** The backup must be of format 2. */
+  async indexOf({ name }: NamedBackup): Promise<BackupIndex> {
+    const [path, copy] = PATHS.indexes(name)
+    const reader = new ByteReader(
+      (await this.read(path).catch(nullIfUnusable)) ?? (await this.read(copy)),
+    )
+    const { cutting, segments: state } = decodeIndex(reader.bytes())
+    return { cutting, state, blobs: decodeIndex(reader.bytes()).segments }
   }
 
-  async *snapshotOf({ name, stateBytes }: StoredBackup): AsyncGenerator<Uint8Array> {
-    for (let at = 0; at * CHUNK_BYTES < stateBytes; at++)
-      yield await this.read(PATHS.state(name, at))
+  async segmentsOf(backup: NamedBackup): Promise<Segment[]> {
+    if (!backup.isSegmented) return []
+    const { state, blobs } = await this.indexOf(backup)
+    return [...state, ...blobs]
+  }
+
+  async blobsOf(backup: NamedBackup): Promise<Extent[]> {
+    if (!backup.isSegmented) return decodeExtents(await this.read(PATHS.blobs(backup.name)))
+    const parts: Uint8Array[] = []
+    for await (const one of this.#assembled((await this.indexOf(backup)).blobs)) parts.push(one)
+    return decodeExtents(Buffer.concat(parts))
+  }
+
+  async *snapshotOf(backup: StoredBackup): AsyncGenerator<Uint8Array> {
+    if (backup.isSegmented) return yield* this.#assembled((await this.indexOf(backup)).state)
+    for (let at = 0; at * CHUNK_BYTES < backup.stateBytes; at++)
+      yield await this.read(PATHS.state(backup.name, at))
+  }
+
+  async *#assembled(segments: readonly Segment[]): AsyncGenerator<Uint8Array> {
+    const ahead: Promise<Uint8Array>[] = []
+    for (const segment of segments) {
+      const bytes = this.read(PATHS.segment(segment.id)).then((content) => framed(segment, content))
+      // A failure counts only when its turn comes, because the reader may stop before.
+      bytes.catch(() => {})
+      if (ahead.push(bytes) === PARALLEL_SEGMENTS) yield await (ahead.shift() as typeof bytes)
+    }
+    for (const bytes of ahead) yield await bytes
   }
 
   stateOf(backup: StoredBackup): StateReader {
@@ -300,7 +410,7 @@ export async function requireUnused(
       `${location} has no ${CONFIG_FILE}, so it is not mounted, or is no target of backups yet`,
       'Mount its disk, or correct the path. Only a target that never had backups needs `backup init`',
     )
-  for (const folder of ['backups/', 'states/', 'chunks/']) {
+  for (const folder of ['backups/', 'states/', 'segments/', 'chunks/']) {
     if ((await target.list(folder)).size > 0)
       throw new CommandError(
         'not-empty',

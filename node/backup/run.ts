@@ -5,19 +5,13 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../../base/command-error.ts'
-import { inChunks } from '../../base/in-chunks.ts'
 import { inParallel } from '../../base/in-parallel.ts'
-import { encodeJson } from '../../base/json.ts'
 import { RateLimit } from '../../base/pure/rate-limit.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import {
-  CHUNK_BYTES,
-  type Extent,
-  encodeExtents,
-  ID_DIGITS,
-} from '../../objects/catalog/records.ts'
+import { type Extent, ID_DIGITS } from '../../objects/catalog/records.ts'
 import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/host-ports.ts'
+import { SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import {
   currentStatus,
   holdPoint,
@@ -30,6 +24,7 @@ import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
 import { refuseOwnBucket } from './own-bucket.ts'
 import {
   absentChunks,
+  encodeManifest,
   hasState,
   type Manifest,
   MISSING_LISTED_MAX,
@@ -38,29 +33,21 @@ import {
   type StoredBackup,
 } from './repository.ts'
 import { SEAL_BYTES } from './sealing.ts'
-import { StateReader } from './state-reader.ts'
+import { type CopiedState, type Copying, copyChanged, copyWhole, type Stage } from './state-copy.ts'
 
-const SNAPSHOT_MS_MAX = 600_000
 /** How often a run begins with a new snapshot, because its hold or its files were removed. */
 const ATTEMPTS_MAX = 3
 /** All chunks without a reachable copy share one wait, which lasts while a member is down. */
 const HOLDER_MS = { step: 2000, max: 60_000 }
 
 /** A state that is on the target. */
-type Copied = Pick<StoredBackup, 'id' | 'name' | 'atMs' | 'clusterId' | 'index' | 'stateBytes'> & {
-  readonly blobs: readonly Extent[]
-}
+type Copied = CopiedState & Pick<StoredBackup, 'id' | 'name' | 'atMs'>
 
 export interface RunOptions {
   readonly stop: AbortSignal
   readonly bytesPerSecond?: number | undefined
   readonly tickMs?: number
-  /** Shows the progress of one stage. */
-  readonly stage?: <T>(
-    label: string,
-    total: number,
-    work: (advance: (bytes: number) => void) => Promise<T>,
-  ) => Promise<T>
+  readonly stage?: Stage
 }
 
 /** Returns a function that waits until the rate allows so many bytes. */
@@ -80,7 +67,7 @@ export class BackupRun {
   readonly #client: Client
   readonly #repository: Repository
   readonly #options: RunOptions
-  readonly #stage: NonNullable<RunOptions['stage']>
+  readonly #stage: Stage
   readonly #pace: ReturnType<typeof pacer>
   /** The point that holds the chunks. A custom state machine has neither. */
   #hold: string | null = null
@@ -146,7 +133,7 @@ export class BackupRun {
         const [last] = await repository.backups(newest).catch(() => [])
         if (tickMs !== undefined && last?.tickMs === tickMs) return last
         const id = Number.parseInt(newest[0] ?? '0', 10) + 1
-        copied = await persistently(() => this.#copyState(id, turn.signal), turn)
+        copied = await persistently(() => this.#copyState(id, last, turn.signal), turn)
       }
       tokens ??= await taken()
       return this.#complete(copied, tokens, turn)
@@ -155,7 +142,7 @@ export class BackupRun {
 
   async #complete(copied: Copied, tokens: string[], turn: Turn): Promise<StoredBackup> {
     const [repository, { tickMs }, { signal }] = [this.#repository, this.#options, turn]
-    const { id, name, blobs, ...state } = copied
+    const { id, name, blobs, segments: _, ...state } = copied
     const missing = await this.#copyChunks(blobs, signal)
     const manifest: Manifest = {
       ...state,
@@ -166,10 +153,9 @@ export class BackupRun {
       ...(tickMs !== undefined && { tickMs }),
     }
     await this.#requireStored(copied, missing)
-    // Another run may have taken the number while this one had no lock.
-    if ((await repository.names()).some((one) => one !== name && Number.parseInt(one, 10) === id))
-      throw new CommandError('not-found', `another run has made backup ${id} meanwhile`)
-    await this.#send(PATHS.manifest(name), encodeJson(manifest), signal)
+    await this.#requireNewest(copied)
+    await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal)
+    if (!turn.isAlone && copied.isSegmented) await this.#requireNewest(copied)
     if (!turn.isAlone && this.#hold !== null) {
       // A prune that began before the manifest was there takes these files for leftovers.
       await untilUnlocked(this.#client, repository, signal)
@@ -178,12 +164,23 @@ export class BackupRun {
     return { ...manifest, name, id }
   }
 
+  /**
+   * Another run may have taken the number while this one had no lock. A prune may then be removing
+   * the backup before, with segments that this one shares.
+   */
+  async #requireNewest({ id, name }: Copied): Promise<void> {
+    const names = await this.#repository.names()
+    if (names.some((one) => one !== name && Number.parseInt(one, 10) >= id))
+      throw new CommandError('not-found', `another run has made backup ${id} meanwhile`)
+  }
+
   /** Withdraws the backup, and throws `not-found`, unless the target has all that was sent. */
   async #requireStored(copied: Copied, missing: readonly string[]): Promise<void> {
     const { location, target } = this.#repository
     const [files, excused] = [await this.#repository.files(), new Set(missing)]
     const absent = absentChunks(files, copied.blobs)
-    if (hasState(files, copied) && absent.every(({ name }) => excused.has(name))) return
+    if (hasState(files, copied, copied.segments) && absent.every(({ name }) => excused.has(name)))
+      return
     if (files.has(PATHS.manifest(copied.name))) await target.remove(PATHS.manifest(copied.name))
     throw new CommandError(
       'not-found',
@@ -192,38 +189,30 @@ export class BackupRun {
     )
   }
 
-  async #copyState(id: number, signal: AbortSignal): Promise<Copied> {
+  async #copyState(
+    id: number,
+    newest: StoredBackup | undefined,
+    signal: AbortSignal,
+  ): Promise<Copied> {
     const [name, atMs] = [
       `${`${id}`.padStart(8, '0')}-${randomBytes(4).toString('hex')}`,
       Date.now(),
     ]
-    const { clusterId, index, sizeBytes, chunks } = await this.#client.snapshot({
-      timeoutMs: SNAPSHOT_MS_MAX,
-      signal,
-    })
-    const send = (piece: number, bytes: Uint8Array): Promise<void> =>
-      this.#send(PATHS.state(name, piece), bytes, signal)
-    async function* copied(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
-      let piece = 0
-      try {
-        for await (const bytes of inChunks(chunks, CHUNK_BYTES)) {
-          await send(piece++, bytes)
-          advance(bytes.length)
-          yield bytes
-        }
-      } catch (error) {
-        // A snapshot is tied to its connection, so the next node refuses to continue it.
-        const { code, message } = error as CommandError
-        throw code === 'not-found' || code === 'bad-request'
-          ? new CommandError('unreachable', message)
-          : error
-      }
+    const [client, repository] = [this.#client, this.#repository]
+    const copying: Copying = {
+      ...{ client, repository, name, signal, stage: this.#stage },
+      pace: (bytes) => this.#pace(bytes, signal),
+      send: (path, bytes) => this.#send(path, bytes, signal),
     }
-    const blobs = await this.#stage('copying the state', sizeBytes, (advance) =>
-      new StateReader(sizeBytes, () => copied(advance)).blobs(),
-    )
-    await this.#send(PATHS.blobs(name), encodeExtents(blobs), signal)
-    return { id, name, atMs, clusterId, index, stateBytes: sizeBytes, blobs }
+    // Below that level, a member of 0.4.0 may have to make the next backup.
+    const { featureLevel } = await currentStatus(client)
+    const isSegmented = featureLevel >= SEGMENTS_LEVEL && (await repository.allowSegments())
+    return {
+      id,
+      name,
+      atMs,
+      ...(await (isSegmented ? copyChanged(copying, newest) : copyWhole(copying))),
+    }
   }
 
   /** Returns the names of the chunks of which the cluster has no copy. */

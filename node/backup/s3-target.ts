@@ -1,5 +1,6 @@
 /** Backups in an S3 bucket, by path-style requests. It never looks for credentials by itself. */
 import { createHash } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { Readable } from 'node:stream'
@@ -38,6 +39,8 @@ export class S3Target implements Target {
     this.#url = new URL(location)
     this.#access = access
     this.#stop = stop
+    // Each request in flight listens to the signal.
+    if (stop) setMaxListeners(0, stop)
     ;[this.#bucket, this.#prefix] = bucketAndPrefixOf(location)
   }
 

@@ -90,7 +90,9 @@ export async function runScheduled(
     result.hasNewDamage = damaged.some(
       (path) => before.hasNewDamage || !before.readBack?.damaged.includes(path),
     )
-    if (damaged.some((path) => ownerOf(path) === backup.name))
+    const segments = damaged.length > 0 ? await repository.segmentsOf(backup) : []
+    const own = [backup.name, ...segments.map(({ id }) => id)]
+    if (damaged.some((path) => own.includes(`${ownerOf(path)}`)))
       throw new Error(`the target has damaged backup ${backup.id} right after it was written`)
     requireWhole(backup)
     return { ...result, made: backup }

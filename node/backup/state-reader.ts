@@ -76,7 +76,8 @@ export class StateReader {
       if (fault !== null)
         throw new CommandError('corrupt-snapshot', `the snapshot is damaged: ${fault}`)
       for (const record of records.splice(0)) {
-        if (Number(record[0]) > type) return
+        // `blobs` must read to the end, whatever follows the catalog.
+        if (type === ITEMS && Number(record[0]) > type) return
         const page: KvItem[] = []
         for (const reader = new ByteReader(record, 1); record[0] === type && reader.remaining > 0; )
           page.push(itemFrom(reader))

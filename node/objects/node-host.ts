@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { ID_DIGITS } from '../../objects/catalog/records.ts'
-import { clusterError } from '../../objects/errors.ts'
+import { clusterError, ObjectError } from '../../objects/errors.ts'
 import type {
   ChunkDisk,
   ClusterView,
@@ -12,7 +12,6 @@ import type {
   Notes,
   StateRoom,
   StateStream,
-  StateUse,
 } from '../../objects/host.ts'
 import { LIMITS, type NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
@@ -135,11 +134,7 @@ export class NodeHost implements Host {
   }
 
   catchUp(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#parts.runtime.request(CATCH_UP, (answer) =>
-        answer.ok ? resolve() : reject(clusterError(answer.error)),
-      )
-    })
+    return catchUp(this.#parts.runtime)
   }
 
   read<T>(look: (catalog: Catalog) => T): Promise<T> {
@@ -150,9 +145,9 @@ export class NodeHost implements Host {
     })
   }
 
-  openState(use: StateUse): Promise<StateStream> {
+  openTables(): Promise<StateStream> {
     return this.#betweenEntries(() =>
-      streamState({ ...this.#parts, sleep: (ms) => this.sleep(ms) }, use),
+      streamState({ ...this.#parts, sleep: (ms) => this.sleep(ms) }, 'point'),
     )
   }
 
@@ -254,6 +249,18 @@ export class NodeHost implements Host {
     this.#writer.close()
     for (const end of this.#waits) end()
   }
+}
+
+export function catchUp(runtime: Runtime): Promise<void> {
+  return new Promise((resolve, reject) => {
+    runtime.request(CATCH_UP, (answer) =>
+      answer.ok ? resolve() : reject(clusterError(answer.error)),
+    )
+  })
+}
+
+export function inNativeForm(error: unknown): unknown {
+  return error instanceof ObjectError ? Object.assign(new Error(error.message), error.body) : error
 }
 
 export function clusterViewOf(

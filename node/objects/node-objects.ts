@@ -33,7 +33,7 @@ import { AccessKeys, callerOf } from './access-keys.ts'
 import { DiskNotes } from './disk-notes.ts'
 import { LogReserve } from './log-reserve.ts'
 import { MarkedDisk } from './marked-disk.ts'
-import { CHUNKS_PROTOCOL, NodeHost, type NodeHostParts } from './node-host.ts'
+import { CHUNKS_PROTOCOL, inNativeForm, NodeHost, type NodeHostParts } from './node-host.ts'
 import type { S3Port, S3PortSettings } from './s3-port.ts'
 
 const ENDPOINT_PROTOCOL = 'raft-p2p/s3-endpoint'
@@ -272,8 +272,4 @@ export class NodeObjects implements Feature {
       endpoints: [this.#url ?? '', ...urls].filter(Boolean),
     }
   }
-}
-
-function inNativeForm(error: unknown): unknown {
-  return error instanceof ObjectError ? Object.assign(new Error(error.message), error.body) : error
 }

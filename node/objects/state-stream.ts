@@ -1,6 +1,6 @@
 /** Streams a snapshot from a clone of this node's state, for a restore point or a backup. */
 import { clusterError, ObjectError } from '../../objects/errors.ts'
-import type { StateStream, StateUse } from '../../objects/host.ts'
+import type { StateStream } from '../../objects/host.ts'
 import { POINTS_LEVEL } from '../../protocol/points.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import type { Captured, Replica } from '../replica/replica.ts'
@@ -23,13 +23,13 @@ interface StreamParts {
   readonly sleep: (ms: number) => Promise<void>
 }
 
-/** Call it between two entries. */
+/** Call it between two entries. A point gets only the keys and the catalog. */
 export function streamState(
   { runtime, directory, sleep }: StreamParts,
-  use: StateUse,
+  use: 'point' | 'backup',
 ): StateStream {
   const { replica, clusterId } = runtime
-  const captured = replica?.capture()
+  const captured = replica?.capture({ hasHistory: false })
   if (!replica || !clusterId || !captured)
     throw clusterError(errorBody('internal', 'this node has no sound state; use another node'))
   const source = new SpillingPieces(begun(captured.pieces()))

@@ -482,9 +482,9 @@ export class Replica {
    * Captures the state for a snapshot. Returns null in the middle of an entry, and in quarantine: a
    * wrong state must not reach other nodes or replace the log.
    */
-  capture(): Captured | null {
+  capture(options?: { hasHistory: boolean }): Captured | null {
     if (this.isMidEntry) return null
-    return this.#comparison.quarantined ? null : capture(this.#raft.log, this.#applied)
+    return this.#comparison.quarantined ? null : capture(this.#raft.log, this.#applied, options)
   }
 
   /**
@@ -804,12 +804,16 @@ function requestBody({ request }: Pending): Uint8Array {
 }
 
 /** Captures the applied state by copy-on-write. Returns null when nothing is applied yet. */
-export function capture(log: RaftLog, applied: AppliedState): Captured | null {
+export function capture(
+  log: RaftLog,
+  applied: AppliedState,
+  options?: { hasHistory: boolean },
+): Captured | null {
   const index = log.appliedIndex
   const term = log.termAt(index)
   const configuration = log.configurationAt(index)
   if (term === undefined || configuration === null) return null
-  const captured = applied.capture()
+  const captured = applied.capture(options)
   invariant(captured.index === index, 'the state is of another index than the log')
   return { id: { term, index }, configuration, pieces: () => captured.pieces() }
 }

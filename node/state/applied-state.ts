@@ -164,6 +164,8 @@ export class AppliedState {
    * operations applied since.
    */
   #machineBytes: number
+  /** What measuring has added to that, so that overlapping captures correct it only once. */
+  #correctionBytes = 0
   /** The total size of the outcomes so far of the entry that is being applied. */
   #outcomeBytes = 0
   /** Invariant: it never decreases, and the machine has been told it through `useLevel`. */
@@ -411,10 +413,13 @@ export class AppliedState {
 
   /**
    * Captures the state for a snapshot, and applying continues at once. The key-value store is
-   * cloned copy-on-write, in a few milliseconds.
+   * cloned copy-on-write, in a few milliseconds. A snapshot without the watch history can only
+   * start a new cluster.
    */
-  capture(): CapturedState {
+  capture({ hasHistory = true } = {}): CapturedState {
     const machine = this.#machine.clone()
+    const dropsHistory = !hasHistory && machine.dropHistory !== undefined
+    if (dropsHistory) machine.dropHistory?.()
     const sessions = new Sessions(this.#sessions)
     const keys = new IdempotencyKeys(this.#keys)
     const meta: Meta = {
@@ -424,15 +429,16 @@ export class AppliedState {
       movedMs: this.#movedMs,
       maxStateBytes: this.#maxStateBytes,
       hashVersion: HASH_VERSION,
-      hash: this.hash(),
+      hash: dropsHistory ? hashOf({ ...this.#parts, machine }) : this.hash(),
       hashes: this.#hashes,
       sessions: sessions.count,
       keys: keys.count,
       ...(this.#featureLevel > 1 && { featureLevel: this.#featureLevel }),
     }
-    const before = this.#machineBytes
+    const before = this.#machineBytes - this.#correctionBytes
     const measured = (bytes: number): void => {
-      this.#machineBytes += bytes - before
+      this.#machineBytes += bytes - before - this.#correctionBytes
+      this.#correctionBytes = bytes - before
     }
     function* pieces(): Generator<Uint8Array> {
       try {

@@ -190,6 +190,8 @@ export interface StateMachine {
    * it.
    */
   release?(): void
+  /** @internal Called on a clone whose snapshot needs no watch history. */
+  dropHistory?(): void
   /**
    * The whole state, for a snapshot, in pieces of any size up to RECORD_BYTES_MAX (pieces.ts).
    * Called on a clone that does not change. Other work runs between two pieces, so each should be

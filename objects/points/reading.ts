@@ -19,13 +19,12 @@ import {
   decodeIndex,
   framed,
   framedSize,
+  PARALLEL_SEGMENTS,
   type Segment,
   type SegmentIndex,
 } from '../segments/segment-index.ts'
 import type { ObjectStore } from '../store.ts'
 import { pointGone } from './changing.ts'
-
-export const PARALLEL_SEGMENTS = 16
 
 export class ChunkReader {
   readonly #store: ObjectStore

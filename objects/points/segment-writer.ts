@@ -9,10 +9,10 @@ import { layoutOf } from '../chunks/placement.ts'
 import { ObjectError, OutdatedError } from '../errors.ts'
 import { propose, type StateStream } from '../host.ts'
 import { cutSegments, cuttingFor } from '../segments/cutter.ts'
-import type { Segment, SegmentIndex } from '../segments/segment-index.ts'
+import { PARALLEL_SEGMENTS, type Segment, type SegmentIndex } from '../segments/segment-index.ts'
 import type { ObjectStore } from '../store.ts'
 import { changePoint, pointGone } from './changing.ts'
-import { PARALLEL_SEGMENTS, readIndex } from './reading.ts'
+import { readIndex } from './reading.ts'
 
 export class SegmentWriter {
   readonly #store: ObjectStore

@@ -64,7 +64,7 @@ async function attemptPoint(store: ObjectStore, reason: string, keys: string): P
     if (host.settings().featureLevel < SEGMENTS_LEVEL)
       await host.withSnapshot((size, bytes) => commit(renewing(bytes), { size }))
     else {
-      const state = await host.openState('point')
+      const state = await host.openTables()
       const index = await new SegmentWriter(store, point)
         .write({ ...state, spans: renewing(state.spans) })
         .finally(state.close)

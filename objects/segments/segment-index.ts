@@ -7,6 +7,8 @@ import type { Cutting } from '../../protocol/points.ts'
 import { ID_DIGITS } from '../catalog/records.ts'
 
 const HASH_BYTES = 32
+/** Segments are small, so it takes this many at a time to hide the round trips. */
+export const PARALLEL_SEGMENTS = 16
 
 export interface Segment {
   readonly id: string

@@ -461,6 +461,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.history.release()
   }
 
+  dropHistory(): void {
+    this.#keyspace.history.restart(this.#keyspace.revision)
+  }
+
   // --- snapshots ---------------------------------------------------------------------------------
 
   pieces(): Generator<Uint8Array> {

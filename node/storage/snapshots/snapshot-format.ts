@@ -176,7 +176,7 @@ export function decodeSnapshotTrailer(bytes: Uint8Array) {
  * anything is kept for it.
  */
 export class SnapshotReading {
-  readonly #sizeBytes: number
+  #sizeBytes: number
   #rest: Uint8Array = EMPTY
   /** The file offset of `#rest`. Invariant: all bytes before it are verified. */
   #at = 0
@@ -191,8 +191,8 @@ export class SnapshotReading {
   #room: Uint8Array | null
 
   /**
-   * `sizeBytes` is the size of the file. With `areBorrowed`, a piece is valid only during the
-   * callback that receives it.
+   * `sizeBytes` is the size of the file, or infinity if only its trailer tells. With `areBorrowed`,
+   * a piece is valid only during the callback that receives it.
    */
   constructor(sizeBytes: number, areBorrowed = false) {
     this.#sizeBytes = sizeBytes
@@ -261,6 +261,10 @@ export class SnapshotReading {
     const rest = this.#rest
     if (rest.length < PIECE_HEADER_BYTES) return 0
     const view = viewOf(rest)
+    if (left === Number.POSITIVE_INFINITY && view.getUint32(0) === TRAILER_MAGIC) {
+      this.#sizeBytes = this.#at + SNAPSHOT_TRAILER_BYTES
+      return this.#takeTrailer(SNAPSHOT_TRAILER_BYTES)
+    }
     if (view.getUint32(0) !== PIECE_MAGIC) return `no piece begins at byte ${this.#at}`
     const length = view.getUint32(4)
     const end = PIECE_HEADER_BYTES + length

@@ -40,7 +40,7 @@ async function prepared(folder = join(temporaryDirectory(), 'backups')) {
   const run = async () => JSON.parse(await cluster.run(`backup run ${target} --json`))
   const files = (kind: string) =>
     (readdirSync(folder, { recursive: true }) as string[])
-      .filter((path) => path.startsWith(kind) && /-(?!.*tmp$)/.test(path))
+      .filter((path) => path.startsWith(kind) && /(-|\/[0-9a-f]{24})(?!.*tmp$)/.test(path))
       .map((path) => join(folder, path))
   return { cluster, folder, target, run, files }
 }
@@ -65,7 +65,7 @@ test('backups are incremental and encrypted, and are read without a cluster', as
   await cluster.run('points take')
   assert.ok((await run()).sentBytes > 5e6)
   await cluster.put('later', 20_000)
-  assert.ok((await run()).sentBytes < 30_000)
+  assert.ok((await run()).sentBytes < 40_000)
   await cluster.shows(/old; no schedule/)
   assert.equal(
     files('').filter((path) => readFileSync(path).includes('plaintext')),

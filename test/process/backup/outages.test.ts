@@ -76,7 +76,7 @@ test('a run goes on at another node, also in the middle of the state', async () 
     RAFT_P2P_TOPIC: TOPIC,
     RAFT_P2P_CONNECT: await leader.url(),
   }
-  const { running, resume } = await pausedAt(site, 'states/', env)
+  const { running, resume } = await pausedAt(site, 'segments/', env)
   await leader.kill()
   resume()
   await site.run(running)
@@ -125,11 +125,12 @@ test('a scheduled run heals changed bytes', async () => {
 test('no prune takes the whole backup before one that was found damaged', async () => {
   const site = await prepared()
   await site.run('backup run T')
+  const older = site.s3.keys('segments/')
   site.s3.fault = (method, key) =>
     void (
       method === 'PUT' &&
       key.startsWith('backups/') &&
-      site.s3.damage(site.s3.keys('states/00000002')[0])
+      site.s3.damage(site.s3.keys('segments/').find((one) => !older.includes(one)))
     )
   await site.schedule('backup schedule T --cron @yearly --keep 1d:1d')
   await site.cluster.shows(/has damaged backup 2/)

@@ -16,7 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { removeAll } from '../../support/process/disk-cluster.ts'
-import { eventually, temporaryDirectory } from '../../support/process/harness.ts'
+import { CLI, eventually, NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
 import { endpointOf } from '../../support/process/s3-cluster.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { SETTINGS, Site } from './site.ts'
@@ -90,6 +90,33 @@ withRelease(
     assert.match(await site.run('backup verify T'), 'OK 3 backups and 1 chunk')
   },
 )
+
+withRelease('a target of 0.4.0 goes on after the upgrade, and 0.4.0 then refuses it', async () => {
+  const cli = releaseCli('0.4.0')
+  const site = await Site.of('folder', [{ cli }])
+  const [{ cluster }, present, released] = [site, site.command, [process.execPath, cli]]
+  await cluster.putMany(1)
+  site.command = released
+  for (const line of ['backup init T', 'backup run T', 'points take']) await site.run(line)
+  await cluster.n(1).kill()
+  cluster.nodes = [new NodeProcess({ ...cluster.n(1).options, cli: CLI })]
+  await cluster.n(1).ready()
+  await cluster.until((_, { featureLevel }) => featureLevel >= 5)
+  site.command = present
+  await site.run('backup run T')
+  await site.run('files rm bucket/file-0')
+  assert.match(await site.run('undo files bucket --at 1'), '1 to bring back')
+  site.command = released
+  for (const action of ['prune', 'run', 'verify'])
+    assert.match(await site.run(`backup ${action} T`, 1), 'has backups of format 2')
+  // This is the way back in docs/operating/upgrades.md.
+  const config = `${site.location}/raft-p2p-backup.json`
+  writeFileSync(config, readFileSync(config, 'utf8').replace('"format":2', '"format":1'))
+  await site.run(`backup restore T --at 1 --data ${temporaryDirectory()}`)
+  assert.match(await site.run('backup prune T --keep 1d:1d', 1), 'is no manifest')
+  site.command = present
+  assert.match(await site.run('backup verify T'), 'OK 2 backups and 1 chunk')
+})
 
 test('an unmounted target is not begun anew without --new', async () => {
   const site = await Site.of('folder')

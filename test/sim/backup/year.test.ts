@@ -200,6 +200,16 @@ const EVENTS: Record<string, () => Promise<void>> = {
     world.keep = dice.pick(Object.keys(RETENTIONS) as Keep[])
     return raft(`backup schedule --keep ${world.keep}`)
   },
+  async 'a damaged segment and index'() {
+    await raft('backup run')
+    const repository = await Repository.open({ location: world.folder, key: null })
+    const newest = await repository.backup(`${made.at(-1)?.name}`)
+    const segments = await repository.segmentsOf(newest)
+    // The middle of the ballast never changes, so every backup shares it.
+    const { id = '' } = segments[segments.length >> 1] ?? {}
+    for (const path of [PATHS.segment(id), dice.pick(PATHS.indexes(newest.name))])
+      writeFileSync(join(world.folder, path), 'damaged', { flag: 'r+' })
+  },
   async 'changed bytes'() {
     await raft('backup run')
     for (const path of readdirSync(world.folder, { recursive: true }) as string[]) {
@@ -215,6 +225,7 @@ test('each backup that the retention promises restores whole, through a year', a
   let node = await start()
   try {
     await raft('bucket create films')
+    await raft(`put ballast ${dice.hex(500_000)}`)
     await raft(`backup schedule T --keep ${world.keep} --cron @daily --rate 90MB`)
     const events: (() => Promise<void>)[] = []
     for (const endDay = world.day + 365; world.day < endDay; world.day += dice.between(1, 7)) {

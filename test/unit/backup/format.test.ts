@@ -93,7 +93,7 @@ test('a file that is changed, cut off or moved does not open', () => {
 
 test('a newer format and a damaged configuration are named', async () => {
   for (const [text, wanted] of [
-    ['{"format":2}', 'of format 2'],
+    ['{"format":3}', 'of format 3'],
     ['{"form', 'is damaged'],
     ['null', 'is damaged'],
   ] as const) {

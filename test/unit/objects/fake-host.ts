@@ -100,7 +100,7 @@ export class FakeHost implements Host {
   /** The bytes that stand for a snapshot. */
   snapshot: Uint8Array = Uint8Array.of(1)
 
-  openState: Host['openState'] = async () => ({
+  openTables: Host['openTables'] = async () => ({
     ...{ clusterId: '', index: 0, estimatedBytes: this.snapshot.length },
     spans: Readable.from([{ content: this.snapshot }]),
     close() {},

@@ -270,8 +270,8 @@ quota('a machine that does not say how large it is counts by its snapshots and o
   assert.is(state.growthOf(decodeCommand(command)), 500)
   state.apply({ term: 1, index: 2, kind: 'command', payload: encodeCommandBatch([command]) })
   assert.is(state.size.bytes, empty + 500)
-  for (const _ of state.capture().pieces()) {
-  }
+  // A backup may overlap a snapshot.
+  for (const one of [state.capture(), state.capture()]) Array.from(one.pieces())
   assert.is(state.size.bytes, empty + 1, 'its sum has one digit')
 })
 

@@ -196,11 +196,23 @@ function runtimeIn(app: App, process: SimProcess): Runtime {
   const runtime = () => process.runtime as Runtime
   const used: Pick<
     Runtime,
-    'replica' | 'settings' | 'request' | 'isReadable' | 'catalog' | 'isLogFull' | 'backup'
+    | 'replica'
+    | 'settings'
+    | 'request'
+    | 'isReadable'
+    | 'catalog'
+    | 'isLogFull'
+    | 'backup'
+    | 'clusterId'
+    | 'stateChecker'
   > = {
     get isLogFull() {
       return runtime().isLogFull
     },
+    get clusterId() {
+      return runtime().clusterId
+    },
+    stateChecker: () => runtime().stateChecker(),
     get replica() {
       return runtime().replica
     },

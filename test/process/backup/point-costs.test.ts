@@ -9,6 +9,7 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { inParallel } from '../../../base/in-parallel.ts'
 import { removeAll } from '../../support/process/disk-cluster.ts'
 import { leading } from '../../support/process/leading.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
@@ -29,9 +30,7 @@ test('a point stores under a tenth of the state, on any member and after a resta
   const { cluster } = await Site.of('folder', [{}, {}, {}])
   const put = (count: number, keyOf: (at: number) => string, bytes: number) =>
     asAdmin(cluster.n(1), (admin) =>
-      Promise.all(
-        Array.from({ length: count }, (_, at) => admin.put(keyOf(at), randomBytes(bytes))),
-      ),
+      inParallel(Array(count).keys(), 100, (at) => admin.put(keyOf(at), randomBytes(bytes))),
     )
   const take = async (node = cluster.n(1)): Promise<number> => {
     const list = () => cluster.nodes.map(({ options }) => filesIn(`${options.data}`))
@@ -59,8 +58,7 @@ test('a point stores under a tenth of the state, on any member and after a resta
   for (const [at, [name, change]] of Object.entries(changes).entries()) {
     await change()
     const share = await take(cluster.nodes[(at + 1) % 3])
-    console.log(`${name}: ${(100 * share).toFixed(1)} %`)
-    assert.ok(share < 0.1, name)
+    assert.ok(share < 0.1, `${name}: ${share} of the state`)
   }
   await cluster.run('points remove 1 3 4')
   assert.match(

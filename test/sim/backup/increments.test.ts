@@ -11,6 +11,7 @@ import { type AddressInfo, createServer, connect as dial } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { inParallel } from '../../../base/in-parallel.ts'
 import { askFiles } from '../../../client/file-requests.ts'
 import { connect } from '../../../client/node.ts'
 import { exclusively } from '../../../node/backup/exclusive.ts'
@@ -72,10 +73,8 @@ async function start({ isCustom = false, key = null as string | null } = {}) {
   return {
     ...{ s3, db, url, data, repository, set },
     fill: (count: number, keyOf = (at: number) => `key/${at}`, bytes = 8000) =>
-      Promise.all(
-        Array.from({ length: count }, (_, at) =>
-          set(keyOf(at), randomBytes(bytes / 2).toString('hex')),
-        ),
+      inParallel(Array(count).keys(), 100, (at) =>
+        set(keyOf(at), randomBytes(bytes / 2).toString('hex')),
       ),
     async backUp() {
       const [client, before] = [await open(), linkBytes]

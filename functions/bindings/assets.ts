@@ -8,9 +8,15 @@ import { type AssetFile, type Manifest, manifestIn } from './asset-manifest.ts'
 import { assetAt, fallbackAt } from './asset-paths.ts'
 import { globOf, match, type Pattern, patternOfRule } from './url-patterns.ts'
 
-type LoadBlob = (id: BlobId) => Promise<Uint8Array>
+export type LoadBlob = (id: BlobId) => Promise<Uint8Array>
 /** The rules whose pattern matches, each with a function that fills in its placeholders. */
 type Matcher<Rule> = (url: URL) => { rule: Rule; fill: (text: string) => string }[]
+
+export interface Labels {
+  readonly etag: string
+  readonly contentType: string | null
+}
+type LabelsOf = (file: AssetFile, path: string) => Labels
 
 interface Site {
   readonly files: Manifest['files']
@@ -31,8 +37,11 @@ export class StaticAssets {
   #cachedBytes = 0
   readonly #toAssets: readonly Pattern[]
   readonly #toApp: readonly Pattern[]
+  readonly #labelsOf: LabelsOf
+  readonly #heads = new WeakMap<Response, AssetFile>()
 
-  constructor(options: Assets, load: LoadBlob) {
+  constructor(options: Assets, load: LoadBlob, labelsOf: LabelsOf = ownLabelsOf) {
+    this.#labelsOf = labelsOf
     this.#options = options
     this.#load = load
     const rules = typeof options.runWorkerFirst === 'boolean' ? [] : options.runWorkerFirst
@@ -40,12 +49,23 @@ export class StaticAssets {
     this.#toApp = rules.filter((rule) => rule[0] !== '!').map(globOf)
   }
 
-  async route(request: Request, app: () => Response | Promise<Response>): Promise<Response> {
+  /** Whether a pattern of `run_worker_first` gives this path to the function. */
+  runsAppFirst(path: string): boolean {
+    const matches = (rule: Pattern): boolean => match(rule, path) !== null
+    return this.#toApp.some(matches) && !this.#toAssets.some(matches)
+  }
+
+  /** Returns the file whose content an answer to HEAD has left out. */
+  fileOf(head: Response): AssetFile | undefined {
+    return this.#heads.get(head)
+  }
+
+  async route<T>(request: Request, app: () => T | Promise<T>): Promise<Response | T> {
     const { runWorkerFirst, navigationPrefersAssets } = this.#options
     if (runWorkerFirst === true) return app()
     const url = new URL(request.url)
     if (this.#toAssets.some((rule) => match(rule, url.pathname))) return this.fetch(request)
-    if (this.#toApp.some((rule) => match(rule, url.pathname))) return app()
+    if (this.runsAppFirst(url.pathname)) return app()
     const isNavigation = request.headers.get('sec-fetch-mode') === 'navigate'
     const mayFallBack = runWorkerFirst !== false || (navigationPrefersAssets && isNavigation)
     const response = await this.#answer(request, url, mayFallBack)
@@ -85,19 +105,21 @@ export class StaticAssets {
     if ('redirect' in found || canonical !== pathname) {
       return empty(307, { location: canonical + url.search })
     }
-    return this.#file(request, files[found.file] as AssetFile, found.status)
+    return this.#file(request, files[found.file] as AssetFile, found.file, found.status)
   }
 
-  async #file(request: Request, file: AssetFile, status: number): Promise<Response> {
-    const etag = `"${file.hash.slice(0, 32)}"`
+  async #file(request: Request, file: AssetFile, path: string, status: number): Promise<Response> {
+    const { etag, contentType } = this.#labelsOf(file, path)
     const headers: Record<string, string> = { etag }
-    if (file.contentType !== null) headers['content-type'] = file.contentType
+    if (contentType !== null) headers['content-type'] = contentType
     if (!request.headers.has('authorization') && !request.headers.has('range')) {
       headers['cache-control'] = 'public, max-age=0, must-revalidate'
     }
     if (request.headers.get('if-none-match')?.includes(etag)) return empty(304, headers)
     if (request.method === 'HEAD') {
-      return empty(status, { ...headers, 'content-length': `${file.sizeBytes}` })
+      const head = empty(status, { ...headers, 'content-length': `${file.sizeBytes}` })
+      this.#heads.set(head, file)
+      return head
     }
     return new Response((await this.#bytesOf(file)) as Uint8Array<ArrayBuffer>, { status, headers })
   }
@@ -140,6 +162,10 @@ export class StaticAssets {
     this.#cachedBytes -= this.#cache.get(hash)?.sizeBytes ?? 0
     this.#cache.delete(hash)
   }
+}
+
+function ownLabelsOf({ hash, contentType }: AssetFile): Labels {
+  return { etag: `"${hash.slice(0, 32)}"`, contentType }
 }
 
 function empty(status: number, headers: Record<string, string> = {}): Response {

@@ -5,12 +5,15 @@
  */
 
 import { randomUUID } from 'node:crypto'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsTrust } from '../../client/node.ts'
 import { inNetworks } from '../../discovery/addresses.ts'
+import { callerOf, peerOf, type Trust } from '../caller.ts'
 import type { FunctionEvent } from '../messages.ts'
 import { RequestMeter } from '../request-meter.ts'
+import { loadBlob } from '../store/blobs.ts'
 import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
@@ -18,6 +21,7 @@ import type { WorkerdEngine } from '../workerd/engine.ts'
 import { WorkerdProcess } from '../workerd/process.ts'
 import type { Access } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
+import { IdleAssets } from './idle-assets.ts'
 import type { FunctionStatus } from './presence.ts'
 import { redactorOf } from './redaction.ts'
 import type { Running, RunningEvents } from './running.ts'
@@ -67,6 +71,7 @@ interface Version {
    */
   packed: Uint8Array | null
   hasRun?: boolean
+  assets?: IdleAssets
 }
 
 const IDLE_MS_DEFAULT = 30_000
@@ -99,6 +104,7 @@ export class DeployedFunction {
   )
   restarts = 0
   readonly #parts: FunctionParts
+  readonly #isProxy: Trust['isProxy']
   #newest: Version
   #served: Version | null = null
   /**
@@ -128,6 +134,8 @@ export class DeployedFunction {
   constructor(deployment: Deployment, isNew: boolean, parts: FunctionParts) {
     this.deployment = deployment
     this.#parts = parts
+    const { trustedProxies = [] } = parts
+    this.#isProxy = trustedProxies.length === 0 ? () => false : inNetworks(trustedProxies)
     this.#newest = { record: deployment.record, revision: deployment.revision, packed: null }
     if (isNew || deployment.record.stopped) void this.#tryUntilServed(this.#newest)
     else this.#serve(this.#newest)
@@ -141,6 +149,24 @@ export class DeployedFunction {
 
   get version(): number | null {
     return this.#served?.record.version ?? null
+  }
+
+  /** Whether work would have to wait for a process to start, or to be roused. */
+  get isAsleep(): boolean {
+    return this.running === null || this.running.rest?.isQuiet === true
+  }
+
+  /** Answers a request for a static asset without a process. Returns false for any other. */
+  async serveAsset(incoming: IncomingMessage, outgoing: ServerResponse): Promise<boolean> {
+    // While a deploy is under way, `wake` decides which version answers.
+    const isSettled =
+      this.#served === this.#newest || this.failed?.version === this.#newest.record.version
+    const assets = this.#served !== null && isSettled ? this.#assetsOf(this.#served) : null
+    const { scheme } = callerOf(peerOf(incoming), incoming.headers, this.#isProxy)
+    if (assets === null || !(await assets.serve(incoming, outgoing, scheme))) return false
+    // A start that fails is logged there.
+    if (assets.isBusy) this.wake(() => {}).catch(() => {})
+    return true
   }
 
   /**
@@ -211,6 +237,15 @@ export class DeployedFunction {
    */
   kill(): void {
     for (const process of this.#processes) process.kill()
+  }
+
+  #assetsOf(version: Version): IdleAssets | null {
+    const { name, bindings } = version.record
+    if (bindings.assets === null || engineOf(version.record) !== 'workerd') return null
+    version.assets ??= new IdleAssets(bindings.assets, (id) =>
+      loadBlob(this.deployment.access.client, name, id),
+    )
+    return version.assets
   }
 
   async #tryUntilServed(version: Version): Promise<void> {
@@ -312,10 +347,9 @@ export class DeployedFunction {
   #processOf(record: FunctionRecord, source: Source, events: RunningEvents): Running {
     const { urls, tls, adopt, engine, trustedProxies = [], unconfined = false } = this.#parts
     if (engineOf(record) === 'workerd') {
-      const isProxy = trustedProxies.length === 0 ? () => false : inNetworks(trustedProxies)
       const process: Running = new WorkerdProcess({
         ...{ engine, record, source, ...events },
-        trust: { peerKey: randomUUID(), isProxy },
+        trust: { peerKey: randomUUID(), isProxy: this.#isProxy },
         sleepAfterMs: SLEEP_FACTOR * (this.#parts.idleMs ?? IDLE_MS_DEFAULT),
         asleep: () => {
           if (this.running !== process) return

@@ -42,7 +42,7 @@ export function passBack(head: Head, outgoing: ServerResponse, gate: Gate | unde
 /** Sends an answer that has arrived completely. */
 export function passWhole(
   head: Head,
-  body: Buffer | undefined,
+  body: Uint8Array | undefined,
   outgoing: ServerResponse,
   gate: Gate | undefined,
 ): void {

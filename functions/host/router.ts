@@ -211,6 +211,7 @@ export class Router {
     if (found === undefined) return refused(404, 'there is no function at this path')
     if (outgoing !== undefined) found.meter.watch(incoming, outgoing)
     try {
+      if (outgoing && found.isAsleep && (await found.serveAsset(incoming, outgoing))) return
       await found.wake((process) => incoming.socket.destroyed || use(process))
     } catch (error) {
       refused(502, (error as Error).message)

@@ -1,9 +1,10 @@
 /** Lays a version's static assets out on disk for workerd's assets service. */
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { manifestIn } from '../../bindings/asset-manifest.ts'
 import type { BlobId } from '../../store/blobs.ts'
 import type { Assets } from '../../store/record.ts'
+import { modifiedSecondsOf } from './asset-labels.ts'
 
 const PARALLEL_LOADS = 8
 
@@ -20,6 +21,7 @@ export async function writeAssets(
       const path = join(folder, join('/', name))
       await mkdir(dirname(path), { recursive: true })
       await writeFile(path, await load(blob))
+      await utimes(path, modifiedSecondsOf(blob), modifiedSecondsOf(blob))
     }
   }
   await Promise.all(Array.from({ length: PARALLEL_LOADS }, writeSome))

@@ -140,6 +140,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/store/record.ts#isFunctionName': 'compares a text with a pattern',
   'functions/store/record.ts#isBinding': 'looks a name up',
   'functions/bindings/assets.ts': 'URLs that the runtime has read',
+  'functions/workerd/config/asset-labels.ts': 'reads a hash of a signed manifest',
+  'functions/host/idle-assets.ts': 'a URL that it cannot read is left to workerd',
   'functions/bindings/kv-values.ts': "JSON.parse for a function, which gets the runtime's error",
   'cli/functions/project/asset-rules.ts': "the user's own files; any error of a line is a warning",
   'cli/functions/project/config.ts': 'copies values that it has parsed',

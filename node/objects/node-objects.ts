@@ -125,6 +125,7 @@ export class NodeObjects implements Feature {
     this.#loopbackPort = await this.#newPort({
       findKey: (accessKey) => this.#keys.findOnLoopback(accessKey, bucketSecret),
       answered() {},
+      isForWorkerd: true,
     })
     return listenOnLoopback(this.#loopbackPort.server)
   }
@@ -138,7 +139,7 @@ export class NodeObjects implements Feature {
   }
 
   async #newPort(
-    parts: Partial<S3PortSettings> & Pick<FrontEndParts, 'findKey' | 'answered'>,
+    parts: Partial<S3PortSettings> & Pick<FrontEndParts, 'findKey' | 'answered' | 'isForWorkerd'>,
   ): Promise<S3Port> {
     const { S3Port } = await import('./s3-port.ts')
     const addressing = { domains: this.#parts.options.s3Domains }

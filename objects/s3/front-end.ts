@@ -39,6 +39,8 @@ export interface FrontEndParts extends Keys {
   /** Says that the connection is in use by this caller. */
   readonly admit: (socket: Duplex, caller: Caller) => void
   readonly answered: (exchange: S3Exchange, status: number, durationMs: number) => void
+  /** Whether this is the loopback port of the functions on workerd. */
+  readonly isForWorkerd?: boolean
   /** Reports a bug. */
   readonly failed: (error: unknown) => void
 }
@@ -160,6 +162,7 @@ async function run(
     caller,
     verifier,
     opened,
+    isFromWorkerd: parts.isForWorkerd === true,
     body,
     signerOf: (fields) => signerOf(parts, fields).then(admitted),
   }).finally(() => body.return(null))

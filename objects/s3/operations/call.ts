@@ -10,6 +10,7 @@ import { Element } from '../xml.ts'
 export interface S3Call extends RequestHead, RequestBody {
   readonly store: ObjectStore
   readonly caller: Caller
+  readonly isFromWorkerd?: boolean
   /** Authenticates the fields of a form. */
   readonly signerOf: (fields: ReadonlyMap<string, string>) => Promise<Caller>
   /** The objects that the server closes once the answer has left. */

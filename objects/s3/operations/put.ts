@@ -3,6 +3,7 @@ import { BATCH_MAX } from '../../catalog/changes.ts'
 import { touches } from '../../catalog/grants.ts'
 import type { ObjectPath } from '../../catalog/objects.ts'
 import type { Content } from '../../catalog/records.ts'
+import { isWorthPieces, SnapshotUpload } from '../../database-snapshots.ts'
 import { errorOfOutcome, invalid, ObjectError, OutdatedError, requireDone } from '../../errors.ts'
 import type { OpenObject, Payload } from '../../store.ts'
 import { checksumFields, checksumHeaders, parseAlgorithm } from '../checksums.ts'
@@ -42,7 +43,10 @@ export const putObject: Operation = async (call) => {
     attributes: attributesIn(headers),
     condition: conditionIn(headers),
   }
-  return storedAnswer(await store.put(caller, request, dataOf(call)))
+  const payload = dataOf(call)
+  if (call.isFromWorkerd && isWorthPieces(store.host, request, payload))
+    return storedAnswer(await new SnapshotUpload(store, caller, request).put(payload.bytes))
+  return storedAnswer(await store.put(caller, request, payload))
 }
 
 export function dataOf(call: S3Call, algorithm?: string): Payload {

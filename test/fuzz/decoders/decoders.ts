@@ -140,6 +140,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/store/record.ts#isFunctionName': 'compares a text with a pattern',
   'functions/store/record.ts#isBinding': 'looks a name up',
   'functions/bindings/assets.ts': 'URLs that the runtime has read',
+  'objects/database-snapshots.ts#isWorthPieces': 'compares a key with a pattern',
   'functions/workerd/config/asset-labels.ts': 'reads a hash of a signed manifest',
   'functions/host/idle-assets.ts': 'a URL that it cannot read is left to workerd',
   'functions/bindings/kv-values.ts': "JSON.parse for a function, which gets the runtime's error",

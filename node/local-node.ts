@@ -545,6 +545,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         openClient: () => this.client(),
         electionMs: options.electionMs,
         adminToken: () => this.#tokens().tokens.admin,
+        view: () => this.#view(),
         listenForS3: (secret) => objects.listenOnLoopback(secret),
         acceptUser: (socket, user) => this.#gateway.acceptTrusted(socket, user),
       }),

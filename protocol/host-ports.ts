@@ -75,6 +75,8 @@ export interface HostPorts {
   readonly bucketSecret?: string
   /** The folder in the node's data directory that is meant for working files. */
   readonly folder?: string
+  /** The members that are too far away for a LAN. A node of 0.4.0 does not send them. */
+  readonly distances?: readonly (readonly [member: number, rttMs: number])[]
 }
 
 /** The admin tokens with which the records of functions were signed before the present one. */

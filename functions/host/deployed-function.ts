@@ -18,6 +18,7 @@ import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import type { WorkerdEngine } from '../workerd/engine.ts'
+import { Routes } from '../workerd/placement/routes.ts'
 import { WorkerdProcess } from '../workerd/process.ts'
 import type { Access } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
@@ -105,6 +106,8 @@ export class DeployedFunction {
   restarts = 0
   readonly #parts: FunctionParts
   readonly #isProxy: Trust['isProxy']
+  /** What was learned about the requests outlasts a sleep and a deploy. */
+  readonly #routes = new Routes()
   #newest: Version
   #served: Version | null = null
   /**
@@ -305,7 +308,7 @@ export class DeployedFunction {
     try {
       version.packed ??= await packedSourceOf(this.deployment.access.client, version.record)
       const { writeToken } = this.deployment.access
-      const process = this.#spawn(version.record, version.packed)
+      const process = this.#spawn(version, version.packed)
       await process.ready
       version.hasRun = true
       if (writeToken === this.deployment.access.writeToken) return process
@@ -324,10 +327,10 @@ export class DeployedFunction {
     }
   }
 
-  #spawn(record: FunctionRecord, packed: Uint8Array): Running {
-    const { name } = record
+  #spawn(version: Version, packed: Uint8Array): Running {
+    const { name } = version.record
     const { log } = this.#parts
-    const process: Running = this.#processOf(record, unpackSource(packed), {
+    const process: Running = this.#processOf(version, unpackSource(packed), {
       printed: (line) => log(name, line),
       idle: (idleMs, wasUsed) => this.#stopIfIdle(process, idleMs, wasUsed),
     })
@@ -344,12 +347,15 @@ export class DeployedFunction {
     return process
   }
 
-  #processOf(record: FunctionRecord, source: Source, events: RunningEvents): Running {
+  #processOf(version: Version, source: Source, events: RunningEvents): Running {
+    const { record } = version
     const { urls, tls, adopt, engine, trustedProxies = [], unconfined = false } = this.#parts
     if (engineOf(record) === 'workerd') {
       const process: Running = new WorkerdProcess({
         ...{ engine, record, source, ...events },
         trust: { peerKey: randomUUID(), isProxy: this.#isProxy },
+        routes: this.#routes,
+        isAsset: async (incoming) => this.#assetsOf(version)?.has(incoming) ?? false,
         sleepAfterMs: SLEEP_FACTOR * (this.#parts.idleMs ?? IDLE_MS_DEFAULT),
         asleep: () => {
           if (this.running !== process) return

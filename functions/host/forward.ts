@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream'
 import { PEER_HEADER, without } from '../caller.ts'
 import { HEAD_BYTES_MAX } from '../http-server.ts'
 import type { Gate } from './gate.ts'
-import { headersOf, passBack, refuseAfter } from './pass-back.ts'
+import { type EditHeaders, headersOf, passBack, refuseAfter } from './pass-back.ts'
 import { PooledGets } from './pooled-gets.ts'
 import { passUpgrade } from './upgrade.ts'
 
@@ -41,6 +41,12 @@ export interface ForwarderParts {
   readonly gate?: Gate | undefined
 }
 
+export interface Extras {
+  /** The body of the request, if it has been read already. */
+  readonly body?: Uint8Array | undefined
+  readonly editHeaders?: EditHeaders
+}
+
 export class Forwarder {
   readonly #parts: ForwarderParts
   readonly #agent: Agent
@@ -61,7 +67,12 @@ export class Forwarder {
   }
 
   /** Forwards a request. Calls `done` once, when the exchange with the process is over. */
-  request(incoming: IncomingMessage, outgoing: ServerResponse, done: () => void): void {
+  request(
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+    done: () => void,
+    { body, editHeaders }: Extras = {},
+  ): void {
     const { target, added, gate } = this.#parts
     const { method = 'GET', url: path = '/' } = incoming
     const isChunked = incoming.headers['transfer-encoding'] !== undefined
@@ -71,7 +82,7 @@ export class Forwarder {
     const hasBody = isChunked || length !== undefined
     const isPlain = method === 'GET' && !hasBody && incoming.headers.upgrade === undefined
     if (isPlain && this.#gets !== null)
-      return this.#gets.get(headOf(incoming, headers), outgoing, done)
+      return this.#gets.get(headOf(incoming, headers), outgoing, done, editHeaders)
     if (!hasBody && !WITHOUT_BODY.includes(method)) headers.push('content-length', '0')
     const mayClose = 'path' in target && (isChunked || Number(length) > 0)
     let isAnswered = false
@@ -96,6 +107,7 @@ export class Forwarder {
       // If the function's response is cut short, drop the caller's connection, so that the
       // truncated body does not look complete.
       answer.on('error', () => outgoing.destroy())
+      if (editHeaders !== undefined) answer.rawHeaders = editHeaders(answer.rawHeaders)
       answer.pipe(passBack(answer, outgoing, gate))
     })
     hop.on('close', () => {
@@ -110,7 +122,8 @@ export class Forwarder {
     if (!hasBody) return void hop.end()
     // An empty write sends the request head at once, without garbling bytes beyond ASCII.
     hop.write('', 'latin1')
-    incoming.pipe(hop)
+    if (body === undefined) incoming.pipe(hop)
+    else hop.end(body)
   }
 
   /** Tunnels a WebSocket upgrade to the process, which answers the handshake itself. */
@@ -128,7 +141,7 @@ export class Forwarder {
  * Returns the head of a request in Latin-1. Its parts have passed the server's parser, so none
  * holds a line end.
  */
-function headOf({ method, url }: IncomingMessage, headers: readonly string[]): string {
+export function headOf({ method, url }: IncomingMessage, headers: readonly string[]): string {
   let head = `${method} ${url} HTTP/1.1\r\n`
   for (let at = 0; at < headers.length; at += 2) head += `${headers[at]}: ${headers[at + 1]}\r\n`
   return `${head}\r\n`

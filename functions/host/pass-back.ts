@@ -11,6 +11,9 @@ export interface Head {
   readonly rawHeaders: readonly string[]
 }
 
+/** Changes the raw headers of an answer. */
+export type EditHeaders = (headers: readonly string[]) => string[]
+
 export const ENDED = 'the function ended before it answered'
 /**
  * The response headers that are not forwarded. The host's server frames the body again, to suit the

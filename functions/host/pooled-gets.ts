@@ -7,7 +7,14 @@ import { connect, type Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { type AnswerEvents, AnswerParser } from './answer-parser.ts'
 import type { Gate } from './gate.ts'
-import { ENDED, type Head, passBack, passWhole, refuseAfter } from './pass-back.ts'
+import {
+  type EditHeaders,
+  ENDED,
+  type Head,
+  passBack,
+  passWhole,
+  refuseAfter,
+} from './pass-back.ts'
 
 interface Connection {
   readonly socket: Socket
@@ -32,11 +39,11 @@ export class PooledGets {
    * Sends the head of a request that has no body. Calls `done` once, when the exchange with the
    * process is over.
    */
-  get(head: string, outgoing: ServerResponse, done: () => void): void {
+  get(head: string, outgoing: ServerResponse, done: () => void, edit?: EditHeaders): void {
     const connection = this.#take()
     const { socket } = connection
     connection.sentMs = performance.now()
-    connection.exchange = new PooledGet(socket, outgoing, this.#gate, (isReusable) => {
+    connection.exchange = new PooledGet(socket, outgoing, this.#gate, edit, (isReusable) => {
       connection.exchange = null
       if (isReusable) this.#idle.push(connection)
       else socket.destroy()
@@ -80,6 +87,7 @@ class PooledGet implements AnswerEvents {
   readonly #socket: Socket
   readonly #outgoing: ServerResponse
   readonly #gate: Gate | undefined
+  readonly #edit: EditHeaders | undefined
   readonly #ended: (isReusable: boolean) => void
   #held: { readonly head: Head; piece: Buffer | undefined } | null = null
   #body: Writable | null = null
@@ -90,11 +98,13 @@ class PooledGet implements AnswerEvents {
     socket: Socket,
     outgoing: ServerResponse,
     gate: Gate | undefined,
+    edit: EditHeaders | undefined,
     ended: (isReusable: boolean) => void,
   ) {
     this.#socket = socket
     this.#outgoing = outgoing
     this.#gate = gate
+    this.#edit = edit
     this.#ended = ended
     outgoing.on('close', () => this.#isOver || socket.destroy())
   }
@@ -111,7 +121,8 @@ class PooledGet implements AnswerEvents {
     } else if (this.#body?.writableNeedDrain) this.#socket.pause()
   }
 
-  head(head: Head): void {
+  head(given: Head): void {
+    const head = this.#edit ? { ...given, rawHeaders: this.#edit(given.rawHeaders) } : given
     this.#held = { head, piece: undefined }
     if (arrived.push(this) === 1) setImmediate(flushArrived)
   }

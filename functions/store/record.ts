@@ -56,6 +56,8 @@ export interface Bindings {
   readonly compatibility?: Compatibility
   /** For each binding that throws when it is used, the name of Cloudflare's product. */
   readonly unavailable?: Variables
+  /** Whether each request runs on the machine that has received it. */
+  readonly isPlacementOff?: true
   /** It is present exactly when the version runs on workerd. */
   readonly workerd?: WorkerdBindings
 }

@@ -22,6 +22,7 @@ import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
 import { Folders } from './folder/folders.ts'
 import { NodeLink } from './node-link.ts'
 import type { Output } from './output.ts'
+import { Placement, type PlacementParts } from './placement/placement.ts'
 import type { Progress } from './progress-line.ts'
 
 export class WorkerdEngine {
@@ -80,6 +81,10 @@ export class WorkerdEngine {
     this.#folders.tend(record, child, output)
     await membership?.ready()
     return membership
+  }
+
+  placementOf(parts: Omit<PlacementParts, 'link'>): Placement {
+    return new Placement({ ...parts, link: this.#link })
   }
 
   mustStayAwake(name: string, child: WorkerdChild, withinMs: number): Promise<boolean> {

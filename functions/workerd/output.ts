@@ -9,6 +9,7 @@ import type { Variables } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
 
 import { CONTROL_SOCKET } from './config/config.ts'
+import { type Query, queryIn } from './placement/query-line.ts'
 import { type Progress, progressIn } from './progress-line.ts'
 
 const START_ERROR_LINES_MAX = 20
@@ -22,6 +23,7 @@ export class Output {
   readonly redact: (text: string) => string
   readonly printed: (line: string) => void
   progressed = (_progress: Progress): void => {}
+  queried = (_query: Query): void => {}
   readonly #main: string | undefined
   readonly #sourceMap: string | null
   #lookup: SourceLookup | undefined
@@ -68,6 +70,8 @@ export class Output {
       source,
       message = raw,
     } = 'timestamp' in entry ? entry : ({} as typeof entry)
+    const query = queryIn(`${message}`)
+    if (query !== null) return this.queried(query)
     const progress = progressIn(`${message}`)
     if (progress !== null) return this.progressed(progress)
     const shown = source === undefined ? `${message}` : ownMessage(`${message}`, level)

@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { splice } from '../../base/streams.ts'
 import { markCaller, PEER_HEADER, type Trust } from '../caller.ts'
-import { Forwarder } from '../host/forward.ts'
+import { type Extras, Forwarder } from '../host/forward.ts'
 import { gated } from '../host/gate.ts'
 import { refuse } from '../host/pass-back.ts'
 import type { Running, RunningEvents } from '../host/running.ts'
@@ -22,9 +22,12 @@ import type { Rest } from './cluster/rest.ts'
 import { RPC_HOST, SCHEME_HEADER, TARGET_HEADER } from './config/config.ts'
 import type { WorkerdEngine } from './engine.ts'
 import { Output } from './output.ts'
+import { isPlaceable, type Placement, type PlacementParts } from './placement/placement.ts'
 import { refusalOf } from './refusals.ts'
 
-export interface WorkerdProcessParts extends RunningEvents {
+export interface WorkerdProcessParts
+  extends RunningEvents,
+    Pick<PlacementParts, 'routes' | 'isAsset'> {
   readonly engine: WorkerdEngine
   readonly record: FunctionRecord
   readonly source: Source
@@ -68,6 +71,7 @@ export class WorkerdProcess implements Running {
   readonly #forwarders = new Map<string, Forwarder>()
   readonly #rpcSockets = new Set<Duplex>()
   #membership: Membership | null = null
+  #placement: Placement | null = null
   /** While the version before hands its objects over, work waits for this. */
   #held: Promise<void> | null = null
   /**
@@ -90,6 +94,8 @@ export class WorkerdProcess implements Running {
     idle,
     sleepAfterMs,
     asleep,
+    routes,
+    isAsset,
   }: WorkerdProcessParts) {
     this.#output = new Output(source, record.secrets, printed)
     this.#output.progressed = (progress) => {
@@ -109,7 +115,7 @@ export class WorkerdProcess implements Running {
     this.ended = this.#child.ended
     this.ready = engine
       .start(this.#child, record, source.workerd as WorkerdSource, this.#output)
-      .then((membership) => {
+      .then(async (membership) => {
         this.#membership = membership
         this.rest = membership?.restWith({
           isBusy: () => engine.mustStayAwake(record.name, this.#child, this.#sleepAfterMs),
@@ -122,6 +128,18 @@ export class WorkerdProcess implements Running {
         this.#held = Promise.resolve(membership?.predecessorsLeft()).then(() => {
           this.#held = null
         })
+        if (membership === null || !isPlaceable(record)) return
+        const runGuest = this.#runGuest.bind(this)
+        const placement = engine.placementOf({
+          child: this.#child,
+          membership,
+          routes,
+          isAsset,
+          runGuest,
+        })
+        this.#placement = placement
+        this.#output.queried = (query) => placement.counts.add(query)
+        await placement.start()
       })
     this.ready.catch(() => this.kill())
   }
@@ -131,9 +149,12 @@ export class WorkerdProcess implements Running {
     if (refusal !== null) return refuse(outgoing, ...refusal)
     const forwarder = this.#forwarderFor(incoming, entry)
     if (forwarder === null) return refuse(outgoing, 502, missing(entry))
-    this.#work('requests', (done) =>
-      incoming.socket.destroyed ? done() : forwarder.request(incoming, outgoing, done),
-    )
+    this.#work('requests', (done) => {
+      const runHere = (more?: Extras): void =>
+        incoming.socket.destroyed ? done() : forwarder.request(incoming, outgoing, done, more)
+      if (this.#placement === null || (entry ?? 'default') !== 'default') runHere()
+      else this.#placement.request(incoming, outgoing, runHere, done)
+    })
   }
 
   upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, entry?: string): void {
@@ -191,6 +212,17 @@ export class WorkerdProcess implements Running {
 
   kill(problem = ''): void {
     this.#child.kill(problem)
+  }
+
+  /** The sender is awake while its request is open, so the function cannot fall asleep. */
+  #runGuest(incoming: IncomingMessage, outgoing: ServerResponse, more: Extras): boolean {
+    const forwarder = this.#forwarderFor(incoming, 'default')
+    if (this.#isRetired || forwarder === null) return false
+    if (this.rest?.isQuiet) void this.rest.rouse()
+    this.#work('requests', (done) =>
+      incoming.socket.destroyed ? done() : forwarder.request(incoming, outgoing, done, more),
+    )
+    return true
   }
 
   async #ask(path: string, body: string | Uint8Array): Promise<Uint8Array> {

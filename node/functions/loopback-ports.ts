@@ -10,6 +10,7 @@ import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { listenOnLoopback, splice, takeHead } from '../../base/streams.ts'
 import { FUNCTIONS_FOLDER } from '../../directory/file-names.ts'
+import type { ClusterView } from '../../objects/host.ts'
 import type { DerivedTopic } from '../../options/topic.ts'
 import { type HostPorts, TUNNEL_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import type { StreamingNode } from '../../protocol/member-calls.ts'
@@ -27,6 +28,7 @@ export interface LoopbackPortsParts {
   readonly electionMs: number
   readonly adminToken: () => string
   readonly directory: string
+  readonly view: () => ClusterView
   readonly listenForS3: (bucketSecret: string) => Promise<number>
   readonly acceptUser: (socket: ClientSocket, user: User) => void
 }
@@ -47,7 +49,7 @@ export class LoopbackPorts {
   }
 
   async open(): Promise<HostPorts> {
-    const { topic, electionMs } = this.#parts
+    const { topic, electionMs, view } = this.#parts
     this.#numbers ??= this.#listen().catch((error) => {
       this.close()
       throw error
@@ -60,6 +62,9 @@ export class LoopbackPorts {
       electionMs,
       bucketSecret: this.#bucketSecret,
       folder: this.folder,
+      distances: view()
+        .members.filter(({ isDistant }) => isDistant)
+        .map(({ memberId, rttMs = 0 }) => [memberId, rttMs]),
     }
   }
 

@@ -47,6 +47,7 @@ export interface Config {
   readonly hosts: readonly string[] | null
   readonly compatibility: Compatibility
   readonly requiredSecrets: readonly string[]
+  readonly isPlacementOff: boolean
   readonly devPort: number | null
   readonly warnings: readonly string[]
 }
@@ -55,8 +56,7 @@ export interface Config {
  * Keys that are ignored. They concern Cloudflare's account, network and tools, or files that
  * wrangler or Vite generate.
  */
-const HARMLESS =
-  `$schema account_id workers_dev preview_urls previews observability logpush placement
+const HARMLESS = `$schema account_id workers_dev preview_urls previews observability logpush
   upload_source_maps send_metrics dependencies_instrumentation keep_vars compliance_region legacy_env env
   preserve_file_names python_modules
   configPath userConfigPath topLevelName definedEnvironments targetEnvironment`.split(/\s+/)
@@ -126,6 +126,7 @@ export function configOf(
       null,
     hosts: hostsOf(table),
     requiredSecrets: table.table('secrets').get('required', TEXTS) ?? [],
+    isPlacementOff: Object(table.get('placement', ANY)).mode === 'off',
     devPort: table.table('dev').ignoreAll().get('port', NUMBER) ?? null,
     warnings: [
       ...table.warnings(),

@@ -130,6 +130,7 @@ export function projectOf(
     ...(compatibility && { compatibility }),
     ...(unavailable.length > 0 && { unavailable: Object.fromEntries(unavailable) }),
     ...(workerd && { workerd }),
+    ...(config?.isPlacementOff && { isPlacementOff: true }),
   }
   const stored = fitsInRecord(code)
     ? { code: source.code, bundle: null, bindings }

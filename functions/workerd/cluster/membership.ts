@@ -34,6 +34,10 @@ const RETRY_MS = 200
 export class Membership {
   /** All that the process sends to callers and peers must pass it. */
   readonly gate: Gate
+  /** The key of the function's workerd cluster, from `join` on. */
+  key = ''
+  /** Returns where a connection leads that comes from a host, or null for one from workerd. */
+  dialGuest = async (_head: string, _near: Socket): Promise<Socket | null> => null
   readonly #peers: Peers
   readonly #records: NodeRecords
   #instance: Instance
@@ -55,6 +59,14 @@ export class Membership {
       address: '',
       stage: STAGES.starting,
     }
+  }
+
+  get peers(): Peers {
+    return this.#peers
+  }
+
+  get instance(): Instance {
+    return this.#instance
   }
 
   get lease(): HostLease {
@@ -90,8 +102,11 @@ export class Membership {
   async join(peerPort: Promise<number>, key: string): Promise<string> {
     const peers = this.#peers
     const { name } = this.#instance
+    this.key = key
     const dial = async (near: Socket): Promise<Socket> => {
       const { head, rest } = await takeHttpHead(near, HANDSHAKE_BYTES_MAX)
+      const guest = await this.dialGuest(head, near)
+      if (guest !== null) return guest
       const far = connect({ host: '127.0.0.1', port: await peerPort, noDelay: true })
       far.write(withLocalTime(head, key, this.#instance.address), 'latin1')
       far.write(rest)

@@ -39,7 +39,10 @@ export function servicesFor(bindings: WorkerdBindings): Struct[] {
     worker('control', {
       ...CALLS_HANDLERS,
       modules: [{ name: 'control.js', esModule: insideCode('control') }],
-      bindings: [{ name: 'APP', service: APP }, ...(has('d1') ? [databases] : [])],
+      bindings: [
+        { name: 'APP', service: APP },
+        ...(has('d1') ? [databases, { name: 'D1', service: 'd1' }] : []),
+      ],
     }),
     has('d1') &&
       worker('d1', {

@@ -8,12 +8,14 @@ interface Env {
     scheduled(event: { cron: string; scheduledTime: Date }): Promise<{ outcome: string }>
     changed(event: unknown): Promise<unknown>
   }
+  readonly D1: { locate(place: unknown): Promise<void> }
   readonly DATABASE: { getByName(name: string): { readonly fetch: typeof fetch } }
 }
 
-async function answer(request: Request, { APP, DATABASE }: Env): Promise<Response> {
+async function answer(request: Request, { APP, D1, DATABASE }: Env): Promise<Response> {
   const { pathname, searchParams } = new URL(request.url)
   if (pathname === '/d1') return DATABASE.getByName(searchParams.get('name') ?? '').fetch(request)
+  if (pathname === '/locate') await D1.locate(await request.json())
   if (pathname === '/changed') await APP.changed(await request.json())
   if (pathname === '/scheduled') {
     const { cron, scheduledTime } = await request.json()

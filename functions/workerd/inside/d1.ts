@@ -3,8 +3,15 @@
  * uses `fetch`, because an RPC message has at most 32 MiB.
  */
 
-import { D1Database as Bundled, type Queries, type Results } from 'workerd-d1'
+import Service, {
+  D1Database as Bundled,
+  type Env,
+  type Queries,
+  type Results,
+  type Stub,
+} from 'workerd-d1'
 import type { DatabaseRequest } from '../database-requests.ts'
+import { queryLine } from '../placement/query-line.ts'
 import { type Progress, progressLine } from '../progress-line.ts'
 import { type Guard, transact } from './foreign-keys.ts'
 import { dump, quotedName } from './sql-dump.ts'
@@ -12,10 +19,35 @@ import { dropsWithoutKeys, tableUseOf } from './sql-effects.ts'
 import { errorAt, stepsOf } from './sql-script.ts'
 import { statementsOf } from './sql-statements.ts'
 
-export { default } from 'workerd-d1'
-
 /** The clock stands still during a request, so progress is reported by the amount of SQL. */
 const REPORT_CHARS = 100_000
+
+/** The address of this instance, and whether its host wants to hear of each query. */
+let place: { readonly address?: string; readonly isCounting?: boolean } = {}
+
+/** A function's bindings call this service, which calls the database wherever that runs. */
+export default class extends Service {
+  constructor(ctx: { readonly props: { readonly database: string } }, env: Env) {
+    super(ctx, place.isCounting ? counting(env, ctx.props.database) : env)
+  }
+
+  locate(given: typeof place): void {
+    place = { ...place, ...given }
+  }
+}
+
+function counting({ DATABASE }: Env, database: string): Env {
+  const get = (id: unknown): Stub => ({
+    dump: (...options) => DATABASE.get(id).dump(...options),
+    async run(...args) {
+      const results = await DATABASE.get(id).run(...args)
+      // An instance of 0.4.0 does not name itself, and so gets no requests.
+      if (results.owner !== undefined) console.log(queryLine({ database, owner: results.owner }))
+      return results
+    },
+  })
+  return { DATABASE: { get, idFromName: (name) => DATABASE.idFromName(name) } }
+}
 
 export class D1Database extends Bundled {
   #progress: Omit<Progress, 'done'> | undefined
@@ -36,8 +68,14 @@ export class D1Database extends Bundled {
     }
   }
 
-  /** An app may apply its own migrations in a batch, as Drizzle's `migrate` does. */
   override run(queries: Queries, isBookmarked?: boolean): Results | Promise<Results> {
+    const signed = (results: Results): Results => Object.assign(results, { owner: place.address })
+    const results = this.#run(queries, isBookmarked)
+    return results instanceof Promise ? results.then(signed) : signed(results)
+  }
+
+  /** An app may apply its own migrations in a batch, as Drizzle's `migrate` does. */
+  #run(queries: Queries, isBookmarked?: boolean): Results | Promise<Results> {
     const run = (): Results => super.run(queries, isBookmarked) as Results
     if (!queries.some(({ sql }) => /foreign_keys/i.test(sql))) return run()
     const script = queries.map(({ sql }) => sql).join('\n;')

@@ -22,6 +22,14 @@ declare module 'workerd-d1' {
     /** Runs the queries in one transaction. It is synchronous, but an override need not be. */
     run(queries: Queries, isBookmarked?: boolean): Results | Promise<Results>
   }
-  const entrypoint: unknown
-  export default entrypoint
+  export interface Stub {
+    run(queries: Queries, isBookmarked?: boolean): Promise<Results & { readonly owner?: string }>
+    dump(...options: unknown[]): Promise<unknown>
+  }
+  export interface Env {
+    readonly DATABASE: { idFromName(name: string): unknown; get(id: unknown): Stub }
+  }
+  export default class Service {
+    constructor(ctx: unknown, env: Env)
+  }
 }

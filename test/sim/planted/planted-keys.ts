@@ -165,7 +165,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: 'if (before > 0) this.#detach(',
     replace: 'if (before > 0 && before < 9e15) this.#detach(',
     breaks: 'docs/guide/keys.md, keys that expire',
-    seed: 9,
+    seed: 420,
   },
   {
     name: 'a deletion is missing in the history',

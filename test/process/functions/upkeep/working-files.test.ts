@@ -157,6 +157,9 @@ test('a deleted asset comes back', () => {
     assert.is(await first.ask('a/one.json', 'site'), 1)
     removeAll(filesBelow(join(first.folder, 'assets')))
     assert.is(await first.until('a/one.json', undefined, 'site'), 1)
+    // That answer may be the host's. This request starts a process, which then serves its own copy.
+    assert.is((await first.send('none', 'site')).status, 404)
+    assert.is(await first.ask('a/one.json', 'site'), 1)
   })
 })
 

@@ -33,7 +33,7 @@ import { LIMITS, type NodeOptions, overruledFlags, UsageError } from '../options
 import { refuseGuessable } from '../options/guessable.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import type { Log } from '../options/log.ts'
-import { limitsFor } from '../options/memory.ts'
+import { limitsFor, transfersMaxOf } from '../options/memory.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
 import { sharedFlags } from '../options/shared-flags.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
@@ -527,6 +527,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const common = { runtime: this.#runtime, node: this, log: this.#log }
     const objects = features.add(
       new NodeObjects({
+        transfersMax: transfersMaxOf(this.#memory().bytes),
         ...common,
         options,
         directory,

@@ -129,6 +129,8 @@ export interface StateStream {
 export interface Host {
   readonly disk: ChunkDisk
   readonly notes: Notes
+  /** How many uploads, and how many downloads, fit a small machine's memory. */
+  readonly transfersMax?: number | undefined
   view(): ClusterView
   stateRoom(): StateRoom
   logRoom(): LogRoom

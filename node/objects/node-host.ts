@@ -55,6 +55,7 @@ export interface NodeHostParts {
   readonly directory?: string
   readonly disk: ChunkDisk
   readonly notes: Notes
+  readonly transfersMax?: Host['transfersMax']
   readonly logRoom: () => LogRoom
   readonly keysFingerprint: Host['keysFingerprint']
   readonly calls: MemberCalls
@@ -65,6 +66,7 @@ export interface NodeHostParts {
 export class NodeHost implements Host {
   readonly disk: ChunkDisk
   readonly notes: Notes
+  readonly transfersMax: Host['transfersMax']
   readonly view: () => ClusterView
   readonly #parts: NodeHostParts
   readonly #writer: SessionWriter
@@ -77,6 +79,7 @@ export class NodeHost implements Host {
     this.#parts = parts
     this.disk = parts.disk
     this.notes = parts.notes
+    this.transfersMax = parts.transfersMax
     this.view = parts.view
     this.#writer = new SessionWriter(parts.runtime, {
       pendingMax: PENDING_WRITES_MAX,

@@ -18,6 +18,7 @@ import type { ByteRange, Copies } from './copies.ts'
 import { layoutOf } from './placement.ts'
 import { NODE_SHARE, type Share, Shares } from './shares.ts'
 import { type Spread, Spreader } from './spreader.ts'
+import { TransferQueue } from './transfer-queue.ts'
 
 export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
@@ -29,6 +30,8 @@ const ALL_AHEAD_MAX = 8
  * own.
  */
 const LATE_COPY_MS = 20
+/** A read of up to this size never waits for memory, so that thumbnails pass films. */
+const SMALL_READ_BYTES = 256 * 1024
 /** A read is repeated after these pauses, because a copy may have moved or a link may be back. */
 const RETRY_MS = [100, 1000, 3000]
 
@@ -42,6 +45,8 @@ export class Transfers {
   readonly #copies: Copies
   readonly #spreader: Spreader
   readonly shares = new Shares()
+  /** Each pool has one for reads and one for writes, because a copy needs a place in both. */
+  readonly #queues = new Map<string, TransferQueue>()
 
   constructor(host: Host, copies: Copies) {
     this.#host = host
@@ -77,6 +82,7 @@ export class Transfers {
       const chunks: (Spread & { readonly crc: number })[] = []
       const written = this.#pipelined(
         share,
+        this.#queueOf(share, 'write'),
         inChunks(source, CHUNK_BYTES),
         async (bytes, index) => {
           if (index >= BLOB_CHUNKS_MAX)
@@ -118,7 +124,8 @@ export class Transfers {
 
   /** Yields a range of the concatenated extents. The caller must have pinned their blobs. */
   read(extents: readonly Extent[], range: ByteRange, share: Share): AsyncGenerator<Uint8Array> {
-    return this.#pipelined(share, chunkRanges(extents, range), async (wanted) => {
+    const queue = range.end - range.start > SMALL_READ_BYTES ? this.#queueOf(share, 'read') : null
+    return this.#pipelined(share, queue, chunkRanges(extents, range), async (wanted) => {
       for (let attempt = 0; ; attempt++) {
         const { layout, chunk } = await this.#host.read((catalog) => ({
           layout: layoutOf(catalog, this.#host),
@@ -141,14 +148,25 @@ export class Transfers {
     })
   }
 
+  #queueOf({ pool }: Share, way: 'read' | 'write'): TransferQueue | null {
+    const [{ transfersMax }, name] = [this.#host, `${pool} ${way}`]
+    if (transfersMax === undefined) return null
+    const queue = this.#queues.get(name) ?? new TransferQueue(this.#host, transfersMax)
+    this.#queues.set(name, queue)
+    return queue
+  }
+
   /** Yields the results of `work` in the order of the inputs. */
   async *#pipelined<In, Out>(
     share: Share,
+    queue: TransferQueue | null,
     inputs: AsyncIterable<In> | Iterable<In>,
     work: (input: In, index: number) => Promise<Out>,
   ): AsyncGenerator<Out> {
     const release = this.shares.take(share)
+    let leave: (() => void) | undefined
     try {
+      if (queue !== null) leave = await queue.enter(share.owner)
       const running: Promise<Out>[] = []
       let index = 0
       for await (const input of inputs) {
@@ -163,6 +181,7 @@ export class Transfers {
       }
       while (running.length > 0) yield await (running.shift() as Promise<Out>)
     } finally {
+      leave?.()
       release()
     }
   }

@@ -5,13 +5,15 @@
  * Each test prints the peak of anonymous memory in each phase, for docs/operating/memory.md.
  * `TEST_MEMORY_MIB` sets another limit than 512 MiB.
  */
+import { buffer } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'
 import { DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
 import { agreed, DEADLINE_MS, temporaryDirectory } from '../../support/process/harness.ts'
 import { canLimitMemory, MemoryCgroup, removeCgroups } from '../../support/process/memory-cgroup.ts'
-import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { asAdmin, beginRaw, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 
 const MIB = 2 ** 20
 const LIMIT_BYTES = Number(process.env.TEST_MEMORY_MIB ?? 512) * MIB
@@ -158,6 +160,32 @@ test('filled with objects, they restart, serve and delete', async () => {
       return false
     }),
   )
+})
+
+test('200 uploads and 200 slow downloads at once succeed beside a large state', async () => {
+  if (!canLimitMemory()) return
+  await start()
+  await asAdmin(cluster.n(1), async (client) => {
+    for (let at = 0; at < 100; at++) await client.put(keyOf(at), Buffer.alloc(MIB), PATIENT)
+  })
+  const [endpoint, { credentials }] = [await endpointOf(cluster.n(1)), cluster]
+  const atOnce = (work: (at: number) => Promise<void>) => () =>
+    flood(200, (at) => work(at).then(() => false))
+  const body = Buffer.alloc(2 * MIB, 'v')
+  const upload = async (at: number): Promise<void> => {
+    const answer = await raw(endpoint, credentials, { method: 'PUT', path: `/bucket/${at}`, body })
+    assert.is(answer.status, 200, `${answer.body}`)
+  }
+  await phase('uploads', atOnce(upload))
+  assert.is(await cluster.put('film', 10 * MIB), 200)
+  const paused = sleep(10_000)
+  const download = async (): Promise<void> => {
+    const { request, response } = beginRaw(endpoint, credentials, { path: '/bucket/film' })
+    request.end()
+    const [answer] = await Promise.all([response, paused])
+    assert.is((await buffer(answer)).length, 10 * MIB)
+  }
+  await phase('downloads', atOnce(download))
 })
 
 test.run()

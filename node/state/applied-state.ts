@@ -255,8 +255,8 @@ export class AppliedState {
     }
   }
 
-  get leases(): StateMachine['leases'] {
-    return this.#machine.leases
+  get leases(): StateMachine['renewableLeases'] {
+    return this.#machine.renewableLeases
   }
 
   /** The feature level from which every member can apply the command. */
@@ -418,8 +418,8 @@ export class AppliedState {
    */
   capture({ hasHistory = true } = {}): CapturedState {
     const machine = this.#machine.clone()
-    const dropsHistory = !hasHistory && machine.dropHistory !== undefined
-    if (dropsHistory) machine.dropHistory?.()
+    const dropsHistory = !hasHistory && machine.dropWatchHistory !== undefined
+    if (dropsHistory) machine.dropWatchHistory?.()
     const sessions = new Sessions(this.#sessions)
     const keys = new IdempotencyKeys(this.#keys)
     const meta: Meta = {
@@ -605,8 +605,8 @@ export class AppliedState {
       unlogged,
     } = decodeTimeEntry(entry.payload, this.#featureLevel) ?? {}
     const machine = this.#machine
-    if (unlogged && machine.leases)
-      yield* machine.leases.renew(Math.max(timeMs, this.#logTimeMs), unlogged)
+    if (unlogged && machine.renewableLeases)
+      yield* machine.renewableLeases.renew(Math.max(timeMs, this.#logTimeMs), unlogged)
     if (outageMs > 0 && machine.extendLeases) {
       yield* machine.extendLeases(Math.max(timeMs, this.#logTimeMs), outageMs)
     }

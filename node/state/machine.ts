@@ -96,7 +96,7 @@ export interface StateMachine {
   /**
    * @internal The leases, if they are the machine's only deadlines and may be renewed in memory.
    */
-  readonly leases?: Leases
+  readonly renewableLeases?: Leases
   /**
    * @internal If the operation is a renewal that its user may make, returns its lease, and its
    * result provided that the lease exists. It changes nothing.
@@ -191,7 +191,7 @@ export interface StateMachine {
    */
   release?(): void
   /** @internal Called on a clone whose snapshot needs no watch history. */
-  dropHistory?(): void
+  dropWatchHistory?(): void
   /**
    * The whole state, for a snapshot, in pieces of any size up to RECORD_BYTES_MAX (pieces.ts).
    * Called on a clone that does not change. Other work runs between two pieces, so each should be

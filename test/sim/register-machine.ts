@@ -55,8 +55,8 @@ export class RegisterMachine implements StateMachine {
     return this.#items.extendLeases(timeMs, outageMs)
   }
 
-  get leases(): KvMachine['leases'] {
-    return this.#items.leases
+  get renewableLeases(): KvMachine['renewableLeases'] {
+    return this.#items.renewableLeases
   }
 
   renewalOf(operation: Uint8Array): ReturnType<KvMachine['renewalOf']> {

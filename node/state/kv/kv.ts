@@ -200,7 +200,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     runWhole(this.advanceInSlices(timeMs))
   }
 
-  get leases(): Leases {
+  get renewableLeases(): Leases {
     return this.#keyspace.leases
   }
 
@@ -461,7 +461,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.history.release()
   }
 
-  dropHistory(): void {
+  dropWatchHistory(): void {
     this.#keyspace.history.restart(this.#keyspace.revision)
   }
 

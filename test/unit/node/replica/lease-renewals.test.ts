@@ -16,6 +16,7 @@ import {
   encodeMultiKeyOperation,
 } from '../../../../protocol/protocol.ts'
 import { DENIED, encodeUserChange, envelopeOf } from '../../../../protocol/users.ts'
+import { Counter } from '../../../support/counter.ts'
 import { type ReplicaNode, start, TICK_MS } from '../../../support/raft/raft-replicas.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
 
@@ -68,9 +69,9 @@ function labOf({ size = 3, level = 5, tickMs = TICK_MS, ttlMs = TTL_MS } = {}) {
   /** The lease must last this long from now, and end soon after. */
   const endsIn = (ms: number, lateMs = 150): void => {
     pass(ms)
-    assert.ok(cluster.leader?.machine.leases.has(1), 'it has ended early')
+    assert.ok(cluster.leader?.machine.renewableLeases.has(1), 'it has ended early')
     pass(lateMs)
-    assert.not(cluster.elect().machine.leases.has(1), 'it is overdue')
+    assert.not(cluster.elect().machine.renewableLeases.has(1), 'it is overdue')
   }
   const restart = (nodes: readonly ReplicaNode[]): void => {
     for (const node of nodes) cluster.crash(node)
@@ -257,6 +258,17 @@ test('a snapshot keeps the mark of a lease', () => {
   })
   for (const piece of leader.replica.capture()?.pieces() ?? []) restorer.write(piece)
   assert.ok(restorer.finish().leases?.hasKept)
+})
+
+test("a user's machine may have members with everyday names, such as `leases`", () => {
+  class Rentals extends Counter {
+    leases = new Map()
+    dropHistory = () => assert.unreachable('its history is its own')
+    override clone = () => new Rentals()
+  }
+  const state = new AppliedState({ machine: new Rentals(), hashEveryEntries: 8, hashesKept: 1 })
+  assert.is(state.leases, undefined)
+  state.capture({ hasHistory: false })
 })
 
 test.run()

@@ -18,13 +18,12 @@ import { constants, crc32, createGunzip, deflateRaw } from 'node:zlib'
 import { inChunks } from '../base/in-chunks.ts'
 import { invariant } from '../base/pure/assert.ts'
 import { LAYOUT_LEVEL } from '../protocol/objects.ts'
-import type { Catalog } from './catalog/catalog.ts'
 import { listObjects } from './catalog/listing.ts'
-import { type Content, type Extent, ID_DIGITS } from './catalog/records.ts'
+import { type Content, chunksOfExtent, type Extent, ID_DIGITS } from './catalog/records.ts'
 import type { UploadPath } from './catalog/uploads.ts'
 import { layoutOf, reachableIds } from './chunks/placement.ts'
 import { shareOf } from './chunks/shares.ts'
-import { type Bytes, chunkRanges } from './chunks/transfers.ts'
+import type { Bytes } from './chunks/transfers.ts'
 import type { Caller, Host } from './host.ts'
 import { gather, type ObjectStore, type Payload, type PutRequest } from './store.ts'
 
@@ -63,6 +62,8 @@ export class SnapshotUpload {
   readonly #caller: Caller
   readonly #request: PutRequest
   readonly #path: UploadPath
+  /** These members have failed a read. They are asked last, because each try may take seconds. */
+  readonly #doubted = new Set<number>()
 
   constructor(store: ObjectStore, caller: Caller, request: PutRequest) {
     this.#store = store
@@ -113,16 +114,38 @@ export class SnapshotUpload {
 
   async #pieceOf(bytes: Buffer, number: number, previous: Piece | undefined): Promise<Piece> {
     const [{ host }, digest] = [this.#store, digestOf(bytes)]
-    const known = await host.read((catalog) => {
-      const part = catalog.part(this.#path.upload, number)
-      return [previous, part && { ...part, digest: part.etag }].find(
-        (one) => one?.digest === digest && isDurable(host, catalog, one),
-      )
-    })
-    if (known) return known
+    const part = await host.read((catalog) => catalog.part(this.#path.upload, number))
+    for (const known of [previous, part && { ...part, digest: part.etag }])
+      if (known?.digest === digest && (await this.#isDurable(known))) return known
     const packed = await promisify(deflateRaw)(bytes, DEFLATE)
     invariant(packed.readUInt32BE(packed.length - 4) === PIECE_END, 'a piece must not be final')
     return this.#write(packed, number, digest)
+  }
+
+  /**
+   * A shared piece must have as many copies as a new one would get. Their holders read them,
+   * because the catalog may learn of damage only from the next scrub.
+   */
+  async #isDurable(extent: Extent): Promise<boolean> {
+    const { host, copies } = this.#store
+    for (const { name } of chunksOfExtent(extent)) {
+      const [chunk, layout] = await host.read(
+        (catalog) => [catalog.chunk(name), layoutOf(catalog, host)] as const,
+      )
+      if (chunk === null) return false
+      const costOf = (one: number): number =>
+        this.#doubted.has(one) ? Number.MAX_SAFE_INTEGER : (layout.member(one).rttMs ?? 0)
+      const holders = reachableIds(layout.members)
+        .filter((one) => layout.isSound(one) && chunk.holders.includes(one))
+        .sort((a, b) => costOf(a) - costOf(b))
+      for (let lacking = layout.copiesRequired(true); lacking > 0; ) {
+        const member = holders.shift()
+        if (member === undefined) return false
+        if (await copies.verify(member, { ...chunk, store: layout.store.id })) lacking--
+        else this.#doubted.add(member)
+      }
+    }
+    return true
   }
 
   #write(bytes: Buffer, number: number, digest: string): Promise<Piece> {
@@ -162,16 +185,6 @@ export class SnapshotUpload {
       close()
     }
   }
-}
-
-/** A shared piece must have as many copies within reach as a new one would get. */
-function isDurable(host: Host, catalog: Catalog, extent: Extent): boolean {
-  const layout = layoutOf(catalog, host)
-  const sound = reachableIds(layout.members).filter((one) => layout.isSound(one))
-  return [...chunkRanges([extent], { start: 0, end: extent.size })].every(({ name }) => {
-    const holders = catalog.chunk(name)?.holders.filter((one) => sound.includes(one)) ?? []
-    return holders.length >= layout.copiesRequired(true)
-  })
 }
 
 async function* piecesOf(compressed: Bytes): AsyncGenerator<Buffer> {

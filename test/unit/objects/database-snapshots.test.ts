@@ -69,6 +69,18 @@ test('a piece whose copies are lost is written again', async () => {
   assert.is(await cost('y', DATABASE), 1)
 })
 
+test('a piece whose file is damaged or gone, unknown to the catalog, is written again', async () => {
+  const { host, cost } = await open()
+  await cost('z', DATABASE)
+  const [damaged = '', gone = ''] = host.files.keys()
+  host.files.set(damaged, Buffer.from(host.files.get(damaged) ?? []).fill(0, 1000, 1010))
+  host.files.delete(gone)
+  const next = cost('y', DATABASE)
+  // A read that fails waits before each further try.
+  const clock = setInterval(() => void host.run(1000), 100)
+  assert.ok((await next.finally(() => clearInterval(clock))) <= 2)
+})
+
 test('it fails as retriable if the previous snapshot is deleted meanwhile', async () => {
   const { put, cost, remove } = await open()
   await cost('z', DATABASE)

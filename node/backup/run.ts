@@ -155,7 +155,11 @@ export class BackupRun {
     await this.#requireStored(copied, missing)
     await this.#requireNewest(copied)
     await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal)
-    if (!turn.isAlone && copied.isSegmented) await this.#requireNewest(copied)
+    if (!turn.isAlone && copied.isSegmented) {
+      // A whole backup stays even beside a rival, because a prune may have kept no other.
+      await this.#requireStored(copied, missing)
+      await this.#requireNewest(copied)
+    }
     if (!turn.isAlone && this.#hold !== null) {
       // A prune that began before the manifest was there takes these files for leftovers.
       await untilUnlocked(this.#client, repository, signal)

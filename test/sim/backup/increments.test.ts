@@ -173,6 +173,7 @@ for (const folder of ['segments/', 'states/', 'backups/'])
     site.before(folder, () => site.fill(50).then(site.backUp).then(site.keepNewest))
     await site.set('key/4', '')
     await site.repository.stateOf(await site.backUp()).blobs()
+    await site.verify()
   })
 
 test('a target that replaces no file goes on with format 1, and any other mixes both', async () => {

@@ -21,7 +21,7 @@ import { LAYOUT_LEVEL } from '../protocol/objects.ts'
 import { listObjects } from './catalog/listing.ts'
 import { type Content, chunksOfExtent, type Extent, ID_DIGITS } from './catalog/records.ts'
 import type { UploadPath } from './catalog/uploads.ts'
-import { layoutOf, reachableIds } from './chunks/placement.ts'
+import { CopyCheck } from './chunks/copy-check.ts'
 import { shareOf } from './chunks/shares.ts'
 import type { Bytes } from './chunks/transfers.ts'
 import type { Caller, Host } from './host.ts'
@@ -62,13 +62,17 @@ export class SnapshotUpload {
   readonly #caller: Caller
   readonly #request: PutRequest
   readonly #path: UploadPath
-  /** These members have failed a read. They are asked last, because each try may take seconds. */
-  readonly #doubted = new Set<number>()
+  /** A shared piece must have as many copies as a new one would get. */
+  readonly #check: CopyCheck
 
   constructor(store: ObjectStore, caller: Caller, request: PutRequest) {
     this.#store = store
     this.#caller = caller
     this.#request = request
+    this.#check = new CopyCheck(
+      store,
+      (layout, { length }) => length >= layout.copiesRequired(true),
+    )
     const [{ bucket }, key] = [request, `${SNAPSHOT_FOLDER.exec(request.key)}`]
     this.#path = { bucket, key, upload: digestOf(`${bucket}/${key}`).slice(0, ID_DIGITS) }
   }
@@ -122,29 +126,9 @@ export class SnapshotUpload {
     return this.#write(packed, number, digest)
   }
 
-  /**
-   * A shared piece must have as many copies as a new one would get. Their holders read them,
-   * because the catalog may learn of damage only from the next scrub.
-   */
   async #isDurable(extent: Extent): Promise<boolean> {
-    const { host, copies } = this.#store
-    for (const { name } of chunksOfExtent(extent)) {
-      const [chunk, layout] = await host.read(
-        (catalog) => [catalog.chunk(name), layoutOf(catalog, host)] as const,
-      )
-      if (chunk === null) return false
-      const costOf = (one: number): number =>
-        this.#doubted.has(one) ? Number.MAX_SAFE_INTEGER : (layout.member(one).rttMs ?? 0)
-      const holders = reachableIds(layout.members)
-        .filter((one) => layout.isSound(one) && chunk.holders.includes(one))
-        .sort((a, b) => costOf(a) - costOf(b))
-      for (let lacking = layout.copiesRequired(true); lacking > 0; ) {
-        const member = holders.shift()
-        if (member === undefined) return false
-        if (await copies.verify(member, { ...chunk, store: layout.store.id })) lacking--
-        else this.#doubted.add(member)
-      }
-    }
+    for (const { name } of chunksOfExtent(extent))
+      if (!(await this.#check.isDurable(name))) return false
     return true
   }
 

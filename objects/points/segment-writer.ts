@@ -5,7 +5,7 @@
 import { inParallel } from '../../base/in-parallel.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { chunkName } from '../catalog/records.ts'
-import { layoutOf } from '../chunks/placement.ts'
+import { CopyCheck } from '../chunks/copy-check.ts'
 import { ObjectError, OutdatedError } from '../errors.ts'
 import { propose, type StateStream } from '../host.ts'
 import { cutSegments, cuttingFor } from '../segments/cutter.ts'
@@ -17,12 +17,12 @@ import { readIndex } from './reading.ts'
 export class SegmentWriter {
   readonly #store: ObjectStore
   readonly #point: string
-  /** These members have failed a read. They are asked last, because each try may take seconds. */
-  readonly #doubted = new Set<number>()
+  readonly #check: CopyCheck
 
   constructor(store: ObjectStore, point: string) {
     this.#store = store
     this.#point = point
+    this.#check = new CopyCheck(store, (layout, holders) => layout.isEnough(holders))
   }
 
   /** Throws OutdatedError if the newest point was removed meanwhile. */
@@ -36,7 +36,7 @@ export class SegmentWriter {
       const start = segments.length
       await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, { content, ...entry }]) => {
         let id = known.get(entry.hash)
-        if (id !== undefined && (await this.#isDurable(id))) shared.add(id)
+        if (id !== undefined && (await this.#check.isDurable(chunkName(id, 0)))) shared.add(id)
         else id = await this.#add(content)
         segments[start + at] = { ...entry, id }
       })
@@ -71,24 +71,6 @@ export class SegmentWriter {
         'the previous restore point was removed meanwhile; try again',
       )
     }
-  }
-
-  async #isDurable(id: string): Promise<boolean> {
-    const { host, copies } = this.#store
-    const [chunk, layout] = await host.read(
-      (catalog) => [catalog.chunk(chunkName(id, 0)), layoutOf(catalog, host)] as const,
-    )
-    if (chunk === null) return false
-    const costOf = (one: number): number =>
-      this.#doubted.has(one) ? Number.MAX_SAFE_INTEGER : (layout.member(one).rttMs ?? 0)
-    const holders = chunk.holders.filter((one) => layout.counts(one))
-    const good: number[] = []
-    for (const member of holders.sort((a, b) => costOf(a) - costOf(b))) {
-      if (await copies.verify(member, { ...chunk, store: layout.store.id })) good.push(member)
-      else this.#doubted.add(member)
-      if (good.length > 0 && layout.isEnough(good)) return true
-    }
-    return false
   }
 
   /**

@@ -44,8 +44,10 @@ export function relayHttp(
       begun = null
       const verdict = await judge(request.method, request.url, isSmall ? bytes : null)
       if (typeof verdict === 'object' && 'etag' in verdict) {
-        near.write(
-          `HTTP/1.1 200 OK\r\netag: "${verdict.etag}"\r\ndate: ${new Date().toUTCString()}\r\ncontent-length: 0\r\n\r\n`,
+        // The node has seen no request, and would soon answer that silence with a timeout.
+        far.destroy()
+        near.end(
+          `HTTP/1.1 200 OK\r\netag: "${verdict.etag}"\r\ndate: ${new Date().toUTCString()}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n`,
         )
         return
       }

@@ -21,6 +21,7 @@ const server = createHttpServer(async (incoming, outgoing) => {
 })
 const VERDICTS: Record<string, Verdict> = {
   '/edit': (body) => `${body}edited`,
+  '/spared': { etag: '2' },
   '/hidden': { status: 404, text: 'none' },
 }
 const relay = createServer((near) =>
@@ -61,6 +62,13 @@ test('bodies pass unchanged, also if they look like requests, and only the chose
     judged,
     counts.flatMap(() => ['/a', '/edit']),
   )
+})
+
+test('an answer in place of the server leaves no connection that the server would time out', async () => {
+  const put = request({ host, port: ports.relay, path: '/spared', method: 'PUT', agent })
+  const [answer] = await once(put.end('a'), 'response')
+  assert.equal([answer.resume().headers.etag, answer.headers.connection], ['"2"', 'close'])
+  assert.equal([await send('/a'), served], ['200 "1" grün ', ['/a']])
 })
 
 test('a request may arrive byte by byte', async () => {

@@ -56,8 +56,8 @@ export interface Bindings {
   readonly compatibility?: Compatibility
   /** For each binding that throws when it is used, the name of Cloudflare's product. */
   readonly unavailable?: Variables
-  /** Whether each request runs on the machine that has received it. */
-  readonly isPlacementOff?: true
+  /** Whether a request may run at its database's owner. No version of 0.4.0 allows that. */
+  readonly mayMove?: true
   /** It is present exactly when the version runs on workerd. */
   readonly workerd?: WorkerdBindings
 }

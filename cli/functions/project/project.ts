@@ -123,6 +123,7 @@ export function projectOf(
     (kept === null
       ? workerdBindingsOf(config, classes, exports, warnings)
       : resumedBindingsOf(config, kept, exports, warnings))
+  const hasDatabase = Object.values(workerd?.env ?? {}).some(({ type }) => type === 'd1')
   const bindings: Bindings = {
     vars: config?.vars ?? {},
     kv: Object.fromEntries(kv),
@@ -130,7 +131,7 @@ export function projectOf(
     ...(compatibility && { compatibility }),
     ...(unavailable.length > 0 && { unavailable: Object.fromEntries(unavailable) }),
     ...(workerd && { workerd }),
-    ...(config?.isPlacementOff && { isPlacementOff: true }),
+    ...(hasDatabase && !config?.isPlacementOff && { mayMove: true }),
   }
   const stored = fitsInRecord(code)
     ? { code: source.code, bundle: null, bindings }

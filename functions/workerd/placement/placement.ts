@@ -38,10 +38,15 @@ const REQUEST_MS_MAX = 10_000
 const STREAM_LOSS_MAX = 0.1
 const DISTANCES_MS = 5000
 
-/** An app that may connect to its own machine could behave differently on another. */
+/**
+ * An app that may connect to its own machine could behave differently on another, and so could a
+ * function that it calls.
+ */
 export function isPlaceable({ bindings, allowed = [] }: FunctionRecord): boolean {
-  const hasDatabase = Object.values(bindings.workerd?.env ?? {}).some(({ type }) => type === 'd1')
-  return hasDatabase && !bindings.isPlacementOff && allowed.length === 0
+  const callsOthers = Object.values(bindings.workerd?.env ?? {}).some(
+    (one) => one.type === 'service' && one.service !== null,
+  )
+  return bindings.mayMove === true && !callsOthers && allowed.length === 0
 }
 
 export class Placement {

@@ -1,6 +1,7 @@
 /** What a host learns about the requests that are faster at the owner of a database. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { isPlaceable } from '../../../../functions/workerd/placement/placement.ts'
 import { QueryCounts } from '../../../../functions/workerd/placement/query-counts.ts'
 import { Routes } from '../../../../functions/workerd/placement/routes.ts'
 
@@ -36,6 +37,17 @@ test('a count is exact only if its request has overlapped no other', () => {
   const second = counts.begin()
   counts.end()
   assert.equal([first().isExact, second()], [false, { queries: [], isExact: false }])
+})
+
+test('no request moves for a version of 0.4.0, or for one that may depend on its machine', () => {
+  const DB = { type: 'd1', database: 'main' }
+  const moves = (more: object, env = {}, allowed: string[] = []) =>
+    isPlaceable({ allowed, bindings: { workerd: { env: { DB, ...env } }, ...more } } as never)
+  const marked = { mayMove: true }
+  assert.ok(moves(marked, { SELF: { type: 'service', service: null } }))
+  assert.not(moves({}))
+  assert.not(moves(marked, { OTHER: { type: 'service', service: 'printer' } }))
+  assert.not(moves(marked, {}, ['127.0.0.1:631']))
 })
 
 test.run()

@@ -275,7 +275,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
       openFiles: withStateDownloads(
-        { runtime: this.#runtime, directory: this.directory },
+        {
+          runtime: this.#runtime,
+          directory: this.directory,
+          mayClone: machine === null || machine.allowsOverlappingClones === true,
+        },
         store?.objects.openFiles,
       ),
       etcdVersion: options.etcdVersion,

@@ -42,10 +42,13 @@ export type Revival = 'same' | 'added' | 'changed'
  * need the admin role, and are tied to their connection. A node of 0.4.0 lacks them.
  */
 export interface StateRequests {
-  /** Clones the state. The node keeps `cutting` if that still fits. */
+  /**
+   * Clones the state. The node keeps `cutting` if that still fits. Null asks for a snapshot file
+   * instead.
+   */
   openState: [
     { readonly cutting?: Cutting | undefined },
-    { readonly clusterId: string; readonly index: number; readonly cutting: Cutting },
+    { readonly clusterId: string; readonly index: number; readonly cutting: Cutting } | null,
   ]
   /** The body of the answer is the index of the next batch. It has no segments at the end. */
   nextSegments: [object, null]

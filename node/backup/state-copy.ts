@@ -109,6 +109,7 @@ export async function copyChanged(
   setMaxListeners(0, signal)
   const options = { ...SLOW, signal }
   const { head } = await askFiles(client, 'openState', { cutting: base?.cutting }, options)
+  if (head === null) return copyWhole(copying)
   const { clusterId, index, cutting } = head
   const state: Segment[] = []
   async function* snapshot(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {

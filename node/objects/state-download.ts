@@ -29,6 +29,8 @@ const CUTTING_RULE = `an object with a "unit" of ${UNIT_BYTES.min} to ${UNIT_BYT
 interface DownloadParts {
   readonly runtime: Runtime
   readonly directory: string
+  /** A hand-written machine may rely on having one clone at a time, which snapshots use. */
+  readonly mayClone: boolean
 }
 
 interface Open {
@@ -114,7 +116,8 @@ class StateDownload {
   async #begin(before: unknown): Promise<StateRequests['openState'][1]> {
     if (!isCutting(before)) throw invalid('"cutting"', CUTTING_RULE, before)
     this.#end()
-    const { runtime } = this.#parts
+    const { runtime, mayClone } = this.#parts
+    if (!mayClone) return null
     await catchUp(runtime)
     const { clusterId, index, estimatedBytes, spans, close } = await betweenEntries(runtime, () =>
       streamState({ ...this.#parts, sleep }, 'backup'),

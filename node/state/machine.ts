@@ -190,6 +190,8 @@ export interface StateMachine {
    * it.
    */
   release?(): void
+  /** @internal Whether a backup may take a clone while that of a snapshot is in use. */
+  readonly allowsOverlappingClones?: boolean
   /** @internal Called on a clone whose snapshot needs no watch history. */
   dropWatchHistory?(): void
   /**

@@ -62,6 +62,8 @@ export type Isolate = <T>(kind: 'command' | 'query', run: () => T) => T
 export class DefinedMachine<State> implements StateMachine {
   readonly name: string
   readonly #definition: MachineDefinition<State>
+  /** @internal */
+  readonly allowsOverlappingClones = true
   readonly #isolate: Isolate
   /**
    * Whether the state is a TreeState. The default applies outside a cluster, where `useLevel` is

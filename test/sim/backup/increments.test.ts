@@ -21,6 +21,8 @@ import { BackupRun } from '../../../node/backup/run.ts'
 import { defineMachine } from '../../../node/machines/define-machine.ts'
 import { createNode } from '../../../node/node.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
+import type { StateMachine } from '../../../node/state/machine.ts'
+import { Counter } from '../../support/counter.ts'
 import { MockS3 } from '../../support/mock-s3.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 import { eventually } from '../../support/wait.ts'
@@ -36,12 +38,16 @@ test.after.each(async () => {
   for (const end of ends.splice(0)) await end()
 })
 
-async function start({ isCustom = false, key = null as string | null } = {}) {
+async function start({
+  isCustom = false,
+  key = null as string | null,
+  machine = TEXTS as () => StateMachine,
+} = {}) {
   const [data, s3] = [temporaryDirectory(), await MockS3.start()]
   const options = { topic: 'the increments of backups', expect: 1, listen: '127.0.0.1:0', data }
   const node = await createNode(
     { ...options, dht: 'off', lan: false, local: false },
-    { log: false, ...(isCustom && { machine: TEXTS }) },
+    { log: false, ...(isCustom && { machine }) },
   )
   await node.ready()
   let linkBytes = 0
@@ -139,6 +145,12 @@ for (const isCustom of [false, true]) {
     assert.is(site.s3.keys('segments/').length, (await site.repository.segmentsOf(backup)).length)
   })
 }
+
+test('a hand-written machine is cloned only for snapshots, so its backups are whole files', async () => {
+  const site = await start({ isCustom: true, machine: () => new Counter() })
+  assert.is((await site.backUp()).isSegmented, false)
+  await site.verify()
+})
 
 test('a run repairs lost and damaged segments, also for the backup before', async () => {
   const site = await start()

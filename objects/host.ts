@@ -129,7 +129,7 @@ export interface StateStream {
 export interface Host {
   readonly disk: ChunkDisk
   readonly notes: Notes
-  /** How many uploads, and how many downloads, fit a small machine's memory. */
+  /** How many transfers with a whole chunk fit a small machine's memory. */
   readonly transfersMax?: number | undefined
   view(): ClusterView
   stateRoom(): StateRoom

@@ -44,7 +44,7 @@ export function bufferShareOf(memoryBytes: number): number {
   return Math.min(1, Math.max(1 / 4, memoryBytes / AMPLE_BYTES))
 }
 
-/** Returns how many uploads, and how many downloads, may each hold a chunk on a small machine. */
+/** Returns how many transfers may each hold a chunk on a small machine. */
 export function transfersMaxOf(memoryBytes: number): number | undefined {
   if (memoryBytes > AMPLE_BYTES) return undefined
   return Math.max(16, Math.floor((memoryBytes - 384 * MIB) / (8 * MIB)))

@@ -1,5 +1,5 @@
 /**
- * Makes transfers wait on a machine that has no memory for a chunk of each. A waiting upload stays
+ * Makes uploads wait on a machine that has no memory for a chunk of each. A waiting upload stays
  * in its client, by TCP's flow control.
  */
 import { ObjectError } from '../errors.ts'
@@ -62,7 +62,7 @@ export class TransferQueue {
     const host = this.#host
     let reason: unknown = new ObjectError(
       'SlowDown',
-      `this node has memory for ${this.#runningMax} transfers at a time, and none has ended for ${STALL_MS_MAX / 1000} s; try again, or use another node`,
+      `this node has memory for ${this.#runningMax} uploads at a time, and none has ended for ${STALL_MS_MAX / 1000} s; try again, or use another node`,
     )
     this.#isWatching = true
     try {

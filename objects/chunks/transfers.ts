@@ -30,8 +30,8 @@ const ALL_AHEAD_MAX = 8
  * own.
  */
 const LATE_COPY_MS = 20
-/** A read of up to this size never waits for memory, so that thumbnails pass films. */
-const SMALL_READ_BYTES = 256 * 1024
+/** A download holds only this much of its chunk while a small machine runs many. */
+const SLICE_BYTES = 256 * 1024
 /** A read is repeated after these pauses, because a copy may have moved or a link may be back. */
 const RETRY_MS = [100, 1000, 3000]
 
@@ -45,7 +45,7 @@ export class Transfers {
   readonly #copies: Copies
   readonly #spreader: Spreader
   readonly shares = new Shares()
-  /** Each pool has one for reads and one for writes, because a copy needs a place in both. */
+  /** An upload needs its whole chunk, so on a small machine each pool has a queue. */
   readonly #queues = new Map<string, TransferQueue>()
 
   constructor(host: Host, copies: Copies) {
@@ -82,7 +82,7 @@ export class Transfers {
       const chunks: (Spread & { readonly crc: number })[] = []
       const written = this.#pipelined(
         share,
-        this.#queueOf(share, 'write'),
+        this.#queueOf(share),
         inChunks(source, CHUNK_BYTES),
         async (bytes, index) => {
           if (index >= BLOB_CHUNKS_MAX)
@@ -124,8 +124,10 @@ export class Transfers {
 
   /** Yields a range of the concatenated extents. The caller must have pinned their blobs. */
   read(extents: readonly Extent[], range: ByteRange, share: Share): AsyncGenerator<Uint8Array> {
-    const queue = range.end - range.start > SMALL_READ_BYTES ? this.#queueOf(share, 'read') : null
-    return this.#pipelined(share, queue, chunkRanges(extents, range), async (wanted) => {
+    const isCrowded = (): boolean =>
+      this.shares.countOf(share.pool) > (this.#host.transfersMax ?? Number.POSITIVE_INFINITY)
+    const ranges = chunkRanges(extents, range, () => (isCrowded() ? SLICE_BYTES : CHUNK_BYTES))
+    return this.#pipelined(share, null, ranges, async (wanted) => {
       for (let attempt = 0; ; attempt++) {
         const { layout, chunk } = await this.#host.read((catalog) => ({
           layout: layoutOf(catalog, this.#host),
@@ -137,7 +139,10 @@ export class Transfers {
             'the object was replaced or deleted while this node was cut off; read it again',
           )
         try {
-          return await this.#copies.fetch(layout, { ...chunk, store: layout.store.id }, wanted)
+          const file = { ...chunk, store: layout.store.id }
+          const bytes = await this.#copies.fetch(layout, file, wanted)
+          // A view would keep the whole chunk in memory.
+          return isCrowded() ? Buffer.from(bytes) : bytes
         } catch (error) {
           const pauseMs = RETRY_MS[attempt]
           if (pauseMs === undefined) throw error
@@ -148,11 +153,11 @@ export class Transfers {
     })
   }
 
-  #queueOf({ pool }: Share, way: 'read' | 'write'): TransferQueue | null {
-    const [{ transfersMax }, name] = [this.#host, `${pool} ${way}`]
+  #queueOf({ pool }: Share): TransferQueue | null {
+    const { transfersMax } = this.#host
     if (transfersMax === undefined) return null
-    const queue = this.#queues.get(name) ?? new TransferQueue(this.#host, transfersMax)
-    this.#queues.set(name, queue)
+    const queue = this.#queues.get(pool) ?? new TransferQueue(this.#host, transfersMax)
+    this.#queues.set(pool, queue)
     return queue
   }
 
@@ -187,10 +192,14 @@ export class Transfers {
   }
 }
 
-/** Yields each chunk that overlaps a range of the concatenated extents, with the overlap. */
+/**
+ * Yields each chunk that overlaps a range of the concatenated extents, with the overlap. An overlap
+ * above `bytesMax` comes in several parts.
+ */
 export function* chunkRanges(
   extents: readonly Extent[],
   range: ByteRange,
+  bytesMax = (): number => CHUNK_BYTES,
 ): Generator<ByteRange & { readonly name: string }> {
   let offset = 0
   for (const { blob, size } of extents) {
@@ -198,12 +207,9 @@ export function* chunkRanges(
     for (let at = Math.max(0, range.start - offset); at < end; ) {
       const index = Math.floor(at / CHUNK_BYTES)
       const base = index * CHUNK_BYTES
-      yield {
-        name: chunkName(blob, index),
-        start: at - base,
-        end: Math.min(CHUNK_BYTES, end - base),
-      }
-      at = base + CHUNK_BYTES
+      const next = Math.min(base + CHUNK_BYTES, end, at + bytesMax())
+      yield { name: chunkName(blob, index), start: at - base, end: next - base }
+      at = next
     }
     offset += size
   }

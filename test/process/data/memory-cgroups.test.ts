@@ -5,8 +5,8 @@
  * Each test prints the peak of anonymous memory in each phase, for docs/operating/memory.md.
  * `TEST_MEMORY_MIB` sets another limit than 512 MiB.
  */
+import { randomBytes } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'
@@ -169,23 +169,23 @@ test('200 uploads and 200 slow downloads at once succeed beside a large state', 
     for (let at = 0; at < 100; at++) await client.put(keyOf(at), Buffer.alloc(MIB), PATIENT)
   })
   const [endpoint, { credentials }] = [await endpointOf(cluster.n(1)), cluster]
-  const atOnce = (work: (at: number) => Promise<void>) => () =>
-    flood(200, (at) => work(at).then(() => false))
   const body = Buffer.alloc(2 * MIB, 'v')
   const upload = async (at: number): Promise<void> => {
     const answer = await raw(endpoint, credentials, { method: 'PUT', path: `/bucket/${at}`, body })
     assert.is(answer.status, 200, `${answer.body}`)
   }
-  await phase('uploads', atOnce(upload))
-  assert.is(await cluster.put('film', 10 * MIB), 200)
-  const paused = sleep(10_000)
-  const download = async (): Promise<void> => {
-    const { request, response } = beginRaw(endpoint, credentials, { path: '/bucket/film' })
-    request.end()
-    const [answer] = await Promise.all([response, paused])
-    assert.is((await buffer(answer)).length, 10 * MIB)
-  }
-  await phase('downloads', atOnce(download))
+  await phase('uploads', () => flood(200, (at) => upload(at).then(() => false)))
+  const film = randomBytes(7e6)
+  await cluster.send({ method: 'PUT', path: '/bucket/film', body: film })
+  await phase('downloads', async () => {
+    const paused = Array.from({ length: 200 }, () => {
+      const { request, response } = beginRaw(endpoint, credentials, { path: '/bucket/film' })
+      request.end()
+      return response
+    })
+    const answers = await Promise.all(paused)
+    await Promise.all(answers.map(async (one) => assert.ok(film.equals(await buffer(one)))))
+  })
 })
 
 test.run()

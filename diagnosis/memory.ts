@@ -3,6 +3,7 @@ import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { type Finding, finding, listed, type Step, sizeText, step } from './finding.ts'
 
 const WARNED_FROM = 0.8
+const MORE = 'more memory, and raise any --memory'
 const MIB = 1024 * 1024
 /** At least this share of `max-state` is room for data. */
 const DATA_SHARE = 3 / 4
@@ -23,7 +24,7 @@ export function memoryFindings({ state, members }: NodeStatus): Finding[] {
     return finding('memory-low', {
       members: [name],
       problem: `${name} has ${sizeText(memory.bytes)} of memory, enough for a state of ${sizeText(room)}. The state takes ${sizeText(state.bytes)}. ${effect}`,
-      steps: [step(`Delete keys or files, or give ${name} more memory`)],
+      steps: [step(`Delete keys or files, or give ${name} ${MORE}`)],
     })
   })
 }
@@ -37,7 +38,7 @@ export function raiseStateStep({ state, members }: NodeStatus, first: string): S
   const voters = members.filter(({ role }) => role === 'voter')
   const small = voters.filter((one) => DATA_SHARE * (roomOf(one) - MIB) <= state.bytesMax)
   if (small.length > 0)
-    return step(`${first}, or give ${listed(small.map(({ name }) => name))} more memory`)
+    return step(`${first}, or give ${listed(small.map(({ name }) => name))} ${MORE}`)
   const size = Math.min(
     Math.ceil((2 * state.bytesMax) / MIB),
     ...voters.map((one) => Math.floor(roomOf(one) / MIB)),
@@ -46,14 +47,22 @@ export function raiseStateStep({ state, members }: NodeStatus, first: string): S
   return step(`${first}, or raise the limit${doubt}`, `raft-p2p config set max-state=${size}MiB`)
 }
 
+function limitingName({ state, members }: NodeStatus): string | undefined {
+  return members.find(({ memberId }) => memberId === state?.limitedBy)?.name
+}
+
+export function stateLimitText(status: NodeStatus): string {
+  const name = limitingName(status)
+  return name === undefined ? 'max-state' : `the memory of ${name}`
+}
+
 /** Describes a state that is full or nearly so. The alarm's own text would repeat the remedy. */
 export function fullStateAdvice(
   status: NodeStatus,
 ): Partial<Pick<Finding, 'members' | 'problem' | 'steps'>> {
-  const { state, members } = status
+  const { state } = status
   if (state === null) return {}
-  const name = members.find(({ memberId }) => memberId === state.limitedBy)?.name
-  const cause = name === undefined ? 'max-state' : `the memory of ${name}`
+  const [name, cause] = [limitingName(status), stateLimitText(status)]
   return {
     members: name === undefined ? [] : [name],
     problem: `The state takes ${sizeText(state.bytes)} of the ${sizeText(state.bytesMax)} that ${cause} leaves for data. At that limit, writes that would grow it are refused.`,

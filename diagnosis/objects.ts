@@ -17,7 +17,7 @@ import {
   sizeText,
   step,
 } from './finding.ts'
-import { raiseStateStep } from './memory.ts'
+import { raiseStateStep, stateLimitText } from './memory.ts'
 import { isMissed } from './often-away.ts'
 
 export const CHECK_FILES = 'raft-p2p files check'
@@ -60,7 +60,7 @@ export function roomText(status: NodeStatus): string | null {
   if (room?.bytes == null) return null
   const metadata = `${sizeText(room.metadataBytes)} for metadata`
   if (room.limit === 'max-state')
-    return `${metadata}, or about ${sizeText(room.bytes)} of such files, limited by max-state`
+    return `${metadata}, or about ${sizeText(room.bytes)} of such files, limited by ${stateLimitText(status)}`
   const names = disks
     .filter(({ memberId }) => room.memberIds.includes(memberId))
     .map(({ memberId, fault }) => {
@@ -210,7 +210,8 @@ function fullState(status: NodeStatus, { room }: ObjectsStatus): Finding[] {
       }),
     ]
   }
-  if (room?.metadataBytes !== 0) return []
+  // The finding `quota` covers a state that refuses keys too.
+  if (room?.metadataBytes !== 0 || status.alarms.some(({ kind }) => kind === 'quota')) return []
   const problem = `The metadata of files has filled its share of the room that the keys leave in the state. ${effect}`
   const steps = [raiseStateStep(status, 'Delete keys or objects')]
   return [finding('objects-state-full', { problem, steps })]

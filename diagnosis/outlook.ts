@@ -98,7 +98,9 @@ export function singleVoterFindings(status: NodeStatus): Finding[] {
   if (steady.filter(({ role }) => role === 'voter').length !== 1) return []
   const problem = 'One machine has the only vote. Three machines survive the loss of one.'
   const promoting = [
-    step('Two stand-bys get votes as soon as both run and have caught up'),
+    step(
+      'Two stand-bys get votes as soon as both run, have caught up, and have memory for the state',
+    ),
     step('If you have set max-voters below 3', 'raft-p2p config set max-voters=3'),
   ]
   const steps = status.isDrill ? [] : steady.length < 3 ? ADD_VOTER : promoting

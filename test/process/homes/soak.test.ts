@@ -50,6 +50,7 @@ async function keepAsking(home: Home, at: number) {
     assert.equal(
       { lock, failures: all.flatMap(({ failures }) => failures) },
       { lock: 'kept', failures: [] },
+      home.node.running.tail(),
     )
     assert.ok(all.every(({ results }) => results.length > 5))
     const [increments = 0, rows = 0] = all.map(({ results }) => results.length)

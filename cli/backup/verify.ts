@@ -18,6 +18,8 @@ interface Damage {
   readonly problem: string
   /** `BUCKET/KEY`, or null if the damage is not to one object. */
   readonly file: string | null
+  /** Whether the damage is to the state or the manifest, which every restore needs. */
+  readonly isFatal?: true
 }
 
 export const verify: Run = async (invocation) => {
@@ -38,7 +40,7 @@ export const verify: Run = async (invocation) => {
   for (const name of names) {
     const found = await damageOf(invocation, repository, name, seen, problemOf).catch((error) => {
       const problem = problemOf(error)
-      return problem === null ? [] : [{ problem, file: null }]
+      return problem === null ? [] : [{ problem, file: null, isFatal: true as const }]
     })
     // A prune may have removed the backup meanwhile.
     if (found.length === 0 || !(await repository.names()).includes(name)) continue
@@ -47,9 +49,14 @@ export const verify: Run = async (invocation) => {
   const lines = damaged.map(({ backup, file, problem }) =>
     escapeControls(`backup ${backup}: ${file === null ? '' : `${file}: `}${problem}`),
   )
-  if (damaged.length > 0)
+  const lost = damaged.filter(({ isFatal }) => isFatal).map(({ backup }) => backup)
+  if (lost.length > 0)
     lines.push(
-      'All else in these backups can be restored. Scheduled runs replace a damaged chunk that the cluster still has; after you delete its file, the next run does.',
+      `Nothing can be restored from backup ${lost.join(', ')}. Make a new backup now, which also repairs the segments that it shares.`,
+    )
+  if (damaged.length > lost.length)
+    lines.push(
+      'All else can be restored. Scheduled runs replace a damaged chunk that the cluster still has; after you delete its file, the next run does.',
     )
   if (unreadable.length > 0)
     lines.push(
@@ -80,7 +87,6 @@ async function damageOf(
   problemOf: (error: CommandError) => string | null,
 ): Promise<Omit<Damage, 'backup'>[]> {
   const backup = await repository.backup(name)
-  await repository.blobsOf(backup)
   const chunks = (await repository.stateOf(backup).blobs()).flatMap(chunksOfExtent)
   await withProgress(
     invocation,
@@ -96,8 +102,11 @@ async function damageOf(
       }),
   )
   const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
-  for (const path of backup.isSegmented ? PATHS.indexes(name) : []) {
-    const problem = await repository.read(path).then(() => null, problemOf)
+  const indexes = backup.isSegmented ? PATHS.indexes(name) : []
+  // A restore can do without one index, and without the list of blobs.
+  for (const path of [null, ...indexes]) {
+    const reading = path === null ? repository.blobsOf(backup) : repository.read(path)
+    const problem = await reading.then(() => null, problemOf)
     if (problem !== null) unexplained.add(problem)
   }
   const found: Omit<Damage, 'backup'>[] = []

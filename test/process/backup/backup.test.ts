@@ -151,7 +151,11 @@ test('verify names the damaged files, and restore brings back the rest', async (
   )
   rmSync(flipped)
   await run()
-  assert.not.match(await offline(`backup verify ${target}`, 1), 'bucket/')
+  assert.not.match(await offline(`backup verify ${target}`, 1), /bucket\/|Nothing can/)
+  for (const path of files('segments')) rmSync(path)
+  const last = await offline(`backup verify ${target}`, 1)
+  assert.match(last, 'Nothing can be restored from backup 1, 2, 3.')
+  assert.not.match(last, 'All else')
 })
 
 test('refill spreads the files over a new cluster, and replaces lost chunks', async () => {

@@ -21,11 +21,11 @@ const SCHEDULE = `raft-p2p backup schedule ${TARGET} --cron '7 4 * * *' --keep 3
 const FILES = "find . -type f ! -path '*/lock/*' -exec cksum {} + | sort"
 
 /** Starts a cluster of one node in `a`, with a key and a file. */
-async function living(flags = '') {
+async function living(flags = '', program = 'raft-p2p') {
   const ops = new Operator()
   await ops.run('raft-p2p topic > topic && head -c 300000 /dev/urandom > film')
   const node = await ops.join(
-    `raft-p2p join --topic-file topic --data a --name attic --expect 1 ${flags}`,
+    `${program} join --topic-file topic --data a --name attic --expect 1 ${flags}`,
   )
   await ops.healthy('a', 1)
   await ops.run(
@@ -74,11 +74,10 @@ test('the old invitation starts a recovered or restored node, and leads the othe
 
 test('so it does after a recovery by 0.4.0', async () => {
   if (!haveRelease('0.4.0')) return
-  const { ops, node } = await living()
+  const released = `${process.execPath} ${releaseCli('0.4.0')}`
+  const { ops, node } = await living('', released)
   await node.stop()
-  await ops.run(
-    `${process.execPath} ${releaseCli('0.4.0')} recover --confirm $(cut -d. -f2 invitation | cut -c1-8)`,
-  )
+  await ops.run(`${released} recover --confirm $(cut -d. -f2 invitation | cut -c1-8)`)
   await ops.join('raft-p2p join --topic-file invitation --data a')
   assert.is(await ops.run('raft-p2p get k'), 'v')
 })

@@ -260,7 +260,9 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const absent = status.members.filter(isMissed)
   const usable = usableOf(status, objects)
   const some = fewestCopies === 1 ? ' Some chunks have only one in reach.' : ''
-  const last = oneCopyBytes ? ` ${sizeText(oneCopyBytes)} of files have only one.` : some
+  const last = oneCopyBytes
+    ? ` ${sizeText(oneCopyBytes)} of files or restore points have only one.`
+    : some
   const listing = oneCopyBytes
     ? [step('List the files that have one copy', `${CHECK_FILES} --one-copy`)]
     : []

@@ -283,6 +283,7 @@ const OPTIONS = {
   memoryBytes: {
     flag: 'memory',
     ...size(128 * 1024 * KIB, 65_536 * GIB),
+    wanted: 'a size of 128MiB to 64TiB, such as 512MiB',
     absent: null,
     help: 'memory that this node may count on; without it, that of the machine or its cgroup',
   },

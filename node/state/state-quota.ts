@@ -117,7 +117,7 @@ export class StateQuota {
       limitedBy === undefined
         ? 'max-state'
         : `the memory of ${this.#parts.memoryLimit?.(bytes)?.member.name}`
-    const room = bytesMax >= MIB ? `${Math.floor(bytesMax / MIB)} MiB` : `${bytesMax} bytes`
+    const room = bytesMax >= MIB ? `${Math.round(bytesMax / MIB)} MiB` : `${bytesMax} bytes`
     return (
       `the state has filled the ${room} that ${cause} leaves for data; a write that would grow it is refused. ` +
       'Delete keys, or see how to raise the limit: raft-p2p status'

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BUILD } from '../../support/process/disk-cluster.ts'
-import { eventually } from '../../support/process/harness.ts'
+import { eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { natLabAllowed } from '../../support/process/nat-lab.ts'
 import { type AppNode, projectOf, startApps } from '../functions/workerd/app-cluster.ts'
 import type { LineQuality } from '../nat/slow-lines.ts'
@@ -86,6 +86,30 @@ inLab('a database opens although its upload takes longer than workerd waits', as
   await scatter()
   await deploy()
   await reopen('a deploy at 2 Mbit/s', n1)
+})
+
+inLab('a snapshot in pieces comes back from a point and from a backup', async () => {
+  const { n1, reopen, deploy, scatter } = await fill([1000, 1000], HOME_LINE)
+  await deploy()
+  await reopen('a deploy', n1)
+  assert.match(
+    await n1.raft('files', 'ls', 'fn-stateful/v1/do/', '--recursive', '--json'),
+    /[0-9a-f]{32}-\d+/,
+  )
+  const [saved, target] = [await n1.ask('?0'), [temporaryDirectory(), '--no-encryption']]
+  await n1.raft('points', 'take')
+  for (const verb of ['init', 'run']) await n1.raft('backup', verb, ...target)
+  for (const source of [
+    ['--at', '1'],
+    ['--from', ...target],
+  ]) {
+    await scatter()
+    await deploy()
+    await reopen('a change', n1)
+    if (source[0] === '--from') await n1.raft('points', 'remove', 'all')
+    await n1.raft('undo', 'app', 'stateful', ...source)
+    assert.is(await n1.until('?0'), saved)
+  }
 })
 
 test.run()

@@ -1,18 +1,28 @@
-/**
- * Starts three Garage nodes on loopback, with three copies and fsync. `garage` is taken from the
- * PATH.
- */
+/** Starts three Garage nodes with three copies and fsync. `garage` is taken from the PATH. */
 import { randomBytes } from 'node:crypto'
 import { fileWith, run, succeed } from '../../test/process/etcd/programs.ts'
 import { freePort } from '../../test/support/free-port.ts'
 import { eventually, Running, temporaryDirectory } from '../../test/support/process/harness.ts'
 import type { Target } from './clients.ts'
 
-export async function startGarage(): Promise<Target & { readonly nodes: readonly Running[] }> {
+export interface GaragePlace {
+  /** Put before each command, to run it on the node's host. */
+  readonly prefix: readonly string[]
+  readonly rpc: string
+  readonly s3: string
+}
+
+async function onLoopback(): Promise<GaragePlace> {
+  return { prefix: [], rpc: `127.0.0.1:${await freePort()}`, s3: `127.0.0.1:${await freePort()}` }
+}
+
+export async function startGarage(
+  places: readonly GaragePlace[] = [],
+): Promise<Target & { readonly nodes: readonly Running[] }> {
   const hex = (bytes: number): string => randomBytes(bytes).toString('hex')
   const secret = hex(32)
-  const startOne = async () => {
-    const [rpc, s3] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`]
+  const startOne = async (at: number) => {
+    const { prefix, rpc, s3 } = places[at] ?? (await onLoopback())
     const settings = {
       metadata_dir: temporaryDirectory(),
       data_dir: temporaryDirectory(),
@@ -27,6 +37,7 @@ export async function startGarage(): Promise<Target & { readonly nodes: readonly
       's3_api.api_bind_addr': s3,
     }
     const garage = [
+      ...prefix,
       'garage',
       '-c',
       fileWith(
@@ -47,7 +58,7 @@ export async function startGarage(): Promise<Target & { readonly nodes: readonly
       id: (await succeed([...garage, 'node', 'id', '-q'])).trim(),
     }
   }
-  const nodes = await Promise.all([startOne(), startOne(), startOne()])
+  const nodes = await Promise.all([startOne(0), startOne(1), startOne(2)])
   const garage = (...args: string[]): Promise<string> => succeed([...nodes[0].garage, ...args])
   for (const [at, { id }] of nodes.entries()) {
     if (at > 0) await garage('node', 'connect', id)

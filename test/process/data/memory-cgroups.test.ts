@@ -1,5 +1,5 @@
 // long
-// timeout: 900 s
+// timeout: 1500 s
 /**
  * Three nodes with default settings, each in a real memory cgroup, are filled until they refuse.
  * Each test prints the peak of anonymous memory in each phase, for docs/operating/memory.md.

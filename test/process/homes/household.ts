@@ -1,12 +1,12 @@
 /** What the people in the homes do: they upload photos, use an app, and keep asking. */
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually, temporaryDirectory } from '../../support/process/harness.ts'
+import { eventually } from '../../support/process/harness.ts'
+import { projectOf } from '../functions/workerd/app-cluster.ts'
 import type { Bucket, Home, Town } from './three-homes.ts'
 
 export const PHOTO_BYTES = 4e6
+export const ASSET = 'a'.repeat(4096)
 
 const APP = `export default {
   async fetch(request, { DB }) {
@@ -25,18 +25,11 @@ const APP = `export default {
  * `/notes/page`, which makes ten queries, return the number of rows. `/notes/a.txt` is an asset.
  */
 export async function deployNotes(homes: readonly [Home, ...Home[]]): Promise<void> {
-  const folder = temporaryDirectory()
   const config = {
-    name: 'notes',
-    main: 'main.js',
-    compatibility_date: '2026-06-01',
     assets: { directory: 'public' },
     d1_databases: [{ binding: 'DB', database_name: 'main' }],
   }
-  mkdirSync(join(folder, 'public'))
-  writeFileSync(join(folder, 'public/a.txt'), 'a'.repeat(4096))
-  writeFileSync(join(folder, 'main.js'), APP)
-  writeFileSync(join(folder, 'wrangler.json'), JSON.stringify(config))
+  const folder = projectOf('notes', APP, config, { 'public/fn/notes/a.txt': ASSET })
   await homes[0].run(['deploy', folder])
   for (const home of homes)
     await eventually('the app', () => home.app('/notes/init').catch(() => sleep(250, false)))

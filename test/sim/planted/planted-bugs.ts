@@ -281,7 +281,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: ' && this.#tracker.isQuorumWith(asker.peer)',
     replace: '',
     breaks: 'rule 59',
-    seed: 64,
+    seed: 76,
   },
   {
     name: 'an asker confirms a leader that has committed nothing',

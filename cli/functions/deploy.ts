@@ -76,6 +76,7 @@ export const deploy: Run = async (invocation) => {
     if (switchFlag(invocation, 'dry-run')) await checkRelease(access, project, choices)
     const what = [
       `This deploys ${plan.name}${present.version === 0 ? '' : ` in place of version ${present.version}`}.`,
+      ...recognisedNote(plan),
       ...deleted.map((one) => `The app loses the Durable Objects of the class ${one}.`),
     ]
     if (!(await mayProceed(invocation, { what, isMinor: deleted.length === 0, wasUnasked: true })))
@@ -88,13 +89,17 @@ export const deploy: Run = async (invocation) => {
     await keepClasses(client, record).catch(() => {})
     const nodes = await rollout(access, record)
     const urls = new Set(nodes.flatMap((one) => one.urls))
-    return reportVersion(invocation, record, nodes, [
+    const lines = [
       `deployed ${record.name}, version ${record.version}`,
       ...(nodes.length === 0 ? [NO_HOST] : [...urls].map((url) => `  ${url}`)),
       ...engineNote(record),
-      ...(plan.config !== null && namesModule(path) ? [`configured by ${plan.config.file}`] : []),
+      ...recognisedNote(plan),
+      ...(plan.config !== null && !plan.recognised && namesModule(path)
+        ? [`configured by ${plan.config.file}`]
+        : []),
       ...notes,
-    ])
+    ]
+    return reportVersion(invocation, record, nodes, lines, { recognised: plan.recognised })
   })
 }
 
@@ -112,6 +117,10 @@ async function earlyCode(plan: Plan, flag: Engine | null): Promise<Code> {
       throw error
     })
   }
+}
+
+export function recognisedNote({ recognised }: Plan): string[] {
+  return recognised === undefined ? [] : [`recognised as ${recognised}`]
 }
 
 export function printWarnings({ io }: Invocation, { warnings }: Project): void {

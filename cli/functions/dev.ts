@@ -28,7 +28,7 @@ import {
 import { openClient } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
 import { portOfFlag } from './addresses.ts'
-import { printWarnings, triggersOf } from './deploy.ts'
+import { printWarnings, recognisedNote, triggersOf } from './deploy.ts'
 import { type DevNode, startDevNode } from './dev-node.ts'
 import { chooseEngine, engineNote, engineOfFlag, localDestination } from './engine.ts'
 import { hostSettings } from './host-settings.ts'
@@ -186,7 +186,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   // Until then `rollout` finds no host.
   while (nodes.length === 0) nodes = await rollout(access, record)
   if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
-  const first = session.fingerprint === '' ? engineNote(record) : []
+  const first = session.fingerprint === '' ? [...engineNote(record), ...recognisedNote(plan)] : []
   session.fingerprint = fingerprint
   const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
   invocation.io.stdout.write([ready, ...first, ...notes, ''].join('\n'))

@@ -112,8 +112,10 @@ export function reportVersion(
   record: FunctionRecord,
   nodes: readonly HostOutcome[],
   lines: readonly string[],
+  fields: object = {},
 ): number {
-  report(invocation, { ...shown(record), urls: nodes.flatMap(({ urls }) => urls), nodes }, lines)
+  const urls = nodes.flatMap((one) => one.urls)
+  report(invocation, { ...shown(record), ...fields, urls, nodes }, lines)
   for (const { node, reason } of nodes) {
     if (reason === null) continue
     const text = `${node} does not serve version ${record.version} as deployed: ${reason}`

@@ -98,8 +98,12 @@ export function configOf(
   environment: string | null,
   deployedAs: string | null = null,
 ): Config {
-  const table = inEnvironment(file, environment).ignore(HARMLESS)
-  const root = resolve(dirname(file))
+  return configIn(inEnvironment(file, environment), resolve(dirname(file)), deployedAs)
+}
+
+/** Interprets keys whose paths are relative to the absolute path `root`. Throws UsageError. */
+export function configIn(table: Table, root: string, deployedAs: string | null): Config {
+  const { file } = table.ignore(HARMLESS)
   const main = table.get('main', TEXT)
   const flags = table.get('compatibility_flags', TEXTS) ?? []
   const compatibility = { date: table.get('compatibility_date', TEXT) ?? null, flags }

@@ -5,8 +5,18 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { ownerOf } from '../../../base/file-owner.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../../../base/text/read.ts'
 import { CommandError, UsageError } from '../../command.ts'
-import { bindingNamesOf, type Config, configOf } from './config.ts'
-import { TEXT, type Touch, tableOf, WRANGLER_NAMES, wranglerFileIn } from './wrangler-file.ts'
+import { bindingNamesOf, type Config, configIn, configOf } from './config.ts'
+import { recognise } from './recognise.ts'
+import { nameOfFolder, type Translation } from './translation.ts'
+import {
+  hasWranglerFile,
+  Table,
+  TEXT,
+  type Touch,
+  tableOf,
+  WRANGLER_NAMES,
+  wranglerFileIn,
+} from './wrangler-file.ts'
 
 export interface EntryRequest {
   /** A project folder, a wrangler file, or a main module. */
@@ -22,6 +32,10 @@ export interface Entry {
   readonly config: Config | null
   /** Null for a project that has only assets. */
   readonly main: string | null
+  /** The text of `main`, if that is generated. */
+  readonly mainText?: string
+  /** What the input is, if it was translated into a Workers project. */
+  readonly recognised?: string
   readonly warnings: readonly string[]
   /** Why the wrangler file above a module cannot be used. */
   readonly configError?: CommandError
@@ -30,6 +44,7 @@ export interface Entry {
 const USUAL_MAINS = ['src/index', 'src/worker', 'worker/index', 'index', 'worker'].flatMap((stem) =>
   ['ts', 'tsx', 'js', 'mjs'].map((extension) => `${stem}.${extension}`),
 )
+const ENV_NEEDS_A_FILE = '--env is for a project with a wrangler file'
 const NAME_THE_MODULE = 'Set "main", or name the module: raft-p2p deploy <name> <file>'
 
 export function namesModule(path: string): boolean {
@@ -41,9 +56,29 @@ export function isFolder(path: string): boolean {
 }
 
 /** Throws UsageError. */
-export function entryOf(request: EntryRequest): Entry {
-  const { path, name, environment, touch } = request
-  if (namesModule(path)) return moduleEntry(request)
+export async function entryOf(request: EntryRequest): Promise<Entry> {
+  const { path, touch } = request
+  if (namesModule(path)) {
+    const entry = moduleEntry(request)
+    const translation = entry.config === null ? await recognise(path, 'module', touch) : null
+    return translation === null ? entry : translatedEntry(request, translation)
+  }
+  const isBare = isFolder(path) && !hasWranglerFile(path, touch)
+  const translation = isBare ? await recognise(path, 'folder', touch) : null
+  return translation === null ? projectEntry(request) : translatedEntry(request, translation)
+}
+
+function translatedEntry(
+  { path, name, environment, touch }: EntryRequest,
+  { root, keys, warnings = [], ...rest }: Translation,
+): Entry {
+  if (environment !== null) throw new UsageError(ENV_NEEDS_A_FILE)
+  const table = new Table(path, '', { name: nameOfFolder(root, touch), ...keys })
+  const config = configIn(table, resolve(root), name)
+  return { ...rest, config, main: config.main, warnings }
+}
+
+function projectEntry({ path, name, environment, touch }: EntryRequest): Entry {
   const file = isFolder(path) ? wranglerFileIn(path, touch) : path
   touch(file)
   const config = configOf(file, environment, name)
@@ -69,7 +104,7 @@ export function entryOf(request: EntryRequest): Entry {
 function moduleEntry({ path: main, name, environment, touch }: EntryRequest): Entry {
   const file = wranglerFileAbove(main, touch)
   if (file === null) {
-    if (environment !== null) throw new UsageError('--env is for a project with a wrangler file')
+    if (environment !== null) throw new UsageError(ENV_NEEDS_A_FILE)
     return { config: null, main, warnings: [] }
   }
   const alone = (reason: string): Entry => {

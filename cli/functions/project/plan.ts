@@ -22,7 +22,7 @@ export interface BuildRequest extends EntryRequest {
   readonly mode: Job['mode']
 }
 
-export interface Plan extends Omit<Entry, 'main'> {
+export interface Plan extends Omit<Entry, 'main' | 'mainText'> {
   readonly name: string
   readonly path: string
   /** Null for a project that has only assets. */
@@ -37,7 +37,7 @@ const VARS_BYTES_MAX = 256 * 1024
 /** Throws CommandError. */
 export async function planOf(request: BuildRequest): Promise<Plan> {
   const { path, mode, touch } = request
-  const { main, ...entry } = entryOf(request)
+  const { main, mainText, ...entry } = await entryOf(request)
   const { config } = entry
   const name = nameOf(request, entry)
   checkName(name)
@@ -45,7 +45,9 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
   for (const cron of config?.crons ?? []) await checkCron(cron, 'triggers.crons')
   if (config?.build) runBuildCommand(config.build, touch)
   const options = config?.bundling ?? { root: resolve(), rules: [], esbuild: {} }
-  const job = main === null ? null : { main: mainModule(main, touch), options, mode, touch }
+  const moduleAt = (file: string): Job['main'] =>
+    mainText === undefined ? mainModule(file, touch) : { path: file, text: mainText }
+  const job = main === null ? null : { main: moduleAt(main), options, mode, touch }
   const assetFiles = config?.assets ? assetFilesIn(config.assets.directory, touch) : null
   const warnings = [entry, config, assetFiles].flatMap((one) => one?.warnings ?? [])
   const workerdProducts = config === null ? [] : productsOf(config.workerd)
@@ -54,11 +56,12 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
 
 function nameOf(
   { path, name, mode }: BuildRequest,
-  { config, configError }: Omit<Entry, 'main'>,
+  { config, configError, recognised }: Omit<Entry, 'main'>,
 ): string {
   const given = name ?? config?.name ?? null
   if (given !== null) return given
-  if (mode === 'development' && namesModule(path)) return 'dev'
+  if (mode === 'development' && (recognised || namesModule(path))) return 'dev'
+  if (recognised) throw new UsageError(`${path} needs a name: raft-p2p deploy <name> ${path}`)
   if (config !== null) throw new UsageError(`${config.file}: "name" is missing`)
   throw configError ?? new UsageError(`a module needs a name: raft-p2p deploy <name> ${path}`)
 }

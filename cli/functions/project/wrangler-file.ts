@@ -22,6 +22,12 @@ const REDIRECT = '.wrangler/deploy/config.json'
 /** Called before a file or folder is read, so that `dev` can watch it. */
 export type Touch = (path: string) => void
 
+export function hasWranglerFile(folder: string, touch: Touch): boolean {
+  const paths = [REDIRECT, ...WRANGLER_NAMES].map((name) => join(folder, name))
+  for (const path of paths) touch(path)
+  return paths.some((path) => existsSync(path))
+}
+
 export function wranglerFileIn(folder: string, touch: Touch): string {
   const [redirect = '', ...usual] = [REDIRECT, ...WRANGLER_NAMES].map((name) => join(folder, name))
   for (const path of [redirect, ...usual]) touch(path)
@@ -88,7 +94,7 @@ export function oneOf<const T extends string | number>(...words: readonly T[]): 
  */
 export class Table {
   readonly values: Readonly<Record<string, unknown>>
-  readonly #file: string
+  readonly file: string
   /** The path of this object in the file, with a trailing dot. Empty for the top level. */
   readonly #path: string
   readonly #read = new Set<string>()
@@ -101,7 +107,7 @@ export class Table {
       throw new UsageError(`${file}: ${what} must be an object`)
     }
     this.values = values as Record<string, unknown>
-    this.#file = file
+    this.file = file
     this.#path = path
   }
 
@@ -121,7 +127,7 @@ export class Table {
   /** Returns the nested object at `key`, or an empty one if the key is absent. */
   table(key: string, values: unknown = this.values[key] ?? {}): Table {
     this.#read.add(key)
-    const inner = new Table(this.#file, `${this.#path}${key}.`, values)
+    const inner = new Table(this.file, `${this.#path}${key}.`, values)
     this.#inner.push(inner)
     return inner
   }
@@ -194,7 +200,7 @@ export class Table {
   }
 
   error(key: string, problem: string): UsageError {
-    return new UsageError(`${this.#file}: "${this.#path}${key}" ${problem}`)
+    return new UsageError(`${this.file}: "${this.#path}${key}" ${problem}`)
   }
 }
 

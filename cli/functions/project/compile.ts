@@ -2,6 +2,7 @@
  * Runs esbuild with the settings that wrangler gives it and that both engines share, and formats
  * its messages.
  */
+import { existsSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, extname, join, relative, resolve } from 'node:path'
 import type { BuildFailure, BuildOptions, Loader, Message, Metafile, Plugin } from 'esbuild'
@@ -137,15 +138,17 @@ function oversized(what: string): UsageError {
 }
 
 /**
- * An esbuild plugin that supplies the main module, which may be a pipe or UTF-16, and reports the
- * files that are read.
+ * An esbuild plugin that supplies the main module, which may be a pipe, UTF-16 or generated, and
+ * reports the files that are read.
  */
 function sourceFiles({ main, touch }: Job): Plugin {
   return {
     name: 'source files',
     setup({ onResolve, onLoad }) {
-      onResolve({ filter: /^\/(dev|proc)\// }, ({ kind, path }) =>
-        kind === 'entry-point' ? { path } : null,
+      onResolve({ filter: /^\// }, ({ kind, path }) =>
+        kind === 'entry-point' && (/^\/(dev|proc)\//.test(path) || !existsSync(path))
+          ? { path }
+          : null,
       )
       onLoad({ filter: /./, namespace: 'file' }, ({ path }) => {
         if (!path.includes('node_modules')) for (const one of [path, dirname(path)]) touch(one)

@@ -17,6 +17,7 @@ import {
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
+import { checkDerivedName, withOrigin } from './derived-name.ts'
 import {
   chooseEngine,
   destinationOf,
@@ -42,7 +43,7 @@ import { reportVersion, rollout } from './rollout.ts'
  */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
-const FOR_NEW_CODE = ['cron', 'watch', 'port', 'host', 'env', 'engine']
+const FOR_NEW_CODE = ['cron', 'watch', 'port', 'host', 'env', 'engine', 'share-with']
 
 export const deploy: Run = async (invocation) => {
   const { args } = invocation
@@ -59,16 +60,19 @@ export const deploy: Run = async (invocation) => {
   const choices = await choicesOf(invocation)
   const environment = textFlag(invocation, 'env')
   const flag = engineOfFlag(invocation)
-  const plan = await planOf({ path, name, environment, mode: 'production', touch() {} })
+  const given = textFlag(invocation, 'topic-file') ?? invocation.io.env.RAFT_P2P_TOPIC_FILE
+  const topicFile = given ? expandHome(given) : null
+  const plan = await planOf({ path, name, environment, topicFile, mode: 'production', touch() {} })
   const early = await earlyCode(plan, flag)
   return withAccess(invocation, async (access) => {
     const { client } = access
     const present = await presentOf(access, plan.name)
+    if (name === null) checkDerivedName(plan, present)
     const engine = chooseEngine(plan, flag, await destinationOf(access, present))
     const code = engine === early.engine ? early : await codeFor(plan, engine)
     const isResumed = engine === 'workerd' && present.bindings.workerd === undefined
     const kept = isResumed ? await keptClasses(client, plan.name) : null
-    const project = projectOf(plan, code, present.bindings, kept)
+    const project = withOrigin(projectOf(plan, code, present.bindings, kept), plan)
     const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
     printWarnings(invocation, project)
     for (const text of droppedSettings(present, project, choices)) warn(invocation.io, text)
@@ -142,8 +146,10 @@ export async function triggersOf(invocation: Invocation): Promise<Choices> {
 
 async function choicesOf(invocation: Invocation): Promise<Choices> {
   const [port, host] = [textFlag(invocation, 'port'), textFlag(invocation, 'host')]
+  const keeper = textFlag(invocation, 'share-with')
   return {
     ...(await triggersOf(invocation)),
+    ...(keeper !== null && { shareWith: keeper === NONE ? null : keeper }),
     ...(port !== null && { port: port === NONE ? null : portOfFlag(port, 1) }),
     ...(host !== null && { hosts: host === NONE ? [] : hostsOfFlag(host) }),
   }

@@ -32,11 +32,10 @@ import { printWarnings, recognisedNote, triggersOf } from './deploy.ts'
 import { type DevNode, startDevNode } from './dev-node.ts'
 import { chooseEngine, engineNote, engineOfFlag, localDestination } from './engine.ts'
 import { hostSettings } from './host-settings.ts'
-import { isFolder } from './project/entry.ts'
 import { localVariables } from './project/local-variables.ts'
 import { planOf } from './project/plan.ts'
 import { codeFor, projectOf } from './project/project.ts'
-import type { Touch } from './project/wrangler-file.ts'
+import { isFolder, type Touch } from './project/wrangler-file.ts'
 import { ReadFiles } from './read-files.ts'
 import { type Choices, release } from './release.ts'
 import { rollout } from './rollout.ts'
@@ -165,6 +164,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const environment = textFlag(invocation, 'env')
   const plan = await planOf({ path, name, environment, mode: 'development', touch })
   const folders = isFolder(path) ? [path] : [dirname(path), dirname(plan.config?.file ?? path)]
+  if (plan.site?.functions) folders.push(dirname(plan.site.functions))
   const settings = localVariables(folders, environment, touch)
   // Each save is built like a first deploy. The data is thrown away, so a class may be renamed
   // without a migration.

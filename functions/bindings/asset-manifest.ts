@@ -24,6 +24,14 @@ export interface HeaderRule {
   readonly unset: string[]
 }
 
+/** workerd skips the rules that exceed Cloudflare's limits. */
+export const RULE_LIMITS = {
+  headerRules: 100,
+  staticRedirects: 2000,
+  dynamicRedirects: 100,
+  lineChars: 1900,
+}
+
 export interface Manifest {
   /** The files by path, such as `/docs/index.html`. */
   readonly files: Readonly<Record<string, AssetFile>>

@@ -3,7 +3,7 @@
  * workerd would, and leaves each doubtful request to workerd.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Manifest, manifestIn } from '../bindings/asset-manifest.ts'
+import { type Manifest, manifestIn, RULE_LIMITS } from '../bindings/asset-manifest.ts'
 import { type LoadBlob, StaticAssets } from '../bindings/assets.ts'
 import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
@@ -12,8 +12,6 @@ import { refusalOf } from '../workerd/refusals.ts'
 import { passWhole } from './pass-back.ts'
 
 const DECIDING_HEADERS = ['authorization', 'if-none-match', 'range', 'sec-fetch-mode']
-/** workerd skips the rules that exceed Cloudflare's limits. */
-const LIMITS = { headerRules: 100, staticRedirects: 2000, dynamicRedirects: 100, lineChars: 1900 }
 /** It also skips a redirect to plain HTTP, and one from a folder to an index page. */
 const SKIPPED_REDIRECT = / http:|\/ .*\/index(\.html)?$/
 /** With more traffic than this, a process is worth its start, because it serves assets faster. */
@@ -111,12 +109,12 @@ function isPredictable({ headers, redirects }: Manifest): boolean {
     ...headers.flatMap(({ pattern, set }) => [pattern, ...set.map(String)]),
   ]
   return (
-    headers.length <= LIMITS.headerRules &&
+    headers.length <= RULE_LIMITS.headerRules &&
     new Set(headers.map(({ pattern }) => pattern)).size === headers.length &&
     headers.every(({ set }) => set.filter(([name]) => name === 'set-cookie').length < 2) &&
     !redirects.some(({ pattern, to }) => SKIPPED_REDIRECT.test(`${pattern} ${to}`)) &&
-    statics <= LIMITS.staticRedirects &&
-    redirects.length - statics <= LIMITS.dynamicRedirects &&
-    lines.every((line) => line.length <= LIMITS.lineChars && !/[^ -~]/.test(line))
+    statics <= RULE_LIMITS.staticRedirects &&
+    redirects.length - statics <= RULE_LIMITS.dynamicRedirects &&
+    lines.every((line) => line.length <= RULE_LIMITS.lineChars && !/[^ -~]/.test(line))
   )
 }

@@ -58,6 +58,8 @@ export interface Bindings {
   readonly unavailable?: Variables
   /** Whether a request may run at its database's owner. No version of 0.4.0 allows that. */
   readonly mayMove?: true
+  /** What `deploy` recognised, if the project had no wrangler file that gave it a name. */
+  readonly recognised?: 'files' | 'code'
   /** It is present exactly when the version runs on workerd. */
   readonly workerd?: WorkerdBindings
 }

@@ -14,7 +14,8 @@ import { idOfBlob } from '../../../functions/store/blobs.ts'
 import type { Upload } from '../../../functions/store/uploads.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import { headerRules, redirectRules } from './asset-rules.ts'
-import type { Touch } from './wrangler-file.ts'
+import { secretAt } from './secret-files.ts'
+import { isFolder, type Touch } from './wrangler-file.ts'
 
 const MIB = 1024 * 1024
 /** The limits on file size and file count are the same as Cloudflare's. */
@@ -47,10 +48,13 @@ export interface AssetFiles {
   readonly warnings: readonly string[]
 }
 
-/** Throws UsageError. */
-export function assetFilesIn(directory: string, touch: Touch): AssetFiles {
+/** Decides on a file or folder. `isWanted` says that a `!` line in .assetsignore names it. */
+type IsLeftOut = (name: string, isWanted: boolean) => boolean
+
+/** `isLeftOut` takes the place of the usual exclusions. Throws UsageError. */
+export function assetFilesIn(directory: string, touch: Touch, isLeftOut?: IsLeftOut): AssetFiles {
   touch(directory)
-  if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) {
+  if (!isFolder(directory)) {
     throw new UsageError(
       `"assets.directory": there is no folder ${directory}`,
       'Build the site first',
@@ -61,11 +65,21 @@ export function assetFilesIn(directory: string, touch: Touch): AssetFiles {
     touch(path)
     return [existsSync(path) ? withLineFeeds(readTextFile(path, INPUT_BYTES_MAX.config)) : '', path]
   }
-  const ignored = ignore().add(NEVER_SERVED).add(special(IGNORE_FILE)[0])
+  const ignored = ignore()
+    .add(isLeftOut ? [] : NEVER_SERVED)
+    .add(special(IGNORE_FILE)[0])
+  const isIgnored = (name: string): boolean => {
+    if (ignored.ignores(name)) return true
+    const path = join(directory, name)
+    if (isLeftOut === undefined || name.endsWith('/') || !existsSync(path)) return false
+    const listed = ignored.test(isFolder(path) ? `${name}/` : name)
+    return listed.ignored || isLeftOut(name, listed.unignored)
+  }
+  const warnings: string[] = []
   const files: Record<string, AssetFile> = {}
   const blobs: Upload[] = []
   let totalBytes = 0
-  for (const [name, sizeBytes] of walk(directory, '', (one) => ignored.ignores(one), touch)) {
+  for (const [name, sizeBytes] of walk(directory, '', isIgnored, touch)) {
     const path = join(directory, name)
     totalBytes += sizeBytes
     if (sizeBytes > FILE_BYTES_MAX) {
@@ -80,12 +94,18 @@ export function assetFilesIn(directory: string, touch: Touch): AssetFiles {
     if (/^_worker\.js($|\/)/.test(name) && !existsSync(join(directory, IGNORE_FILE))) {
       throw new UsageError(`${path} is server code: list _worker.js in ${IGNORE_FILE}`)
     }
+    const secret = isLeftOut ? null : secretAt(path)
+    if (secret?.isCertain)
+      warnings.push(`${path} is published, but holds ${secret.what}: list it in ${IGNORE_FILE}`)
     const id = idOfBlob(readFileSync(path))
     files[`/${name}`] = { ...id, contentType: contentTypeOf(name) }
     blobs.push({ ...id, bytes: () => unchangedBytes(path, id.hash) })
   }
-  const warnings: string[] = []
-  const redirects = redirectRules(...special('_redirects'), warnings)
+  // A site without a 404 page does by itself what this rule asks for.
+  const [rules, rulesFile] = special('_redirects')
+  const isSinglePage = isLeftOut !== undefined && !('/404.html' in files)
+  const needed = isSinglePage ? rules.replace(/^\/\*[ \t]+\/index\.html[ \t]+200\b/m, '') : rules
+  const redirects = redirectRules(needed, rulesFile, warnings)
   const headers = headerRules(...special('_headers'), warnings)
   return { manifest: { files, redirects, headers }, blobs, warnings }
 }

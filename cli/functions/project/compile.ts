@@ -93,7 +93,7 @@ export async function compile(job: Job, forEngine: BuildOptions): Promise<Compil
     loader: { '.js': 'jsx', '.mjs': 'jsx', '.cjs': 'jsx' },
     sourcesContent: false,
     logLevel: 'silent',
-    plugins: [sourceFiles(job), ...(forEngine.plugins ?? [])],
+    plugins: [sourceFiles(job), ...(own.plugins ?? []), ...(forEngine.plugins ?? [])],
   } satisfies BuildOptions
   const built = await Promise.resolve()
     .then(() => esbuild.build(options))

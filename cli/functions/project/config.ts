@@ -10,7 +10,7 @@ import type { Assets, Compatibility, Cron } from '../../../functions/store/recor
 import { UsageError } from '../../command.ts'
 import { hostNameIn } from '../addresses.ts'
 import { CLOUDFLARE_BINDINGS, cloudflareBindingsOf, type Unavailable } from './cloudflare-only.ts'
-import type { BundleOptions } from './compile.ts'
+import type { BundleOptions, Job } from './compile.ts'
 import { cloudflareCron } from './cron.ts'
 import type { ModuleRule } from './module-rules.ts'
 import {
@@ -30,6 +30,8 @@ export interface Config {
   readonly name: string | null
   /** The main module, or null if the file names none. */
   readonly main: string | null
+  /** `pages_build_output_dir`, or null for a Workers project. */
+  readonly pagesOutput: string | null
   readonly bundling: BundleOptions
   readonly build: { command: string; cwd: string; watched: readonly string[] } | null
   readonly vars: Readonly<Record<string, unknown>>
@@ -66,7 +68,6 @@ const PRODUCTS: Readonly<Record<string, string>> = {
   text_blobs: 'import the file instead',
   data_blobs: 'import the file instead',
   site: 'Workers Sites; use "assets"',
-  pages_build_output_dir: 'Pages; use "assets"',
 }
 /** Keys that a wrangler environment does not inherit from the top level. */
 const NOT_INHERITED = [
@@ -77,6 +78,7 @@ const NOT_INHERITED = [
   ...Object.keys(CLOUDFLARE_BINDINGS),
 ]
 
+const PAGES_KEY = 'pages_build_output_dir'
 const NAVIGATION_SINCE = '2025-04-01'
 const ID_CHARS_MAX = 128
 const TYPOS_MAX = 2
@@ -97,14 +99,19 @@ export function configOf(
   file: string,
   environment: string | null,
   deployedAs: string | null = null,
+  mode: Job['mode'] = 'production',
 ): Config {
-  return configIn(inEnvironment(file, environment), resolve(dirname(file)), deployedAs)
+  return configIn(inEnvironment(file, environment, mode), resolve(dirname(file)), deployedAs)
 }
 
 /** Interprets keys whose paths are relative to the absolute path `root`. Throws UsageError. */
 export function configIn(table: Table, root: string, deployedAs: string | null): Config {
   const { file } = table.ignore(HARMLESS)
   const main = table.get('main', TEXT)
+  const output = table.get(PAGES_KEY, TEXT)
+  const rival = ['main', 'assets'].find((key) => output !== undefined && table.has(key))
+  if (rival)
+    throw table.error(rival, `is for a Worker, but "${PAGES_KEY}" is for Pages: remove one`)
   const flags = table.get('compatibility_flags', TEXTS) ?? []
   const compatibility = { date: table.get('compatibility_date', TEXT) ?? null, flags }
   const name = table.get('name', TEXT) ?? null
@@ -119,6 +126,7 @@ export function configIn(table: Table, root: string, deployedAs: string | null):
     databases,
     unavailable,
     main: main === undefined ? null : resolve(root, main),
+    pagesOutput: output === undefined ? null : resolve(root, output),
     bundling: bundlingOf(table, root),
     build: buildOf(table.table('build'), root),
     // The JSON round trip turns TOML dates into strings.
@@ -164,13 +172,24 @@ export function bindingNamesOf({ vars, kv, assets, workerd, unavailable }: Confi
   return [Object.keys(vars), Object.keys(kv), assets?.binding ?? [], others].flat()
 }
 
-function inEnvironment(file: string, environment: string | null): Table {
+/**
+ * A Pages project always has the environments `production`, which a deploy takes by default and
+ * which keeps the name, and `preview`.
+ */
+function inEnvironment(file: string, given: string | null, mode: Job['mode']): Table {
   const top = tableOf(file)
+  const isPages = top.has(PAGES_KEY)
+  const environment = given ?? (isPages && mode === 'production' ? 'production' : null)
   if (environment === null || top.values.targetEnvironment === environment) return top
   const all = top.table('env')
-  if (!Object.hasOwn(all.values, environment)) throw all.error(environment, 'is missing')
+  const suffix = isPages && environment === 'production' ? '' : `-${environment}`
+  const name = top.get('name', TEXT)?.concat(suffix)
+  if (!Object.hasOwn(all.values, environment)) {
+    if (isPages && ['production', 'preview'].includes(environment))
+      return new Table(file, '', { ...top.values, name })
+    throw all.error(environment, 'is missing')
+  }
   const inherited = Object.entries(top.values).filter(([key]) => !NOT_INHERITED.includes(key))
-  const name = top.get('name', TEXT)?.concat(`-${environment}`)
   const { values } = all.table(environment)
   return new Table(file, '', { ...Object.fromEntries(inherited), name, ...values })
 }

@@ -5,11 +5,14 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { ownerOf } from '../../../base/file-owner.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../../../base/text/read.ts'
 import { CommandError, UsageError } from '../../command.ts'
+import type { Job } from './compile.ts'
 import { bindingNamesOf, type Config, configIn, configOf } from './config.ts'
 import { recognise } from './recognise.ts'
-import { nameOfFolder, type Translation } from './translation.ts'
+import { pagesProjectAt, projectAround } from './site/find-site.ts'
+import { nameOfFolder, type Site, type Translation } from './translation.ts'
 import {
   hasWranglerFile,
+  isFolder,
   Table,
   TEXT,
   type Touch,
@@ -24,6 +27,7 @@ export interface EntryRequest {
   /** The function's name. Null uses the name in the wrangler file. */
   readonly name: string | null
   readonly environment: string | null
+  readonly mode: Job['mode']
   readonly touch: Touch
 }
 
@@ -36,6 +40,10 @@ export interface Entry {
   readonly mainText?: string
   /** What the input is, if it was translated into a Workers project. */
   readonly recognised?: string
+  /** For a static site or a Pages project, the files in these folders complete `config`. */
+  readonly site?: Site
+  /** Whether `config.name` comes from a package or a folder. */
+  readonly isNameDerived?: boolean
   readonly warnings: readonly string[]
   /** Why the wrangler file above a module cannot be used. */
   readonly configError?: CommandError
@@ -51,9 +59,7 @@ export function namesModule(path: string): boolean {
   return !/\.(jsonc?|toml)$/i.test(path) && !isFolder(path)
 }
 
-export function isFolder(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
-}
+export { isFolder }
 
 /** Throws UsageError. */
 export async function entryOf(request: EntryRequest): Promise<Entry> {
@@ -64,8 +70,22 @@ export async function entryOf(request: EntryRequest): Promise<Entry> {
     return translation === null ? entry : translatedEntry(request, translation)
   }
   const isBare = isFolder(path) && !hasWranglerFile(path, touch)
+  const around = isBare ? await pagesEntryAround(request) : null
+  if (around !== null) return around
   const translation = isBare ? await recognise(path, 'folder', touch) : null
   return translation === null ? projectEntry(request) : translatedEntry(request, translation)
+}
+
+/** The output of a Pages project stands for the project, with its wrangler file. */
+async function pagesEntryAround(request: EntryRequest): Promise<Entry | null> {
+  const { path, touch } = request
+  const root = relative('', projectAround(resolve(path), touch)) || '.'
+  if (!hasWranglerFile(root, touch)) return null
+  const { values } = tableOf(wranglerFileIn(root, touch))
+  if ('main' in values || 'assets' in values) return null
+  if (!('pages_build_output_dir' in values || (await pagesProjectAt(root, touch)))) return null
+  const entry = await projectEntry({ ...request, path: root })
+  return entry.site?.output === resolve(path) ? entry : null
 }
 
 function translatedEntry(
@@ -75,21 +95,32 @@ function translatedEntry(
   if (environment !== null) throw new UsageError(ENV_NEEDS_A_FILE)
   const table = new Table(path, '', { name: nameOfFolder(root, touch), ...keys })
   const config = configIn(table, resolve(root), name)
-  return { ...rest, config, main: config.main, warnings }
+  return { ...rest, config, main: config.main, isNameDerived: true, warnings }
 }
 
-function projectEntry({ path, name, environment, touch }: EntryRequest): Entry {
+async function projectEntry(request: EntryRequest): Promise<Entry> {
+  const { path, name, environment, mode, touch } = request
   const file = isFolder(path) ? wranglerFileIn(path, touch) : path
   touch(file)
-  const config = configOf(file, environment, name)
+  const config = configOf(file, environment, name, mode)
   if (config.main !== null) return { config, main: config.main, warnings: [] }
   const { root } = config.bundling
+  if (config.pagesOutput !== null) {
+    const functions = resolve(isFolder(path) ? path : root, 'functions')
+    return { config, main: null, site: { output: config.pagesOutput, functions }, warnings: [] }
+  }
   const scripted = isFolder(path) ? mainInScripts(root, touch) : null
   if (scripted !== null) {
     const warning = `${file} has no "main": using ${scripted}, which package.json gives to wrangler`
     return { config, main: resolve(root, scripted), warnings: [warning] }
   }
-  if (config.assets === null) throw new UsageError(`${file}: "main" is missing`, NAME_THE_MODULE)
+  if (config.assets === null) {
+    // The file of an older Pages project has only the bindings for `wrangler pages dev`.
+    const site = (await pagesProjectAt(root, touch))?.site
+    if (site === undefined) throw new UsageError(`${file}: "main" is missing`, NAME_THE_MODULE)
+    const named = { ...config, name: config.name ?? nameOfFolder(root, touch) }
+    return { config: named, main: null, site, isNameDerived: config.name === null, warnings: [] }
+  }
   const likely = USUAL_MAINS.find((one) => looksLikeWorker(join(root, one)))
   const expectsCode = likely || config.assets.runWorkerFirst || bindingNamesOf(config).length > 0
   const warning = `${file} has no "main", so the assets are deployed without ${likely ?? 'any code'}. ${NAME_THE_MODULE}`
@@ -113,6 +144,7 @@ function moduleEntry({ path: main, name, environment, touch }: EntryRequest): En
   }
   try {
     const config = configOf(file, environment, name)
+    if (config.pagesOutput !== null) throw new UsageError(`${file} is for a Pages project`)
     const isOwn = config.main === null || realPathOf(config.main) === realPathOf(main)
     if (isOwn || environment !== null) return { config, main, warnings: [] }
     return alone(`${file}, whose "main" is another module`)

@@ -6,8 +6,7 @@ import { parseEnv } from 'node:util'
 import { withLineFeeds } from '../../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import type { Variables } from '../../../functions/store/record.ts'
-import { isFolder } from './entry.ts'
-import type { Touch } from './wrangler-file.ts'
+import { isFolder, type Touch } from './wrangler-file.ts'
 
 /** Matches a line `NAME=value`, with the further lines of a quoted value. */
 const ASSIGNMENT = /^[^#=\r\n]+=[ \t]*("[^"]*"|'[^']*'|`[^`]*`)?[^\n]*/gm

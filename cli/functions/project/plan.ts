@@ -14,12 +14,14 @@ import { type AssetFiles, assetFilesIn } from './asset-files.ts'
 import { type Job, mainModule } from './compile.ts'
 import { bindingNamesOf, type Config } from './config.ts'
 import { checkCron } from './cron.ts'
-import { type Entry, type EntryRequest, entryOf, isFolder, namesModule } from './entry.ts'
+import { type Entry, type EntryRequest, entryOf, namesModule } from './entry.ts'
+import { sitePlanOf } from './site/site.ts'
 import { productsOf } from './workerd-config.ts'
-import type { Touch } from './wrangler-file.ts'
+import { isFolder, type Touch } from './wrangler-file.ts'
 
 export interface BuildRequest extends EntryRequest {
-  readonly mode: Job['mode']
+  /** The file from which the command takes its topic. A site never publishes it. */
+  readonly topicFile?: string | null
 }
 
 export interface Plan extends Omit<Entry, 'main' | 'mainText'> {
@@ -49,9 +51,11 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
     mainText === undefined ? mainModule(file, touch) : { path: file, text: mainText }
   const job = main === null ? null : { main: moduleAt(main), options, mode, touch }
   const assetFiles = config?.assets ? assetFilesIn(config.assets.directory, touch) : null
-  const warnings = [entry, config, assetFiles].flatMap((one) => one?.warnings ?? [])
+  const site = config && entry.site && (await sitePlanOf(entry.site, config, { ...request, name }))
+  if (site) checkBindings(site.config)
+  const warnings = [entry, config, assetFiles, site].flatMap((one) => one?.warnings ?? [])
   const workerdProducts = config === null ? [] : productsOf(config.workerd)
-  return { ...entry, name, path, job, assetFiles, workerdProducts, warnings }
+  return { ...entry, name, path, job, assetFiles, ...site, workerdProducts, warnings }
 }
 
 function nameOf(

@@ -22,7 +22,7 @@ const PRIVATE_KEY =
   /-----BEGIN [A-Z\d ]{0,20}PRIVATE KEY( BLOCK)?-----(\s*$|(\s|\\[rn])+[A-Za-z\d+/])|^PuTTY-User-Key-File-|AGE-SECRET-KEY-1[A-Z\d]{58}/
 const PUBLIC_KEY = /-----BEGIN (CERTIFICATE|[A-Z ]{0,20}PUBLIC KEY)/
 /** A random topic has one letter case, unlike a piece of base64. */
-const TOPIC = /(?<![A-Za-z\d])(rp1[a-z\d]{58}|RP1[A-Z\d]{58})/
+const TOPIC = /(?<![A-Za-z\d])(rp1[a-z\d]{58}|RP1[A-Z\d]{58}|rp1phrase:[\w%])/
 /** `backup init` writes such a key. */
 const HEX_KEY = /^\W*[\da-f]{64}\s*$/
 const KEY_BYTES_MAX = 16 * 1024

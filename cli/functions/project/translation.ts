@@ -4,6 +4,14 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { isFunctionName } from '../../../functions/store/record.ts'
 import { Table, TEXT, type Touch, tableOf } from './wrangler-file.ts'
 
+/** The absolute folders of a static site or a Pages project. */
+export interface Site {
+  /** It is null if the project has no files to publish. */
+  readonly output: string | null
+  /** It is null for a static site, and need not exist. */
+  readonly functions: string | null
+}
+
 export interface Translation {
   /** What the input is, such as "a static site". The commands print it. */
   readonly recognised: string
@@ -13,6 +21,7 @@ export interface Translation {
   readonly keys: Readonly<Record<string, unknown>>
   /** The text of a generated main module, which stands at the path `keys.main`. */
   readonly mainText?: string
+  readonly site?: Site
   readonly warnings?: readonly string[]
 }
 

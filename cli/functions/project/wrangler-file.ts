@@ -3,7 +3,7 @@
  * keys their meaning.
  */
 
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse, TomlError } from 'smol-toml'
 import { parseJsonText } from '../../../base/text/json-text.ts'
@@ -22,6 +22,10 @@ const REDIRECT = '.wrangler/deploy/config.json'
 /** Called before a file or folder is read, so that `dev` can watch it. */
 export type Touch = (path: string) => void
 
+export function isFolder(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
+}
+
 export function hasWranglerFile(folder: string, touch: Touch): boolean {
   const paths = [REDIRECT, ...WRANGLER_NAMES].map((name) => join(folder, name))
   for (const path of paths) touch(path)
@@ -37,7 +41,7 @@ export function wranglerFileIn(folder: string, touch: Touch): string {
   const found = usual.find((path) => existsSync(path))
   if (found !== undefined) return found
   throw new UsageError(
-    `${folder} has no wrangler.jsonc, wrangler.json or wrangler.toml`,
+    `${folder} has no wrangler.jsonc, wrangler.json or wrangler.toml, and no index.html`,
     'Add one with "name" and "main", or give a name and the main module: raft-p2p deploy <name> <file>',
   )
 }

@@ -164,8 +164,10 @@ export class StaticAssets {
   }
 }
 
-function ownLabelsOf({ hash, contentType }: AssetFile): Labels {
-  return { etag: `"${hash.slice(0, 32)}"`, contentType }
+/** The ETag has the form of workerd's, by which asset-delivery.ts knows an asset. */
+function ownLabelsOf({ hash, sizeBytes, contentType }: AssetFile): Labels {
+  const etag = `"${hash.slice(0, 16)}-${sizeBytes.toString(16)}-${hash.slice(16, 32)}"`
+  return { etag, contentType }
 }
 
 function empty(status: number, headers: Record<string, string> = {}): Response {

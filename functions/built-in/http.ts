@@ -8,6 +8,8 @@ import type { Duplex } from 'node:stream'
 import { getRequestListener } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { WebSocketServer } from 'ws'
+import type { BodyFilter } from '../bindings/asset-compression.ts'
+import { deliveryOf } from '../bindings/asset-delivery.ts'
 import type { Handlers } from '../host-link.ts'
 import { AdapterResponse } from './adapter.ts'
 import { Body, bodyBytes, type Content, lengthOf, ofBytes, streamOf } from './body.ts'
@@ -112,7 +114,7 @@ function sendable(
     isPlainHead &&= isAscii(value)
   }
   if (response.webSocket !== null) return switchProtocols(response.webSocket, headers, outgoing)
-  const { status, statusText } = response
+  let { status, statusText } = response
   let content = Body.take(response)
   const encoding = headers['content-encoding'] as string | undefined
   if (encoding && isKnownEncoding(encoding) && !WorkerResponse.encodesItself(response)) {
@@ -125,6 +127,16 @@ function sendable(
     content.cancel().catch(() => {})
     content = null
   } else if (content instanceof ReadableStream) content = ofBytes(content)
+  const delivery = deliveryOf(outgoing, status, (name) => headers[name] as string | undefined)
+  if (delivery !== null) {
+    ;[status, statusText] = [delivery.status, '']
+    for (const [name, value] of Object.entries(delivery.headers)) {
+      if (value === null) delete headers[name]
+      else headers[name] = value
+    }
+    if (delivery.filter !== null)
+      content = status === 304 ? null : filtered(content, delivery.filter)
+  }
   if (!isPlainHead) {
     // Send the body as bytes: with a string body, node:http would encode the non-ASCII head as
     // UTF-8 a second time.
@@ -133,6 +145,20 @@ function sendable(
   }
   outgoing.statusMessage = toWire(statusText)
   return new AdapterResponse(content as BodyInit, { status, headers: headers as never })
+}
+
+function filtered(content: Content, filter: BodyFilter): ReadableStream<Uint8Array> {
+  const transform = new TransformStream<Uint8Array, Uint8Array>({
+    transform(piece, output) {
+      const part = filter.take(piece)
+      if (part !== undefined) output.enqueue(part)
+    },
+    async flush(output) {
+      const rest = await filter.end()
+      if (rest !== undefined) output.enqueue(rest)
+    },
+  })
+  return streamOf(content ?? '').pipeThrough(transform)
 }
 
 /**

@@ -1,7 +1,9 @@
 /** Writes the answer of a function's process to its caller. */
 import type { ServerResponse } from 'node:http'
-import type { Writable } from 'node:stream'
-import { without } from '../caller.ts'
+import { Transform, type Writable } from 'node:stream'
+import type { BodyFilter } from '../bindings/asset-compression.ts'
+import { deliveryOf } from '../bindings/asset-delivery.ts'
+import { peerOf, without } from '../caller.ts'
 import { HEAD_BYTES_MAX } from '../http-server.ts'
 import { type Gate, gated } from './gate.ts'
 
@@ -49,8 +51,9 @@ export function passWhole(
   outgoing: ServerResponse,
   gate: Gate | undefined,
 ): void {
-  if (gate?.isOpen === false) passBack(head, outgoing, gate).end(body)
-  else if (writeHead(head, outgoing) !== null) outgoing.end(body)
+  if (gate?.isOpen === false) return void passBack(head, outgoing, gate).end(body)
+  const [sent, filter] = delivered(head, outgoing)
+  if (writeHead(sent, outgoing) !== null) filtered(outgoing, filter).end(body)
 }
 
 /**
@@ -80,12 +83,45 @@ function writeHead(head: Head, outgoing: ServerResponse): string[] | null {
   return headers
 }
 
-function beginStream(head: Head, outgoing: ServerResponse): ServerResponse {
-  const headers = writeHead(head, outgoing)
+function beginStream(head: Head, outgoing: ServerResponse): Writable {
+  const [sent, filter] = delivered(head, outgoing)
+  const headers = writeHead(sent, outgoing)
   if (headers === null) return outgoing
   if (headers.at(-2) !== 'content-length') sendHead(outgoing)
   else setImmediate(() => outgoing.writableEnded || sendHead(outgoing))
-  return outgoing
+  return filtered(outgoing, filter)
+}
+
+/** Applies a visitor's range or compression to an asset. */
+function delivered(head: Head, outgoing: ServerResponse): [Head, BodyFilter | null] {
+  const { statusCode = 502, rawHeaders } = head
+  const header = (name: string): string | undefined => {
+    let value: string | undefined
+    for (let at = 0; at < rawHeaders.length; at += 2) {
+      const given = rawHeaders[at] as string
+      if (given.length !== name.length || given.toLowerCase() !== name) continue
+      value = value === undefined ? rawHeaders[at + 1] : `${value}, ${rawHeaders[at + 1]}`
+    }
+    return value
+  }
+  // Another function's binding has no address. It gets the plain file, as from its own assets.
+  const mayApply = header('etag') !== undefined && peerOf(outgoing.req) !== ''
+  const delivery = mayApply ? deliveryOf(outgoing, statusCode, header) : null
+  if (delivery === null) return [head, null]
+  const { status, headers, filter } = delivery
+  const added = Object.entries(headers).flatMap(([name, text]) => (text ? [name, text] : []))
+  const edited = [...without(rawHeaders, Object.keys(headers)), ...added]
+  return [{ statusCode: status, rawHeaders: edited }, filter]
+}
+
+function filtered(outgoing: ServerResponse, filter: BodyFilter | null): Writable {
+  if (filter === null) return outgoing
+  const body = new Transform({
+    transform: (piece, _, done) => done(null, filter.take(piece)),
+    flush: (done) => void filter.end().then((rest) => done(null, rest), done),
+  })
+  body.on('error', () => outgoing.destroy()).pipe(outgoing)
+  return body
 }
 
 /**

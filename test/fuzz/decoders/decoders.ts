@@ -140,6 +140,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/store/record.ts#isFunctionName': 'compares a text with a pattern',
   'functions/store/record.ts#isBinding': 'looks a name up',
   'functions/bindings/assets.ts': 'URLs that the runtime has read',
+  'functions/bindings/asset-delivery.ts': 'numbers that a pattern has matched',
+  'functions/bindings/asset-compression.ts#isCompressible': 'compares a text with a pattern',
   'functions/workerd/placement/placement.ts': 'ignores a report that it cannot read',
   'functions/workerd/placement/placement.ts#isPlaceable': 'looks at a signed record',
   'objects/database-snapshots.ts#isWorthPieces': 'compares a key with a pattern',

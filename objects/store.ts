@@ -58,6 +58,7 @@ export interface PutRequest extends ObjectPath {
   readonly attributes: Attributes
   readonly condition: Condition
   readonly source?: Source
+  readonly absorbs?: NonNullable<Change<'putInline'>['absorbs']>
 }
 
 /** An object whose data stays readable until `close`, even if it is replaced or deleted. */
@@ -223,7 +224,7 @@ export class ObjectStore {
    */
   async copy(
     caller: Caller,
-    request: Required<PutRequest>,
+    request: PutRequest & { readonly source: Source },
     object: StoredObject,
   ): Promise<Content> {
     const content = { ...isContent.pick(object), modifiedMs: this.timestamp() }

@@ -2,12 +2,14 @@
  * The object store inside a node. Every member with the key-value store keeps chunks; `--s3` only
  * opens the port. It is idle until the first bucket, unless a flag describes its disk or zone.
  */
+
 import { isObject } from '../../base/pure/shapes.ts'
 import { listenOnLoopback } from '../../base/streams.ts'
 import { reachableUrls } from '../../discovery/addresses.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { KEYS } from '../../objects/catalog/records.ts'
 import { reachableIds } from '../../objects/chunks/placement.ts'
+import { LogMerger } from '../../objects/databases/log-merger.ts'
 import { invalid, ObjectError } from '../../objects/errors.ts'
 import { healthOf, type Sight } from '../../objects/health.ts'
 import { FileSession } from '../../objects/native/file-session.ts'
@@ -125,7 +127,7 @@ export class NodeObjects implements Feature {
     this.#loopbackPort = await this.#newPort({
       findKey: (accessKey) => this.#keys.findOnLoopback(accessKey, bucketSecret),
       answered() {},
-      isForWorkerd: true,
+      workerdLogs: new LogMerger(this.#store),
     })
     return listenOnLoopback(this.#loopbackPort.server)
   }
@@ -139,7 +141,7 @@ export class NodeObjects implements Feature {
   }
 
   async #newPort(
-    parts: Partial<S3PortSettings> & Pick<FrontEndParts, 'findKey' | 'answered' | 'isForWorkerd'>,
+    parts: Partial<S3PortSettings> & Pick<FrontEndParts, 'findKey' | 'answered' | 'workerdLogs'>,
   ): Promise<S3Port> {
     const { S3Port } = await import('./s3-port.ts')
     const addressing = { domains: this.#parts.options.s3Domains }

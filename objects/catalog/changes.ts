@@ -48,6 +48,9 @@ export const BATCH_MAX = 1000
 /** The feature level from which the catalog knows which chunks belong to apps. */
 export const APP_CHUNKS_LEVEL = 4
 
+/** The feature level from which a put can delete other objects in the same step. */
+export const ABSORBING_LEVEL = 5
+
 const isU32 = integer(0, 0xffff_ffff)
 const isMembers = list(isU32, 1024)
 const isNewBlob = record({
@@ -72,6 +75,12 @@ const BOUNDS = {
 } as const
 const OBJECT = { ...PATH, ...BOUNDS, content: [3, isContent], condition: [3, isCondition] } as const
 const PUT = { ...OBJECT, attributes: [3, isAttributes], source: [3, optional(isSource)] } as const
+const isAbsorbed = record({
+  key: [ABSORBING_LEVEL, isObjectKey],
+  version: [ABSORBING_LEVEL, integer(0)],
+})
+/** The objects of its bucket that a put deletes. It is refused if one of them has changed. */
+const ABSORBS = { absorbs: [ABSORBING_LEVEL, optional(list(isAbsorbed, BATCH_MAX))] } as const
 const BLOB = { blob: [3, isNewBlob], isOfApp: [APP_CHUNKS_LEVEL, optional(flag)] } as const
 const isExtents = list(isExtent, PARTS_MAX)
 
@@ -103,8 +112,8 @@ export const CHANGES = {
   ],
   deleteBucket: [3, record({ bucket: [3, isBucketName] })],
   /** `shareBytes` is the limit on the data of all inline objects. */
-  putInline: [3, record({ ...PUT, shareBytes: [3, integer(0)] })],
-  putBlob: [3, record({ ...PUT, ...BLOB })],
+  putInline: [3, record({ ...PUT, shareBytes: [3, integer(0)], ...ABSORBS })],
+  putBlob: [3, record({ ...PUT, ...BLOB, ...ABSORBS })],
   /**
    * Shares the blobs of the source. It repeats their extents, because the quota bounds growth by
    * the length of an operation.

@@ -28,5 +28,7 @@ export function touches(grants: readonly string[], bucket: string): boolean {
  */
 export function allowsChange({ write }: ObjectRights, change: Change): boolean {
   if (change.type === 'delete') return touches(write, change.bucket)
+  if ('absorbs' in change && change.absorbs?.some(({ key }) => !covers(write, change.bucket, key)))
+    return false
   return 'bucket' in change && covers(write, change.bucket, 'key' in change ? change.key : '')
 }

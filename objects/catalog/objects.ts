@@ -31,6 +31,9 @@ export function* putObject(
   }
   const failure = failureOf(change.condition, catalog.summary(bucket, key))
   if (failure !== null) return failure
+  const absorbed = (change.type !== 'copy' && change.absorbs) || []
+  if (absorbed.some((one) => catalog.summary(bucket, one.key)?.version !== one.version))
+    return 'outdated'
   let extents: StoredObject['extents'] = []
   if (change.type === 'putInline') {
     if (inline.length !== content.size || inline.length > INLINE_BYTES_MAX) return 'malformed'
@@ -55,6 +58,7 @@ export function* putObject(
       if (pace.isDue()) yield
     }
   }
+  for (const one of absorbed) yield* replaceObject(catalog, { bucket, key: one.key }, null)
   yield* replaceObject(catalog, change, {
     ...content,
     attributes,

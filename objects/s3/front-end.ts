@@ -2,9 +2,11 @@
  * Answers S3 requests: it parses, authenticates, runs the operation, and prints its answer or
  * error.
  */
+
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { TurnQueue } from '../../base/turn-queue.ts'
+import type { LogMerger } from '../databases/log-merger.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
 import type { OpenObject } from '../store.ts'
@@ -39,8 +41,8 @@ export interface FrontEndParts extends Keys {
   /** Says that the connection is in use by this caller. */
   readonly admit: (socket: Duplex, caller: Caller) => void
   readonly answered: (exchange: S3Exchange, status: number, durationMs: number) => void
-  /** Whether this is the loopback port of the functions on workerd. */
-  readonly isForWorkerd?: boolean
+  /** Only the loopback port of the functions on workerd has it. */
+  readonly workerdLogs?: LogMerger
   /** Reports a bug. */
   readonly failed: (error: unknown) => void
 }
@@ -162,7 +164,7 @@ async function run(
     caller,
     verifier,
     opened,
-    isFromWorkerd: parts.isForWorkerd === true,
+    workerdLogs: parts.workerdLogs,
     body,
     signerOf: (fields) => signerOf(parts, fields).then(admitted),
   }).finally(() => body.return(null))

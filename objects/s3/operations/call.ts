@@ -1,6 +1,8 @@
 /** What every S3 operation gets and returns, and the steps that several of them share. */
+
 import { Semaphore } from '../../../base/semaphore.ts'
 import { shareOf } from '../../chunks/shares.ts'
+import type { LogMerger } from '../../databases/log-merger.ts'
 import type { Caller } from '../../host.ts'
 import { gather, type ObjectStore, type OpenObject } from '../../store.ts'
 import { payloadOf, type RequestBody } from '../payload.ts'
@@ -10,7 +12,8 @@ import { Element } from '../xml.ts'
 export interface S3Call extends RequestHead, RequestBody {
   readonly store: ObjectStore
   readonly caller: Caller
-  readonly isFromWorkerd?: boolean
+  /** It is present if the caller is workerd. */
+  readonly workerdLogs?: LogMerger | undefined
   /** Authenticates the fields of a form. */
   readonly signerOf: (fields: ReadonlyMap<string, string>) => Promise<Caller>
   /** The objects that the server closes once the answer has left. */

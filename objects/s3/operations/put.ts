@@ -3,7 +3,7 @@ import { BATCH_MAX } from '../../catalog/changes.ts'
 import { touches } from '../../catalog/grants.ts'
 import type { ObjectPath } from '../../catalog/objects.ts'
 import type { Content } from '../../catalog/records.ts'
-import { isWorthPieces, SnapshotUpload } from '../../database-snapshots.ts'
+import { isWorthPieces, SnapshotUpload } from '../../databases/snapshot-pieces.ts'
 import { errorOfOutcome, invalid, ObjectError, OutdatedError, requireDone } from '../../errors.ts'
 import type { OpenObject, Payload } from '../../store.ts'
 import { checksumFields, checksumHeaders, parseAlgorithm } from '../checksums.ts'
@@ -44,9 +44,11 @@ export const putObject: Operation = async (call) => {
     condition: conditionIn(headers),
   }
   const payload = dataOf(call)
-  if (call.isFromWorkerd && isWorthPieces(store.host, request, payload))
+  if (call.workerdLogs && isWorthPieces(store.host, request, payload))
     return storedAnswer(await new SnapshotUpload(store, caller, request).put(payload.bytes))
-  return storedAnswer(await store.put(caller, request, payload))
+  const content = await store.put(caller, request, payload)
+  void call.workerdLogs?.stored(caller, request)
+  return storedAnswer(content)
 }
 
 export function dataOf(call: S3Call, algorithm?: string): Payload {

@@ -31,6 +31,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 1, troubles: ['restore points', 'backups', 'flipped bits'] },
   { seed: 2, troubles: ['restore points', 'backups', 'kill of the leader', 'removal', 'restore'] },
   { seed: 3, troubles: ['restore points', 'backups', 'wrong clocks', 'full disk'] },
+  { seed: 1, troubles: ['racing moves', 'late writes'] },
   { seed: 1, troubles: ['growth'] },
   { seed: 2, troubles: ['growth'] },
 ]
@@ -80,6 +81,7 @@ if (IS_WHOLE) {
         'put of several chunks',
         'multipart upload',
         'copy',
+        'move',
         'a condition fails',
         'a download outlives its object',
       ],

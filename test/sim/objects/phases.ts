@@ -1,4 +1,5 @@
 /** The phases of a run: requests under faults, and the wait until the cluster has healed. */
+import { pause } from '../apps/app-context.ts'
 import { unspread } from './claims.ts'
 import { DISK_TROUBLES } from './disk-troubles.ts'
 import { POINT_TROUBLES } from './point-troubles.ts'
@@ -6,7 +7,14 @@ import type { Site } from './site.ts'
 import { TROUBLES as CLUSTER_TROUBLES, start } from './troubles.ts'
 import type { Workload } from './workload.ts'
 
-export const TROUBLES = { ...CLUSTER_TROUBLES, ...DISK_TROUBLES, ...POINT_TROUBLES }
+export const TROUBLES = {
+  ...CLUSTER_TROUBLES,
+  ...DISK_TROUBLES,
+  ...POINT_TROUBLES,
+  async 'racing moves'(_site: Site, _victim: unknown, workload: Workload): Promise<void> {
+    for (let count = 0; count < 20; count++, await pause(300)) workload.startMove()
+  },
+}
 /**
  * A member call gives up after 120 s, a failed removal keeps its mark for 60 s, and repair tries
  * again after at most 30 s.
@@ -34,7 +42,7 @@ export async function faultPhase(
     count(`trouble: ${name}`)
     running++
     site.director.after(0, async () => {
-      await trouble(site, victim)
+      await trouble(site, victim, workload)
       running--
     })
   }

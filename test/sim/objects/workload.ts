@@ -75,6 +75,28 @@ export class Workload {
     this.start(what, (node) => request(node, key))
   }
 
+  /** A put absorbs another object, as when the log of a database is merged. */
+  startMove(): void {
+    const [from, key, data] = [
+      this.#drawKey(),
+      this.#drawKey(),
+      this.#draw(1, 2 * INLINE_BYTES_MAX),
+    ]
+    this.start('move', async (node) => {
+      const opened = await this.#openObject(node, from)
+      opened?.close()
+      if (opened === null || from === key) return
+      const absorbs = [{ key: from, version: opened.object.version }]
+      const content = { size: data.length, etag: this.#name([data]) }
+      const payload = { ...content, bytes: slowly(data, 2000), digest: () => content }
+      await this.#record({ op: 'cas', key: from, value: null, expected: opened.object.etag }, () =>
+        this.#record({ op: 'put', key, value: content.etag }, () =>
+          node.store.put(ROOT, { bucket, key, attributes, condition: {}, absorbs }, payload),
+        ),
+      )
+    })
+  }
+
   /** Writes an object that is not in the history, because a restore will forget it. */
   startForgotten(): void {
     const data = this.#drawChunk()
@@ -95,8 +117,8 @@ export class Workload {
     const { nodes, world } = this.#site
     if (nodes.length === 0) return
     const node = this.#dice.pick(nodes)
-    // A copy fails whenever another request replaces its source.
-    const mayFail = this.hasFaults || what === 'copy' || node.name === this.excused
+    // A copy or a move fails whenever another request replaces its source.
+    const mayFail = this.hasFaults || ['copy', 'move'].includes(what) || node.name === this.excused
     const failed = (error: unknown): void => {
       if (!(error instanceof ObjectError)) return world.failed(error)
       world.tell(() => `${node.name}: a ${what} fails: ${error.message}`)

@@ -26,6 +26,15 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     seed: 1,
   },
   {
+    name: 'objects: a put absorbs an object that has changed',
+    file: 'objects/catalog/objects.ts',
+    find: 'catalog.summary(bucket, one.key)?.version !== one.version',
+    replace: 'catalog.summary(bucket, one.key) === null',
+    breaks,
+    objectTroubles: ['racing moves'],
+    seed: 1,
+  },
+  {
     name: 'objects: a late PUT commits an abandoned blob',
     file: 'objects/catalog/blobs.ts',
     find: '!catalog.has(KEYS.pending(id))',

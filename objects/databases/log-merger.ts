@@ -1,0 +1,156 @@
+/**
+ * Merges the small batches of workerd's database logs. workerd stores one for each write, and keeps
+ * them until they outweigh the database. Each is in every member's memory, and costs a takeover a
+ * request.
+ *
+ * A merged batch has the newest version of each page. It takes the key of the last batch, and
+ * deletes the others in the same change, so every state of the bucket holds the whole log.
+ */
+import { hash } from 'node:crypto'
+import { promisify } from 'node:util'
+import { gunzip, gzip } from 'node:zlib'
+import { ABSORBING_LEVEL } from '../catalog/changes.ts'
+import { listObjects } from '../catalog/listing.ts'
+import type { ObjectPath } from '../catalog/objects.ts'
+import { ObjectError } from '../errors.ts'
+import type { Caller } from '../host.ts'
+import { gather, type ObjectStore } from '../store.ts'
+import {
+  ContentReader,
+  databaseFileOf,
+  type Frame,
+  type PagesFrame,
+  pagesFrameOf,
+} from './format.ts'
+
+/** A log is merged after this many batches. */
+export const BATCHES_MAX = 128
+/** A larger batch stays as it is: it is on disk, and a database has room for only so many. */
+const SMALL_BYTES_MAX = 64 * 1024
+/**
+ * The pages of a merged batch, and the content of each batch in it, take about this much at most.
+ */
+const CONTENT_BYTES_MAX = 8 * 2 ** 20
+const LOGS_MAX = 10_000
+
+interface Log {
+  count: number
+  /** The batches up to this key stay as they are. */
+  after: string
+}
+
+/** Batches that follow each other without a gap, and hold only pages. */
+class Run {
+  readonly batches: { readonly key: string; readonly version: number }[] = []
+  readonly #lanes = new Map<number, { pageCount: number; pages: Map<number, Buffer> }>()
+  #first = 0
+  #last = 0
+  #sizeBytes = 0
+
+  takes([frame]: readonly PagesFrame[]): boolean {
+    return frame?.first === this.#last + 1 && this.#sizeBytes < CONTENT_BYTES_MAX
+  }
+
+  add(key: string, version: number, frames: readonly PagesFrame[]): void {
+    if (this.batches.push({ key, version }) === 1) this.#first = frames[0]?.first ?? 0
+    for (const { lane, last, pageCount, pages: written } of frames) {
+      const pages = this.#lanes.get(lane)?.pages ?? new Map<number, Buffer>()
+      for (const [number, content] of written) {
+        if (!pages.has(number)) this.#sizeBytes += content.length
+        // The copy frees the rest of the batch.
+        pages.set(number, Buffer.from(content))
+      }
+      this.#lanes.set(lane, { pageCount, pages })
+      this.#last = last
+    }
+  }
+
+  /** As in workerd's own batches, the frame of each lane spans the whole run. */
+  content(session: number): Buffer {
+    const span = { type: 'pages', first: this.#first, last: this.#last } as const
+    return Buffer.concat(
+      Array.from(this.#lanes, ([lane, { pageCount, pages }]) =>
+        pagesFrameOf(session, { ...span, lane, pageCount, pages: [...pages] }),
+      ),
+    )
+  }
+}
+
+export class LogMerger {
+  readonly #store: ObjectStore
+  /** The logs that were written last come last. */
+  readonly #logs = new Map<string, Log>()
+  #merging: Promise<void> = Promise.resolve()
+
+  constructor(store: ObjectStore) {
+    this.#store = store
+  }
+
+  /** Notes an object that workerd has stored. It resolves after any merge, and never rejects. */
+  stored(caller: Caller, path: ObjectPath): Promise<void> {
+    const [{ host }, file] = [this.#store, databaseFileOf(path.key)]
+    if (file === null) return this.#merging
+    const id = `${path.bucket}/${file.folder}${file.session}`
+    const log = this.#logs.get(id) ?? { count: 0, after: '' }
+    this.#logs.delete(id)
+    if (file.isSnapshot || host.settings().featureLevel < ABSORBING_LEVEL) return this.#merging
+    if (this.#logs.set(id, log).size > LOGS_MAX)
+      this.#logs.delete(`${this.#logs.keys().next().value}`)
+    if (++log.count % BATCHES_MAX !== 0) return this.#merging
+    this.#merging = this.#merging
+      .then(() => this.#merge(caller, path, log))
+      .catch((error) => {
+        // A snapshot has made the batches needless, or the next merge takes them.
+        if (!(error instanceof ObjectError))
+          host.warn('the log of a database cannot be merged', `${id}: ${error}`)
+      })
+    return this.#merging
+  }
+
+  /** The newest batch is left out, because workerd sends it again if it has missed the answer. */
+  async #merge(caller: Caller, { bucket, key: newest }: ObjectPath, log: Log): Promise<void> {
+    const prefix = newest.slice(0, newest.lastIndexOf('/') + 1)
+    const page = { bucket, prefix, delimiter: '', after: log.after, limit: 4 * BATCHES_MAX }
+    const { entries } = await this.#store.host.read((catalog) => listObjects(catalog, page))
+    let [run, previous] = [new Run(), log.after]
+    for (const { key, version, size } of entries.filter((one) => one.key < newest)) {
+      const frames = size > SMALL_BYTES_MAX ? [] : await this.#pagesIn(caller, { bucket, key })
+      if (!run.takes(frames)) {
+        await this.#write(caller, bucket, run)
+        ;[run, log.after] = [new Run(), previous]
+      }
+      if (frames.length > 0) run.add(key, version, frames)
+      previous = key
+    }
+    await this.#write(caller, bucket, run)
+  }
+
+  /** Returns no frames for a batch that cannot be merged. */
+  async #pagesIn(caller: Caller, path: ObjectPath): Promise<PagesFrame[]> {
+    const store = this.#store
+    const object = await store.host.read((catalog) => catalog.object(path.bucket, path.key))
+    const packed = object?.isInline
+      ? Buffer.from(object.inline)
+      : await store.open(caller, path).then(({ read, close }) => gather(read()).finally(close))
+    const frames: Frame[] = []
+    try {
+      const content = await promisify(gunzip)(packed, { maxOutputLength: CONTENT_BYTES_MAX })
+      for await (const frame of new ContentReader([content]).frames()) frames.push(frame)
+    } catch {
+      return []
+    }
+    return frames.every((one) => one.type === 'pages') ? frames : []
+  }
+
+  async #write(caller: Caller, bucket: string, run: Run): Promise<void> {
+    const file = databaseFileOf(run.batches.at(-1)?.key ?? '')
+    if (file === null || run.batches.length < 2) return
+    const bytes = await promisify(gzip)(run.content(file.session), { level: 1 })
+    const size = bytes.length
+    await this.#store.put(
+      caller,
+      { bucket, key: file.key, attributes: { headers: [] }, condition: {}, absorbs: run.batches },
+      { size, bytes: [bytes], digest: () => ({ size, etag: hash('md5', bytes) }) },
+    )
+  }
+}

@@ -1,6 +1,6 @@
 /** The commands for the D1 databases of functions. */
 import type { CommandGroup } from '../declaration.ts'
-import { CLIENT } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE } from '../flags.ts'
 
 const DATABASE = '<database> is the database_name or the binding of a deployed function.'
 const WAIT = {
@@ -11,7 +11,7 @@ const WHOSE = { 'function NAME': 'the function, if several have such a database'
 
 export const D1: CommandGroup = {
   usage: 'd1',
-  help: 'migrate, query and export the D1 databases of functions',
+  help: 'migrate, query, export and vacuum the D1 databases of functions',
   actions: [
     {
       usage: 'd1 migrate [dir]',
@@ -48,8 +48,15 @@ export const D1: CommandGroup = {
       usage: 'd1 export <database> <file>',
       help: 'write a database as SQL; - is stdout',
       notes: [DATABASE],
-      flags: { ...WHOSE, ...CLIENT, ...WAIT },
-      load: async () => (await import('./sql.ts')).exportDatabase,
+      flags: { ...WHOSE, ...CLIENT, remote: WAIT.remote },
+      load: async () => (await import('./export.ts')).exportDatabase,
+    },
+    {
+      usage: 'd1 vacuum <database>',
+      help: 'free the space of deleted rows, and erase them; the function stops meanwhile',
+      notes: [DATABASE],
+      flags: { ...WHOSE, ...DESTRUCTIVE, ...CLIENT },
+      load: async () => (await import('./vacuum.ts')).vacuumDatabase,
     },
   ],
 }

@@ -2,6 +2,8 @@
 
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
+import { bucketOf } from '../../functions/workerd/account.ts'
+import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import {
   askDatabase,
   type Database,
@@ -10,6 +12,7 @@ import {
 import { pastable } from '../../options/data-flag.ts'
 import { CommandError, type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
+import type { ObjectPath } from '../objects/paths.ts'
 import { withFiles } from '../objects/requests.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import { pointBefore } from '../undo/safety-point.ts'
@@ -18,34 +21,44 @@ const LONG_CHARS = 1_000_000
 
 export type Ask = (request: DatabaseRequest) => Promise<Buffer>
 
-/**
- * `wanted` is a database's name or binding. With a null `owner` it may belong to any function.
- * `secure` takes a restore point, if the cluster has them turned on.
- */
+export interface Found extends Database {
+  readonly access: Access
+  /** Its folder in the bucket. */
+  readonly path: ObjectPath
+  readonly ask: Ask
+  /** Takes a restore point, if the cluster has them turned on. */
+  readonly secure: (what: string) => Promise<void>
+}
+
+/** `wanted` is a database's name or binding. With a null `owner` it may belong to any function. */
 export function withDatabase<T>(
   invocation: Invocation,
-  verb: 'execute' | 'export' | 'migrate',
+  verb: 'execute' | 'export' | 'migrate' | 'vacuum',
   wanted: string,
   owner: string | null,
-  work: (ask: Ask, secure: (what: string) => Promise<void>) => Promise<T>,
+  work: (found: Found) => Promise<T>,
 ): Promise<T> {
   return withFiles(invocation, 'admin', async (client, view) => {
     const access = await accessOf(client)
     const database = await lookUp(access, wanted, owner, commandsOf(invocation, verb))
     const ask: Ask = (request) => {
-      const total = 'sql' in request ? request.sql.length : null
+      const total = 'sql' in request ? request.sql.length : 0
       const send = (advance?: Advance): Promise<Buffer> =>
         askDatabase(access, database, request, timeoutOf(invocation), advance)
-      const isLong = request.type === 'export' || (total ?? 0) > LONG_CHARS
-      return isLong
+      return total > LONG_CHARS
         ? withProgress(invocation, { label: database.database, unit: 'bytes', total }, send)
         : send()
     }
-    return work(ask, async (what) => {
+    const secure: Found['secure'] = async (what) => {
       if (switchFlag(invocation, 'without-point')) return
       for (const line of await pointBefore(client, what, database.name))
         if (view.isTerminal) view.remark(line)
-    })
+    }
+    const path = {
+      bucket: bucketOf(database.name),
+      key: prefixOfStore({ type: 'd1', ...database }),
+    }
+    return work({ ...database, access, path, ask, secure })
   })
 }
 
@@ -79,21 +92,31 @@ async function lookUp(
   owner: string | null,
   [project, command]: [string, string],
 ): Promise<Database> {
-  const all: (Database & { readonly binding: string })[] = []
+  const all: (Database & Readonly<Record<'user' | 'binding' | 'declared', string>>)[] = []
   for (const name of owner === null ? await functionNames(access) : [owner]) {
     const env = (await recordAt(access, name))?.bindings.workerd?.env ?? {}
     for (const [binding, one] of Object.entries(env)) {
-      if (one.type === 'd1') all.push({ name, binding, database: one.database })
+      const { keeper, kept, declared } =
+        one.type === 'shared' ? one : { keeper: name, kept: one, declared: one }
+      if (kept.type === 'd1' && declared.type === 'd1')
+        all.push({
+          name: keeper,
+          database: kept.database,
+          user: name,
+          binding,
+          declared: declared.database,
+        })
     }
   }
   const matches = [
-    ...all.filter((one) => one.database === wanted),
+    ...all.filter((one) => one.declared === wanted),
     ...all.filter((one) => one.binding === wanted),
   ]
-  const owners = [...new Set(matches.map(({ name }) => name))]
-  if (owners.length > 1)
+  // Within one function a database's name counts before a binding's.
+  const firsts = matches.filter((one) => one === matches.find(({ user }) => user === one.user))
+  if (new Set(firsts.map(({ name, database }) => `${name}/${database}`)).size > 1)
     throw new UsageError(
-      `the functions ${owners.join(', ')} each have a database ${wanted}: choose one with --function`,
+      `the functions ${firsts.map(({ user }) => user).join(', ')} each have a database ${wanted}: choose one with --function`,
     )
   if (matches[0] !== undefined) return matches[0]
   throw new CommandError(
@@ -102,7 +125,9 @@ async function lookUp(
     [
       ...(all.length === 0
         ? []
-        : [`There is: ${all.map(({ name, database }) => `${database} of ${name}`).join(', ')}`]),
+        : [
+            `There is: ${[...new Set(all.map(({ name, database }) => `${database} of ${name}`))].join(', ')}`,
+          ]),
       'Deploy the project first, which creates its databases. Then run this again:',
       `  raft-p2p deploy ${project}`,
       `  raft-p2p ${command}`,

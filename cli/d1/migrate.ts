@@ -24,7 +24,7 @@ export const migrate: Run = async (invocation) => {
   const migrations: { database: string; name: string }[] = []
   for (const declared of chosenIn(config, file, textFlag(invocation, 'database'))) {
     const { database } = declared
-    await withDatabase(invocation, 'migrate', database, owner, async (ask, secure) => {
+    await withDatabase(invocation, 'migrate', database, owner, async ({ ask, secure }) => {
       for await (const name of applyMigrations(declared, ask, secure, isDryRun)) {
         migrations.push({ database, name })
         if (!isDryRun) markDone(invocation, `${name} is applied to ${database}`)

@@ -1,21 +1,23 @@
-/** `d1 execute` and `d1 export`. */
+/** `d1 execute`. */
 
 import { decodeJson } from '../../base/json.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import { expandHome, INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
+import { INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import { pastable } from '../../options/data-flag.ts'
 import {
+  CommandError,
   EXIT,
   type Invocation,
   type Run,
   reportData,
   switchFlag,
   textFlag,
-  UsageError,
 } from '../command.ts'
 import { reportsDryRun } from '../output/confirm.ts'
-import { reportOutput, withOutput } from '../output/output-file.ts'
 import { alignedLines } from '../output/tables.ts'
-import { withDatabase } from './database.ts'
+import { type Found, withDatabase } from './database.ts'
+import { importExport } from './import.ts'
+import { type LargeExport, withSql } from './sql-input.ts'
 
 /** A blob is a list of its bytes. */
 type Cell = string | number | number[] | null
@@ -30,15 +32,15 @@ interface Result {
 
 export const execute: Run = async (invocation) => {
   const [database = ''] = invocation.args
-  const sql = await sqlOf(invocation)
-  const answer = await withDatabase(
-    invocation,
-    'execute',
-    database,
-    textFlag(invocation, 'function'),
-    (ask) => ask({ type: 'execute', sql, isDryRun: switchFlag(invocation, 'dry-run') }),
+  const owner = textFlag(invocation, 'function')
+  const {
+    columns,
+    rows,
+    meta,
+    dropped = [],
+  } = await withSql(invocation, (input) =>
+    withDatabase(invocation, 'execute', database, owner, (found) => run(invocation, found, input)),
   )
-  const { columns, rows, meta, dropped = [] } = decodeJson(answer) as Result
   const value = { columns, rows, changes: meta.changes }
   const changed = `${meta.changes} ${meta.changes === 1 ? 'row' : 'rows'}`
   const what = [`This changes ${changed}.`, ...dropped.map((one) => `It drops the table ${one}.`)]
@@ -53,36 +55,24 @@ export const execute: Run = async (invocation) => {
   return reportData(invocation, value, lines)
 }
 
-export const exportDatabase: Run = async (invocation) => {
-  const [database = '', given = ''] = invocation.args
-  const file = expandHome(given)
-  const sizeBytes = await withOutput(invocation, file, async (write) => {
-    const sql = await withDatabase(
-      invocation,
-      'export',
-      database,
-      textFlag(invocation, 'function'),
-      (ask) => ask({ type: 'export' }),
-    )
-    await write(sql)
-    return sql.length
-  })
-  return reportOutput(invocation, file, { database, file, sizeBytes }, [
-    `exported ${database}: ${sizeBytes} bytes of SQL`,
-  ])
-}
-
-async function sqlOf(invocation: Invocation): Promise<string> {
-  const command = textFlag(invocation, 'command') ?? undefined
-  if (command !== undefined && invocation.args[1] !== undefined)
-    throw new UsageError('the SQL is given twice: as an argument and by --command')
-  const [sql, file] = [command ?? invocation.args[1], textFlag(invocation, 'file')]
-  if ((sql === undefined) === (file === null))
-    throw new UsageError(
-      `d1 execute takes SQL or --file, but got ${file === null ? 'neither' : 'both'}`,
-    )
-  if (file === '-') return readTextStream(invocation.io.stdin, 'the SQL', INPUT_BYTES_MAX.sql)
-  return sql ?? readTextFile(expandHome(`${file}`), INPUT_BYTES_MAX.sql)
+async function run(
+  invocation: Invocation,
+  found: Found,
+  input: string | LargeExport,
+): Promise<Result> {
+  if (typeof input === 'string') {
+    if (/^\s*VACUUM[\s;]*$/i.test(input))
+      throw new CommandError(
+        'command-failed',
+        'VACUUM cannot run in a transaction, and has a command of its own',
+        `raft-p2p d1 vacuum ${pastable(found.database)} --function ${found.name}`,
+      )
+    const isDryRun = switchFlag(invocation, 'dry-run')
+    return decodeJson(await found.ask({ type: 'execute', sql: input, isDryRun })) as Result
+  }
+  const changes = await importExport(invocation, found, input)
+  if (changes !== null) return { columns: [], rows: [], meta: { changes } }
+  return run(invocation, found, readTextFile(input.path, INPUT_BYTES_MAX.sql))
 }
 
 function textOf(cell: Cell): string {

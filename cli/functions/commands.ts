@@ -28,6 +28,8 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'port N': 'serve it at the root of this port on every machine',
       'host NAME,...': 'serve it at the root of these host names on the shared port',
       ...PROJECT,
+      'share-with NAME':
+        "use this function's D1 databases and R2 buckets of the same names; none: its own",
       'without-point': 'take no restore point before a Durable Object class is deleted',
       rollback: 'without a file: deploy the previous code again',
       ...DESTRUCTIVE,
@@ -76,8 +78,14 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
         load: async () => (await import('./functions.ts')).rollback,
       },
       {
+        usage: 'functions vacuum <name>',
+        help: 'erase what was deleted from its databases, Durable Objects, queues and Workflows; it stops meanwhile',
+        flags: { ...DESTRUCTIVE, ...CLIENT },
+        load: async () => (await import('../d1/vacuum.ts')).vacuumFunction,
+      },
+      {
         usage: 'functions start <name>',
-        help: 'let a copy that `undo` has made run',
+        help: 'start a copy that `undo` has made, or a function that an interrupted vacuum or import has left stopped',
         flags: CLIENT,
         load: async () => (await import('./functions.ts')).start,
       },

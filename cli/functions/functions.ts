@@ -10,9 +10,11 @@ import { blobsPrefix } from '../../functions/store/blobs.ts'
 import {
   type FunctionRecord,
   isBinding,
+  isPaused,
   keyOf,
   keyOfPending,
   keyOfVersion,
+  NO_BINDINGS,
   stoppedText,
 } from '../../functions/store/record.ts'
 import { storedSecret } from '../../functions/store/secret-value.ts'
@@ -25,6 +27,7 @@ import {
   recordAt,
   unsignedWarning,
 } from '../../functions/store/versions.ts'
+import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
 import {
   CommandError,
   EXIT,
@@ -46,7 +49,8 @@ import { allowedOf, memoryMbOf } from './limits.ts'
 import { checkName } from './names.ts'
 import { haveSameClasses } from './project/classes.ts'
 import { reportVersion, rollout, shown } from './rollout.ts'
-import { checkSharedData } from './shared-data.ts'
+import { checkConsumers, checkStillKept, counterpartIn, othersOf, withEnv } from './shared-data.ts'
+import { setStopped } from './stopping.ts'
 
 const VARIABLE = /^(?!(kv|lock|once)$)[A-Za-z][A-Za-z0-9_]{0,63}$/
 const VARIABLES_BYTES_MAX = 32_000
@@ -57,7 +61,7 @@ export const list: Run = (invocation) =>
   withAccess(invocation, (access) => listAll(invocation, access))
 export const logs: Run = onExisting(printLogs)
 export const rollback: Run = onAnyName(rollBack)
-export const start: Run = onExisting(startCopy)
+export const start: Run = onExisting(startStopped)
 export const remove: Run = onExisting(removeFunction)
 export const set: Run = onAnyName(setVariable('set'))
 export const secret: Run = onAnyName(setVariable('secret'))
@@ -127,7 +131,10 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
         'Deploy the earlier code with the present migrations and classes',
       )
     }
-    return { ...earlier, settings, secrets, port, hosts, stopped, allowed, memoryMb }
+    // A rollback leaves the data as it is, and so also whose data the function uses.
+    const bindings = withEnv(earlier.bindings, (one) => counterpartIn(present.bindings, one) ?? one)
+    checkStillKept(present, bindings, await othersOf(access, name))
+    return { ...earlier, bindings, settings, secrets, port, hosts, stopped, allowed, memoryMb }
   }
   if (switchFlag(invocation, 'dry-run')) {
     const { codeOf } = await rolledBack(await presentOf(access, name))
@@ -145,17 +152,18 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
   })
 }
 
-/** Lets a copy that `undo` has made run. A repetition only waits for the hosts. */
-async function startCopy(invocation: Invocation, access: Access, name: string): Promise<number> {
+/** Starts a copy that `undo` has made, or ends a pause. A repetition only waits for the hosts. */
+async function startStopped(invocation: Invocation, access: Access, name: string): Promise<number> {
   const before = await presentOf(access, name)
   if (before.version === 0) throw new CommandError('bad-request', `${name} must be deployed first`)
   if (!before.stopped)
     return reportVersion(invocation, before, await rollout(access, before), [
       `${name} runs already, as version ${before.version}`,
     ])
-  const record = await addVersion(access, name, async (present) => {
-    await checkSharedData(access, present)
-    return { ...present, stopped: undefined }
+  checkConsumers(before, await othersOf(access, name))
+  const record = await setStopped(access, name, ({ stopped }) => {
+    if (stopped?.is !== 'restoring' || isPaused(stopped)) return undefined
+    throw new CommandError('unsafe', stoppedText(name, stopped))
   })
   return served(invocation, access, record, [`${name} runs, as version ${record.version}`])
 }
@@ -273,6 +281,9 @@ function summaryOf(record: FunctionRecord | null): string {
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),
     record.allowed && `may reach ${record.allowed.join(',')}`,
     record.memoryMb && `at most ${record.memoryMb} MiB`,
+    ...sharedStores(record.bindings.workerd).map(
+      ({ kept, keeper }) => `uses the ${storeText(kept)} of ${keeper}`,
+    ),
     ...engineNote(record),
     record.stopped && stoppedText(record.name, record.stopped),
   ]
@@ -285,6 +296,7 @@ async function removeFunction(
   name: string,
 ): Promise<number> {
   const { client } = access
+  checkStillKept(await presentOf(access, name), NO_BINDINGS, await othersOf(access, name))
   if (needsPlan(invocation)) {
     const present = await presentOf(access, name)
     const what = [
@@ -295,7 +307,7 @@ async function removeFunction(
   }
   await exclusively(access, name, async () => {
     const present = await presentOf(access, name)
-    if (present.stopped?.is === 'restoring')
+    if (present.stopped?.is === 'restoring' && !isPaused(present.stopped))
       warn(
         invocation.io,
         `half of a restore stays in the bucket of ${name}: empty that before you deploy under this name`,

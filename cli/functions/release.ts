@@ -7,19 +7,26 @@ import {
 } from '../../functions/bindings/hyperdrive.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { exportsOf } from '../../functions/host/function-process.ts'
-import { type Bindings, type FunctionRecord, isBinding } from '../../functions/store/record.ts'
+import {
+  type Bindings,
+  FUNCTIONS_PREFIX,
+  type FunctionRecord,
+  isBinding,
+} from '../../functions/store/record.ts'
 import type { Source } from '../../functions/store/source.ts'
 import { addVersion, presentOf } from '../../functions/store/versions.ts'
+import { keptStores } from '../../functions/store/workerd-bindings.ts'
 import { prepareAccount } from '../../functions/workerd/account.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { handlersOnWorkerd } from '../../functions/workerd/trial.ts'
 import { UsageError } from '../command.ts'
 import { pointBefore } from '../undo/safety-point.ts'
 import { checkAddressesAreFree } from './addresses.ts'
+import { withKeepers } from './keepers.ts'
 import { deletedClasses } from './losses.ts'
 import { haveSameClasses } from './project/classes.ts'
 import type { Project } from './project/project.ts'
-import { checkSharedData } from './shared-data.ts'
+import { checkConsumers, checkStillKept, counterpartIn, othersOf } from './shared-data.ts'
 
 /**
  * The settings of a deploy. An omitted field comes from the wrangler file if that sets it, and
@@ -27,8 +34,12 @@ import { checkSharedData } from './shared-data.ts'
  */
 export type Choices = Partial<
   Pick<FunctionRecord, 'crons' | 'watch' | 'port' | 'hosts' | 'settings'>
->
+> & {
+  /** The function whose databases and buckets it uses, or null for its own. */
+  readonly shareWith?: string | null
+}
 
+const KEEPERS_LOCK = `${FUNCTIONS_PREFIX}.keepers`
 const HANDLERS = ['fetch', 'scheduled', 'changed']
 
 /**
@@ -43,7 +54,7 @@ export async function release(
   takesPoint = true,
 ): Promise<{ readonly record: FunctionRecord; readonly notes: readonly string[] }> {
   const { name, stored, blobs } = project
-  const { next, draft, notes } = await checkRelease(access, project, flags)
+  const { next, notes, sharing, hasNewStores } = await checkRelease(access, project, flags)
   const prepared = async (present: FunctionRecord): Promise<Planned> => {
     if (
       migrated &&
@@ -54,27 +65,33 @@ export async function release(
         'Deploy again, with the migrations of that deploy',
       )
     }
+    const draft = await next(present)
     if (takesPoint && deletedClasses(present, project).length > 0)
       notes.push(...(await pointBefore(access.client, `the deletion of a class of ${name}`, name)))
     if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
-    return next(present)
+    return draft
   }
-  return { record: await addVersion(access, name, prepared, blobs), notes }
+  const add = (): Promise<FunctionRecord> => addVersion(access, name, prepared, blobs)
+  // Of two projects that are deployed at once, the second must find the database of the first.
+  const record = await (hasNewStores ? access.client.lock(KEEPERS_LOCK, add) : add())
+  return { record, notes: [...sharing, ...notes] }
 }
 
 type Planned = Omit<FunctionRecord, 'codeOf'>
 
 interface Checked {
-  readonly next: (present: FunctionRecord) => Planned
-  readonly draft: Planned
+  readonly next: (present: FunctionRecord) => Promise<Planned>
   readonly notes: string[]
+  /** The notes of the last call of `next`, on databases and buckets. */
+  readonly sharing: ReadonlySet<string>
+  readonly hasNewStores: boolean
 }
 
 /** Runs the checks of a release, and changes nothing. */
 export async function checkRelease(
   access: Access,
   project: Project,
-  flags: Choices,
+  { shareWith: wanted, ...flags }: Choices,
 ): Promise<Checked> {
   const { name, config, stored } = project
   const choices = {
@@ -82,13 +99,19 @@ export async function checkRelease(
     ...(config?.hosts && { hosts: config.hosts }),
     ...flags,
   }
-  const next = ({ codeOf: _, ...present }: FunctionRecord) => ({
-    ...present,
-    ...stored,
-    ...choices,
-    stopped: undefined,
-  })
-  const draft = next(await presentOf(access, name))
+  const sharing = new Set<string>()
+  const next = async (present: FunctionRecord): Promise<Planned> => {
+    const isOnWorkerd = (stored.bindings.workerd ?? present.bindings.workerd) !== undefined
+    const others = isOnWorkerd ? await othersOf(access, name) : []
+    sharing.clear()
+    const bindings = await withKeepers({ access, project, present, others, wanted }, sharing)
+    checkConsumers({ name, bindings }, others)
+    checkStillKept(present, bindings, others)
+    const { codeOf: _, ...rest } = present
+    return { ...rest, ...stored, ...choices, bindings, stopped: undefined }
+  }
+  const before = await presentOf(access, name)
+  const draft = await next(before)
   await checkAddressesAreFree(access, draft)
   checkVariables(project, draft)
   const notes = [
@@ -97,10 +120,12 @@ export async function checkRelease(
         ? missingStringText(binding, name)
         : [],
     ),
-    ...(await checkSharedData(access, draft)),
     ...(await tryOut(project, draft, choices)),
   ]
-  return { next, draft, notes }
+  const hasNewStores = keptStores(stored.bindings.workerd).some(
+    (one) => counterpartIn(before.bindings, one) === undefined,
+  )
+  return { next, notes, sharing, hasNewStores }
 }
 
 function checkVariables({ name, config }: Project, { settings, secrets, bindings }: Planned): void {

@@ -1,41 +1,90 @@
 /**
- * On Cloudflare, Workers share queues, databases and buckets by name. Here each belongs to one
- * function, so `deploy` points out names that two use.
+ * What functions have in common. A queue has one consumer. A D1 database or an R2 bucket is stored
+ * with one function, its keeper, through which the others reach it.
  */
 import type { Access } from '../../functions/host/access.ts'
 import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
-import { isStateful } from '../../functions/store/workerd-bindings.ts'
-import { UsageError } from '../command.ts'
+import {
+  keptStores,
+  type SharedStore,
+  type Store,
+  sharedStores,
+  storeText,
+  type WorkerdBinding,
+} from '../../functions/store/workerd-bindings.ts'
+import { CommandError, UsageError } from '../command.ts'
 
-/** Returns notes for the user. Throws UsageError if a queue would get a second consumer. */
-export async function checkSharedData(
-  access: Access,
-  { name, bindings }: Pick<FunctionRecord, 'name' | 'bindings'>,
-): Promise<string[]> {
-  const notes: string[] = []
-  for (const otherName of isStateful(bindings.workerd) ? await functionNames(access) : []) {
-    const other = otherName === name ? null : await recordAt(access, otherName)
-    if (other === null || other.stopped?.is === 'copy') continue
-    const inBoth = (namesOf: (one: Bindings) => string[]): string[] =>
-      namesOf(bindings).filter((one) => namesOf(other.bindings).includes(one))
-    const [queue] = inBoth(({ workerd }) => workerd?.consumers.map((one) => one.queue) ?? [])
-    if (queue !== undefined)
-      throw new UsageError(
-        `a queue has one consumer, but the function ${otherName} already consumes ${queue}`,
-      )
-    for (const store of inBoth(storesOf)) {
-      notes.push(
-        `The ${store} is not shared with the function ${otherName}: each has its own. Share data through a service binding.`,
-      )
-    }
-  }
-  return notes
+type Version = Pick<FunctionRecord, 'name' | 'bindings'>
+
+/** Returns the other deployed functions, without the copies that have not been started. */
+export async function othersOf(access: Access, name: string): Promise<FunctionRecord[]> {
+  const names = (await functionNames(access)).filter((one) => one !== name)
+  const records = await Promise.all(names.map((one) => recordAt(access, one)))
+  return records.flatMap((one) => (one === null || one.stopped?.is === 'copy' ? [] : one))
 }
 
-function storesOf({ workerd }: Bindings): string[] {
-  return Object.values(workerd?.env ?? {}).flatMap((one) => {
-    if (one.type === 'd1') return `D1 database ${one.database}`
-    return one.type === 'r2' ? `R2 bucket ${one.bucket}` : []
-  })
+/** Returns the bindings by which these functions use what `keeper` keeps. */
+export function usesOf(
+  keeper: string,
+  others: readonly Version[],
+): (SharedStore & { readonly user: string })[] {
+  return others.flatMap(({ name: user, bindings }) =>
+    sharedStores(bindings.workerd).flatMap((one) =>
+      one.keeper === keeper ? { ...one, user } : [],
+    ),
+  )
+}
+
+/** Throws UsageError if a queue would get a second consumer. */
+export function checkConsumers({ bindings }: Version, others: readonly Version[]): void {
+  for (const other of others) {
+    const taken = other.bindings.workerd?.consumers.find(({ queue }) =>
+      bindings.workerd?.consumers.some((one) => one.queue === queue),
+    )
+    if (taken === undefined) continue
+    throw new UsageError(
+      `a queue has one consumer, but the function ${other.name} already consumes ${taken.queue}`,
+    )
+  }
+}
+
+/** Throws if the next version would take a database or a bucket from another function. */
+export function checkStillKept(present: Version, next: Bindings, others: readonly Version[]): void {
+  const [before, after] = [present.bindings, next].map(({ workerd }) =>
+    keptStores(workerd).map(storeText),
+  )
+  const lost = usesOf(present.name, others).find(
+    ({ kept }) => before?.includes(storeText(kept)) && !after?.includes(storeText(kept)),
+  )
+  if (lost === undefined) return
+  throw new CommandError(
+    'not-empty',
+    `${present.name} must stay deployed with the ${storeText(lost.kept)}, because ${lost.user} uses it. Nothing was changed`,
+    `Take the binding out of ${lost.user} first, or deploy any code as ${present.name} that still has it`,
+  )
+}
+
+/** Returns the bindings with each one of workerd replaced. */
+export function withEnv(
+  bindings: Bindings,
+  replace: (binding: WorkerdBinding, name: string) => WorkerdBinding,
+): Bindings {
+  const { workerd } = bindings
+  if (workerd === undefined) return bindings
+  const entries = Object.entries(workerd.env).map(([name, one]) => [name, replace(one, name)])
+  return { ...bindings, workerd: { ...workerd, env: Object.fromEntries(entries) } }
+}
+
+/** Returns the binding by which a version reaches the same database or bucket, if it has one. */
+export function counterpartIn(
+  { workerd }: Bindings,
+  binding: WorkerdBinding,
+): Store | SharedStore | undefined {
+  const store = binding.type === 'shared' ? binding.declared : binding
+  if (store.type !== 'd1' && store.type !== 'r2') return undefined
+  return (
+    keptStores(workerd).find((one) => storeText(one) === storeText(store)) ??
+    sharedStores(workerd).find(({ declared }) => storeText(declared) === storeText(store))
+  )
 }

@@ -71,7 +71,7 @@ function destinationOf(named: string, key: string): string {
  * If the node is lost, the download continues on another one, from the first byte that has not
  * arrived.
  */
-async function receive(
+export async function receive(
   client: Client,
   { path, info, stallMs }: Download,
   write: Write,

@@ -20,6 +20,8 @@ interface Upload extends ObjectPath {
   readonly source: Source
   readonly mediaType: string
   readonly stallMs: number
+  /** It is called last, and prevents the change by throwing. */
+  readonly confirm?: () => Promise<void>
 }
 
 export const put: Run = async (invocation) => {
@@ -51,7 +53,7 @@ function mediaTypeOf(invocation: Invocation, key: string): string {
 }
 
 /** If the node is lost, a regular file is sent again from its start. */
-function send(client: Client, upload: Upload, advance: Advance): Promise<FileInfo> {
+export function send(client: Client, upload: Upload, advance: Advance): Promise<FileInfo> {
   const { bucket, key, mediaType, source, stallMs } = upload
   let [taken, hasBegun] = [0, false]
   const mayRepeat = (): boolean => source.isFile && hasBegun
@@ -76,6 +78,7 @@ function send(client: Client, upload: Upload, advance: Advance): Promise<FileInf
       if (pipeline.isFull) await receive()
     }
     while (pipeline.length > 0) await receive()
+    await upload.confirm?.()
     return pipeline.commit(md5.digest('hex'))
   })
 }

@@ -15,9 +15,10 @@ export interface Source {
   readonly size: number | null
   /** Begins to read. The size is null for a long stream. */
   read(): Promise<{ readonly size: number | null; readonly pieces: Bytes }>
+  readonly close?: () => Promise<void>
 }
 
-/** Throws CommandError if the input cannot be read. A file stays open until the process ends. */
+/** Throws CommandError if the input cannot be read. A file stays open until `close`. */
 export async function openSource(io: Io, file: string): Promise<Source> {
   const stream = inputStream(io, file)
   if (stream !== null)
@@ -25,7 +26,7 @@ export async function openSource(io: Io, file: string): Promise<Source> {
   const handle = await open(file).catch((error) => Promise.reject(unreadable(file, error)))
   const { size } = await handle.stat()
   const read = async () => begin(contentOf(file, handle), (await handle.stat()).size)
-  return { name: file, isFile: true, size, read }
+  return { name: file, isFile: true, size, read, close: () => handle.close() }
 }
 
 /**

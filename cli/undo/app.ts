@@ -2,10 +2,8 @@
  * Brings a function back with its data. Its record says `restoring` from before the first write
  * until after the last, so it never runs on half of a restore, even if this command dies.
  */
-import { setTimeout as sleep } from 'node:timers/promises'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
 import { type Access, earlierTokensOf } from '../../functions/host/access.ts'
-import { hostsOf } from '../../functions/host/presence.ts'
 import { blobsPrefix } from '../../functions/store/blobs.ts'
 import {
   decodeRecordText,
@@ -21,14 +19,17 @@ import {
   recordAt,
   writeVersion,
 } from '../../functions/store/versions.ts'
+import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
 import { bucketOf, ownPrefixOf, prepareAccount } from '../../functions/workerd/account.ts'
-import { Registry } from '../../functions/workerd/cluster/registry.ts'
+import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { persistently } from '../../node/backup/cluster-calls.ts'
 import { isDatabaseFile } from '../../objects/catalog/public.ts'
-import { HOST_PORTS_OPERATION, type HostPorts } from '../../protocol/host-ports.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
+import type { Revival } from '../../protocol/points.ts'
 import { CommandError, failureOf } from '../command.ts'
 import { checkAddressesAreFree } from '../functions/addresses.ts'
+import { checkStillKept, othersOf, usesOf, withEnv } from '../functions/shared-data.ts'
+import { StillRunningError, untilStopped } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import type { Pass } from './differences.ts'
 import { undoFiles } from './files.ts'
@@ -36,7 +37,6 @@ import { undoKeys } from './keys.ts'
 import { NoPointError } from './safety-point.ts'
 import type { Source } from './sources.ts'
 
-const STOP_MS_MAX = 60_000
 /** The codes with which the loss of the lock ends a call or a pause. */
 const LOCK_ENDS = ['lock-lost', 'aborted', 'ABORT_ERR']
 
@@ -45,8 +45,6 @@ type Steps = readonly [
   secure: () => Promise<void>,
   write: (signal: AbortSignal) => Promise<void>,
 ]
-
-class StillRunningError extends CommandError {}
 
 export class AppUndo {
   /** What the user should know before agreeing. */
@@ -94,7 +92,21 @@ export class AppUndo {
           )
       }
     }
+    if (from === to) await undo.#checkSharing(present)
     return undo
+  }
+
+  async #checkSharing(present: FunctionRecord | null): Promise<void> {
+    const [{ bindings }, others] = [this.#old, await othersOf(this.#access, this.#name)]
+    if (present !== null) checkStillKept(present, bindings, others)
+    for (const { kept, user } of usesOf(this.#name, others))
+      this.notes.push(
+        `The ${storeText(kept)} goes back for ${user} too, whose calls wait meanwhile.`,
+      )
+    for (const { kept, keeper } of sharedStores(bindings.workerd))
+      this.notes.push(
+        `The ${storeText(kept)} stays as it is, because ${keeper} keeps it. \`undo app ${keeper}\` restores it`,
+      )
   }
 
   async pass(pass: Pass): Promise<void> {
@@ -109,10 +121,16 @@ export class AppUndo {
     tally.isOpaque = !this.#hasOldCode
     if (!this.#old.bindings.workerd) return
     const whole = (name: string): ObjectPath => ({ bucket: bucketOf(name), key: '' })
-    await undoFiles(pass, whole(from), whole(to), (kind, key) => {
+    const note = (kind: Revival | 'removed', key: string): void => {
       tally.note(kind, key, key.startsWith(R2_PREFIX))
       tally.isOpaque ||= kind !== 'same' && isDatabaseFile(key)
-    })
+    }
+    await undoFiles(pass, whole(from), whole(to), note)
+    // A copy must not write to the data of the original, so it gets its own of what that shares.
+    for (const one of from === to ? [] : sharedStores(this.#old.bindings.workerd)) {
+      const kept = { bucket: bucketOf(one.keeper), key: prefixOfStore(one.kept) }
+      await undoFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, note)
+    }
   }
 
   /**
@@ -181,7 +199,9 @@ export class AppUndo {
     )
     return {
       ...old,
-      bindings: { ...old.bindings, kv },
+      bindings: withEnv({ ...old.bindings, kv }, (one) =>
+        one.type === 'shared' ? one.declared : one,
+      ),
       port: null,
       hosts: [],
       stopped: { is: 'copy' },
@@ -223,21 +243,5 @@ async function recordIn(source: Source, access: Access, name: string): Promise<F
       ? `${name} was in the middle of a restore at that ${noun}`
       : `no token of its cluster has signed ${name} in that ${noun}`,
     `Choose another ${noun} with --at`,
-  )
-}
-
-async function untilStopped(access: Access, name: string): Promise<void> {
-  const { client } = access
-  const { sharedKey } = (await client.admin(HOST_PORTS_OPERATION)) as HostPorts
-  const registry = new Registry(() => client, sharedKey)
-  for (const endMs = performance.now() + STOP_MS_MAX; performance.now() < endMs; await sleep(100)) {
-    const isServed = (await hostsOf(access)).some(
-      ({ functions }) => typeof functions?.[name]?.version === 'number',
-    )
-    if (!isServed && !(await registry.list()).instances.some((one) => one.name === name)) return
-  }
-  throw new StillRunningError(
-    'timeout',
-    `${name} must stop on all machines, but still runs after ${STOP_MS_MAX / 1000} s`,
   )
 }

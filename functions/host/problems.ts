@@ -1,6 +1,7 @@
 /** The host's report to its node, for the alarm `function-down`, the metrics and the domains. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { HOST_REPORT_OPERATION, type HostReport } from '../../protocol/host-ports.ts'
+import { type FunctionRecord, isPaused } from '../store/record.ts'
 import type { Access } from './access.ts'
 import type { FunctionStatus } from './presence.ts'
 
@@ -15,11 +16,19 @@ const UNSIGNED =
  * code is not quoted, because a read token shows the status.
  */
 export function problemOf(
-  functions: ReadonlyMap<string, Pick<FunctionStatus, 'version' | 'failed'>>,
+  functions: ReadonlyMap<
+    string,
+    Pick<FunctionStatus, 'version' | 'failed'> & { readonly record?: FunctionRecord }
+  >,
   unsigned: ReadonlySet<string>,
 ): string | null {
   const reasons = new Map([...unsigned].map((name) => [name, UNSIGNED]))
-  for (const [name, { version, failed }] of functions) {
+  for (const [name, { version, failed, record }] of functions) {
+    if (isPaused(record?.stopped))
+      reasons.set(
+        name,
+        `a vacuum or an import has stopped it. If that was interrupted, run \`raft-p2p functions start ${name}\``,
+      )
     if (version !== null || failed === null) continue
     const [ofFiles] = /^(it.{0,20} working files .*|E[A-Z]+: [^,\n]*)/.exec(failed.reason) ?? []
     reasons.set(name, ofFiles ?? `version ${failed.version} does not start`)

@@ -60,6 +60,8 @@ export interface Bindings {
   readonly mayMove?: true
   /** What `deploy` recognised, if the project had no wrangler file that gave it a name. */
   readonly recognised?: 'files' | 'code'
+  /** The name in the wrangler file of a version with a database or bucket, from 0.5.0 on. */
+  readonly origin?: string
   /** It is present exactly when the version runs on workerd. */
   readonly workerd?: WorkerdBindings
 }
@@ -75,9 +77,17 @@ export type Stopped =
       readonly point: number
       readonly command: string
       readonly isWhole?: true
+      /** It is set for a vacuum or an import. To a host of 0.4.0 that looks like a restore. */
+      readonly isPause?: true
     }
 
+export function isPaused(stopped: Stopped | undefined): boolean {
+  return stopped?.is === 'restoring' && stopped.isPause === true
+}
+
 export function stoppedText(name: string, stopped: Stopped): string {
+  if (isPaused(stopped))
+    return `${name} is stopped for a vacuum or an import. If that was interrupted: raft-p2p functions start ${name}`
   return stopped.is === 'copy'
     ? `${name} is a copy, which runs after: raft-p2p functions start ${name}`
     : `${name} is being restored. If that was interrupted, finish it with: ${stopped.command}`
@@ -112,7 +122,7 @@ export interface FunctionRecord {
   readonly allowed?: readonly string[] | undefined
   readonly memoryMb?: number | undefined
   readonly deployedAt: string
-  /** While it is set, no host runs the function. `undo` sets it. */
+  /** While it is set, no host runs the function. */
   readonly stopped?: Stopped | undefined
 }
 

@@ -32,10 +32,30 @@ export interface Workflow {
   readonly steps?: number
 }
 
+/** A D1 database or an R2 bucket. */
+export type Store =
+  | {
+      readonly type: 'd1'
+      readonly database: string
+      /** Its `database_id`, unless that is a placeholder. */
+      readonly id?: string
+      /** Whether `database` is only the name of the binding. */
+      readonly isUnnamed?: true
+    }
+  | { readonly type: 'r2'; readonly bucket: string }
+
+/** A store of another function, its keeper, which may have another name for it. */
+export interface SharedStore {
+  readonly type: 'shared'
+  readonly declared: Store
+  readonly keeper: string
+  readonly kept: Store
+}
+
 export type WorkerdBinding =
   | { readonly type: 'durable-object'; readonly className: string }
-  | { readonly type: 'd1'; readonly database: string }
-  | { readonly type: 'r2'; readonly bucket: string }
+  | Store
+  | SharedStore
   | { readonly type: 'queue'; readonly queue: string }
   | { readonly type: 'workflow'; readonly workflow: string }
   /** `service` is the name of another function, or null for this one. */
@@ -72,9 +92,19 @@ export interface WorkerdBindings {
  */
 export function isStateful(bindings: WorkerdBindings | undefined): boolean {
   if (bindings === undefined) return false
-  const { env, classes, consumers, workflows } = bindings
-  return (
-    classes.length + consumers.length + workflows.length > 0 ||
-    Object.values(env).some(({ type }) => type === 'd1' || type === 'r2')
-  )
+  const { classes, consumers, workflows } = bindings
+  return classes.length + consumers.length + workflows.length + keptStores(bindings).length > 0
+}
+
+export function keptStores(bindings: WorkerdBindings | undefined): Store[] {
+  return Object.values(bindings?.env ?? {}).filter((one) => one.type === 'd1' || one.type === 'r2')
+}
+
+export function sharedStores(bindings: WorkerdBindings | undefined): SharedStore[] {
+  return Object.values(bindings?.env ?? {}).filter((one) => one.type === 'shared')
+}
+
+/** Names a store in messages. Within one function, this text also identifies it. */
+export function storeText(store: Store): string {
+  return store.type === 'd1' ? `D1 database ${store.database}` : `R2 bucket ${store.bucket}`
 }

@@ -31,6 +31,7 @@ export type DatabaseRequest =
   | { readonly type: 'applied'; readonly table: string }
   /** It answers with false if the migration was applied before. */
   | ({ readonly type: 'migrate'; readonly table: string; readonly name: string } & Script)
+  /** Only the commands of 0.3.0 and 0.4.0 send it. */
   | { readonly type: 'export' }
 
 export interface Database {

@@ -7,6 +7,7 @@ import { relative, resolve } from 'node:path'
 import { isFunctionName } from '../../../functions/store/record.ts'
 import type {
   QueueConsumer,
+  Store,
   WorkerdBinding,
   Workflow,
 } from '../../../functions/store/workerd-bindings.ts'
@@ -17,6 +18,8 @@ import { integer, type Kind, matching, oneOf, type Table, TEXT } from './wrangle
 export interface Database {
   readonly binding: string
   readonly database: string
+  /** What tells it from another project's database of that name, if anything does. */
+  readonly identity?: Pick<Store & { type: 'd1' }, 'id' | 'isUnnamed'>
   /** An absolute path, which may not exist. */
   readonly migrationsDirectory: string
   /** A glob, relative to that folder. */
@@ -46,6 +49,9 @@ const BUCKET = matching(
   /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/,
   '3 to 63 lower-case letters, digits or inner "-"',
 )
+/** Cloudflare's ids are random UUIDs. Templates have placeholders, which unrelated apps share. */
+const REAL_ID =
+  /^(?!(.)\1{7}|12345678)[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/
 const BATCH_SECONDS: Kind<number> = {
   name: 'a number from 0 to 60',
   has: (one): one is number => typeof one === 'number' && one >= 0 && one <= 60,
@@ -54,6 +60,7 @@ const PRODUCTS: Readonly<Record<WorkerdBinding['type'], string>> = {
   'durable-object': 'Durable Objects',
   d1: 'D1',
   r2: 'R2',
+  shared: 'D1 or R2',
   queue: 'Queues',
   workflow: 'Workflows',
   service: 'service bindings',
@@ -80,9 +87,13 @@ export function databasesOf(table: Table, root: string): Database[] {
     const pattern = entry.get('migrations_pattern', TEXT)?.replaceAll('\\', '/')
     // In a generated file, the path may still be relative to the file from which it was generated.
     const isMoved = original !== undefined && !existsSync(resolve(root, folder))
+    const name = entry.get('database_name', TEXT) || entry.get('database_id', TEXT)
+    const id = `${entry.values.database_id}`.toLowerCase()
     return {
       binding,
-      database: entry.get('database_name', TEXT) || entry.get('database_id', TEXT) || binding,
+      database: name || binding,
+      ...(REAL_ID.test(id) && { identity: { id } }),
+      ...(!name && { identity: { isUnnamed: true } }),
       migrationsDirectory: isMoved ? resolve(root, original, '..', folder) : resolve(root, folder),
       ...(pattern !== undefined && {
         migrationsPattern: relative(resolve(root, folder), resolve(root, pattern)),
@@ -107,7 +118,9 @@ export function workerdConfigOf(
       .section('durable_objects')
       .flatMap((objects) => objects.withoutEffect(['code_update_strategy']).entries('bindings'))
       .map((entry) => objectBinding(entry, own)),
-    ...databases.map(({ binding, database }): Entry => [binding, { type: 'd1', database }]),
+    ...databases.map(
+      ({ binding, database, identity }): Entry => [binding, { type: 'd1', database, ...identity }],
+    ),
     ...table.entries('r2_buckets').map((entry) => bucketBinding(entry, own)),
     ...(queues?.entries('producers') ?? []).map((entry) => queueBinding(entry, own)),
     ...table.entries('workflows').map((entry) => workflowBinding(entry, own, workflows)),

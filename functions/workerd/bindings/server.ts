@@ -12,7 +12,8 @@ import { refuse } from '../../host/pass-back.ts'
 import type { Running } from '../../host/running.ts'
 import { HttpServer, refuseOn } from '../../http-server.ts'
 import { engineOf, type FunctionRecord } from '../../store/record.ts'
-import { type Plan, queueEntry, TARGET_HEADER } from '../config/config.ts'
+import { keptStores, storeText } from '../../store/workerd-bindings.ts'
+import { type Plan, queueEntry, storeEntry, TARGET_HEADER } from '../config/config.ts'
 import type { Target } from '../config/env.ts'
 import { ClientCalls } from './client-calls.ts'
 import { serveKv } from './kv.ts'
@@ -92,6 +93,7 @@ export async function serveBindings(path: string, parts: BindingsParts): Promise
   }
 }
 
+const R2_UNAVAILABLE = 10043
 const NEEDS_WORKERD =
   'RPC and named entrypoints need a function on workerd, but the binding names one on the built-in engine'
 
@@ -115,6 +117,14 @@ async function reach(
       )
     return consumer.wake((process) => use(process, queueEntry(queue)))
   }
+  if (target?.type === 'shared') {
+    const [keeper, entry] = [functions.get(target.keeper), storeEntry(target.kept)]
+    if (!keeper || !keptStores(keeper.record.bindings.workerd).map(storeEntry).includes(entry))
+      throw new Error(
+        `the ${storeText(target.kept)} is kept by the function ${target.keeper}, which must be deployed with that binding`,
+      )
+    return keeper.wake((process) => use(process, entry))
+  }
   if (target?.type !== 'function')
     throw new Error('a service binding takes fetch and RPC calls, but not connect()')
   const called = functions.get(target.name)
@@ -126,12 +136,17 @@ async function reach(
 }
 
 /**
- * workerd builds the error of a KV call from the status line, and that of a queue from a header.
+ * workerd builds the error of a KV call from the status line, and that of a queue or of R2 from a
+ * header.
  */
 function fail(outgoing: ServerResponse, { message }: Error): void {
   if (outgoing.headersSent) return void outgoing.destroy()
   const [, status = '503', text = message] = /^KV \w+ failed: (\d+) (.*)/.exec(message) ?? []
   outgoing.statusMessage = text.replaceAll(/[^ -~]/g, '?')
   outgoing.setHeader('cf-queues-error-cause', outgoing.statusMessage)
+  outgoing.setHeader(
+    'cf-r2-error',
+    JSON.stringify({ version: 1, v4code: R2_UNAVAILABLE, message: outgoing.statusMessage }),
+  )
   refuse(outgoing, Number(status), text)
 }

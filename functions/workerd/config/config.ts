@@ -4,7 +4,12 @@
  */
 import { PEER_HEADER } from '../../caller.ts'
 import type { WorkerdSource } from '../../store/source.ts'
-import type { WorkerdBindings } from '../../store/workerd-bindings.ts'
+import {
+  keptStores,
+  type Store,
+  storeText,
+  type WorkerdBindings,
+} from '../../store/workerd-bindings.ts'
 import { WORKERD_DATE } from '../binary.ts'
 import { ALLOWED_EXTENSION, allowedOf } from './allowed.ts'
 import type { Struct } from './capnp.ts'
@@ -16,8 +21,8 @@ import { APP, insideCode, ON_DISK, servicesFor, withProps, workflowService } fro
 export interface Plan {
   readonly config: Struct
   /**
-   * The name of the socket for each entry: `default`, an exported entrypoint, or
-   * `queueEntry(NAME)`.
+   * The name of the socket for each entry: `default`, an exported entrypoint, a `queueEntry` or a
+   * `storeEntry`.
    */
   readonly sockets: ReadonlyMap<string, string>
   /** What the host serves on HOST_SOCKET, by the name in TARGET_HEADER or in a CONNECT request. */
@@ -42,6 +47,10 @@ const HTTP = { forwardedProtoHeader: SCHEME_HEADER }
 
 export function queueEntry(queue: string): string {
   return `:queue ${queue}`
+}
+
+export function storeEntry(store: Store): string {
+  return `:${storeText(store)}`
 }
 
 /**
@@ -70,6 +79,7 @@ export function planOf(
     ...bindings.consumers.map(
       ({ queue }) => [queueEntry(queue), withProps('queues', { queue })] as const,
     ),
+    ...keptStores(bindings).map((one) => [storeEntry(one), withProps(one.type, one)] as const),
   ]
   const assets = {
     name: 'assets',

@@ -3,7 +3,7 @@
 import { hyperdrivesOf } from '../../bindings/hyperdrive.ts'
 import type { FunctionRecord } from '../../store/record.ts'
 import { secretValue } from '../../store/secret-value.ts'
-import type { WorkerdBinding } from '../../store/workerd-bindings.ts'
+import type { SharedStore, Store, WorkerdBinding } from '../../store/workerd-bindings.ts'
 import type { Struct } from './capnp.ts'
 import { APP, withProps, workflowService } from './services.ts'
 
@@ -18,6 +18,7 @@ export type Target =
   | { readonly type: 'kv'; readonly namespace: string }
   | { readonly type: 'queue'; readonly queue: string }
   | { readonly type: 'function'; readonly name: string; readonly entry: string }
+  | SharedStore
 
 /** Adds a service that leads to the host, and returns its name. */
 type AtHost = (target: Target) => string
@@ -63,11 +64,10 @@ function bindingOf(binding: WorkerdBinding, version: Version, atHost: AtHost): S
     case 'durable-object':
       return { durableObjectNamespace: { className: binding.className } }
     case 'd1':
-      return wrapped('cloudflare-internal:d1-api', {
-        fetcher: { service: withProps('d1', binding) },
-      })
     case 'r2':
-      return { r2Bucket: withProps('r2', binding) }
+      return storeAt(withProps(binding.type, binding), binding)
+    case 'shared':
+      return storeAt(atHost(binding), binding.kept)
     case 'queue': {
       const isOwn = version.bindings.workerd?.consumers.some(({ queue }) => queue === binding.queue)
       return { queue: isOwn ? withProps('queues', binding) : atHost(binding) }
@@ -87,6 +87,11 @@ function bindingOf(binding: WorkerdBinding, version: Version, atHost: AtHost): S
     case 'version':
       return constant({ id: `${version.version}`, tag: '', timestamp: version.deployedAt })
   }
+}
+
+function storeAt(service: Struct | string, { type }: Store): Struct {
+  if (type === 'r2') return { r2Bucket: service }
+  return wrapped('cloudflare-internal:d1-api', { fetcher: { service } })
 }
 
 function constant(value: unknown): Struct {

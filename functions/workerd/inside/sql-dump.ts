@@ -1,15 +1,21 @@
 /**
- * Runs inside workerd, and writes a database as SQL. workerd's own export rounds integers beyond
- * 2^53, and changes a text that has both a line break and `\n`.
+ * Writes a database as SQL, in `d1 export` and inside workerd. workerd's own export rounds integers
+ * beyond 2^53, and changes a text that has both a line break and `\n`.
  */
-import type { Sql } from 'workerd-d1'
+import { CommandError } from '../../../base/command-error.ts'
+
+interface Sql {
+  exec(text: string): { raw(): Iterable<string[]> }
+}
 
 /**
  * A statement of D1 has at most 100 kB, and hex doubles the bytes. Larger values are assembled in
  * the table PIECES.
  */
 const STATEMENT_BYTES_MAX = 40_000
-const PIECES = 'raft_p2p_export_pieces'
+export const PIECES = 'raft_p2p_export_pieces'
+/** An export of wrangler begins so too. */
+export const EXPORT_START = 'PRAGMA defer_foreign_keys=TRUE;'
 const TEXT = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export function quotedName(name: string): string {
@@ -24,10 +30,11 @@ export function* dump(sql: Sql): Generator<string> {
       .raw(),
   ] as [string, string, string][]
   const own = schema.filter(([, name]) => !/^(_cf_|sqlite_)/i.test(name))
-  yield 'PRAGMA defer_foreign_keys=TRUE;\n'
+  yield `${EXPORT_START}\n`
   for (const [type, name, text] of own) {
     if (text.startsWith('CREATE VIRTUAL TABLE'))
-      throw new Error(
+      throw new CommandError(
+        'command-failed',
         `an export needs ordinary tables, but ${name} is a virtual table: use raft-p2p backup instead`,
       )
     if (type !== 'trigger') yield ended(text)
@@ -98,5 +105,6 @@ function textOf(bytes: Uint8Array): string {
 }
 
 function hexOf(bytes: Uint8Array): string {
-  return `X'${(bytes as Uint8Array & { toHex(): string }).toHex()}'`
+  const hex = (bytes as Uint8Array & { toHex?(): string }).toHex?.()
+  return `X'${hex ?? Buffer.from(bytes).toString('hex')}'`
 }

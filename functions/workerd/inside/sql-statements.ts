@@ -14,8 +14,11 @@ export interface Statement {
   readonly start: number
 }
 
-/** As in `sqlite3_complete`, a trigger ends only with `; END ;`. */
-export function* statementsOf(script: string): Generator<Statement> {
+/**
+ * As in `sqlite3_complete`, a trigger ends only with `; END ;`. If the script `isCut` off, only the
+ * statements that have ended are yielded.
+ */
+export function* statementsOf(script: string, isCut = false): Generator<Statement> {
   const text = withEndedComments(script)
   const next = new RegExp(TOKEN)
   let tokens: string[] = []
@@ -23,6 +26,7 @@ export function* statementsOf(script: string): Generator<Statement> {
   for (let match = next.exec(text); match !== null; match = next.exec(text)) {
     const { 0: token, 1: comment, index } = match
     if (comment !== undefined) continue
+    if (isCut && token.length === 1 && '\'"`['.includes(token)) return
     if (token === ';' && isComplete(tokens)) {
       if (tokens.length > 0) yield { sql: text.slice(start, end), start }
       tokens = []
@@ -31,7 +35,7 @@ export function* statementsOf(script: string): Generator<Statement> {
     if (tokens.push(token) === 1) start = index
     end = index + token.length
   }
-  if (tokens.length > 0) yield { sql: text.slice(start, end), start }
+  if (tokens.length > 0 && !isCut) yield { sql: text.slice(start, end), start }
 }
 
 /** Returns the tokens without the comments. */

@@ -144,7 +144,12 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/bindings/asset-compression.ts#isCompressible': 'compares a text with a pattern',
   'functions/workerd/placement/placement.ts': 'ignores a report that it cannot read',
   'functions/workerd/placement/placement.ts#isPlaceable': 'looks at a signed record',
-  'objects/database-snapshots.ts#isWorthPieces': 'compares a key with a pattern',
+  'objects/databases/snapshot-pieces.ts#isWorthPieces': 'compares a key with a pattern',
+  'objects/databases/format.ts': 'reads numbers that a pattern has matched',
+  'objects/databases/format.ts#ContentReader':
+    'is asynchronous; database-logs.test.ts damages its input',
+  'cli/d1/import.ts': 'decodes UTF-8, and reports an error with its line',
+  'functions/store/record.ts#isPaused': 'looks at a signed record',
   'functions/workerd/config/asset-labels.ts': 'reads a hash of a signed manifest',
   'functions/host/idle-assets.ts': 'a URL that it cannot read is left to workerd',
   'functions/bindings/kv-values.ts': "JSON.parse for a function, which gets the runtime's error",

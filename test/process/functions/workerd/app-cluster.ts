@@ -37,10 +37,17 @@ export class AppNode {
     this.url = url
   }
 
-  /** Runs a command beside the node. */
+  /** Runs a command beside the node. With TEST_RELEASE it is of the node's release. */
   async attempt(args: readonly string[], input: string | Uint8Array = '') {
-    const { prefix = [], data, env = {} } = this.node.options
-    const command = [...prefix, ...runtimeCommand('node'), ...args, '--data', `${data}`]
+    const { prefix = [], data, env = {}, cli } = this.node.options
+    const isOld = cli !== undefined && process.env.TEST_RELEASE
+    const command = [
+      ...prefix,
+      ...(isOld ? [process.execPath, cli] : runtimeCommand('node')),
+      ...args,
+      '--data',
+      `${data}`,
+    ]
     const running = new Running({ command, env, stdin: true })
     running.child.stdin?.on('error', () => {}).end(input)
     return { ...(await running.ended(120_000)), stdout: running.stdout, stderr: running.stderr }

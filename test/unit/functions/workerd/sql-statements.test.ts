@@ -29,4 +29,15 @@ test('a CR in a quoted text or name keeps its bytes', () => {
   assert.equal(split(`-- it's\r${statement};\r`), [statement])
 })
 
+test('a script that is cut anywhere yields only whole statements', () => {
+  const script = `SELECT 'a;''b;', "c;"";", [d;], \`e;\`; -- f; '
+    CREATE TRIGGER g AFTER INSERT ON h BEGIN SELECT 1; END; /* i; */ SELECT 2;`
+  const all = [...statementsOf(script)]
+  assert.is(all.length, 3)
+  for (let end = 0; end <= script.length; end++) {
+    const ended = all.filter(({ start, sql }) => start + sql.length < end)
+    assert.equal([...statementsOf(script.slice(0, end), true)], ended)
+  }
+})
+
 test.run()

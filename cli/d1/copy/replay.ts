@@ -1,0 +1,85 @@
+/**
+ * Builds the SQLite files of a Durable Object from its snapshot and its log, as a takeover does.
+ */
+import { closeSync, copyFileSync, ftruncateSync, openSync, writeFileSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import type { ContentReader, DatabaseFile, Frame } from '../../../objects/databases/format.ts'
+
+export interface LaneFile {
+  readonly name: string
+  readonly path: string
+}
+
+export class Replay {
+  /** The changes before this one are applied. */
+  end = 0
+  readonly #folder: string
+  readonly #lanes = new Map<number, LaneFile>()
+
+  constructor(folder: string) {
+    this.#folder = folder
+  }
+
+  get lanes(): LaneFile[] {
+    return [...this.#lanes.values()]
+  }
+
+  /** A batch after a gap is skipped, because a later and wider one may cover both. */
+  async apply(file: DatabaseFile, content: ContentReader): Promise<void> {
+    if (file.isSnapshot) return this.#load(file, content)
+    const start = this.end
+    for await (const frame of content.frames()) {
+      if (frame.first > this.end) return
+      if (frame.last < start) continue
+      this.#change(frame)
+      this.end = frame.last + 1
+    }
+  }
+
+  async #load({ end }: DatabaseFile, content: ContentReader): Promise<void> {
+    this.#lanes.clear()
+    for (const [number, lane] of (await content.lanes()).entries()) {
+      if (lane === null) continue
+      const path = this.#create(number, lane.name)
+      for await (const piece of content.pieces(lane.size)) writeFileSync(path, piece, { flag: 'a' })
+    }
+    // The checksum is verified at the end.
+    if (!(await content.isAtEnd())) throw new RangeError('a snapshot is longer than its databases')
+    this.end = end
+  }
+
+  #change(frame: Frame): void {
+    if (frame.type === 'create') {
+      const path = this.#create(frame.lane, frame.name)
+      if (frame.copied !== undefined) copyFileSync(this.#pathOf(frame.copied), path)
+      return
+    }
+    const path = this.#pathOf(frame.lane)
+    if (frame.type === 'delete') return void this.#lanes.delete(frame.lane)
+    if (frame.type === 'initialize') return writeFileSync(path, frame.image)
+    const descriptor = openSync(path, 'r+')
+    try {
+      for (const [number, page] of frame.pages) {
+        for (let at = 0; at < page.length; )
+          at += writeSync(descriptor, page, at, page.length - at, (number - 1) * page.length + at)
+      }
+      const [, page] = frame.pages[0] ?? []
+      if (page !== undefined) ftruncateSync(descriptor, frame.pageCount * page.length)
+    } finally {
+      closeSync(descriptor)
+    }
+  }
+
+  #create(number: number, name: string): string {
+    const path = join(this.#folder, `${number}.sqlite`)
+    writeFileSync(path, '')
+    this.#lanes.set(number, { name, path })
+    return path
+  }
+
+  #pathOf(number: number): string {
+    const lane = this.#lanes.get(number)
+    if (lane !== undefined) return lane.path
+    throw new RangeError(`a frame changes lane ${number}, which does not exist`)
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Works on a database as a local file, with SQLite in WebAssembly, because Node 20 has none.
+ * workerd's own SQLite refuses VACUUM, and holds a transaction in memory.
+ */
+import { closeSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
+import type { Database } from 'node-sqlite3-wasm'
+import { dump, quotedName } from '../../../functions/workerd/inside/sql-dump.ts'
+import { CommandError } from '../../command.ts'
+
+/** Two bytes of a file's header say whether it uses a WAL, as workerd's do. */
+const JOURNAL = { at: 18, none: 1, wal: 2 }
+const QUOTED_TEXT = /^no such column: "(.*)" - should this be a string literal/s
+
+/** With a null `path` the database is empty, and in memory. */
+export async function withSqlite<T>(
+  path: string | null,
+  work: (database: Database) => T | Promise<T>,
+): Promise<T> {
+  const { default: sqlite } = await import('node-sqlite3-wasm')
+  setJournal(path, JOURNAL.none)
+  const database = new sqlite.Database(path ?? ':memory:')
+  try {
+    database.exec('PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF; PRAGMA foreign_keys=OFF')
+    return await work(database)
+  } catch (error) {
+    if (!(error instanceof sqlite.SQLite3Error)) throw error
+    throw new CommandError(
+      /disk/.test(error.message) ? 'io' : 'command-failed',
+      `SQLite: ${error.message}`,
+    )
+  } finally {
+    database.close()
+    setJournal(path, JOURNAL.wal)
+  }
+}
+
+export function statementsIn(database: Database): Generator<string> {
+  function* raw(text: string): Generator<string[]> {
+    const statement = database.prepare(text)
+    try {
+      for (const row of statement.iterate())
+        yield Object.values(row).map((one) =>
+          one instanceof Uint8Array ? one.slice().buffer : one,
+        )
+    } finally {
+      statement.finalize()
+    }
+  }
+  return dump({ exec: (text) => ({ raw: () => raw(text) }) })
+}
+
+/**
+ * Runs a statement, and returns it as it ran. Unlike workerd's, this SQLite does not take an
+ * unknown name in double quotes for a text, so such a text gets single quotes.
+ */
+export function runAsWorkerd(database: Database, sql: string): string {
+  try {
+    database.exec(sql)
+    return sql
+  } catch (error) {
+    const [, text] = QUOTED_TEXT.exec((error as Error).message) ?? []
+    if (text === undefined) throw error
+    const next = sql.replace(/'[^']*'|(?:"[^"]*")+/g, (token) =>
+      token === quotedName(text) ? `'${text.replaceAll("'", "''")}'` : token,
+    )
+    if (next === sql) throw error
+    return runAsWorkerd(database, next)
+  }
+}
+
+/** Writes a copy without any trace of deleted rows, and returns its path. Rowids stay the same. */
+export async function vacuumed(path: string): Promise<string> {
+  const copy = `${path}.vacuumed`
+  rmSync(copy, { force: true })
+  const originals = await withSqlite(path, async (database) => {
+    database.exec('PRAGMA ignore_check_constraints=ON')
+    const { quick_check: verdict } = database.get('PRAGMA quick_check(1)') ?? {}
+    if (verdict !== 'ok') throw new CommandError('bad-file', `a database is damaged: ${verdict}`)
+    const schema = database.all(
+      "SELECT name, sql, rootpage FROM sqlite_schema WHERE type IN ('table', 'index') AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY type DESC",
+    ) as unknown as Definition[]
+    // A full-text index keeps deleted words until its parts are merged.
+    for (const { name, sql, rootpage } of schema) {
+      if (rootpage === 0 && /\bUSING\W+fts5\b/i.test(sql))
+        database.exec(`INSERT INTO ${quotedName(name)} (${quotedName(name)}) VALUES ('optimize')`)
+    }
+    const stored = schema.filter(({ rootpage }) => rootpage > 0)
+    const accepted = await withSqlite(null, (trial) =>
+      stored.map((one) => ({ ...one, sql: runAsWorkerd(trial, one.sql) })),
+    )
+    define(database, accepted)
+    database.run('VACUUM INTO ?', copy)
+    return stored
+  })
+  await withSqlite(copy, (database) => define(database, originals))
+  return copy
+}
+
+interface Definition {
+  readonly name: string
+  readonly sql: string
+  /** It is 0 for a virtual table. */
+  readonly rootpage: number
+}
+
+function define(database: Database, definitions: readonly Definition[]): void {
+  const update = 'UPDATE sqlite_schema SET sql = ?1 WHERE name = ?2 AND rootpage > 0 AND sql != ?1'
+  database.exec('PRAGMA writable_schema=ON')
+  for (const { name, sql } of definitions) database.run(update, [sql, name])
+  database.exec('PRAGMA writable_schema=RESET')
+}
+
+function setJournal(path: string | null, kind: number): void {
+  if (path === null || !statSync(path, { throwIfNoEntry: false })?.size) return
+  const descriptor = openSync(path, 'r+')
+  try {
+    writeSync(descriptor, Uint8Array.of(kind, kind), 0, 2, JOURNAL.at)
+  } finally {
+    closeSync(descriptor)
+  }
+}

@@ -1,0 +1,172 @@
+/** Reads and replaces the databases of one Durable Object in its bucket, without workerd. */
+import { createReadStream, createWriteStream, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pipeline as connect } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { createGunzip, createGzip } from 'node:zlib'
+import { decodeJsonObject } from '../../../base/json.ts'
+import type { Client } from '../../../client/client.ts'
+import { findFile, listFiles } from '../../../functions/workerd/files.ts'
+import { persistently } from '../../../node/backup/cluster-calls.ts'
+import { BATCH_MAX } from '../../../objects/catalog/changes.ts'
+import {
+  ContentReader,
+  type DatabaseFile,
+  databaseFileOf,
+  snapshotHeadOf,
+  snapshotKeyOf,
+} from '../../../objects/databases/format.ts'
+import { CommandError, failureOf, type Invocation } from '../../command.ts'
+import { receive } from '../../objects/get.ts'
+import { type ObjectPath, pathText } from '../../objects/paths.ts'
+import { send } from '../../objects/put.ts'
+import { ask } from '../../objects/requests.ts'
+import { stallMsOf } from '../../objects/transfer.ts'
+import { openSource } from '../../objects/upload-source.ts'
+import type { Advance } from '../../output/progress.ts'
+import { type LaneFile, Replay } from './replay.ts'
+
+export interface Workplace {
+  readonly invocation: Invocation
+  readonly client: Client
+  /** A private folder on this machine. */
+  readonly folder: string
+  /** It counts the transferred bytes. */
+  readonly advance: Advance
+}
+
+/** A snapshot with this end hides each batch that a lost instance may still store. */
+export const FINAL_END = 0x7fff_ffff
+/** A running object may replace its files this often before one has been read. */
+const FRUITLESS_MAX = 30
+
+export class StoredObject {
+  readonly #place: Workplace
+  readonly #path: ObjectPath
+  #replay: Replay
+  #session = 0
+
+  /** `path` is the object's folder. */
+  constructor(place: Workplace, path: ObjectPath) {
+    this.#place = place
+    this.#path = path
+    this.#replay = new Replay(place.folder)
+  }
+
+  /**
+   * Returns its databases as of one instant, with every write that was acknowledged before the
+   * call. A second call fetches only the changes, so the files must not be changed in between.
+   */
+  async fetch(): Promise<LaneFile[]> {
+    let goal: number | undefined
+    for (let fruitless = 0; fruitless < FRUITLESS_MAX; fruitless++) {
+      const session = await this.#openSession()
+      const files = (await this.#files()).filter((one) => one.session === session)
+      if (session !== (await this.#openSession())) continue
+      if (session !== this.#session) {
+        ;[this.#session, this.#replay, goal] = [session, new Replay(this.#place.folder), undefined]
+      }
+      const replay = this.#replay
+      const before = replay.end
+      const snapshot = files.find(({ isSnapshot }) => isSnapshot)
+      goal ??= files.reduce((most, { end }) => Math.max(most, end), 0)
+      try {
+        if (snapshot && (replay.lanes.length === 0 || snapshot.end > before))
+          await this.#apply(snapshot)
+        for (const file of files) if (replay.end < Math.min(goal, file.end)) await this.#apply(file)
+        if (replay.end >= goal) return replay.lanes
+      } catch (error) {
+        if (!['not-found', 'compare-failed'].includes(failureOf(error).code)) throw error
+      }
+      if (replay.end > before) fruitless = 0
+    }
+    throw new CommandError(
+      'io',
+      `${pathText(this.#path)} must hold a whole log, but a part was missing in ${FRUITLESS_MAX} attempts`,
+      'Try again while the app writes less',
+    )
+  }
+
+  /**
+   * Replaces its databases in one step, and then deletes its earlier files. The function must have
+   * been stopped since before the last `fetch`, and `confirm` throws if it may not be.
+   */
+  async replace(lanes: readonly LaneFile[], confirm: () => Promise<void>): Promise<void> {
+    const { invocation, client, folder, advance } = this.#place
+    const [{ bucket }, session] = [this.#path, this.#session]
+    if (session === 0)
+      throw new CommandError(
+        'bad-file',
+        `${pathText(this.#recordPath)} must name a session, but is missing`,
+      )
+    const [key, packed] = [
+      snapshotKeyOf(this.#path.key, session, FINAL_END),
+      join(folder, 'packed'),
+    ]
+    async function* content(): AsyncGenerator<Uint8Array> {
+      const sized = lanes.map(({ name, path }) => ({ name, size: statSync(path).size }))
+      yield snapshotHeadOf(session, FINAL_END, sized)
+      for (const { path } of lanes) yield* createReadStream(path)
+    }
+    await pipeline(content(), createGzip({ level: 1 }), createWriteStream(packed))
+    const earlier = (await this.#files()).flatMap((one) => (one.key === key ? [] : one.key))
+    const source = await openSource(invocation.io, packed)
+    const upload = { bucket, key, source, mediaType: '', stallMs: stallMsOf(invocation), confirm }
+    await persistently(() => send(client, upload, advance)).finally(source.close)
+    await confirm()
+    while (earlier.length > 0) {
+      const keys = earlier.splice(0, BATCH_MAX)
+      await persistently(() => confirm().then(() => ask(client, 'remove', { bucket, keys })))
+    }
+  }
+
+  get #recordPath(): ObjectPath {
+    return { ...this.#path, key: `${this.#path.key}leader.json` }
+  }
+
+  /** Returns the last session that an instance has opened, or 0. */
+  async #openSession(): Promise<number> {
+    const bytes = await persistently(() => findFile(this.#place.client, this.#recordPath))
+    const from = bytes === null ? 0 : decodeJsonObject(bytes)?.from
+    if (typeof from === 'number') return from
+    throw new CommandError(
+      'bad-file',
+      `${pathText(this.#recordPath)} must name a session, but is damaged`,
+    )
+  }
+
+  /** The batches of a session come in their order, and then its snapshots, the newest first. */
+  async #files(): Promise<DatabaseFile[]> {
+    const all = await persistently(() => listFiles(this.#place.client, this.#path))
+    return all.flatMap(({ key }) => databaseFileOf(key) ?? [])
+  }
+
+  /** The file is downloaded first, so that a failed transfer changes no database. */
+  async #apply(file: DatabaseFile): Promise<void> {
+    const { invocation, client, folder, advance } = this.#place
+    const [path, packed] = [{ ...this.#path, key: file.key }, join(folder, 'packed')]
+    writeFileSync(packed, '')
+    const info = await persistently(() => ask(client, 'open', path))
+    await receive(client, { path, info, stallMs: stallMsOf(invocation) }, async (piece) => {
+      writeFileSync(packed, piece, { flag: 'a' })
+      advance(piece.length)
+    })
+    // An error of either stream ends the reading.
+    const content = connect(
+      createReadStream(packed),
+      createGunzip({ chunkSize: 2 ** 18 }),
+      () => {},
+    )
+    try {
+      await this.#replay.apply(file, new ContentReader(content))
+    } catch (error) {
+      if ('syscall' in (error as object)) throw error
+      throw new CommandError(
+        'bad-file',
+        `${pathText(path)} is damaged: ${(error as Error).message}`,
+      )
+    } finally {
+      content.destroy()
+    }
+  }
+}

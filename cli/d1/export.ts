@@ -1,0 +1,64 @@
+/** `d1 export`. It reads the database from the bucket, so the app goes on undisturbed. */
+
+import { setImmediate } from 'node:timers/promises'
+import { expandHome } from '../../base/text/read.ts'
+import { stoppedText } from '../../functions/store/record.ts'
+import { presentOf } from '../../functions/store/versions.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
+import { CommandError, type Run, textFlag } from '../command.ts'
+import { reportOutput, type Write, withOutput } from '../output/output-file.ts'
+import { withProgress } from '../output/progress.ts'
+import { statementsIn, withSqlite } from './copy/sqlite-file.ts'
+import { StoredObject } from './copy/stored-object.ts'
+import { withWorkFolder } from './copy/work-folder.ts'
+import { type Found, withDatabase } from './database.ts'
+
+const PIECE_CHARS = 2 ** 20
+
+export const exportDatabase: Run = async (invocation) => {
+  const [database = '', given = ''] = invocation.args
+  const [file, owner] = [expandHome(given), textFlag(invocation, 'function')]
+  const task = { label: database, unit: 'bytes', total: null } as const
+  const sizeBytes = await withOutput(invocation, file, (write) =>
+    withWorkFolder(async (folder) => {
+      const [lane] = await withDatabase(invocation, 'export', database, owner, (found) =>
+        withProgress(invocation, task, (advance) => {
+          const place = { invocation, client: found.access.client, folder, advance }
+          return unlessRestored(found, () => new StoredObject(place, found.path).fetch())
+        }),
+      )
+      return withSqlite(lane?.path ?? null, (copy) => writeAll(statementsIn(copy), write))
+    }),
+  )
+  return reportOutput(invocation, file, { database, file, sizeBytes }, [
+    `exported ${database}: ${sizeBytes} bytes of SQL`,
+  ])
+}
+
+/** An undo replaces the files one by one, so `read` is repeated if a new version has come. */
+async function unlessRestored<T>({ access, name }: Found, read: () => Promise<T>): Promise<T> {
+  for (;;) {
+    const { version, stopped } = await persistently(() => presentOf(access, name))
+    if (stopped?.is === 'restoring' && !stopped.isWhole)
+      throw new CommandError('unsafe', stoppedText(name, stopped))
+    const result = await read()
+    if ((await persistently(() => presentOf(access, name))).version === version) return result
+  }
+}
+
+async function writeAll(statements: Iterable<string>, write: Write): Promise<number> {
+  let [piece, sizeBytes] = ['', 0]
+  const flush = async (): Promise<void> => {
+    const bytes = Buffer.from(piece)
+    ;[piece, sizeBytes] = ['', sizeBytes + bytes.length]
+    await write(bytes)
+    // A file is written synchronously, and a signal needs a turn of the event loop.
+    await setImmediate()
+  }
+  for (const statement of statements) {
+    piece += statement
+    if (piece.length >= PIECE_CHARS) await flush()
+  }
+  await flush()
+  return sizeBytes
+}

@@ -1,0 +1,117 @@
+/**
+ * `d1 vacuum` and `functions vacuum`: store databases again, without what was deleted from them.
+ */
+import { statSync } from 'node:fs'
+import { sizeText } from '../../diagnosis/finding.ts'
+import { counted } from '../../diagnosis/objects.ts'
+import type { Access } from '../../functions/host/access.ts'
+import { presentOf, recordAt } from '../../functions/store/versions.ts'
+import { bucketOf } from '../../functions/workerd/account.ts'
+import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
+import { databaseFileOf } from '../../objects/databases/format.ts'
+import {
+  CommandError,
+  EXIT,
+  failureOf,
+  type Invocation,
+  type Run,
+  report,
+  textFlag,
+} from '../command.ts'
+import { withAccess } from '../functions/functions.ts'
+import { checkName } from '../functions/names.ts'
+import { whilePaused } from '../functions/stopping.ts'
+import type { ObjectPath } from '../objects/paths.ts'
+import { pagesOf } from '../objects/requests.ts'
+import { mayProceed } from '../output/confirm.ts'
+import { withProgress } from '../output/progress.ts'
+import type { LaneFile } from './copy/replay.ts'
+import { vacuumed } from './copy/sqlite-file.ts'
+import { FINAL_END, StoredObject } from './copy/stored-object.ts'
+import { withWorkFolder } from './copy/work-folder.ts'
+import { withDatabase } from './database.ts'
+
+export const vacuumDatabase: Run = (invocation) =>
+  withDatabase(
+    invocation,
+    'vacuum',
+    invocation.args[0] ?? '',
+    textFlag(invocation, 'function'),
+    ({ access, name, path }) => vacuum(invocation, access, name, path.key),
+  )
+
+export const vacuumFunction: Run = (invocation) => {
+  const [name = ''] = invocation.args
+  checkName(name)
+  return withAccess(invocation, async (access) => {
+    if ((await recordAt(access, name)) === null)
+      throw new CommandError('not-found', `there is no function ${name}`)
+    return vacuum(invocation, access, name, OBJECTS_PREFIX)
+  })
+}
+
+async function vacuum(
+  invocation: Invocation,
+  access: Access,
+  name: string,
+  prefix: string,
+): Promise<number> {
+  const [{ client }, bucket] = [access, bucketOf(name)]
+  const { folders, storedBytes } = await changedIn(access, { bucket, key: prefix })
+  const value = { name, databases: folders.size, bytesBefore: 0, bytesAfter: 0 }
+  if (folders.size === 0) return report(invocation, value, ['There is nothing to vacuum.'])
+  const databases = counted(folders.size, 'database')
+  const what = [
+    `This downloads ${databases} (${sizeText(storedBytes)}), and stores what is not deleted.`,
+    `${name} stops meanwhile, and its requests wait for up to 30 s.`,
+  ]
+  if (!(await mayProceed(invocation, { what, value: { name, storedBytes } }))) return EXIT.ok
+  await withWorkFolder((folder) =>
+    withProgress(invocation, { label: name, unit: 'bytes', total: null }, async (advance) => {
+      const place = { invocation, client, folder, advance }
+      const open = (key: string): StoredObject => new StoredObject(place, { bucket, key })
+      // Most of the first is fetched while the function runs. That is void after an undo.
+      const [{ version }, [first = '']] = [await presentOf(access, name), folders]
+      const early = open(first)
+      await early.fetch()
+      await whilePaused(invocation.io, access, name, async (confirm, paused) => {
+        for (const key of folders) {
+          const object = key === first && paused.version === version + 1 ? early : open(key)
+          const lanes: LaneFile[] = []
+          for (const lane of await object.fetch()) {
+            value.bytesBefore += statSync(lane.path).size
+            const path = await vacuumed(lane.path)
+            value.bytesAfter += statSync(path).size
+            lanes.push({ ...lane, path })
+          }
+          await object.replace(lanes, confirm)
+        }
+      })
+    }),
+  )
+  return report(invocation, value, [
+    `vacuumed ${databases} of ${name}: from ${sizeText(value.bytesBefore)} to ${sizeText(value.bytesAfter)}`,
+    'Earlier restore points and backups still hold the deleted data.',
+  ])
+}
+
+/** Returns the folders of the objects that were opened since their last vacuum. */
+async function changedIn(
+  { client }: Access,
+  path: ObjectPath,
+): Promise<{ readonly folders: ReadonlySet<string>; readonly storedBytes: number }> {
+  const found = { folders: new Set<string>(), storedBytes: 0 }
+  try {
+    for await (const { files } of pagesOf(client, path, '')) {
+      for (const { key, size } of files) {
+        const file = databaseFileOf(key)
+        if (file === null || file.end === FINAL_END) continue
+        found.folders.add(file.folder)
+        found.storedBytes += size
+      }
+    }
+  } catch (error) {
+    if (failureOf(error).code !== 'not-found') throw error
+  }
+  return found
+}

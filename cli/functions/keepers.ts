@@ -1,0 +1,156 @@
+/**
+ * Decides at a deploy which function keeps each D1 database and R2 bucket of the new version. No
+ * binding changes its data unless the user asks for that.
+ */
+import { askFiles } from '../../client/file-requests.ts'
+import type { Access } from '../../functions/host/access.ts'
+import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
+import {
+  keptStores,
+  type SharedStore,
+  type Store,
+  storeText,
+} from '../../functions/store/workerd-bindings.ts'
+import { bucketOf } from '../../functions/workerd/account.ts'
+import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
+import { UsageError } from '../command.ts'
+import type { Project } from './project/project.ts'
+import { counterpartIn, usesOf, withEnv } from './shared-data.ts'
+
+/** From this feature level every host knows shared bindings. */
+const SHARING_LEVEL = 5
+const NEEDS_UPGRADE = `needs feature level ${SHARING_LEVEL}, so upgrade all nodes first`
+
+export interface Situation {
+  readonly access: Access
+  readonly project: Project
+  readonly present: FunctionRecord
+  readonly others: readonly FunctionRecord[]
+  /** The function that `--share-with` names, or null for `none`. */
+  readonly wanted: string | null | undefined
+}
+
+/** Returns the bindings to store, and adds to `notes` what the user should know. */
+export async function withKeepers(situation: Situation, notes: Set<string>): Promise<Bindings> {
+  const { project, wanted, others } = situation
+  const { bindings } = project.stored
+  const stores = keptStores(bindings.workerd)
+  if (wanted && !stores.some((store) => offersOf(store, others, wanted).length > 0)) {
+    throw new UsageError(
+      `--share-with must name another deployed function with a database or bucket of ${project.name}, but names ${wanted}`,
+      'See them with: raft-p2p functions',
+    )
+  }
+  if (stores.length === 0) return bindings
+  const shared = new Map<unknown, SharedStore | null>()
+  for (const store of stores) shared.set(store, await choose(store, situation, notes))
+  const origin = project.config?.name ?? project.name
+  return { ...withEnv(bindings, (one) => shared.get(one) ?? one), origin }
+}
+
+/** Returns null if the function keeps the store itself. */
+async function choose(
+  store: Store,
+  situation: Situation,
+  notes: Set<string>,
+): Promise<SharedStore | null> {
+  const { access, present, others, wanted } = situation
+  const text = storeText(store)
+  const before = counterpartIn(present.bindings, store)
+  const sharing = (one: SharedStore): SharedStore => {
+    notes.add(`The ${text} is shared with ${one.keeper}, which keeps it.`)
+    return one
+  }
+  const isSupported = async (): Promise<boolean> =>
+    (await access.client.status()).featureLevel >= SHARING_LEVEL
+  const [named] = wanted ? offersOf(store, others, wanted) : []
+  if (named !== undefined && named.keeper !== present.name) {
+    if (!(await isSupported())) throw new UsageError(`--share-with ${NEEDS_UPGRADE}`)
+    if (await hasData(access, present.name, store))
+      notes.add(`The earlier ${text} of ${present.name} stays: --share-with none returns to it.`)
+    return sharing(named)
+  }
+  if (wanted === null) return null
+  if (before?.type === 'shared') return sharing(before)
+  const [first, ...rest] = preferred(offersOf(store, others), others)
+  if (first === undefined || isUsed(present.name, store, others)) return null
+  const reason =
+    before !== undefined || (await hasData(access, present.name, store))
+      ? 'each has its own'
+      : rest.length > 0
+        ? `${rest[0]?.keeper} has such a one too`
+        : doubtOf(first, situation)
+  const canShare = await isSupported()
+  if (reason === null && canShare) return sharing(first)
+  notes.add(
+    `The ${text} is not shared with the function ${first.keeper}: ${canShare ? reason : `that ${NEEDS_UPGRADE}`}. To use the data of ${first.keeper}, deploy again with --share-with ${first.keeper}`,
+  )
+  return null
+}
+
+/** Lists what other functions keep under this name or id, or else what the `wanted` one uses. */
+function offersOf(
+  declared: Store,
+  others: readonly FunctionRecord[],
+  wanted?: string,
+): SharedStore[] {
+  return others.flatMap(({ name: keeper, bindings }) => {
+    if (keeper !== (wanted ?? keeper)) return []
+    const all = keptStores(bindings.workerd)
+    const kept =
+      all.find((one) => idOf(one) !== undefined && idOf(one) === idOf(declared)) ??
+      counterpartIn(bindings, declared)
+    if (kept?.type === 'shared') return wanted ? { ...kept, declared } : []
+    return kept === undefined ? [] : { type: 'shared', declared, keeper, kept }
+  })
+}
+
+/** Narrows several offers down to the original, as against its copies and namesakes. */
+function preferred(offers: SharedStore[], others: readonly FunctionRecord[]): SharedStore[] {
+  const tests: ((offer: SharedStore) => boolean)[] = [
+    (one) => !haveOtherIds(one),
+    ({ keeper, kept }) => isUsed(keeper, kept, others),
+    ({ keeper }) => (originOf(keeper, others) ?? keeper) === keeper,
+  ]
+  return tests.reduce((left, test) => (left.some(test) ? left.filter(test) : left), offers)
+}
+
+/** Returns why an equal name may not mean the same data, or null. */
+function doubtOf(offer: SharedStore, { project, others }: Situation): string | null {
+  const { declared, kept, keeper } = offer
+  if (haveOtherIds(offer)) return 'their database_id differs'
+  if ([declared, kept].some((one) => one.type === 'd1' && one.isUnnamed))
+    return 'only a database_name or database_id is shared'
+  // A project that is deployed under several names, as for a test, has data for each. A version of
+  // 0.4.0 does not tell its origin.
+  const own = project.config?.name ?? project.name
+  const isTwin =
+    (own !== project.name && originOf(keeper, others) === undefined) ||
+    others.some(({ name, bindings }) => own === (bindings.origin ?? name))
+  return isTwin ? `${project.name} may be a copy of a deployed project` : null
+}
+
+function originOf(name: string, others: readonly FunctionRecord[]): string | undefined {
+  return others.find((one) => one.name === name)?.bindings.origin
+}
+
+function isUsed(keeper: string, store: Store, others: readonly FunctionRecord[]): boolean {
+  return usesOf(keeper, others).some(({ kept }) => storeText(kept) === storeText(store))
+}
+
+function idOf(store: Store): string | undefined {
+  return store.type === 'd1' ? store.id : undefined
+}
+
+function haveOtherIds({ declared, kept }: SharedStore): boolean {
+  return (idOf(declared) ?? idOf(kept)) !== (idOf(kept) ?? idOf(declared))
+}
+
+/** Data stays in a function's bucket when the function or its binding is removed. */
+async function hasData({ client }: Access, name: string, store: Store): Promise<boolean> {
+  const page = { bucket: bucketOf(name), prefix: prefixOfStore(store), delimiter: '/', after: '' }
+  return askFiles(client, 'list', page).then(
+    ({ head }) => head.prefixes.length > 0 || (store.type === 'r2' && head.files.length > 0),
+    (error) => (error?.code === 'not-found' ? false : Promise.reject(error)),
+  )
+}

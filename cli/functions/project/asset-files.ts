@@ -71,7 +71,9 @@ export function assetFilesIn(directory: string, touch: Touch, isLeftOut?: IsLeft
   const isIgnored = (name: string): boolean => {
     if (ignored.ignores(name)) return true
     const path = join(directory, name)
-    if (isLeftOut === undefined || name.endsWith('/') || !existsSync(path)) return false
+    if (isLeftOut === undefined || name.endsWith('/')) return false
+    // A symbolic link may lead nowhere, or to itself.
+    if (!existsSync(path)) return true
     const listed = ignored.test(isFolder(path) ? `${name}/` : name)
     return listed.ignored || isLeftOut(name, listed.unignored)
   }

@@ -57,13 +57,19 @@ function looksLikeSite(folder: string): boolean {
 export function staticSiteAt(path: string, touch: Touch): Translation | null {
   const root = resolve(path)
   touch(join(root, 'index.html'))
-  if (isUnbuilt(root, touch)) {
+  const hasPage = (folder: string): boolean => existsSync(join(folder, 'index.html'))
+  const builtIn = (folder: string): string | undefined =>
+    BUILT.find((one) => hasPage(join(folder, one)))
+  const isSource = hasPage(root)
+    ? isUnbuilt(root, touch)
+    : 'build' in scriptsIn(root, touch) && (builtIn(root) || isUnbuilt(join(root, 'public'), touch))
+  if (isSource) {
     const project = projectAround(root, touch)
     const usual = /react-scripts/.test(`${scriptsIn(project, touch).build}`) ? 'build' : 'dist'
-    const built = BUILT.find((one) => existsSync(join(project, one, 'index.html')))
-    throw unbuilt(path, project, join(project, built ?? configuredOutput(project) ?? usual))
+    const output = configuredOutput(project) ?? builtIn(project) ?? usual
+    throw unbuilt(path, project, resolve(project, output))
   }
-  if (!existsSync(join(root, 'index.html'))) return null
+  if (!hasPage(root)) return null
   return { recognised: 'a static site', root, keys: {}, site: { output: root, functions: null } }
 }
 

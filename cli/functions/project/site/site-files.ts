@@ -1,6 +1,6 @@
 /** Decides which files of a site are published, and says which are not. */
 
-import { lstatSync, readFileSync, realpathSync } from 'node:fs'
+import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, parse, relative } from 'node:path'
 import { UsageError } from '../../../command.ts'
 import { type AssetFiles, assetFilesIn } from '../asset-files.ts'
@@ -21,6 +21,9 @@ const SERVER_CODE = { what: 'server code', isCertain: true }
 const EXPECTED = /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
 const OF_THE_PROJECT =
   /(^|\/)(node_modules|wrangler(\.[^/]+)?\.(toml|jsonc?))$|^(package(-lock)?\.json|netlify)$/i
+/** Only a statement at the start of a line counts, because a bundle may hold such text too. */
+const OF_A_SERVER =
+  /^(\w.{0,80})?((require\(|from )["'](node:)?(https?|express|koa|fastify)["']|\b(Deno|Bun)\.serve\()/m
 const NAMES_SHOWN_MAX = 20
 
 /** Throws UsageError. */
@@ -56,8 +59,10 @@ function reasonsAgainst(path: string, root: string, withheld: Withheld): Secret[
   const holds = (folder: string, inner: string): boolean =>
     relative(folder, inner).split('/')[0] !== '..'
   if (lstatSync(path).isSymbolicLink()) {
-    if (holds(target, realpathSync(dirname(path))))
-      reasons.push({ what: 'a link to a folder above it', isCertain: true })
+    for (let below = path; below !== root; below = dirname(below)) {
+      if (holds(target, realpathSync(dirname(below))))
+        reasons.push({ what: 'a link to a folder above it', isCertain: true })
+    }
     if (!holds(root, target)) reasons.push({ what: 'a link out of the folder', isCertain: false })
     for (let one = target; !holds(one, root); one = dirname(one))
       reasons.push(reasonAt(one, root, withheld))
@@ -72,8 +77,16 @@ function reasonAt(path: string, root: string, { code, topicFile }: Withheld): Se
   const secret = secretAt(path)
   if (secret !== null) return secret
   if (name[0] === '.' && name !== '.well-known') return { what: 'hidden', isCertain: false }
+  if (looksLikeServer(path, root)) return { what: 'probably server code', isCertain: false }
   const isTooling = OF_THE_PROJECT.test(relative(root, path))
   return isTooling ? { what: 'part of the project', isCertain: false } : null
+}
+
+/** Finds a server that no script starts, and that was therefore not recognised as the project. */
+function looksLikeServer(path: string, root: string): boolean {
+  if (/\.php$/i.test(path)) return true
+  const isCandidate = /^((api|server|backend|src)\/)?[^/]+\.[cm]?[jt]s$/.test(relative(root, path))
+  return isCandidate && statSync(path).isFile() && OF_A_SERVER.test(readFileSync(path, 'utf8'))
 }
 
 /** Returns the server's modules that no published page or script names, directly or not. */

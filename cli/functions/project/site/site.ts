@@ -57,8 +57,11 @@ export async function sitePlanOf(
     throw new UsageError(`there is no folder ${relative('', directory)}`, 'Build the site first')
   const server = functions === null ? null : await serverOf(directory, functions, given, request)
   const imports = server && (await importsOf(server.job))
+  // In a static site, a folder `functions` with its own package is for another platform.
+  const inner = join(directory, 'functions')
+  const isServerCode = functions !== null || existsSync(join(inner, 'package.json'))
   const withheld = {
-    code: realPathsOf([functions, ...foreignFunctionsIn(directory)]),
+    code: realPathsOf([functions, isServerCode ? inner : null]),
     imported: imports?.modules ?? [],
     topicFile: realPathsOf([topicFile ?? null])[0] ?? null,
   }
@@ -125,11 +128,6 @@ async function serverOf(
     job: { main, options: bundling, mode, touch },
     included: handlers.map(includeOf),
   }
-}
-
-/** A folder `functions` with its own package is the server code for another platform. */
-function foreignFunctionsIn(folder: string): string[] {
-  return [join(folder, 'functions')].filter((one) => existsSync(join(one, 'package.json')))
 }
 
 function realPathsOf(paths: readonly (string | null)[]): string[] {

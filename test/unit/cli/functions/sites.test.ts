@@ -64,6 +64,8 @@ test('no secret is published, by name, content or link, even on request', async 
     'talk.KEY': '',
     backup: `${'ab'.repeat(32)}\n`,
     '.npmrc': '',
+    'odd-name.js': 'const http = require("node:http")',
+    'mail.php': '',
     'manual.html': `<pre>${pem}</pre>`,
     'node_modules/a.js': '',
   }
@@ -77,7 +79,14 @@ test('no secret is published, by name, content or link, even on request', async 
     'jose.js': 'text.startsWith("-----BEGIN PRIVATE KEY-----")',
   }
   const folder = folderOf({ ...secrets, ...doubtful, ...harmless, '../outside': '' })
-  const links = { l1: '.env', l2: 'a/.Git/config', l3: 'n1/wal', 'a/up': '..', broken: 'none' }
+  const links = {
+    l1: '.env',
+    l2: 'a/.Git/config',
+    l3: 'n1/wal',
+    'a/up': '..',
+    broken: 'none',
+    self: 'self',
+  }
   for (const [name, target] of Object.entries({ ...links, out: '../outside', home: 'index.html' }))
     symlinkSync(target, join(folder, name))
   const pathsOf = (files: object) =>
@@ -97,11 +106,20 @@ test('no secret is published, by name, content or link, even on request', async 
   )
 })
 
+test('folders that link to each other are read once more, and no further', async () => {
+  const folder = folderOf({ 'index.html': '', 'a/x': '', 'b/y': '' })
+  symlinkSync('../b', join(folder, 'a/b'))
+  symlinkSync('../a', join(folder, 'b/a'))
+  assert.equal((await plan(folder)).files, ['/a/b/y', '/a/x', '/b/a/x', '/b/y', '/index.html'])
+})
+
 test('sources are refused with the command that builds them', async () => {
   const vite = { 'index.html': '', 'package.json': { scripts: { build: 'tsc && vite build' } } }
   assert.match(await refusalOf(vite), /npm run build .* deploy '.*Shop\/dist'$/)
   assert.match(await refusalOf({ ...vite, 'vite.config.ts': "outDir: 'www'" }), /Shop\/www'$/)
   assert.match(await refusalOf({ ...vite, 'functions/a.js': HANDLER }), /deploy '.*Shop'$/)
+  const generated = { 'package.json': { scripts: { build: 'eleventy' } }, '_site/index.html': '' }
+  assert.match(await refusalOf(generated), /Shop\/_site'$/)
   const styled = { ...vite, 'package.json': { scripts: { build: 'tailwindcss -o a.css' } } }
   assert.is(await refusalOf(styled), 'accepted')
 })

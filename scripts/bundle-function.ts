@@ -55,13 +55,19 @@ const INSIDE = 'functions/workerd/inside'
 const common = { absWorkingDir: ROOT, tsconfig: 'tsconfig.build.json', bundle: true }
 await build({
   ...common,
-  entryPoints: ['allowed', 'control', 'd1', 'extension', 'workflows'].map(
+  entryPoints: ['allowed', 'control', 'd1', 'extension', 'server/server', 'workflows'].map(
     (name) => `${INSIDE}/${name}.ts`,
   ),
   outdir: `dist/${INSIDE}`,
   outExtension: { '.js': '.mjs' },
   format: 'esm',
-  external: ['cloudflare-internal:*', 'workerd-d1', 'workerd-workflows'],
+  external: [
+    'node:*',
+    'cloudflare:node',
+    'cloudflare-internal:*',
+    'workerd-d1',
+    'workerd-workflows',
+  ],
 })
 await build({
   ...common,

@@ -9,7 +9,7 @@ import type { FunctionRecord } from '../../functions/store/record.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { findFile, type Path, putFile } from '../../functions/workerd/files.ts'
 import { CommandError } from '../command.ts'
-import { type Classes, withUnused } from './project/classes.ts'
+import { type Classes, withData, withUnused } from './project/classes.ts'
 
 const ANY = Number.POSITIVE_INFINITY
 /** A key names a folder of workerd, and whoever may write to the bucket can change this file. */
@@ -39,7 +39,7 @@ export async function keepClasses(
   client: Client,
   { name, bindings }: FunctionRecord,
 ): Promise<void> {
-  const { classes = [], migrationTag = null, retiredKeys = [] } = bindings.workerd ?? {}
+  const { classes, migrationTag, retiredKeys = [] } = withData(bindings.workerd)
   if (classes.length + retiredKeys.length === 0) return
   const before = await keptClasses(client, name).catch((error) => {
     if (error instanceof CommandError) return null

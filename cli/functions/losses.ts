@@ -1,11 +1,13 @@
 /** What a deploy takes away from the present version of its function. */
+
 import type { FunctionRecord } from '../../functions/store/record.ts'
+import { withData } from './project/classes.ts'
 import type { Project } from './project/project.ts'
 
 export function deletedClasses({ bindings }: FunctionRecord, { stored }: Project): string[] {
   const remaining = stored.bindings.workerd?.classes.map(({ storageKey }) => storageKey) ?? []
-  return (bindings.workerd?.classes ?? [])
-    .filter(({ storageKey }) => !remaining.includes(storageKey))
+  return withData(bindings.workerd)
+    .classes.filter(({ storageKey }) => !remaining.includes(storageKey))
     .map(({ className }) => className)
 }
 

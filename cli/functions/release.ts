@@ -41,6 +41,8 @@ export type Choices = Partial<
 
 const KEEPERS_LOCK = `${FUNCTIONS_PREFIX}.keepers`
 const HANDLERS = ['fetch', 'scheduled', 'changed']
+const NO_MAIL =
+  '"email" never runs, because raft-p2p receives no mail: let a mail service post each message to "fetch".'
 
 /**
  * Checks the project and stores it as a new version. A failed check throws UsageError, and adds no
@@ -175,7 +177,7 @@ async function tryOut(
     ['scheduled', 'cron', draft.crons.length > 0, 'crons' in choices],
     ['changed', 'watch', draft.watch !== null, 'watch' in choices],
   ] as const
-  return triggers.flatMap(([handler, flag, isSet, isChosen]) => {
+  const notes = triggers.flatMap(([handler, flag, isSet, isChosen]) => {
     if (isSet === exports.includes(handler)) return []
     if (!isSet) return `"${handler}" does not run until you deploy with --${flag}.`
     if (!isChosen)
@@ -184,6 +186,7 @@ async function tryOut(
       `${path}: the default export has no function "${handler}", which ${flag === 'cron' ? '--cron or "triggers.crons"' : '--watch'} needs: add the function, or remove that trigger`,
     )
   })
+  return exports.includes('email') ? [...notes, NO_MAIL] : notes
 }
 
 /**

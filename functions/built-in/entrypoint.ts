@@ -4,7 +4,8 @@
  */
 import type { ExecutionContext } from './context.ts'
 
-const HANDLERS = ['fetch', 'scheduled', 'changed'] as const
+/** `email` never runs. It is listed so that `deploy` can say so. */
+const HANDLERS = ['fetch', 'scheduled', 'changed', 'email'] as const
 type Name = (typeof HANDLERS)[number]
 type Handlers = Record<string, (...given: unknown[]) => unknown>
 

@@ -9,8 +9,19 @@ import { WorkerdChild } from './child.ts'
 import { planOf } from './config/config.ts'
 import type { Version } from './config/env.ts'
 import { Output } from './output.ts'
+import { SERVER_CLASS } from './server-program.ts'
 
 const MARK = 'raft-p2p handlers:'
+const STARTED = 'raft-p2p started'
+const OWN_FRAME = /^\s+at .*(\/bundle\/adapter\.js|raft-p2p-server\.js|<anonymous>\))/
+const LINES_MAX = 20
+const BLOCKED_MS_MAX = 20_000
+const SERVER_PROBE = `{
+  async scheduled(event, env, { exports }) {
+    const { ok } = await exports.${SERVER_CLASS}.getByName('trial').fetch('http://trial/')
+    if (ok) console.log('${STARTED}')
+  },
+}`
 
 /**
  * Resolves with the names of the default export's handlers, or with null for a service worker.
@@ -24,28 +35,43 @@ export async function handlersOnWorkerd(
   const { modules, exports } = source.workerd as WorkerdSource
   const [main] = modules
   let handlers: string[] | null = null
+  let hasStarted = false
+  const lines: string[] = []
   const output = new Output(source, version.secrets, (line) => {
     if (line.startsWith(MARK)) handlers = line.slice(MARK.length).split(',')
+    else if (line === STARTED) hasStarted = true
+    else if (!OWN_FRAME.test(line) && lines.push(line) > LINES_MAX) lines.shift()
   })
-  const probed = main?.type === 'esModule' ? [probeOf(main), ...modules] : modules
+  const isServer = exports.includes(SERVER_CLASS)
+  const probed = main?.type === 'esModule' ? [probeOf(main, isServer), ...modules] : modules
   const child = new WorkerdChild()
   try {
     inTemporaryFolder((parent) => child.makeFolder(parent))
-    await child.start({ binary, plan: planOf(version, { modules: probed, exports }, '{}'), output })
+    const plan = planOf(version, { modules: probed, exports }, '{}', isServer)
+    await child.start({ binary, plan, output })
+    if (isServer) await startServer(child)
   } finally {
     child.kill()
     await child.ended
   }
+  if (isServer && !hasStarted) throw new Error(['the server does not start:', ...lines].join('\n'))
   return handlers
 }
 
+/** A server's program runs only inside its object, which the probe calls for a scheduled event. */
+async function startServer(child: WorkerdChild): Promise<void> {
+  const blocked = setTimeout(() => child.kill(), BLOCKED_MS_MAX)
+  await child.ask('/scheduled', JSON.stringify({ cron: '', scheduledTime: 0 })).catch(() => {})
+  clearTimeout(blocked)
+}
+
 /** A router that is a Proxy seems to have every property, so it is asked with `in`. */
-function probeOf({ name }: WorkerdModule): WorkerdModule {
+function probeOf({ name }: WorkerdModule, isServer: boolean): WorkerdModule {
   const path = JSON.stringify(`./${name}`)
   const content = `import app from ${path}
 export * from ${path}
-export default app
+export default ${isServer ? SERVER_PROBE : 'app'}
 const handlers = Object(app?.prototype ?? app)
-console.log('${MARK}' + ['fetch', 'scheduled', 'changed', 'queue'].filter((name) => name in handlers))`
+console.log('${MARK}' + ['fetch', 'scheduled', 'changed', 'queue', 'email'].filter((name) => name in handlers))`
   return { name: 'raft-p2p-trial.js', type: 'esModule', content }
 }

@@ -110,6 +110,7 @@ imports('every package that the product imports is a dependency', () => {
     esbuild,
     // workerd itself supplies these modules to functions/workerd/inside/.
     'cloudflare-internal:sockets': true,
+    'cloudflare:node': true,
     'workerd-d1': true,
     'workerd-workflows': true,
   }

@@ -34,6 +34,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],
   'functions/bindings/kv-namespace.ts': [1, 'a KV expiration is a time since 1970'],
   'functions/workerd/cluster/handshake.ts': [1, 'workerd compares it with its own wall clock'],
+  'functions/workerd/inside/server/bun.ts': [1, '`Bun.sleep` takes a date'],
   'functions/workerd/folder/cache-sweep.ts': [1, 'a cache entry expires at a time since 1970'],
   'functions/workerd/inside/workflows.ts': [2, 'an alarm is a time since 1970'],
   'node/backup/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],

@@ -8,10 +8,12 @@
  *     v3: new A           B: A, A: A-<hash of v3>
  *     v4: delete B        A: A-<hash of v3>           A
  */
+
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import type { Bindings } from '../../../functions/store/record.ts'
 import type { ObjectClass, WorkerdBindings } from '../../../functions/store/workerd-bindings.ts'
+import { SERVER_CLASS } from '../../../functions/workerd/server-program.ts'
 import { UsageError } from '../../command.ts'
 import type { ClassExport, Lifecycle, Migration, NewClass } from './class-config.ts'
 
@@ -21,12 +23,17 @@ export const NO_CLASSES: Classes = { classes: [], migrationTag: null }
 export const HOW_TO_END_A_CLASS =
   'To keep its data under a new name, add a migration with "renamed_classes"; to give the data up, one with "deleted_classes". In "exports", use the state "renamed" or "deleted"'
 
+/** Leaves out the class of a server, which stores nothing, and so needs no migration. */
+export function withData(all: Classes = NO_CLASSES): Classes {
+  return { ...all, classes: all.classes.filter(({ className }) => className !== SERVER_CLASS) }
+}
+
 /**
  * Whether two versions keep the same classes under the same keys, and have retired the same keys.
  */
 export function haveSameClasses(one: Bindings, other: Bindings): boolean {
   const keysOf = ({ workerd }: Bindings): unknown => [
-    new Map(workerd?.classes.map(({ className, storageKey }) => [className, storageKey])),
+    new Map(withData(workerd).classes.map(({ className, storageKey }) => [className, storageKey])),
     new Set(workerd?.retiredKeys),
   ]
   return isDeepStrictEqual(keysOf(one), keysOf(other))

@@ -53,7 +53,7 @@ export interface Compiled {
 }
 
 /** The bundle is limited because each function's process must parse it within its heap limit. */
-const BUNDLE_BYTES_MAX = INPUT_BYTES_MAX.module
+export const BUNDLE_BYTES_MAX = INPUT_BYTES_MAX.module
 const ERRORS_SHOWN_MAX = 10
 const LOADERS: Readonly<Record<string, Loader>> = {
   '.ts': 'ts',
@@ -78,6 +78,8 @@ export async function compile(job: Job, forEngine: BuildOptions): Promise<Compil
     keepNames: true,
     format: 'esm',
     sourcemap: 'external',
+    platform: 'browser',
+    conditions: ['workerd', 'worker', 'browser'],
     ...own,
     ...forEngine,
     absWorkingDir: root,
@@ -86,8 +88,6 @@ export async function compile(job: Job, forEngine: BuildOptions): Promise<Compil
     write: false,
     metafile: true,
     bundle: true,
-    platform: 'browser',
-    conditions: ['workerd', 'worker', 'browser'],
     external: ['node:*', 'cloudflare:*'],
     define: { ...Object.fromEntries(nodeEnv), ...forEngine.define, ...own.define },
     loader: { '.js': 'jsx', '.mjs': 'jsx', '.cjs': 'jsx' },
@@ -113,6 +113,10 @@ export async function compile(job: Job, forEngine: BuildOptions): Promise<Compil
     isCommonJs: inputs[output?.entryPoint ?? '']?.format === 'cjs',
     warnings: built.warnings.map((one) => describe(one, root)),
   }
+}
+
+export function loaderOf(path: string): Loader {
+  return LOADERS[extname(path).toLowerCase()] ?? 'jsx'
 }
 
 export function needsTranspiling(path: string): boolean {
@@ -153,7 +157,7 @@ function sourceFiles({ main, touch }: Job): Plugin {
       onLoad({ filter: /./, namespace: 'file' }, ({ path }) => {
         if (!path.includes('node_modules')) for (const one of [path, dirname(path)]) touch(one)
         if (path !== resolve(main.path)) return null
-        return { contents: main.text, loader: LOADERS[extname(path).toLowerCase()] ?? 'jsx' }
+        return { contents: main.text, loader: loaderOf(path) }
       })
     },
   }

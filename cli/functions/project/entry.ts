@@ -5,6 +5,7 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { ownerOf } from '../../../base/file-owner.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../../../base/text/read.ts'
 import { CommandError, UsageError } from '../../command.ts'
+import type { Server } from '../servers/server.ts'
 import type { Job } from './compile.ts'
 import { bindingNamesOf, type Config, configIn, configOf } from './config.ts'
 import { recognise } from './recognise.ts'
@@ -44,6 +45,7 @@ export interface Entry {
   readonly site?: Site
   /** Whether `config.name` comes from a package or a folder. */
   readonly isNameDerived?: boolean
+  readonly server?: Server
   readonly warnings: readonly string[]
   /** Why the wrangler file above a module cannot be used. */
   readonly configError?: CommandError

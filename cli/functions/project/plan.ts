@@ -10,6 +10,7 @@ import { ownerOf } from '../../../base/file-owner.ts'
 import { encodeJson } from '../../../base/json.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import { checkName } from '../names.ts'
+import { serverInProject } from '../servers/recognise.ts'
 import { type AssetFiles, assetFilesIn } from './asset-files.ts'
 import { type Job, mainModule } from './compile.ts'
 import { bindingNamesOf, type Config } from './config.ts'
@@ -55,7 +56,9 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
   if (site) checkBindings(site.config)
   const warnings = [entry, config, assetFiles, site].flatMap((one) => one?.warnings ?? [])
   const workerdProducts = config === null ? [] : productsOf(config.workerd)
-  return { ...entry, name, path, job, assetFiles, ...site, workerdProducts, warnings }
+  const found = job && config && !entry.recognised ? await serverInProject(job) : null
+  if ((found ?? entry).server?.isAlsoModule === false) workerdProducts.push('a server')
+  return { ...entry, ...found, name, path, job, assetFiles, ...site, workerdProducts, warnings }
 }
 
 function nameOf(

@@ -2,6 +2,7 @@
  * Builds a function's version from a plan (plan.ts): first the code for an engine, then the
  * record's fields, which depend on the deployed version.
  */
+
 import { encodeJson } from '../../../base/json.ts'
 import { type BlobId, idOfBlob } from '../../../functions/store/blobs.ts'
 import {
@@ -19,9 +20,18 @@ import {
   isStateful,
   type WorkerdBindings,
 } from '../../../functions/store/workerd-bindings.ts'
+import { SERVER_CLASS } from '../../../functions/workerd/server-program.ts'
 import { UsageError } from '../../command.ts'
+import { serverCode } from '../servers/bundle.ts'
 import { bundle } from './bundle.ts'
-import { besideKept, type Classes, HOW_TO_END_A_CLASS, NO_CLASSES, nextClasses } from './classes.ts'
+import {
+  besideKept,
+  type Classes,
+  HOW_TO_END_A_CLASS,
+  NO_CLASSES,
+  nextClasses,
+  withData,
+} from './classes.ts'
 import { builtInWarnings, workerdCompatibility } from './compatibility.ts'
 import { needsTranspiling } from './compile.ts'
 import type { Config } from './config.ts'
@@ -55,8 +65,14 @@ const ESCAPED_CODE_BYTES_MAX = 980_000
 const ASSETS_ONLY = 'export default { fetch: (request, env) => env.ASSETS.fetch(request) }'
 
 /** Throws CommandError. */
-export function codeFor(plan: Plan, engine: Engine): Promise<Code> {
-  return engine === 'workerd' ? workerdCode(plan) : builtInCode(plan)
+export async function codeFor(plan: Plan, engine: Engine): Promise<Code> {
+  const { job, server } = plan
+  if (job === null || server === undefined)
+    return engine === 'workerd' ? workerdCode(plan) : builtInCode(plan)
+  if (engine === 'workerd') return { engine, ...(await serverCode(plan, job, server)) }
+  const code = await builtInCode({ ...plan, config: null })
+  const warning = `the built-in engine runs only "fetch" of ${plan.path}: for the rest of ${server.runtime}'s API, pass --engine workerd`
+  return { ...code, warnings: [...code.warnings, warning] }
 }
 
 async function workerdCode({ path, config, job }: Plan): Promise<Code> {
@@ -106,7 +122,7 @@ export function projectOf(
   const { source, compatibility } = code
   // A mistake in the wrangler file must not take the bindings from a function that has them.
   if (configError !== undefined && hasBindings(deployed)) throw configError
-  const classes = deployed.workerd ?? NO_CLASSES
+  const classes = withData(deployed.workerd)
   if (source.workerd === undefined && classes.classes[0] !== undefined) {
     throw new UsageError(
       `the deployed class ${classes.classes[0].className} may have data, which the built-in engine cannot reach`,
@@ -176,7 +192,9 @@ function workerdBindingsOf(
   const classes = nextClasses(deployed, lifecycle, bound, warnings)
   const bindings = { env: Object.fromEntries(env), ...classes, consumers, workflows }
   checkExports(bindings, exports)
-  return bindings
+  if (!exports.includes(SERVER_CLASS)) return bindings
+  const server = { className: SERVER_CLASS, storageKey: SERVER_CLASS, hasSql: true }
+  return { ...bindings, classes: [...bindings.classes, server] }
 }
 
 /** Continues with the classes of a removed function. Another project may take its name, too. */

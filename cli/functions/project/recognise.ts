@@ -1,5 +1,6 @@
 /** Recognises a folder or a module that has no wrangler file. */
 
+import { serverInFolder, serverInModule } from '../servers/recognise.ts'
 import { pagesOutputAt, pagesProjectAt, staticSiteAt } from './site/find-site.ts'
 import type { Translation } from './translation.ts'
 import type { Touch } from './wrangler-file.ts'
@@ -8,9 +9,14 @@ import type { Touch } from './wrangler-file.ts'
 type Recogniser = (path: string, touch: Touch) => Translation | null | Promise<Translation | null>
 
 /** The first that applies decides. A site comes last, because it publishes the whole folder. */
-const OF_FOLDERS: readonly Recogniser[] = [pagesProjectAt, pagesOutputAt, staticSiteAt]
+const OF_FOLDERS: readonly Recogniser[] = [
+  pagesProjectAt,
+  serverInFolder,
+  pagesOutputAt,
+  staticSiteAt,
+]
 
-const OF_MODULES: readonly Recogniser[] = []
+const OF_MODULES: readonly Recogniser[] = [serverInModule]
 
 export async function recognise(
   path: string,

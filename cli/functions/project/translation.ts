@@ -2,6 +2,7 @@
 
 import { basename, dirname, join, resolve } from 'node:path'
 import { isFunctionName } from '../../../functions/store/record.ts'
+import type { Server } from '../servers/server.ts'
 import { Table, TEXT, type Touch, tableOf } from './wrangler-file.ts'
 
 /** The absolute folders of a static site or a Pages project. */
@@ -22,6 +23,7 @@ export interface Translation {
   /** The text of a generated main module, which stands at the path `keys.main`. */
   readonly mainText?: string
   readonly site?: Site
+  readonly server?: Server
   readonly warnings?: readonly string[]
 }
 

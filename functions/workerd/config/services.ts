@@ -14,7 +14,14 @@ const CALLS_HANDLERS = { compatibilityFlags: ['service_binding_extra_handlers'] 
 
 /** Returns the code of a module in inside/, which scripts/bundle-function.ts has bundled. */
 export function insideCode(
-  name: 'allowed' | 'control' | 'd1' | 'extension' | 'extension-script' | 'workflows',
+  name:
+    | 'allowed'
+    | 'control'
+    | 'd1'
+    | 'extension'
+    | 'extension-script'
+    | 'server/server'
+    | 'workflows',
 ): string {
   return readFileSync(new URL(`../inside/${name}.mjs`, import.meta.url), 'utf8')
 }

@@ -108,6 +108,16 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/workerd/cluster/sleep.ts': 'digits that have matched a pattern',
   'functions/workerd/bindings/call-messages.ts':
     'both ends are ours; unit/functions/workerd tests the round trip',
+  'cli/functions/servers/deno-imports.ts': 'URLs in the project that is built',
+  'cli/functions/servers/manifests.ts#isFile': 'looks at the disk',
+  'cli/functions/servers/sources.ts#isOwn': 'compares a path with a pattern',
+  'cli/functions/servers/unsupported.ts#findUnsupported': 'searches the project that is built',
+  'functions/workerd/inside/server/bun-routes.ts': 'URLs that the runtime has read',
+  'functions/workerd/inside/server/bun.ts': 'reads for the deployed program, which gets any error',
+  'functions/workerd/inside/server/scope.ts':
+    'reads for the deployed program, which gets any error',
+  'functions/workerd/inside/server/node-upgrade.ts': 'reads only what the deployed program writes',
+  'functions/workerd/inside/server/sockets.ts#asksForSocket': 'compares one header',
   'functions/workerd/config/services.ts': 'makes the URL of its own file',
   'functions/workerd/inside/control.ts': 'runs inside workerd, and only the host calls it',
   'functions/workerd/inside/host-calls.ts': "runs inside workerd, and reads the host's answers",

@@ -1,0 +1,99 @@
+/** Chooses the files that a deployed server can read, such as its views and static files. */
+
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import ignore from 'ignore'
+import { UsageError } from '../../command.ts'
+import { secretAt } from '../project/secret-files.ts'
+import type { Touch } from '../project/wrangler-file.ts'
+import { isFile, upwardsFrom } from './manifests.ts'
+import type { Server } from './server.ts'
+import type { Sources } from './sources.ts'
+
+interface Search {
+  readonly root: string
+  readonly server: Server
+  readonly sources: Sources
+  readonly roomBytes: number
+  readonly touch: Touch
+}
+
+interface Found {
+  readonly files: Set<string>
+  readonly notes: string[]
+}
+
+const FILES_MAX = 5000
+const IGNORE_FILE = '.assetsignore'
+const UNNEEDED = `.* !.well-known node_modules package-lock.json pnpm-lock.yaml *.lock bun.lockb
+  *.log *.node *.env /wrangler.*`.split(/\s+/)
+/** Matches a part of a path in a string. */
+const NAME = /(?<=['"`/])[^'"`/\n$]+(?=['"`/$])/g
+const IN_PACKAGE = /\bnode_modules\/[\w@][\w@./-]*/g
+
+/** Adds to `warnings`, and throws UsageError. */
+export function projectFiles(search: Search, warnings: Set<string>): string[] {
+  const { root, server, sources, roomBytes } = search
+  const code = [...sources.own.values()].join('\n')
+  const ofPackages = [
+    ...sources.readByPackages,
+    ...(code.match(IN_PACKAGE) ?? []).map((one) => join(root, one)),
+  ]
+  const whole = server.ownsFolder ? collect(search, [root, ...ofPackages]) : null
+  const found = whole ?? collect(search, [...namedIn(code, search), ...ofPackages])
+  const limit = `${FILES_MAX} files and ${roomBytes} bytes beside its code`
+  if (found === null) {
+    throw new UsageError(
+      `this server may have ${limit}, but the folders that it names hold more`,
+      `Leave files out with ${join(root, IGNORE_FILE)}, or serve them as the "assets" of a wrangler file`,
+    )
+  }
+  if (server.ownsFolder && whole === null) {
+    warnings.add(
+      `this server may have ${limit}, but ${root} holds more: it gets only the files and folders that its code names`,
+    )
+  }
+  for (const note of found.notes) warnings.add(note)
+  return [...found.files].sort()
+}
+
+/** Returns the entries that the code names, in the folders from its modules up to the root. */
+function namedIn(code: string, { root, sources }: Search): string[] {
+  const names = new Set([...(code.match(NAME) ?? []), code.includes('.render(') && 'views'])
+  const folders = new Set([...sources.own.keys()].flatMap((path) => upwardsFrom(dirname(path))))
+  return [...folders]
+    .filter((folder) => upwardsFrom(folder).includes(root))
+    .flatMap((folder) =>
+      readdirSync(folder).flatMap((one) => (names.has(one) ? join(folder, one) : [])),
+    )
+}
+
+/** Returns null if the files below `starts` exceed a limit. */
+function collect({ root, server, roomBytes, touch }: Search, starts: string[]): Found | null {
+  const rules = join(root, IGNORE_FILE)
+  touch(rules)
+  const ignored = ignore()
+    .add([...UNNEEDED, ...(server.runtime === 'Deno' ? ['/vendor'] : [])])
+    .add(isFile(rules) ? readFileSync(rules, 'utf8') : '')
+  const found: Found = { files: new Set(), notes: [] }
+  let bytes = 0
+  const visit = (path: string, above: readonly string[]): boolean => {
+    if (!existsSync(path) || found.files.has(path)) return true
+    const [stat, real] = [statSync(path), realpathSync(path)]
+    const name = relative(root, path).replace(/^.*node_modules\//, '')
+    const asRule = stat.isDirectory() ? `${name}/` : name
+    if (name.startsWith('..') || (name !== '' && ignored.ignores(asRule))) return true
+    touch(path)
+    const secret = secretAt(real)
+    if (secret !== null && (secret.isCertain || !ignored.test(asRule).unignored))
+      found.notes.push(`${name} is not deployed, because it holds ${secret.what}`)
+    else if (stat.isFile()) {
+      found.files.add(path)
+      bytes += stat.size
+    } else if (stat.isDirectory() && !above.includes(real)) {
+      return readdirSync(path).every((one) => visit(join(path, one), [...above, real]))
+    }
+    return bytes <= roomBytes && found.files.size <= FILES_MAX
+  }
+  return starts.every((path) => visit(path, [])) ? found : null
+}

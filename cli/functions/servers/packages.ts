@@ -1,0 +1,58 @@
+/** Resolves a server's built-in modules and packages, and names those that cannot run. */
+import { existsSync } from 'node:fs'
+import { builtinModules } from 'node:module'
+import { join } from 'node:path'
+import type { Plugin } from 'esbuild'
+import { packageIn } from '../project/translation.ts'
+import { upwardsFrom } from './manifests.ts'
+import { isOwn, SCOPE } from './sources.ts'
+import { alternativeTo } from './unsupported.ts'
+
+/** Bun lists these packages as built in. */
+const BUILT_IN = builtinModules.filter((name) => name !== 'ws' && name !== 'undici')
+/** Their users fall back to JavaScript. */
+const OPTIONAL_ADDONS = ['bufferutil', 'utf-8-validate', 'fsevents', 'msgpackr-extract']
+const ADDON_LOADER =
+  /node-gyp-build|node-pre-gyp|prebuild-install|require-addon|^bindings$|-linux-x64/
+
+/** Adds to `warnings`. */
+export function packages(root: string, warnings: Set<string>): Plugin {
+  return {
+    name: 'server packages',
+    setup({ onResolve, onLoad, resolve }) {
+      onResolve({ filter: /^[^./]|\.node$/ }, async (args) => {
+        const { path, importer, kind, resolveDir, pluginData } = args
+        const atRunTime = { path, namespace: 'run-time' }
+        const isDirect = isOwn(root, importer)
+        if (isDirect && /^(bun:|node:sqlite$|cloudflare:(?!workers$))/.test(path))
+          return { errors: [{ text: `a server cannot import ${path}: ${alternativeTo(path)}` }] }
+        if (/^(node:|bun:|bun$|cloudflare:)/.test(path) || BUILT_IN.includes(path)) return atRunTime
+        const [name = ''] = /^(@[^/]+\/)?[^/]+/.exec(path) ?? []
+        const folder = upwardsFrom(resolveDir)
+          .map((one) => join(one, 'node_modules', name))
+          .find((one) => existsSync(one))
+        const isFile = /^[./]/.test(path)
+        if (isFile ? existsSync(join(resolveDir, path)) : folder && isAddon(folder)) {
+          const text = `${path} is a native addon, which cannot run here: ${alternativeTo(path)}`
+          if (isDirect) return { errors: [{ text }] }
+          if (!OPTIONAL_ADDONS.includes(name)) warnings.add(text)
+          return atRunTime
+        }
+        if (isDirect || folder || kind === 'import-statement' || pluginData) return null
+        // A package may name others that it needs only for some of its features.
+        const found = await resolve(path, { kind, importer, resolveDir, pluginData: 'optional' })
+        return found.errors.length > 0 ? atRunTime : found
+      })
+      // The program becomes the body of a function, where `import` statements are not allowed.
+      onLoad({ filter: /./, namespace: 'run-time' }, ({ path }) => ({
+        contents: `module.exports = ${SCOPE}.require(${JSON.stringify(path)})`,
+      }))
+    },
+  }
+}
+
+function isAddon(folder: string): boolean {
+  const { dependencies, optionalDependencies } = packageIn(folder, () => {}).values
+  const needed = Object.keys({ ...Object(dependencies), ...Object(optionalDependencies) })
+  return existsSync(join(folder, 'binding.gyp')) || needed.some((one) => ADDON_LOADER.test(one))
+}

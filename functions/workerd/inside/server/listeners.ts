@@ -1,0 +1,44 @@
+/** The servers that a program has started. No port opens: its number only tells them apart. */
+import process from 'node:process'
+
+export type Handler = (request: Request) => Promise<Response>
+
+export class Listeners {
+  readonly #all = new Map<Handler, number>()
+  #added = (): void => {}
+  /** Resolves when the first server listens. */
+  readonly first = new Promise<void>((resolve) => {
+    this.#added = resolve
+  })
+
+  /** Returns the function that removes the server. */
+  add(port: number, handler: Handler): () => void {
+    this.#all.set(handler, port)
+    this.#added()
+    if (this.#all.size > 1) {
+      console.warn(
+        `the program listens on the ports ${[...this.#all.values()].join(' and ')}, but only ${this.#all.get(this.chosen as Handler)} gets requests. The setting PORT chooses another`,
+      )
+    }
+    return () => void this.#all.delete(handler)
+  }
+
+  get chosen(): Handler | undefined {
+    const all = [...this.#all]
+    return (all.find(([, port]) => `${port}` === process.env.PORT) ?? all[0])?.[0]
+  }
+}
+
+export function addressOf(request: Request): string {
+  return request.headers.get('cf-connecting-ip') ?? '127.0.0.1'
+}
+
+export function checkedResponse(result: unknown): Response {
+  if (result instanceof Response) return result
+  throw new TypeError(`the handler must return a Response, but returned ${typeof result}`)
+}
+
+export function failure(error: unknown): Response {
+  console.error((error as Error | null)?.stack ?? error)
+  return new Response('Internal Server Error', { status: 500 })
+}

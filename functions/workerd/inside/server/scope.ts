@@ -1,0 +1,100 @@
+/** What a bundled program expects of its modules and its process. */
+import fs from 'node:fs'
+import paths, { basename, dirname } from 'node:path'
+import process from 'node:process'
+import { pathToFileURL } from 'node:url'
+import type { ProgramFacts } from '../../server-program.ts'
+
+type Call = (...args: unknown[]) => unknown
+
+/** The code that cli/functions/servers/sources.ts adds to the program calls this. */
+export class Scope {
+  /** The default export of the main module. */
+  exported: unknown
+  /** The modules that can be required by a computed name. */
+  readonly modules: Record<string, () => unknown>
+  readonly #main: string
+
+  constructor(main: string, modules: Scope['modules']) {
+    this.#main = main
+    this.modules = modules
+  }
+
+  readonly require = Object.assign(
+    (name: string): unknown => {
+      const found = this.modules[name]?.() ?? process.getBuiltinModule(name)
+      if (found !== undefined) return found
+      if (/^\/.*\.json$/.test(name)) return JSON.parse(fs.readFileSync(name, 'utf8'))
+      const text = `Cannot find module '${name}': only installed modules that are imported by a literal name are deployed, and no native addons`
+      throw Object.assign(new Error(text), { code: 'MODULE_NOT_FOUND' })
+    },
+    { cache: {}, extensions: {}, resolve: (name: string): string => name },
+  )
+
+  /** Returns `import.meta` as all three runtimes have it, with the facts of a CommonJS module. */
+  metaOf(path: string, module?: object): object {
+    const [url, dir, main] = [pathToFileURL(path).href, dirname(path), path === this.#main]
+    const mainModule = Object.assign(module ?? {}, {
+      filename: this.#main,
+      path: dirname(this.#main),
+    })
+    return {
+      ...{ url, main, path, dir, file: basename(path), filename: path, dirname: dir },
+      ...{ env: process.env, mainModule, parent: main ? null : mainModule },
+      resolve: (specifier: string): string => new URL(specifier, url).href,
+    }
+  }
+}
+
+// workerd resolves a relative path from the root, and not from the working directory.
+const { resolve, relative } = paths
+for (const owner of [paths, paths.posix]) {
+  owner.resolve = (...parts) => resolve(process.cwd(), ...parts)
+  owner.relative = (from, to) => relative(owner.resolve(from), owner.resolve(to))
+}
+
+let areFilesDated = false
+
+export function prepareProcess(facts: ProgramFacts, exited: (error: Error) => void): void {
+  process.env.PORT ??= '8080'
+  Object.assign(process.env, { NODE_ENV: facts.mode })
+  process.argv[1] = facts.main
+  if (fs.existsSync(facts.cwd)) process.chdir(facts.cwd)
+  // The settings and secrets are in the environment already.
+  process.loadEnvFile = () => {}
+  process.exit = (code) => {
+    const error = new Error(`the program has exited with code ${code ?? 0}`)
+    exited(error)
+    throw error
+  }
+  // The bundle is in strict mode, where an assignment creates no global.
+  for (const name of facts.assigned) {
+    if (!(name in globalThis)) Reflect.set(globalThis, name, undefined)
+  }
+  if (!areFilesDated) dateFiles(facts.modifiedMs)
+  areFilesDated = true
+}
+
+/**
+ * workerd dates every file 1970. File servers derive ETag and Last-Modified from that, so browsers
+ * would keep a file that a deploy has changed.
+ */
+function dateFiles(mtimeMs: number): void {
+  const dated = (stats: unknown): unknown =>
+    Object(stats).mtimeMs === 0
+      ? Object.assign(stats as object, { mtimeMs, mtime: new Date(mtimeMs) })
+      : stats
+  const wrap = (owner: object, name: string, around: (call: Call, args: unknown[]) => unknown) => {
+    const call = Reflect.get(owner, name)
+    if (call) Reflect.set(owner, name, (...args: unknown[]) => around(call, args))
+  }
+  for (const name of ['stat', 'lstat', 'fstat']) {
+    wrap(fs, `${name}Sync`, (call, args) => dated(call(...args)))
+    for (const owner of [fs.promises, process.getBuiltinModule('node:fs/promises')])
+      wrap(owner, name, async (call, args) => dated(await call(...args)))
+    wrap(fs, name, (call, args) => {
+      const done = args.pop() as Call
+      return call(...args, (error: unknown, stats: unknown) => done(error, dated(stats)))
+    })
+  }
+}

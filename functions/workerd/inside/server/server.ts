@@ -1,0 +1,168 @@
+/**
+ * Runs a Node, Deno or Bun server inside one Durable Object. Only there does workerd let requests
+ * share timers, connections and WebSockets, as they do in a process. The program is a function, so
+ * an object that starts again never finds the variables of an earlier one.
+ */
+import { Socket } from 'node:net'
+import process from 'node:process'
+import { type ProgramFacts, SERVER_CLASS } from '../../server-program.ts'
+import { bunOf } from './bun.ts'
+import { denoOf } from './deno.ts'
+import { failure, Listeners } from './listeners.ts'
+import { catchListen } from './node-http.ts'
+import { prepareProcess, Scope } from './scope.ts'
+
+type Program = (scope: Scope, require: Scope['require']) => Promise<void>
+type Stub = { fetch(request: Request | string): Promise<Response> }
+type Context = { readonly exports: Record<typeof SERVER_CLASS, { getByName(name: string): Stub }> }
+type State = Context & { readonly id: { readonly name?: string }; abort(reason: string): void }
+
+/**
+ * workerd evicts an object that has no timer for 10 s, or no caller for 70 s. So this one calls
+ * itself, until the host puts the function to sleep.
+ */
+const AWAKE_MS = 30_000
+const AWAKE_URL = 'http://awake.invalid/'
+const LISTEN_MS_MAX = 30_000
+const TRIAL_MS_MAX = 10_000
+/**
+ * `@hono/node-server` replaces these globals with classes that workerd cannot send. As own
+ * properties they can be restored.
+ */
+const NATIVE = { Request, Response }
+Object.defineProperties(globalThis, Object.getOwnPropertyDescriptors(NATIVE))
+
+export default {
+  async fetch(request: Request, _env: unknown, context: Context): Promise<Response> {
+    const send = (): Promise<Response> => stubOf(context).fetch(request)
+    // The first call after the loss of the object's node can fail.
+    const isRepeatable = request.body === null && ['GET', 'HEAD'].includes(request.method)
+    return send().catch((error) => (isRepeatable && error.retryable ? send() : failure(error)))
+  },
+}
+
+function stubOf({ exports }: Context): Stub {
+  return exports[SERVER_CLASS].getByName('server')
+}
+
+export function serverClass(
+  facts: ProgramFacts,
+  workers: { readonly env: object },
+  program: Program,
+): unknown {
+  return class {
+    readonly #state: State
+    readonly #listeners = new Listeners()
+    #started: Promise<void> | undefined
+    #awake: NodeJS.Timeout | undefined
+
+    constructor(state: State) {
+      this.#state = state
+    }
+
+    async fetch(request: Request): Promise<Response> {
+      if (this.#state.id.name === 'trial')
+        return tryOffline((env) => this.#start(TRIAL_MS_MAX, { ...workers, env }), workers.env)
+      if (request.url === AWAKE_URL) return new NATIVE.Response()
+      this.#awake ??= setInterval(
+        () =>
+          stubOf(this.#state)
+            .fetch(AWAKE_URL)
+            .catch(() => {}),
+        AWAKE_MS,
+      )
+      this.#started ??= this.#start(LISTEN_MS_MAX, workers)
+      await this.#started.catch((error) => this.#end(error))
+      const handler = this.#listeners.chosen
+      if (handler === undefined) return this.#end(new Error('the program has closed its server'))
+      return handler(request).then(withoutEncoding, failure)
+    }
+
+    /** The next request starts the program again. */
+    #end(error: unknown): Response {
+      const response = failure(error)
+      this.#state.abort('the server has ended')
+      return response
+    }
+
+    #start(limitMs: number, module: object): Promise<void> {
+      return new Promise((resolve, reject) => {
+        let fail = reject
+        const late = `the program must start a server within ${limitMs / 1000} s, but has not`
+        const timer = setTimeout(() => reject(late), limitMs)
+        prepareProcess(facts, (error) => fail(error))
+        run(facts, module, program, this.#listeners).catch((error) => fail(error))
+        // The program may never return, as with `await server.finished`. The timer lets the
+        // statements after `listen()` run first.
+        void this.#listeners.first.then(() =>
+          setTimeout(() => {
+            clearTimeout(timer)
+            Object.assign(globalThis, NATIVE)
+            fail = (error) => this.#end(error)
+            resolve()
+          }),
+        )
+      })
+    }
+  }
+}
+
+async function run(
+  facts: ProgramFacts,
+  workers: object,
+  program: Program,
+  listeners: Listeners,
+): Promise<void> {
+  catchListen(listeners)
+  const api = { Node: null, Deno: denoOf, Bun: bunOf }[facts.runtime]?.(facts, listeners)
+  const scope = new Scope(facts.main, { 'cloudflare:workers': () => workers, bun: () => api })
+  if (api !== undefined) {
+    for (const [name, text] of Object.entries(facts.missing)) Reflect.set(api, name, refusing(text))
+    Reflect.set(globalThis, facts.runtime, api)
+  }
+  await program(scope, scope.require)
+  const { fetch, routes } = Object(scope.exported)
+  if (listeners.chosen !== undefined || !(fetch || routes)) return
+  api?.serve(facts.runtime === 'Bun' ? scope.exported : fetch.bind(scope.exported))
+}
+
+function refusing(text: string): unknown {
+  const refuse = (): never => {
+    throw new Error(text)
+  }
+  return new Proxy(class {}, { get: refuse, apply: refuse, construct: refuse })
+}
+
+/**
+ * Answers the trial of a deploy (../../trial.ts) with the reason why the program does not start.
+ * The trial has no network and no bindings, so a program that reaches for them passes.
+ */
+function tryOffline(start: (env: object) => Promise<void>, env: object): Promise<Response> {
+  return new Promise<string>((resolve) => {
+    const fail = (error: unknown): void => resolve(`${(error as Error | null)?.stack ?? error}`)
+    globalThis.fetch = () => new Promise(() => resolve(''))
+    Socket.prototype.connect = function (this: Socket) {
+      resolve('')
+      return this
+    }
+    addEventListener('unhandledrejection', ({ reason }) => {
+      if (process.listenerCount('unhandledRejection') === 0) fail(reason)
+    })
+    const get = (_: object, name: string): unknown => {
+      const value = Reflect.get(env, name)
+      if (value instanceof Object) resolve('')
+      return value
+    }
+    start(new Proxy({}, { get })).then(() => resolve(''), fail)
+  }).then((reason) => {
+    if (reason !== '') console.error(reason)
+    return new NATIVE.Response(null, { status: reason === '' ? 200 : 500 })
+  })
+}
+
+/** A server compresses a body itself, and workerd would compress it again. */
+function withoutEncoding(response: Response): Response {
+  const { body, status, statusText, headers, url } = response
+  const init = { status, statusText, headers, encodeBody: 'manual' }
+  return url === '' && headers.has('content-encoding') ? new Response(body, init) : response
+}

@@ -121,6 +121,16 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
       ],
     }),
+    'visitors-refused': (_, { name, detail }) => ({
+      steps: [
+        step('Each address keeps an equal share. If this one is hostile, block it in the firewall'),
+        step(
+          detail.includes('other members')
+            ? `For more room, start ${name} or further members with --functions`
+            : `For more room, raise the limit of open files on ${name}, or spread the visitors over more machines`,
+        ),
+      ],
+    }),
     'function-down': (status) => ({
       // The lines of `functions logs` travel as keys, so that command fails in a full state.
       steps: hasAlarm(status, 'quota')

@@ -22,7 +22,7 @@ export function domainFindings({
 }: NodeStatus): Finding[] {
   // The domains lead to the living cluster, which also renews their certificates.
   if (isDrill) return []
-  const findings = domains.flatMap(certificateFindings)
+  const findings = [...domains.flatMap(orphanFindings), ...domains.flatMap(certificateFindings)]
   if (domains.length === 0 || leaderId === null || reports.some((one) => one.servesHttps))
     return findings
   const steps = [step('Start the node to which the DNS records lead with --https')]
@@ -30,6 +30,16 @@ export function domainFindings({
     ...findings,
     finding('https-down', { problem: 'No member that is up serves the domains.', steps }),
   ]
+}
+
+function orphanFindings({ name, kind, to, isOrphaned }: DomainStatus): Finding[] {
+  if (!isOrphaned) return []
+  const problem = `https://${name} leads to the ${kind} ${to}, which does not exist.`
+  const steps = [
+    step(`To keep the domain, ${kind === 'app' ? 'deploy' : 'create'} ${to} again`),
+    step('Or stop serving it', `raft-p2p domain remove ${shellWord(name, '<name>')}`),
+  ]
+  return [finding('domain-orphaned', { subject: name, problem, steps })]
 }
 
 function certificateFindings({

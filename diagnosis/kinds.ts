@@ -66,6 +66,8 @@ export const KINDS = {
     "A domain's certificate has expired, or one that you renew yourself expires within a week." },
   'domain-failed': { severities: ['warning'], meaning:
     "The last order of a domain's certificate has failed. It is repeated." },
+  'domain-orphaned': { severities: ['warning'], meaning:
+    'A domain leads to an app or a bucket that has been removed.' },
   'even-voters': { severities: ['notice'], alarm: 'cluster', meaning:
     'The number of voters is even, which tolerates no more failures than one voter fewer.' },
   'expect-differs': { severities: ['warning'], alarm: 'member', check: 'founders', meaning:
@@ -158,6 +160,8 @@ export const KINDS = {
     'Keys can be written, but too few of the members or zones that store files are in reach for an upload.' },
   version: { severities: ['warning'], alarm: 'cluster', meaning:
     'A peer was refused because its version or feature level does not fit.' },
+  'visitors-refused': { severities: ['warning'], alarm: 'member', meaning:
+    'In the last five minutes, connections to apps were refused or closed for lack of room.' },
   'voter-lost': { severities: ['warning'], alarm: 'member', meaning:
     'A voter came back without its data. A learner that has caught up must replace it. Its finding is usually `disk-lost`.' },
   'voter-unreachable': { severities: ['warning'], alarm: 'member', meaning:

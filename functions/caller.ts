@@ -11,6 +11,13 @@ export interface Caller {
   readonly scheme: 'http' | 'https'
 }
 
+export interface Visitor {
+  readonly name: string
+  readonly address: string
+  /** The result of `domainMark` for the app's domains. A node of 0.4.0 sends none. */
+  readonly domains: readonly string[]
+}
+
 export interface Trust {
   /** A secret shared by the host and one function process, which authenticates PEER_HEADER. */
   readonly peerKey: string
@@ -25,7 +32,7 @@ const SECURE = ' https'
 const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
 
 /** The connections that a node with `--https` has decrypted (host/entrance.ts). */
-export const VISITORS = new WeakMap<object, { readonly name: string; readonly address: string }>()
+export const VISITORS = new WeakMap<object, Visitor>()
 
 /** Returns the address at the other end of a request's connection, and ` https` if it has TLS. */
 export function peerOf({ socket }: IncomingMessage): string {

@@ -2,12 +2,14 @@
  * Connects a function's process to its parent, the host (`raft-p2p serve`): IPC, sockets, and the
  * count of unfinished work. It knows nothing of the Fetch API.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 // The function may replace the global `process` with a polyfill, which has no channel to the host.
 import process from 'node:process'
 import type { Duplex } from 'node:stream'
 import { inNetworks } from '../discovery/addresses.ts'
+import { Admission } from './admission.ts'
 import { markCaller, type Trust } from './caller.ts'
 import { HttpServer } from './http-server.ts'
 import type { FromFunction, FunctionEvent, StartMessage, ToFunction } from './messages.ts'
@@ -43,6 +45,8 @@ let awaited = 0
 /** The number of pings since the last request or `waitUntil`. */
 let quietPings = 0
 let isRetired = false
+/** The host sends it, because a confined process cannot read its own limit. */
+let descriptorsMax = Number.POSITIVE_INFINITY
 
 /** Resolves with the host's first message. From now on the process ends with its host. */
 export function linkToHost(): Promise<StartMessage> {
@@ -78,6 +82,14 @@ export function serve(given: Handlers): void {
     },
     handOverFor: () => (isRetired ? giveBack : null),
     keepsCallers: true,
+    admission: new Admission({
+      descriptorsMax: () => descriptorsMax,
+      forwards: false,
+      isProxy: trust.isProxy,
+      crowded(origin) {
+        meter.crowdedBy = origin
+      },
+    }),
   })
   const { server } = http
   server.listen(0, '127.0.0.1', () => {
@@ -113,6 +125,7 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
     tell({ type: 'pong', memoryMb, isUsed: hadRequest || isBusy(), work: meter.take() })
   } else if (message.type === 'connection') {
     tell({ type: 'taken', id: message.id })
+    descriptorsMax = message.descriptorsMax
     if (socket !== undefined) http?.adopt(socket)
   } else if (message.type === 'retire') {
     isRetired = true

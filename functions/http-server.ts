@@ -4,6 +4,7 @@
  * instead would fail the request that the caller is sending at that moment. A connection that this
  * server did not accept on its own port is called adopted, and only those can move.
  */
+
 import {
   createServer,
   type IncomingMessage,
@@ -15,6 +16,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { refusalOfUnparsed, UPGRADE_SETTINGS } from '../node/gateway/http/wire/incoming.ts'
 import { splitAuthority } from '../node/gateway/http/wire/request-target.ts'
+import type { Admission } from './admission.ts'
 import { without } from './caller.ts'
 
 export interface HttpServerParts {
@@ -31,6 +33,8 @@ export interface HttpServerParts {
    * might send a request just as one times out.
    */
   readonly keepsCallers?: boolean
+  /** It limits the connections of callers, and never those from the host. */
+  readonly admission?: Admission
 }
 
 interface Connection {
@@ -75,8 +79,10 @@ export class HttpServer {
     this.server.on('upgrade', (incoming, socket, head) => {
       this.#begin(incoming)
       socket.on('error', () => {})
-      parts.upgrade(incoming, socket, head)
+      if (this.#admissionOf(socket)?.begin(incoming) !== false)
+        parts.upgrade(incoming, socket, head)
     })
+    this.server.on('connection', (socket) => this.#admissionOf(socket)?.accept(socket))
     this.server.on('clientError', (error, socket) => this.#unparsed(error, socket))
     this.server.on('timeout', (socket: Socket) => {
       if (!parts.keepsCallers || this.isAdopted(socket)) socket.destroy()
@@ -127,16 +133,25 @@ export class HttpServer {
     const connection = this.#begin(incoming)
     const end = (): void => {
       this.#wasUsed = true
-      connection.open--
+      if (--connection.open === 0) this.#parts.admission?.rest(socket)
       if (!connection.isAdopted) return
       connection.bytesRead = socket.bytesRead
       this.#moveSoon(socket, connection)
     }
     outgoing.on('close', () => (incoming.complete ? end() : incoming.once('end', end)))
-    if (outgoing.socket !== null) return void this.#parts.request(incoming, outgoing)
+    if (outgoing.socket !== null) return this.#serve(incoming, outgoing)
     // Defer a pipelined request until its response gets the socket. Before that, it would not
     // notice that its caller has disconnected.
-    outgoing.once('socket', () => process.nextTick(this.#parts.request, incoming, outgoing))
+    outgoing.once('socket', () => process.nextTick(() => this.#serve(incoming, outgoing)))
+  }
+
+  #serve(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    if (this.#admissionOf(incoming.socket)?.begin(incoming, outgoing) === false) return
+    this.#parts.request(incoming, outgoing)
+  }
+
+  #admissionOf(socket: Duplex): Admission | undefined {
+    return this.#parts.keepsCallers && !this.isAdopted(socket) ? undefined : this.#parts.admission
   }
 
   #begin(incoming: IncomingMessage): Connection {
@@ -171,7 +186,9 @@ export class HttpServer {
     setImmediate(() => {
       const isIdle = connection.open === 0 && connection.bytesRead === socket.bytesRead
       const handOver = isIdle && socket.writable ? this.#parts.handOverFor(socket) : null
-      if (handOver !== null && this.#connections.delete(socket)) handOver(socket.pause())
+      if (handOver === null || !this.#connections.delete(socket)) return
+      this.#parts.admission?.forget(socket)
+      handOver(socket.pause())
     })
   }
 

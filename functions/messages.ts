@@ -52,7 +52,7 @@ export type ToFunction =
   /**
    * Carries a socket: a caller's connection to the function's dedicated port, between two requests.
    */
-  | { readonly type: 'connection'; readonly id: number }
+  | { readonly type: 'connection'; readonly id: number; readonly descriptorsMax: number }
   /**
    * The process is being stopped, and gets no further connection. It gives each of its connections
    * back to the host as soon as that is idle.

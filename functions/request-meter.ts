@@ -5,6 +5,8 @@ import { Histogram } from '../base/pure/histogram.ts'
 import type { Work } from '../protocol/host-ports.ts'
 
 export class RequestMeter {
+  /** If callers were refused: the origin with the most connections. Its reader clears it. */
+  crowdedBy: string | undefined
   readonly #log: (line: string) => void
   #durations = new Histogram()
   #errors = 0
@@ -31,13 +33,15 @@ export class RequestMeter {
 
   /** Returns the work since the last call. */
   take(): Work {
-    const { work } = this
+    const { work, crowdedBy } = this
+    this.crowdedBy = undefined
     this.#durations = new Histogram()
     this.#errors = 0
-    return work
+    return { ...work, ...(crowdedBy && { crowdedBy }) }
   }
 
-  add({ counts, sumMs, errors }: Work): void {
+  add({ counts, sumMs, errors, crowdedBy }: Work): void {
+    this.crowdedBy ??= crowdedBy
     const own = this.#durations
     own.counts.set(counts.map((count, at) => count + (own.counts[at] ?? 0)))
     own.sumMs += sumMs

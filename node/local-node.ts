@@ -556,7 +556,13 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       }),
     )
     features.add(
-      new NodeDomains({ ...common, options, objects, entrance: () => functions.host?.entrance }),
+      new NodeDomains({
+        ...common,
+        options,
+        objects,
+        entrance: () => functions.host?.entrance,
+        crowded: (place, origin) => functions.crowded(place, origin),
+      }),
     )
     return { objects, functions }
   }

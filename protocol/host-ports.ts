@@ -1,7 +1,7 @@
 /**
  * What a node and the function host beside it (`raft-p2p serve`) agree on.
  */
-import { createHmac } from 'node:crypto'
+import { createHmac, hash } from 'node:crypto'
 import { BOUNDS_MS } from '../base/pure/histogram.ts'
 import {
   type Checked,
@@ -30,8 +30,16 @@ export const FUNCTION_USER_PREFIX = 'fn_'
  */
 export const TUNNEL_HEAD_BYTES = 128
 
-/** A connection to a host's entrance begins with `SECRET FUNCTION ADDRESS`, padded to this size. */
+/**
+ * A connection to a host's entrance begins with `SECRET FUNCTION ADDRESS MARK...`, padded to this
+ * size.
+ */
 export const VISITOR_HEAD_BYTES = 192
+
+/** A domain may be too long for that head, so 96 bits of its hash stand for it. */
+export function domainMark(name: string): string {
+  return hash('sha256', name, 'base64url').slice(0, 16)
+}
 
 const isEntrance = objectOf({ port: integer(1, 65_535), secret: text(36), proof: text(36) })
 /** The port on 127.0.0.1 at which a host takes visitors from `--https`. It answers with `proof`. */
@@ -42,6 +50,8 @@ export const isWork = objectOf({
   counts: listOf(integer(0), BOUNDS_MS.length + 1),
   sumMs: (value): value is number => typeof value === 'number' && value >= 0 && value < 2 ** 50,
   errors: integer(0),
+  /** A function's process tells its host of its own port in this way. See `HostReport`. */
+  crowdedBy: optional(text(64)),
 })
 export type Work = Checked<typeof isWork>
 
@@ -50,6 +60,8 @@ export const isHostReport = objectOf({
   /** Why functions do not run. */
   problem: orNull(text(Number.POSITIVE_INFINITY)),
   entrance: optional(isEntrance),
+  /** If callers were refused since the last report: the origin with the most connections. */
+  crowdedBy: optional(text(64)),
   functions: optional(
     listOf(
       objectOf({ name: text(64), restarts: integer(0), work: isWork }),

@@ -256,6 +256,8 @@ export interface DomainStatus {
   readonly isPending: boolean
   /** How long its certificate stays valid; negative after that, and null without one. */
   readonly validForMs: number | null
+  /** Whether its app or bucket has been removed. */
+  readonly isOrphaned?: boolean
   /** Why the last order failed, if it did. */
   readonly failure?: string
   /** The time until that order is repeated. */

@@ -25,12 +25,12 @@ export async function openEntrance(
       VISITOR_HEAD_BYTES,
     ).catch(() => null)
     clearTimeout(late)
-    const [, name = '', address = ''] = `${head}`.split(' ')
+    const [, name = '', address = '', ...domains] = `${head}`.trimEnd().split(' ')
     const isNode =
       head?.length === VISITOR_HEAD_BYTES &&
       timingSafeEqual(head.subarray(0, secret.length), Buffer.from(secret))
     if (!isNode || !serves(name)) return void socket.destroy()
-    VISITORS.set(socket, { name, address })
+    VISITORS.set(socket, { name, address, domains })
     setImmediate(() => {
       if (socket.destroyed) return
       socket.write(proof)

@@ -2,12 +2,14 @@
  * The process of one version of a function on the built-in engine, as its parent, the host
  * (`raft-p2p serve`), sees it. A process that stops answering is killed.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
+import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { isWork } from '../../protocol/host-ports.ts'
 import { PEER_HEADER, peerOf } from '../caller.ts'
 import { childCommand, childEnvironment } from '../child-command.ts'
@@ -120,7 +122,11 @@ export class FunctionProcess implements Running {
     this.#offered.set(id, socket)
     // Keep this copy of the socket open until the process confirms or ends: Node never closes one
     // whose receiver was killed before taking it.
-    const message = { type: 'connection', id } satisfies ToFunction
+    const message = {
+      type: 'connection',
+      id,
+      descriptorsMax: descriptorLimit(),
+    } satisfies ToFunction
     this.#child.send(message, socket, { keepOpen: true }, () => {})
   }
 

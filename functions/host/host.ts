@@ -78,6 +78,7 @@ export class FunctionHost {
     )
     this.#router = new Router({
       functions: this.#functions,
+      trustedProxies: parts.trustedProxies ?? [],
       loaded: async () => this.#isLoaded || this.#loaded.then(() => this.#isLoaded),
       changed: () => this.#changed(),
     })
@@ -159,7 +160,9 @@ export class FunctionHost {
       restarts,
       work: meter.work,
     }))
+    const crowdedBy = this.#router.takeCrowding()
     return {
+      ...(crowdedBy && { crowdedBy }),
       problem: problemOf(this.#functions, this.#unsigned),
       entrance,
       functions: functions.slice(0, REPORTED_FUNCTIONS_MAX),

@@ -2,12 +2,16 @@
  * Routes the requests of the host (`raft-p2p serve`) to functions: by a function's own, dedicated
  * port, or on the port that all functions share, by host name or by the path `/fn/NAME/`.
  */
+
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
+import { descriptorLimit } from '../../base/descriptor-limit.ts'
+import { inNetworks, isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
+import { domainMark } from '../../protocol/host-ports.ts'
+import { Admission } from '../admission.ts'
 import { VISITORS } from '../caller.ts'
 import { HttpServer, refuseOn } from '../http-server.ts'
 import type { DeployedFunction } from './deployed-function.ts'
@@ -25,6 +29,7 @@ export interface RouterParts {
   readonly loaded: () => Promise<boolean>
   /** Called when a function's own port has opened, or failed to open. */
   readonly changed: () => void
+  readonly trustedProxies: readonly string[]
 }
 
 const PORT_DEFAULT = 7790
@@ -39,6 +44,7 @@ export class Router {
   readonly #http: HttpServer
   #host = ''
   #port = 0
+  #crowdedBy: string | undefined
   readonly #ports = new Map<number, OwnPort>()
   /** Maps each dedicated port and host name to the name of its function. */
   readonly #owners = new Map<number | string, string>()
@@ -49,7 +55,26 @@ export class Router {
       request: (incoming, outgoing) => this.#request(incoming, outgoing),
       upgrade: (incoming, socket, head) => this.#upgrade(incoming, socket, head),
       handOverFor: (socket) => this.#handOverFor(socket.localPort ?? 0),
+      admission: new Admission({
+        descriptorsMax: descriptorLimit,
+        forwards: true,
+        isProxy: parts.trustedProxies.length === 0 ? () => false : inNetworks(parts.trustedProxies),
+        crowded: (origin) => {
+          this.#crowdedBy = origin
+        },
+      }),
     })
+  }
+
+  /** If callers were refused since the last call, returns the origin with the most connections. */
+  takeCrowding(): string | undefined {
+    let origin = this.#crowdedBy
+    this.#crowdedBy = undefined
+    for (const { meter } of this.#parts.functions.values()) {
+      origin ??= meter.crowdedBy
+      meter.crowdedBy = undefined
+    }
+    return origin
   }
 
   /**
@@ -177,7 +202,7 @@ export class Router {
     if (visitor !== undefined) return functions.get(visitor.name)
     const { localPort = 0 } = socket
     if (localPort !== this.#port) return functions.get(this.#owners.get(localPort) ?? '')
-    const host = (headers.host ?? '').toLowerCase().replace(/\.?(:\d*)?$/, '')
+    const host = hostNameOf(headers.host ?? '')
     const name = this.#owners.get(host) ?? /^([^.]+)\.localhost$/.exec(host)?.[1]
     return functions.get(name ?? '') ?? functions.get(/^\/fn\/([^/?]+)/.exec(url)?.[1] ?? '')
   }
@@ -209,6 +234,8 @@ export class Router {
       return refused(503, 'this node does not know the functions yet')
     const found = this.#functionOf(incoming)
     if (found === undefined) return refused(404, 'there is no function at this path')
+    if (isMisdirected(incoming, found.record.hosts))
+      return refused(421, 'Host must be the domain for which this connection was opened')
     if (outgoing !== undefined) found.meter.watch(incoming, outgoing)
     try {
       if (outgoing && found.isAsleep && (await found.serveAsset(incoming, outgoing))) return
@@ -217,4 +244,21 @@ export class Router {
       refused(502, (error as Error).message)
     }
   }
+}
+
+function hostNameOf(header: string): string {
+  return header.toLowerCase().replace(/\.?(:\d*)?$/, '')
+}
+
+/**
+ * Apps build links from `Host`, so a visitor must not choose it. Any port counts, because a router
+ * may forward another one.
+ */
+function isMisdirected({ socket, rawHeaders }: IncomingMessage, hosts: readonly string[]): boolean {
+  const domains = VISITORS.get(socket)?.domains
+  if (!domains?.length) return false
+  const [name = '', ...more] = rawHeaders
+    .filter((_, at) => at % 2 === 1 && rawHeaders[at - 1]?.toLowerCase() === 'host')
+    .map(hostNameOf)
+  return more.length > 0 || !(domains.includes(domainMark(name)) || hosts.includes(name))
 }

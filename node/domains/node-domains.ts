@@ -2,16 +2,18 @@
  * The domains inside a node. The port of `--https` routes each connection by the name in its TLS
  * handshake: it is an S3 port, from which the connections for apps are led away.
  */
+
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
+import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { splice } from '../../base/streams.ts'
 import { hostNameOf } from '../../objects/s3/host-style.ts'
 import type { NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
 import type { DomainStatus, MemberReport, NodeStatus } from '../../protocol/status.ts'
 import type { Feature } from '../features.ts'
-import { descriptorLimit, httpsSlots } from '../gateway/descriptors.ts'
+import { httpsSlots } from '../gateway/descriptors.ts'
 import { listenOnFirst } from '../local/listen.ts'
 import type { NodeObjects } from '../objects/node-objects.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -41,6 +43,8 @@ export class NodeDomains implements Feature {
   /** The open connections, each with the domain that it had at its start. */
   readonly #visitors = new Map<Duplex, KnownDomain>()
   #checked: unknown = null
+  /** The domains whose app or bucket does not exist. */
+  #orphans: readonly KnownDomain[] = []
 
   constructor(parts: NodeDomainsParts) {
     this.#parts = parts
@@ -60,6 +64,10 @@ export class NodeDomains implements Feature {
       connectionsMax: slots.https,
       tls: { contextOf: (name) => this.#table.find(hostNameOf(name))?.tls?.context },
       takes: (socket) => this.#takes(socket),
+      evicted: (origin, socket) => {
+        if (this.#visitors.get(socket)?.domain.kind === 'app')
+          this.#parts.crowded('at the HTTPS port', origin)
+      },
       addressing: (socket) => {
         const { name = '', domain } = this.#visitors.get(socket) ?? {}
         return { domains: [name], ...(domain?.kind === 'bucket' && { site: domain.to }) }
@@ -75,6 +83,7 @@ export class NodeDomains implements Feature {
 
   tick(): void {
     this.#certificates.tick()
+    this.#findOrphans()
     const { all } = this.#table
     if (all === this.#checked) return
     this.#checked = all
@@ -85,7 +94,10 @@ export class NodeDomains implements Feature {
   }
 
   status(): Pick<NodeStatus, 'domains'> {
-    const domains = Array.from(this.#table.all.values(), (one) => statusOf(one, Date.now()))
+    const domains = Array.from(this.#table.all.values(), (one) => ({
+      ...statusOf(one, Date.now()),
+      ...(this.#orphans.includes(one) && { isOrphaned: true }),
+    }))
     return domains.length === 0 ? {} : { domains }
   }
 
@@ -96,6 +108,18 @@ export class NodeDomains implements Feature {
   close(): void {
     this.#certificates.stop()
     for (const port of this.#ports) port.close()
+  }
+
+  #findOrphans(): void {
+    const { runtime } = this.#parts
+    const state = runtime.replica?.isMidEntry === false ? runtime.replica.keyHistory : null
+    // A node that catches up may know a domain before its app.
+    if (state === null || this.#table.all.size === 0 || !runtime.readiness().ready) return
+    this.#orphans = [...this.#table.all.values()].filter(({ domain: { kind, to } }) =>
+      kind === 'app'
+        ? state.hasKey?.(Buffer.from(`functions/${to}`)) === false
+        : kind === 'bucket' && state.catalog?.bucket(to) === null,
+    )
   }
 
   /** Returns false for a connection that the S3 API is to serve. */
@@ -110,13 +134,16 @@ export class NodeDomains implements Feature {
         known,
       )
       if (known.domain.kind !== 'app') return false
-      void this.#toApp(socket, known.domain.to)
+      void this.#toApp(socket, known)
     }
     return true
   }
 
-  async #toApp(socket: Socket, app: string): Promise<void> {
-    const host = await this.#apps.open(app, `${socket.remoteAddress}`)
+  async #toApp(socket: Socket, { name, domain: { to } }: KnownDomain): Promise<void> {
+    const others = [...this.#table.all.values()]
+      .filter((one) => one.name !== name && one.domain.kind === 'app' && one.domain.to === to)
+      .map((one) => one.name)
+    const host = await this.#apps.open(to, `${socket.remoteAddress}`, [name, ...others])
     if (host !== null) return splice(socket.setKeepAlive(true, 60_000), host)
     socket.resume().end(NO_APP)
     setTimeout(() => socket.destroy(), LINGER_MS).unref()

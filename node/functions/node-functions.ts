@@ -15,6 +15,8 @@ import { Rekeying, type RekeyingParts } from './rekeying.ts'
 
 /** A report is forgotten if the host has not repeated it for this long. */
 const REPORT_MS_MAX = 10_000
+/** The alarm about refused visitors stands for this long after the last one. */
+const CROWDED_MS = 5 * 60_000
 const PROBLEM_CHARS_MAX = 600
 
 export class NodeFunctions implements Feature {
@@ -22,6 +24,7 @@ export class NodeFunctions implements Feature {
   readonly rekeying: Rekeying
   #report: HostReport | null = null
   #reportedMs = 0
+  #crowding = { text: '', sinceMs: 0, untilMs: 0 }
 
   constructor(parts: LoopbackPortsParts & RekeyingParts) {
     this.#ports = new LoopbackPorts(parts)
@@ -33,12 +36,24 @@ export class NodeFunctions implements Feature {
     return performance.now() - this.#reportedMs < REPORT_MS_MAX ? this.#report : null
   }
 
+  /** Notes that a visitor has found no room. `origin` has the most connections at that place. */
+  crowded(place: string, origin: string): void {
+    const nowMs = performance.now()
+    // Each new text is logged, so a flood from many addresses must not change it all the time.
+    if (this.#crowding.text === '' || nowMs - this.#crowding.sinceMs > REPORT_MS_MAX) {
+      const text = `Visitors have found no room ${place} in the last ${CROWDED_MS / 60_000} minutes. Most connections came from ${origin}.`
+      this.#crowding = { text, sinceMs: nowMs, untilMs: nowMs + CROWDED_MS }
+    }
+  }
+
   tick(): void {
     this.rekeying.tick()
   }
 
   showAlarms(alarms: Pick<Alarms, 'show'>): void {
     alarms.show('function-down', this.host?.problem?.slice(0, PROBLEM_CHARS_MAX) ?? null)
+    const { text, untilMs } = this.#crowding
+    alarms.show('visitors-refused', performance.now() < untilMs ? text : null)
   }
 
   report(): Pick<MemberReport, 'functions'> {
@@ -58,6 +73,7 @@ export class NodeFunctions implements Feature {
     if (name !== HOST_REPORT_OPERATION) return null
     this.#report = isHostReport(args) ? args : null
     this.#reportedMs = performance.now()
+    if (this.#report?.crowdedBy) this.crowded('at the ports of functions', this.#report.crowdedBy)
     return Promise.resolve({ folder: this.#ports.folder })
   }
 

@@ -8,9 +8,11 @@
  * another address: the oldest silent connection is closed. A client that shares its address with
  * the flood is evicted only if it has not authenticated after 3,000 newer connections.
  */
+
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { Chain, type Link } from '../../base/pure/chain.ts'
+import { originOf } from '../../base/pure/shares.ts'
 
 export interface ConnectionLimits {
   /** All connections together. */
@@ -25,6 +27,8 @@ export interface ConnectionLimits {
    * silent and idle connections, and beyond it before them.
    */
   readonly askedMax: number
+  /** Called for a connection that is closed for a new one. */
+  readonly evicted?: ((origin: string, socket: Duplex) => void) | undefined
 }
 
 /**
@@ -212,6 +216,7 @@ export class Connections {
     // The descriptor is free when this returns; the event `close` comes later.
     this.#forget(connection)
     connection.raw.destroy()
+    this.#limits.evicted?.(connection.origin, connection.socket)
     return true
   }
 
@@ -306,22 +311,4 @@ class Waiting {
     while (this.#originsBySize.length <= size) this.#originsBySize.push(new Set())
     this.#originsBySize[size]?.add(origin)
   }
-}
-
-/**
- * An IPv4 address, or the /64 network of an IPv6 address: one machine can use every address of its
- * /64.
- */
-export function originOf(address: string): string {
-  const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1]
-  if (mapped !== undefined) return mapped
-  if (!address.includes(':')) return address
-  const [head = '', tail] = address.replace(/%.*$/, '').split('::')
-  const groups = head === '' ? [] : head.split(':')
-  if (tail !== undefined) {
-    const behind = tail === '' ? [] : tail.split(':')
-    while (groups.length + behind.length < 8) groups.push('0')
-    groups.push(...behind)
-  }
-  return `${groups.slice(0, 4).join(':')}::/64`
 }

@@ -3,8 +3,6 @@
  * open. A process without a free descriptor can neither write its log nor find its peers, so
  * connections must never take the last ones.
  */
-import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 
 /**
  * Descriptors kept for the log, snapshots, discovery, DNS and outgoing links, but at most half of
@@ -17,11 +15,6 @@ const RESERVED = 256
 const SPARES = 1280
 const S3_CONNECTIONS_MAX = 2048
 const HTTPS_DESCRIPTORS_MAX = 9000
-/**
- * The descriptor limit of the strictest supported system. It is assumed when the real limit cannot
- * be read.
- */
-const DESCRIPTORS_MIN = 256
 
 export interface ConnectionSlots {
   readonly clientsMax: number
@@ -60,38 +53,4 @@ function httpsDescriptors(descriptors: number): number {
 
 function unreserved(descriptors: number): number {
   return descriptors - Math.min(RESERVED, Math.floor(descriptors / 2))
-}
-
-/** The soft limit of this process, which Node has already raised to the hard one. */
-export function descriptorLimit(): number {
-  return linuxLimit() ?? shellLimit() ?? DESCRIPTORS_MIN
-}
-
-function linuxLimit(): number | null {
-  try {
-    return parseLimit(
-      /^Max open files +(\S+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1],
-    )
-  } catch {
-    return null
-  }
-}
-
-/** Asks a shell, which inherits the limit. This works on systems without /proc. */
-function shellLimit(): number | null {
-  try {
-    const answer = execFileSync('/bin/sh', ['-c', 'ulimit -n'], {
-      timeout: 1000,
-      stdio: ['ignore', 'pipe', 'ignore'],
-    })
-    return parseLimit(answer.toString().trim())
-  } catch {
-    return null
-  }
-}
-
-function parseLimit(text: string | undefined): number | null {
-  if (text === 'unlimited') return Number.MAX_SAFE_INTEGER
-  const limit = Number(text)
-  return Number.isSafeInteger(limit) && limit > 0 ? limit : null
 }

@@ -3,12 +3,14 @@
  * transport. It checks each caller and limits what a caller may cost. The Service answers the
  * requests. The gateway must never know Raft.
  */
+
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
+import { originOf } from '../../base/pure/shares.ts'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
 import { ETCD_VERSION } from '../../options/config.ts'
 import type { NetworkUser } from '../../options/network-users.ts'
@@ -38,7 +40,7 @@ import { createFindPeerSocket } from './access/peer-socket.ts'
 import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
 import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { UserAccess } from './access/user-access.ts'
-import { Connections, originOf, type Priority } from './connections.ts'
+import { Connections, type Priority } from './connections.ts'
 import { LazyEtcd } from './etcd/lazy.ts'
 import { createDispatch, type Dispatch } from './http/router.ts'
 import type { FindDelegate } from './http/routes/locks.ts'

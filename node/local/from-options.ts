@@ -1,5 +1,7 @@
 /** Derives the settings of the gateway, of founding and of discovery from the options of a node. */
+
 import { randomBytes } from 'node:crypto'
+import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { toHex } from '../../base/pure/hex.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
 import { type NodeOptions, seedSettings } from '../../options/config.ts'
@@ -7,7 +9,7 @@ import { whyPhraseMayNotPunch } from '../../options/guessable.ts'
 import type { Log } from '../../options/log.ts'
 import { bufferShareOf } from '../../options/memory.ts'
 import { parseTopic } from '../../options/topic.ts'
-import { connectionSlots, descriptorLimit } from '../gateway/descriptors.ts'
+import { connectionSlots } from '../gateway/descriptors.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../gateway/limits.ts'
 import type { RuntimeParts } from '../runtime/parts.ts'
 

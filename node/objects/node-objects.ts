@@ -3,6 +3,7 @@
  * opens the port. It is idle until the first bucket, unless a flag describes its disk or zone.
  */
 
+import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { isObject } from '../../base/pure/shapes.ts'
 import { listenOnLoopback } from '../../base/streams.ts'
 import { reachableUrls } from '../../discovery/addresses.ts'
@@ -24,7 +25,7 @@ import { MemberCalls, type StreamingNode } from '../../protocol/member-calls.ts'
 import type { FileRequests } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import type { Feature } from '../features.ts'
-import { descriptorLimit, s3Slots } from '../gateway/descriptors.ts'
+import { s3Slots } from '../gateway/descriptors.ts'
 import type { PortTls } from '../gateway/port.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
 import { listenOnFirst } from '../local/listen.ts'

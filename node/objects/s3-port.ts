@@ -11,7 +11,7 @@ import {
   refuseUnparsed,
   serveS3,
 } from '../../objects/s3/front-end.ts'
-import { Connections } from '../gateway/connections.ts'
+import { type ConnectionLimits, Connections } from '../gateway/connections.ts'
 import {
   createPort,
   type NamedTls,
@@ -32,6 +32,7 @@ const SETTINGS = {
 
 export interface S3PortSettings
   extends Pick<FrontEndParts, 'addressing'>,
+    Pick<ConnectionLimits, 'evicted'>,
     Pick<PortEvents, 'takes'> {
   readonly connectionsMax: number
   readonly tls: PortTls | NamedTls | null
@@ -45,6 +46,7 @@ export class S3Port {
     connectionsMax,
     tls,
     takes,
+    evicted,
     ...parts
   }: Omit<FrontEndParts, 'admit'> & S3PortSettings) {
     const { listener, http } = createPort(SETTINGS, tls, {
@@ -64,6 +66,7 @@ export class S3Port {
       clientsMax: connectionsMax / 2,
       reservedMax: connectionsMax / 4,
       askedMax: connectionsMax / 8,
+      evicted,
     })
     serveS3(http, {
       ...parts,

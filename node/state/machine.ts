@@ -44,6 +44,8 @@ export interface ChangeHistory {
   readonly users?: UserDirectory | null
   /** @internal The catalog of objects, or null below the feature level that has them. */
   readonly catalog?: Catalog | null
+  /** @internal Whether the key exists in this node's state. */
+  hasKey?(key: Uint8Array): boolean
   /** @internal Only the key-value machine has claims. */
   claimStatusOf?(request: ClaimRequest): ClaimStatus
   /** @internal The id under which etcd clients know the lease of an item or an event. */

@@ -171,6 +171,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return claimStatusOf(this.#keyspace, request)
   }
 
+  hasKey(key: Uint8Array): boolean {
+    return this.#keyspace.itemOf(key) !== null
+  }
+
   oldestClaims(queue: Uint8Array, countMax: number): number[] {
     return this.#keyspace.claims.oldest(queue, countMax)
   }

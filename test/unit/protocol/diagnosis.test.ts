@@ -224,6 +224,9 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     'degraded 3 points-evicted()', 'points'],
   'a domain is served': [{ domains: [DOMAIN], n3: HTTPS }, 'healthy 3'],
   'nobody serves a domain': [{ domains: [DOMAIN] }, 'degraded 3 https-down()'],
+  'the app of a domain was removed':
+    [{ domains: [{ ...DOMAIN, isOrphaned: true }], n3: HTTPS }, 'degraded 3 domain-orphaned()', 'remove a.test'],
+  'visitors found no room': [{ n3: raises('visitors-refused') }, 'degraded 3 visitors-refused(n3)'],
   'a failed order':
     [{ domains: [{ ...DOMAIN, failure: 'no DNS' }], n3: HTTPS }, 'degraded 3 domain-failed()', 'add a.test'],
   'an own certificate ends soon':

@@ -275,7 +275,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
             isPending: FLAG,
             validForMs: orNull({ type: 'integer' }),
           },
-          { failure: TEXT, retryInMs: WHOLE },
+          { isOrphaned: FLAG, failure: TEXT, retryInMs: WHOLE },
         ),
       ),
       points: object(

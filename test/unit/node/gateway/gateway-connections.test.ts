@@ -1,12 +1,15 @@
 // long
 /** Connections that prove nothing, in every form: they never keep a client or a member out. */
+
 import { EventEmitter } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Connections, originOf } from '../../../../node/gateway/connections.ts'
-import { connectionSlots, descriptorLimit } from '../../../../node/gateway/descriptors.ts'
+import { descriptorLimit } from '../../../../base/descriptor-limit.ts'
+import { originOf } from '../../../../base/pure/shares.ts'
+import { Connections } from '../../../../node/gateway/connections.ts'
+import { connectionSlots } from '../../../../node/gateway/descriptors.ts'
 import { PEER_PATH } from '../../../../protocol/protocol.ts'
 import { closeLabs, http, type Lab, openLab, TestClient } from '../../../support/gateway-lab.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../../support/network/certificate.ts'

@@ -1,0 +1,70 @@
+/**
+ * Counts connections by their origin, to share a limit fairly. While there is room, one origin may
+ * take all of it.
+ *
+ * Example: there is room for 256, and A holds all. One more from B closes A's newest, and so on
+ * until both hold 128. One more from A is refused.
+ */
+
+export class Shares<T> {
+  readonly #origins = new Map<T, string>()
+  readonly #held = new Map<string, T[]>()
+
+  get size(): number {
+    return this.#origins.size
+  }
+
+  /** The origin that holds the most. */
+  get largest(): string {
+    let [found, most] = ['', 0]
+    for (const [origin, { length }] of this.#held)
+      if (length > most) [found, most] = [origin, length]
+    return found
+  }
+
+  /** Adds a connection, or moves it to another origin. */
+  set(connection: T, address: string): void {
+    const origin = originOf(address)
+    if (this.#origins.get(connection) === origin) return
+    this.delete(connection)
+    this.#origins.set(connection, origin)
+    if (!this.#held.has(origin)) this.#held.set(origin, [])
+    this.#held.get(origin)?.push(connection)
+  }
+
+  delete(connection: T): void {
+    const origin = this.#origins.get(connection)
+    if (origin === undefined) return
+    this.#origins.delete(connection)
+    const held = this.#held.get(origin) as T[]
+    held.splice(held.lastIndexOf(connection), 1)
+    if (held.length === 0) this.#held.delete(origin)
+  }
+
+  /** Removes and returns the connection that must go because of `added`. That may be `added`. */
+  evictFor(added: T): T {
+    const own = this.#held.get(this.#origins.get(added) ?? '') ?? []
+    const most = this.#held.get(this.largest) ?? []
+    const evicted = most.length > own.length ? (most.at(-1) as T) : added
+    this.delete(evicted)
+    return evicted
+  }
+}
+
+/**
+ * An IPv4 address, or the /64 network of an IPv6 address: one machine can use every address of its
+ * /64.
+ */
+export function originOf(address: string): string {
+  const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1]
+  if (mapped !== undefined) return mapped
+  if (!address.includes(':')) return address
+  const [head = '', tail] = address.replace(/%.*$/, '').split('::')
+  const groups = head === '' ? [] : head.split(':')
+  if (tail !== undefined) {
+    const behind = tail === '' ? [] : tail.split(':')
+    while (groups.length + behind.length < 8) groups.push('0')
+    groups.push(...behind)
+  }
+  return `${groups.slice(0, 4).join(':')}::/64`
+}

@@ -13,9 +13,9 @@ const PROJECT: Flags = {
 export const FUNCTION_COMMANDS: readonly Entry[] = [
   {
     usage: 'deploy [name] [file]',
-    help: 'run a Workers project or a module on the machines of the cluster; a new version replaces the old one',
+    help: 'run a Workers or Pages project, a site, a server or a module on the machines of the cluster; a new version replaces the old one',
     forms: {
-      'deploy [folder]': 'the project with the wrangler file in this folder (default: .)',
+      'deploy [folder]': 'the project, site or server in this folder (default: .)',
       'deploy <name> <folder>': 'the same under another name',
       'deploy <name> <file>': 'a JavaScript or TypeScript module, with what it imports',
       'deploy <name> --rollback': 'deploy the previous code again',
@@ -39,7 +39,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
   },
   {
     usage: 'dev [dir]',
-    help: 'run a Workers project or a module on a throwaway node, and deploy it again on each save',
+    help: 'run a project, site, server or module on a throwaway node, and deploy it again on each save',
     flags: {
       'port N': 'serve it at this port of 127.0.0.1; 0: any (default: 8787 or a free port)',
       ...PROJECT,

@@ -16,6 +16,7 @@ import { type Job, mainModule } from './compile.ts'
 import { bindingNamesOf, type Config } from './config.ts'
 import { checkCron } from './cron.ts'
 import { type Entry, type EntryRequest, entryOf, namesModule } from './entry.ts'
+import { UnbuiltError } from './site/find-site.ts'
 import { sitePlanOf } from './site/site.ts'
 import { productsOf } from './workerd-config.ts'
 import { isFolder, type Touch } from './wrangler-file.ts'
@@ -40,7 +41,10 @@ const VARS_BYTES_MAX = 256 * 1024
 /** Throws CommandError. */
 export async function planOf(request: BuildRequest): Promise<Plan> {
   const { path, mode, touch } = request
-  const { main, mainText, ...entry } = await entryOf(request)
+  const { main, mainText, ...entry } = await entryOf(request).catch((error) => {
+    const command = mode === 'development' ? 'dev' : `deploy ${request.name ?? ''}`.trim()
+    throw error instanceof UnbuiltError ? error.advising(command) : error
+  })
   const { config } = entry
   const name = nameOf(request, entry)
   checkName(name)

@@ -28,7 +28,7 @@ export async function pagesProjectAt(path: string, touch: Touch): Promise<Transl
   const hasCode = existsSync(worker) || (await hasHandlers(root, touch))
   if (!hasCode && (script === '' || output === null)) return null
   if (output === null ? 'build' in scriptsIn(root, touch) : isUnbuilt(output, touch))
-    throw unbuilt(path, root, root)
+    throw new UnbuiltError(path, root, root)
   return pagesProject(
     existsSync(worker) && output === root ? projectAround(root, touch) : root,
     output,
@@ -67,7 +67,7 @@ export function staticSiteAt(path: string, touch: Touch): Translation | null {
     const project = projectAround(root, touch)
     const usual = /react-scripts/.test(`${scriptsIn(project, touch).build}`) ? 'build' : 'dist'
     const output = configuredOutput(project) ?? builtIn(project) ?? usual
-    throw unbuilt(path, project, resolve(project, output))
+    throw new UnbuiltError(path, project, resolve(project, output))
   }
   if (!hasPage(root)) return null
   return { recognised: 'a static site', root, keys: {}, site: { output: root, functions: null } }
@@ -146,11 +146,22 @@ function configuredOutput(project: string): string | undefined {
   return file && /\boutDir:\s*["']([^"']+)/.exec(readFileSync(file, 'utf8'))?.[1]
 }
 
-function unbuilt(path: string, project: string, deployed: string): UsageError {
-  const shown = (folder: string): string => pastable(relative('', folder) || '.')
-  const prefix = project === resolve() ? '' : ` --prefix ${shown(project)}`
-  return new UsageError(
-    `${path} must hold a built site, but holds its sources`,
-    `Build it, and name the result: npm run build${prefix} && raft-p2p deploy ${shown(deployed)}`,
-  )
+/** The sources of a site were given in place of the result of its build. */
+export class UnbuiltError extends UsageError {
+  readonly #project: string
+  readonly #result: string
+
+  constructor(path: string, project: string, result: string) {
+    super(`${path} must hold a built site, but holds its sources`)
+    this.#project = project
+    this.#result = result
+  }
+
+  /** Adds the advice to build, and to repeat `command`, such as `dev` or `deploy shop`. */
+  advising(command: string): UsageError {
+    const shown = (folder: string): string => pastable(relative('', folder) || '.')
+    const prefix = this.#project === resolve() ? '' : ` --prefix ${shown(this.#project)}`
+    const steps = `npm run build${prefix} && raft-p2p ${command} ${shown(this.#result)}`
+    return new UsageError(this.message, `Build it, and name the result: ${steps}`)
+  }
 }

@@ -113,11 +113,20 @@ test('folders that link to each other are read once more, and no further', async
   assert.equal((await plan(folder)).files, ['/a/b/y', '/a/x', '/b/a/x', '/b/y', '/index.html'])
 })
 
+test('a server with a page beside it is no site', async () => {
+  const server = 'require("node:http").createServer().listen(3000)'
+  const { recognised, files } = await plan(folderOf({ 'index.html': '', 'server.js': server }))
+  assert.equal([recognised, files], ['a Node server in server.js', []])
+})
+
 test('sources are refused with the command that builds them', async () => {
   const vite = { 'index.html': '', 'package.json': { scripts: { build: 'tsc && vite build' } } }
   assert.match(await refusalOf(vite), /npm run build .* deploy '.*Shop\/dist'$/)
   assert.match(await refusalOf({ ...vite, 'vite.config.ts': "outDir: 'www'" }), /Shop\/www'$/)
   assert.match(await refusalOf({ ...vite, 'functions/a.js': HANDLER }), /deploy '.*Shop'$/)
+  const hintOf = (request: object) => plan(folderOf(vite), request).catch(({ hint }) => hint)
+  assert.match(await hintOf({ mode: 'development' }), "&& raft-p2p dev '")
+  assert.match(await hintOf({ name: 'web' }), "&& raft-p2p deploy web '")
   const generated = { 'package.json': { scripts: { build: 'eleventy' } }, '_site/index.html': '' }
   assert.match(await refusalOf(generated), /Shop\/_site'$/)
   const styled = { ...vite, 'package.json': { scripts: { build: 'tailwindcss -o a.css' } } }

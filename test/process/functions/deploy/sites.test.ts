@@ -1,6 +1,5 @@
 // timeout: 400 s
 // long
-// packed
 /** Static sites and Pages projects on a real node, on both engines. */
 import { execFileSync } from 'node:child_process'
 import { tmpdir } from 'node:os'

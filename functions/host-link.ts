@@ -122,7 +122,13 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
     if (awaited > 0 && quietPings === QUIET_PINGS_MAX) {
       console.warn('waitUntil: not done 30 s after the last response; the process may be stopped')
     }
-    tell({ type: 'pong', memoryMb, isUsed: hadRequest || isBusy(), work: meter.take() })
+    tell({
+      type: 'pong',
+      memoryMb,
+      isUsed: hadRequest || isBusy(),
+      tasks: awaited,
+      work: meter.take(),
+    })
   } else if (message.type === 'connection') {
     tell({ type: 'taken', id: message.id })
     descriptorsMax = message.descriptorsMax
@@ -131,7 +137,10 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
     isRetired = true
     http?.moveIdle()
   } else {
-    setInterval(() => isBusy() || http?.hasAdopted || tell({ type: 'finished' }), FINISH_POLL_MS)
+    setInterval(
+      () => isBusy() || http?.hasAdopted || tell({ type: 'finished', tasks: awaited }),
+      FINISH_POLL_MS,
+    )
   }
 }
 

@@ -76,11 +76,13 @@ export type FromFunction =
       readonly type: 'pong'
       readonly memoryMb: number
       readonly isUsed: boolean
+      /** The number of unfinished `waitUntil` tasks. */
+      readonly tasks: number
       readonly work: Work
     }
   | { readonly type: 'taken'; readonly id: number }
   /** Carries a socket that the process gives back after `retire`. */
   | { readonly type: 'connection' }
   /** After `finish`: no request, stream, WebSocket or `waitUntil` within its time limit is left. */
-  | { readonly type: 'finished' }
+  | { readonly type: 'finished'; readonly tasks: number }
   | { readonly type: 'done'; readonly id: number; readonly error: string | null }

@@ -55,9 +55,15 @@ const INSIDE = 'functions/workerd/inside'
 const common = { absWorkingDir: ROOT, tsconfig: 'tsconfig.build.json', bundle: true }
 await build({
   ...common,
-  entryPoints: ['allowed', 'control', 'd1', 'extension', 'server/server', 'workflows'].map(
-    (name) => `${INSIDE}/${name}.ts`,
-  ),
+  entryPoints: [
+    'allowed',
+    'background',
+    'control',
+    'd1',
+    'extension',
+    'server/server',
+    'workflows',
+  ].map((name) => `${INSIDE}/${name}.ts`),
   outdir: `dist/${INSIDE}`,
   outExtension: { '.js': '.mjs' },
   format: 'esm',
@@ -65,6 +71,7 @@ await build({
     'node:*',
     'cloudflare:node',
     'cloudflare-internal:*',
+    'workerd:unsafe',
     'workerd-d1',
     'workerd-workflows',
   ],

@@ -89,6 +89,8 @@ const RECOVERY_MS_MAX = 2000
 /** How long a replaced process may keep working. It equals the time limit of an event. */
 const REPLACED_MS_MAX = 15 * 60_000
 const REMOVED_MS_MAX = 30_000
+/** A restore waits for the processes, and requests wait for the restore. */
+const STOPPED_MS_MAX = 7000
 /** Requests wait this long for the end of a restore. */
 const RESTORE_WAIT_MS = 30_000
 const POLL_MS = 50
@@ -255,7 +257,7 @@ export class DeployedFunction {
     if (version.record.stopped) {
       this.failed = null
       this.#serve(null)
-      this.#replace(null, REMOVED_MS_MAX)
+      this.#replace(null, STOPPED_MS_MAX)
       return queueMicrotask(this.#parts.changed)
     }
     const isWanted = (): boolean => this.#newest === version && !this.#isOver

@@ -7,7 +7,6 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { isWork } from '../../protocol/host-ports.ts'
@@ -24,7 +23,9 @@ import type {
 import type { RequestMeter } from '../request-meter.ts'
 import { NO_BINDINGS } from '../store/record.ts'
 import { lateAuthorities } from './authorities.ts'
+import { cutWorkLine } from './cut-work.ts'
 import { Forwarder } from './forward.ts'
+import { readLines, startOfCut } from './printed-lines.ts'
 import { redactorOf } from './redaction.ts'
 import type { Running, RunningEvents } from './running.ts'
 import { Watchdog } from './watchdog.ts'
@@ -66,6 +67,7 @@ export class FunctionProcess implements Running {
   #open = 0
   /** Connections that were sent to the process, and whose receipt it has not confirmed yet. */
   readonly #offered = new Map<number, Socket>()
+  #tasks = 0
   #isRetired = false
   /** Why the host has killed the process. */
   #problem: string | null = null
@@ -73,7 +75,8 @@ export class FunctionProcess implements Running {
 
   constructor({ start, ...parts }: FunctionProcessParts) {
     this.#parts = parts
-    this.#withoutSecrets = redactorOf(start.secrets)
+    const { secrets } = start
+    this.#withoutSecrets = redactorOf(secrets)
     this.#memoryMb = parts.memoryMb ?? MEMORY_MB
     const authorities = lateAuthorities()
     this.#child = spawn(...childCommand(parts.unconfined, Math.floor(this.#memoryMb / 2)), {
@@ -94,7 +97,8 @@ export class FunctionProcess implements Running {
     this.ready = this.#untilReady()
     this.ready.catch(() => {})
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
-      if (stream) createInterface({ input: stream }).on('line', (line) => this.#print(line))
+      if (stream)
+        readLines(stream, (line, isCut) => this.#print(isCut ? startOfCut(line, secrets) : line))
     }
     this.#watchdog.watch(this, () => this.#tell({ type: 'ping' }))
     void this.ended.then(() => {
@@ -155,6 +159,8 @@ export class FunctionProcess implements Running {
   }
 
   kill(problem = ''): void {
+    const cut = cutWorkLine({ requests: this.#open, tasks: this.#tasks })
+    if (this.#problem === null && cut !== null) this.#parts.printed(cut)
     this.#problem ??= problem
     this.#child.kill('SIGKILL')
   }
@@ -199,6 +205,7 @@ export class FunctionProcess implements Running {
   #hear(message: Exclude<FromFunction, { type: 'ready' }>, socket: Socket | undefined): void {
     switch (message?.type) {
       case 'pong':
+        this.#tasks = message.tasks
         if (isWork(message.work)) this.#parts.meter?.add(message.work)
         if (message.memoryMb > this.#memoryMb)
           this.kill(`it took more than ${this.#memoryMb} MB of memory`)
@@ -223,6 +230,7 @@ export class FunctionProcess implements Running {
         this.kill(this.#withoutSecrets(`${message.reason}`))
         break
       case 'finished':
+        this.#tasks = message.tasks
         this.kill()
     }
   }

@@ -2,14 +2,14 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, rmSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import { request } from 'node:http'
+import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { invariant } from '../../base/pure/assert.ts'
 import { systemPath } from '../../base/system-path.ts'
 import { childEnvironment } from '../child-command.ts'
+import { readLines } from '../host/printed-lines.ts'
 import { killFirstWhenShort } from '../memory-shortage.ts'
 import { withSystemStore } from './config/authorities.ts'
 import { type Struct, writeConfig } from './config/capnp.ts'
@@ -103,7 +103,7 @@ export class WorkerdChild {
       )
     })
     for (const input of [child.stdout, child.stderr]) {
-      createInterface({ input }).on('line', (line) => output.add(line))
+      readLines(input, (line, isCut) => output.add(line, isCut))
     }
     const late = setTimeout(
       () => this.kill(`it did not start within ${START_MS_MAX / 1000} s`),
@@ -129,23 +129,18 @@ export class WorkerdChild {
   }
 
   /** Sends a request to inside/control.ts. Rejects with the text and `status` of its error. */
-  ask(path: string, body: string | Uint8Array = ''): Promise<Buffer> {
+  async ask(path: string, body: string | Uint8Array = ''): Promise<Buffer> {
+    const answer = await this.open(path, body)
+    const [status, bytes] = [answer.statusCode, await buffer(answer)]
+    if (status !== 200) throw Object.assign(new Error(`${bytes}`), { status })
+    return bytes
+  }
+
+  /** Like `ask`, but resolves when the answer begins, whatever its status. */
+  open(path: string, body: string | Uint8Array = ''): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      request(
-        {
-          socketPath: join(this.folder.shortPath, CONTROL_SOCKET),
-          method: 'POST',
-          path,
-          agent: false,
-        },
-        (answer) => {
-          const status = answer.statusCode
-          buffer(answer).then((bytes) => {
-            if (status === 200) resolve(bytes)
-            else reject(Object.assign(new Error(`${bytes}`), { status }))
-          }, reject)
-        },
-      )
+      const socketPath = join(this.folder.shortPath, CONTROL_SOCKET)
+      request({ socketPath, method: 'POST', path, agent: false }, resolve)
         .on('error', reject)
         .end(body)
     })
@@ -165,10 +160,14 @@ export class WorkerdChild {
     this.kill(problem)
   }
 
-  /** With SIGTERM the process first hands its objects over, and finishes its requests. */
-  kill(problem = '', signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): void {
+  /** The process hands its objects over, and runs on while it has a connection. */
+  release(): void {
+    this.#child?.kill('SIGTERM')
+  }
+
+  kill(problem = ''): void {
     this.#problem ??= problem
-    if (this.#child !== null) return void this.#child.kill(signal)
+    if (this.#child !== null) return void this.#child.kill('SIGKILL')
     this.#end(this.#problem)
   }
 }

@@ -25,6 +25,9 @@ import type { Output } from './output.ts'
 import { Placement, type PlacementParts } from './placement/placement.ts'
 import type { Progress } from './progress-line.ts'
 
+/** The host ends a stopping instance by its own limits, which are all shorter than this. */
+const STOP_MS_MAX = 20 * 60_000
+
 export class WorkerdEngine {
   readonly #link: NodeLink
   readonly #functions: Functions
@@ -161,6 +164,7 @@ export class WorkerdEngine {
       ],
       address: '127.0.0.1:0',
       advertise,
+      stopTimeoutMs: STOP_MS_MAX,
       key,
     }
   }

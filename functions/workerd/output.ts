@@ -4,6 +4,7 @@
  */
 import { decodeJsonObject } from '../../base/json.ts'
 import { SourceLookup } from '../built-in/source-lookup.ts'
+import { startOfCut } from '../host/printed-lines.ts'
 import { redactorOf } from '../host/redaction.ts'
 import type { Variables } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
@@ -24,6 +25,7 @@ export class Output {
   readonly printed: (line: string) => void
   progressed = (_progress: Progress): void => {}
   queried = (_query: Query): void => {}
+  readonly #secrets: Variables
   readonly #main: string | undefined
   readonly #sourceMap: string | null
   #lookup: SourceLookup | undefined
@@ -46,6 +48,7 @@ export class Output {
   constructor({ sourceMap, workerd }: Source, secrets: Variables, printed: (line: string) => void) {
     this.redact = redactorOf(secrets)
     this.printed = printed
+    this.#secrets = secrets
     this.#main = workerd?.modules[0]?.name
     this.#sourceMap = sourceMap
   }
@@ -59,8 +62,8 @@ export class Output {
     this.#startErrors = null
   }
 
-  add(raw: string): void {
-    const entry = decodeJsonObject(Buffer.from(raw)) ?? {}
+  add(raw: string, isCut = false): void {
+    const entry = (isCut ? cutEntryIn(raw) : decodeJsonObject(Buffer.from(raw))) ?? {}
     if (entry.event === 'listen' && entry.socket === CONTROL_SOCKET) this.#listens()
     if (entry.event === 'listen-cluster') return this.#listensForPeers(Number(entry.port))
     if (entry.event === 'listen') return
@@ -78,7 +81,10 @@ export class Output {
     const isOwn = source !== undefined && level !== 'info' && !`${message}`.includes('jsg.')
     const [fileError] = (isOwn && FILE_ERROR.exec(`${message}`)) || []
     if (fileError !== undefined) this.#failsOnFile(fileError)
-    for (const text of shown === null ? [] : this.redact(shown).split('\n')) {
+    if (shown === null) return
+    for (const text of (isCut ? startOfCut(shown, this.#secrets) : this.redact(shown)).split(
+      '\n',
+    )) {
       const line = /^\s+at /.test(text) ? this.#mapped(text) : text
       if (level === 'error') this.#startErrors?.push(line)
       this.printed(line)
@@ -94,6 +100,15 @@ export class Output {
   }
 }
 
+/** The message is the last field of an entry. The cut may have hit an escape such as \u0001. */
+function cutEntryIn(raw: string): ReturnType<typeof decodeJsonObject> {
+  for (let end = raw.length; end > raw.length - 6; end--) {
+    const entry = decodeJsonObject(Buffer.from(`${raw.slice(0, end)}"}`))
+    if (entry) return entry
+  }
+  return null
+}
+
 /**
  * Returns what concerns the user in one of workerd's own messages, or null. It reports an exception
  * three times, and only once with its stack.
@@ -103,6 +118,8 @@ function ownMessage(message: string, level: unknown): string | null {
   // The D1 service passes its error on to the function, which may catch it.
   if (exception !== null && message.includes('(file:///bundle/workerd-d1:')) return null
   if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`
+  // The host has logged why it resets the objects.
+  if (message.includes('Application called abortAllDurableObjects')) return null
   if (level === 'info' || /^Uncaught exception: .*\bjsg\./.test(message)) return null
   return message.replace(/\nstack: .*/g, '')
 }

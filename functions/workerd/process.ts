@@ -4,9 +4,11 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { connect } from 'node:net'
+import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import { splice } from '../../base/streams.ts'
 import { markCaller, PEER_HEADER, type Trust } from '../caller.ts'
+import { cutWorkLine } from '../host/cut-work.ts'
 import { type Extras, Forwarder } from '../host/forward.ts'
 import { gated } from '../host/gate.ts'
 import { refuse } from '../host/pass-back.ts'
@@ -21,6 +23,7 @@ import type { Membership } from './cluster/membership.ts'
 import type { Rest } from './cluster/rest.ts'
 import { RPC_HOST, SCHEME_HEADER, TARGET_HEADER } from './config/config.ts'
 import type { WorkerdEngine } from './engine.ts'
+import { OpenWork, WAIT_UNTIL_MS } from './open-work.ts'
 import { Output } from './output.ts'
 import { isPlaceable, type Placement, type PlacementParts } from './placement/placement.ts'
 import { refusalOf } from './refusals.ts'
@@ -43,8 +46,6 @@ export interface WorkerdProcessParts
  * memory while it writes its snapshot.
  */
 const MEMORY_MB = 1024
-/** workerd does not report `waitUntil`, so a retired process stays for as long as that may take. */
-const WAIT_UNTIL_MS = 30_000
 /**
  * The calls inside an RPC connection cannot be counted. They get this long before their caller must
  * connect to the new version.
@@ -56,6 +57,9 @@ const STATEMENT_MS_MAX = 60_000
 
 /** A quiet instance is examined this often, because its peers may wake its objects. */
 const QUIET_CHECK_MS = 10_000
+
+const CALLS_CUT =
+  'objects that are still busy are reset, so that they can move: their calls fail, and their alarms and queue batches run again'
 
 export class WorkerdProcess implements Running {
   rest: Rest | undefined
@@ -74,12 +78,8 @@ export class WorkerdProcess implements Running {
   #placement: Placement | null = null
   /** While the version before hands its objects over, work waits for this. */
   #held: Promise<void> | null = null
-  /**
-   * A deploy waits for requests and events, but not for WebSockets and RPC connections, which may
-   * never end.
-   */
-  readonly #open = { requests: 0, sockets: 0 }
-  #usedMs: number | null = null
+  readonly #open = new OpenWork(this.#watchdog)
+  #hasEnded = false
   #reportedMs = -1
   #isRetired = false
   readonly #sleepAfterMs: number
@@ -112,13 +112,16 @@ export class WorkerdProcess implements Running {
     this.#memoryMb = record.memoryMb ?? MEMORY_MB
     this.#idle = idle
     this.#sleepAfterMs = Math.max(WAIT_UNTIL_MS, sleepAfterMs)
-    this.ended = this.#child.ended
+    this.ended = this.#child.ended.finally(() => this.#logCutWork())
     this.ready = engine
       .start(this.#child, record, source.workerd as WorkerdSource, this.#output)
       .then(async (membership) => {
         this.#membership = membership
         this.rest = membership?.restWith({
-          isBusy: () => engine.mustStayAwake(record.name, this.#child, this.#sleepAfterMs),
+          isBusy: async () =>
+            (await engine.mustStayAwake(record.name, this.#child, this.#sleepAfterMs)) ||
+            this.#open.hasTasks ||
+            this.#open.isRetrying,
           stop: () => {
             asleep()
             this.kill()
@@ -196,14 +199,7 @@ export class WorkerdProcess implements Running {
     if (this.#isRetired) return
     this.#isRetired = true
     for (const socket of this.#rpcSockets) setTimeout(() => socket.destroy(), RPC_GRACE_MS).unref()
-    if (this.#membership === null) return this.#check()
-    this.#membership
-      .handOver(
-        () => this.#open.requests === 0,
-        (signal) => this.#child.kill('', signal),
-      )
-      // If a stage cannot be announced, the other hosts continue after their time limit.
-      .catch(() => {})
+    this.#finish().catch(() => this.kill())
   }
 
   limit(durationMs: number, problem: string): () => void {
@@ -211,6 +207,7 @@ export class WorkerdProcess implements Running {
   }
 
   kill(problem = ''): void {
+    this.#logCutWork()
     this.#child.kill(problem)
   }
 
@@ -234,11 +231,7 @@ export class WorkerdProcess implements Running {
   }
 
   #work(kind: 'requests' | 'sockets', begin: (done: () => void) => void): void {
-    this.#open[kind]++
-    const done = (): void => {
-      this.#open[kind]--
-      this.#usedMs = this.#watchdog.nowMs
-    }
+    const done = this.#open.begin(kind)
     if (this.#held === null) begin(done)
     else void this.#held.then(() => begin(done)).catch(done)
   }
@@ -270,16 +263,46 @@ export class WorkerdProcess implements Running {
     return forwarder
   }
 
-  /** It is negative while there is work. */
-  get #idleMs(): number {
-    return this.#open.requests + this.#open.sockets > 0
-      ? -1
-      : this.#watchdog.nowMs - (this.#usedMs ?? 0)
+  /** Follows the reports of a retired process, and ends it when its work is done. */
+  async #finish(): Promise<void> {
+    const [open, membership] = [this.#open, this.#membership]
+    let hasObjects = membership !== null
+    const reports = createInterface({ input: await this.#child.open('/reports') })
+    reports.on('error', () => {})
+    reports.on('line', (line) => {
+      this.#heard(Buffer.from(line))
+      // The WebSockets of a stateful function close at a deploy, because most lead to an object.
+      const awaited = open.requests + (membership === null ? open.sockets : 0)
+      if (!hasObjects && awaited === 0 && !open.hasTasks) this.kill()
+    })
+    if (membership === null) return
+    const tell = (path: string): Promise<unknown> => this.#child.ask(path).catch(() => {})
+    const hasLeft = await membership.handOver({
+      isDrained: (isReplaced) => open.requests === 0 && (isReplaced || !open.hasTasks),
+      release: () => tell('/close-workflows').then(() => this.#child.release()),
+      cutCalls: () => {
+        if (!this.#hasEnded) this.#output.printed(CALLS_CUT)
+        void tell('/reset-objects')
+      },
+    })
+    hasObjects = false
+    if (!hasLeft) this.kill()
+  }
+
+  #heard(report: Uint8Array): void {
+    this.#watchdog.heard()
+    this.#open.hear(report)
+  }
+
+  #logCutWork(): void {
+    const line = this.#hasEnded ? null : cutWorkLine(this.#open)
+    this.#hasEnded = true
+    if (line !== null) this.#output.printed(line)
   }
 
   #restIfIdle(rest: Rest): void {
     const { nowMs } = this.#watchdog
-    const isIdle = (): boolean => !this.#isRetired && this.#idleMs >= this.#sleepAfterMs
+    const isIdle = (): boolean => !this.#isRetired && this.#open.idleMs >= this.#sleepAfterMs
     if (
       !isIdle() ||
       nowMs - this.#examinedMs < (rest.isQuiet ? QUIET_CHECK_MS : this.#sleepAfterMs)
@@ -292,7 +315,7 @@ export class WorkerdProcess implements Running {
   #check(): void {
     const ignore = (): void => {}
     this.#child.ask('/ping').then(
-      () => this.#watchdog.heard(),
+      (report) => this.#heard(report),
       ({ code }: NodeJS.ErrnoException) => {
         // No file event tells of a folder above that was moved or unmounted.
         if (code === 'ENOENT' && !this.#isRetired)
@@ -304,10 +327,8 @@ export class WorkerdProcess implements Running {
     }, ignore)
     if (this.#membership?.isBlocked) this.kill('its loopback port is in use on another machine')
     if (this.rest !== undefined) return this.#restIfIdle(this.rest)
-    const idleMs = this.#idleMs
-    if (idleMs < 0) return
-    if (!this.#isRetired) this.#idle(idleMs, this.#usedMs !== null)
-    else if (this.#usedMs === null || idleMs >= WAIT_UNTIL_MS) this.kill()
+    const { idleMs, wasUsed } = this.#open
+    if (idleMs >= 0 && !this.#isRetired) this.#idle(idleMs, wasUsed)
   }
 }
 

@@ -111,6 +111,8 @@ imports('every package that the product imports is a dependency', () => {
     // workerd itself supplies these modules to functions/workerd/inside/.
     'cloudflare-internal:sockets': true,
     'cloudflare:node': true,
+    'cloudflare-internal:workers': true,
+    'workerd:unsafe': true,
     'workerd-d1': true,
     'workerd-workflows': true,
   }

@@ -22,14 +22,22 @@ import { openTunnel, randomAddress, type Tunnel } from './tunnel.ts'
 const ADDRESS_TRIES_MAX = 100
 const OTHERS_START_MS_MAX = 8000
 const DRAIN_MS_MAX = 2000
-/**
- * A stopping instance releases its objects one by one, which for thousands takes too long. It is
- * killed after this time, at which workerd also cancels their open calls.
- */
-const RELEASE_MS_MAX = 4000
+/** A stopping instance releases an object when its calls have ended. They get this long. */
+const CALLS_MS_MAX = 3000
+/** It releases them one by one, which for thousands takes too long. It is then killed. */
+const RELEASE_MS_MAX = 2000
+const TRUST_MS = 3000
 const HOLD_MS_MAX = 15_000
 const HANDSHAKE_BYTES_MAX = 4096
 const RETRY_MS = 200
+
+export interface HandOver {
+  /** Unless a new version replaces it, the instance may be the last that can run the objects. */
+  readonly isDrained: (isReplaced: boolean) => boolean
+  readonly release: () => Promise<void>
+  /** Resets the objects that are still busy. */
+  readonly cutCalls: () => void
+}
 
 export class Membership {
   /** All that the process sends to callers and peers must pass it. */
@@ -170,32 +178,36 @@ export class Membership {
   }
 
   /**
-   * Calls `stop` once no host has an open request to this version, and announces when the objects
-   * are released.
+   * Has the objects released once no host has an open request to this version, and announces when
+   * they are. Resolves with whether that has happened in time. The process can then still call
+   * them.
    */
-  async handOver(
-    isDrained: () => boolean,
-    stop: (signal: 'SIGTERM' | 'SIGKILL') => void,
-  ): Promise<void> {
+  async handOver({ isDrained, release, cutCalls }: HandOver): Promise<boolean> {
     const peers = this.#peers
     const { version, address } = this.#instance
-    try {
-      await peers.until(isDrained, DRAIN_MS_MAX)
-      if (!this.#all.some((one) => one.version > version)) return
-      await this.#announce(STAGES.drained)
+    const isReplaced = (): boolean => this.#all.some((one) => one.version > version)
+    // If a stage cannot be announced, the other hosts continue after their time limit.
+    const announce = (stage: number): Promise<boolean> => this.#announce(stage).catch(() => false)
+    await peers.until(() => isDrained(isReplaced()), DRAIN_MS_MAX)
+    if (isReplaced() && (await announce(STAGES.drained))) {
       const isQuiet = (one: Instance): boolean =>
         one.version > version || one.stage >= STAGES.drained
       await peers.until(() => this.#all.every(isQuiet), DRAIN_MS_MAX)
-    } finally {
-      stop('SIGTERM')
     }
+    await release()
     const hasLeft = (): Promise<boolean> =>
       this.#records.live().then(
         (records) => records.every((one) => one.address !== address),
         () => false,
       )
-    if (await peers.until(hasLeft, RELEASE_MS_MAX)) await this.#announce(STAGES.left)
-    else stop('SIGKILL')
+    if (!(await peers.until(hasLeft, CALLS_MS_MAX))) {
+      cutCalls()
+      if (!(await peers.until(hasLeft, RELEASE_MS_MAX))) return false
+    }
+    if (!(await announce(STAGES.left))) return false
+    // An older instance may still send its calls here, and this one passes them on.
+    await peers.until(() => this.#all.every((one) => one.version >= version), TRUST_MS)
+    return true
   }
 
   /**

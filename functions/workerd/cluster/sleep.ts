@@ -12,6 +12,9 @@ import { type Registry, STAGES } from './registry.ts'
  * After a sleep each database and alarm is written again, so with more the function stays awake.
  */
 const DATABASE_BYTES_MAX = 8 * 2 ** 20
+/** Only a database that is used is written again, so many small ones do not slow a request. */
+const SMALL_BYTES_MAX = 512 * 1024
+const WORKFLOWS_FOLDER = 'miniflare-workflows-'
 const ALARMS_MAX = 100
 /** A new instance needs a few seconds to take over the alarms. */
 const LEAD_MS = 20_000
@@ -46,9 +49,16 @@ export async function mustStayAwake(
   withinMs: number,
 ): Promise<boolean> {
   let bytes = 0
-  for (const file of await readdir(objectsFolder, { recursive: true })) {
-    if (file.endsWith('.sqlite')) bytes += (await stat(join(objectsFolder, file))).size
-    if (bytes > DATABASE_BYTES_MAX || /[\da-f]{64}\.sqlite-wal$/.test(file)) return true
+  for (const entry of await readdir(objectsFolder, { withFileTypes: true })) {
+    const folder = join(objectsFolder, entry.name)
+    const files = entry.isDirectory() ? await readdir(folder) : []
+    if (files.some((file) => /^[\da-f]{64}\.sqlite-wal$/.test(file))) return true
+    if (entry.name.startsWith(WORKFLOWS_FOLDER)) continue
+    for (const file of files.filter((one) => /^[\da-f]{64}\b.*\.sqlite$/.test(one))) {
+      const { size } = await stat(join(folder, file))
+      if (size > SMALL_BYTES_MAX) bytes += size
+      if (bytes > DATABASE_BYTES_MAX) return true
+    }
   }
   return (await dueMsOf(client, name)) < Date.now() + withinMs
 }

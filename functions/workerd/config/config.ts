@@ -14,6 +14,7 @@ import { WORKERD_DATE } from '../binary.ts'
 import { ALLOWED_EXTENSION, allowedOf } from './allowed.ts'
 import type { Struct } from './capnp.ts'
 import { EXTENSION, envOf, frontOf, type Target, type Version } from './env.ts'
+import { BACKGROUND_EXTENSION, mainModuleOf } from './main-module.ts'
 import { outboundNetwork } from './network.ts'
 import { serviceWorkerOf } from './service-worker.ts'
 import { APP, insideCode, ON_DISK, servicesFor, withProps, workflowService } from './services.ts'
@@ -85,6 +86,7 @@ export function planOf(
     name: 'assets',
     assets: { path: FOLDERS.assets, config: assetSettings, userWorker: APP },
   }
+  const main = mainModuleOf(source, bindings)
   const config = {
     logging: { structuredLogging: true },
     extensions: [
@@ -92,6 +94,7 @@ export function planOf(
         modules: [
           { name: EXTENSION, internal: true, esModule: insideCode('extension') },
           { name: ALLOWED_EXTENSION, internal: true, esModule: insideCode('allowed') },
+          { name: BACKGROUND_EXTENSION, esModule: insideCode('background') },
         ],
       },
     ],
@@ -99,7 +102,10 @@ export function planOf(
       {
         name: APP,
         worker: {
-          ...codeOf(source, [...env, ...allowed.bindings]),
+          ...codeOf(main === null ? source.modules : [main, ...source.modules], [
+            ...env,
+            ...allowed.bindings,
+          ]),
           ...settingsOf(version, bindings),
         },
       },
@@ -108,7 +114,7 @@ export function planOf(
       { name: 'cache', cache: { path: FOLDERS.cache } },
       ...(version.bindings.assets === null ? [] : [assets]),
       ...allowed.services,
-      ...servicesFor(bindings),
+      ...servicesFor(bindings, main !== null),
       ...[...targets.keys()].map(hostService),
     ],
     sockets: entries.map(([, service], at) => ({
@@ -121,7 +127,7 @@ export function planOf(
   return { config, targets, sockets: new Map(entries.map(([entry], at) => [entry, `s${at}`])) }
 }
 
-function codeOf({ modules }: WorkerdSource, env: readonly Struct[]): Struct {
+function codeOf(modules: WorkerdSource['modules'], env: readonly Struct[]): Struct {
   if (modules[0]?.type === 'serviceWorkerScript') return serviceWorkerOf(modules[0].content, env)
   return {
     bindings: env,

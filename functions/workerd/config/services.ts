@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import type { WorkerdBinding, WorkerdBindings } from '../../store/workerd-bindings.ts'
 import { WORKERD_DATE } from '../binary.ts'
 import type { Struct } from './capnp.ts'
+import { REPORT_ENTRYPOINT } from './main-module.ts'
 
 export const APP = 'app'
 export const ON_DISK = { durableObjectStorage: { localDisk: 'do-storage' } }
@@ -16,6 +17,7 @@ const CALLS_HANDLERS = { compatibilityFlags: ['service_binding_extra_handlers'] 
 export function insideCode(
   name:
     | 'allowed'
+    | 'background'
     | 'control'
     | 'd1'
     | 'extension'
@@ -35,7 +37,7 @@ export function workflowService(workflow: string): Struct {
 }
 
 /** Returns the services that the bindings need, and the one that the host calls. */
-export function servicesFor(bindings: WorkerdBindings): Struct[] {
+export function servicesFor(bindings: WorkerdBindings, hasReport: boolean): Struct[] {
   const has = (type: WorkerdBinding['type']): boolean =>
     Object.values(bindings.env).some((one) => one.type === type)
   const databases = {
@@ -44,10 +46,16 @@ export function servicesFor(bindings: WorkerdBindings): Struct[] {
   }
   return [
     worker('control', {
-      ...CALLS_HANDLERS,
+      compatibilityFlags: [...CALLS_HANDLERS.compatibilityFlags, 'unsafe_module'],
       modules: [{ name: 'control.js', esModule: insideCode('control') }],
       bindings: [
         { name: 'APP', service: APP },
+        ...(hasReport
+          ? [{ name: 'REPORT', service: { name: APP, entrypoint: REPORT_ENTRYPOINT } }]
+          : []),
+        ...(bindings.workflows.length > 0
+          ? [{ name: 'WORKFLOWS', service: { name: 'workflows', entrypoint: 'Leave' } }]
+          : []),
         ...(has('d1') ? [databases, { name: 'D1', service: 'd1' }] : []),
       ],
     }),

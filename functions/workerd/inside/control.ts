@@ -2,8 +2,11 @@
  * Runs inside workerd beside a function, and answers the host: pings, triggers and requests for a
  * database.
  */
+import unsafe from 'workerd:unsafe'
 
 interface Env {
+  readonly REPORT?: { readonly fetch: typeof fetch }
+  readonly WORKFLOWS?: { readonly fetch: typeof fetch }
   readonly APP: {
     scheduled(event: { cron: string; scheduledTime: Date }): Promise<{ outcome: string }>
     changed(event: unknown): Promise<unknown>
@@ -12,9 +15,30 @@ interface Env {
   readonly DATABASE: { getByName(name: string): { readonly fetch: typeof fetch } }
 }
 
-async function answer(request: Request, { APP, D1, DATABASE }: Env): Promise<Response> {
+const REPORT_MS = 100
+
+async function reportOf({ REPORT }: Env): Promise<string> {
+  return (await REPORT?.fetch('http://report/'))?.text() ?? '{}'
+}
+
+/** A stopping process takes no new connection, and exits once its open ones have ended. */
+function reports(env: Env): ReadableStream {
+  return new ReadableStream({
+    async pull(stream) {
+      stream.enqueue(new TextEncoder().encode(`${await reportOf(env)}\n`))
+      await new Promise((resolve) => setTimeout(resolve, REPORT_MS))
+    },
+  })
+}
+
+async function answer(request: Request, env: Env): Promise<Response> {
+  const { APP, D1, DATABASE, WORKFLOWS } = env
   const { pathname, searchParams } = new URL(request.url)
   if (pathname === '/d1') return DATABASE.getByName(searchParams.get('name') ?? '').fetch(request)
+  if (pathname === '/ping') return new Response(await reportOf(env))
+  if (pathname === '/reports') return new Response(reports(env))
+  if (pathname === '/close-workflows') await WORKFLOWS?.fetch('http://leave/')
+  if (pathname === '/reset-objects') await unsafe.abortAllDurableObjects()
   if (pathname === '/locate') await D1.locate(await request.json())
   if (pathname === '/changed') await APP.changed(await request.json())
   if (pathname === '/scheduled') {

@@ -106,6 +106,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/catalog/public.ts#isInstanceRecord': 'compares prefixes',
   'functions/workerd/binary.ts#findWorkerd': 'looks for a package',
   'functions/workerd/cluster/sleep.ts': 'digits that have matched a pattern',
+  'functions/workerd/inside/workflow-expiry.ts#isExpiryList': 'compares a prefix',
+  'functions/host/printed-lines.ts#readLines': 'only splits at line ends: printed-lines.test.ts',
   'functions/workerd/bindings/call-messages.ts':
     'both ends are ours; unit/functions/workerd tests the round trip',
   'cli/functions/servers/deno-imports.ts': 'URLs in the project that is built',

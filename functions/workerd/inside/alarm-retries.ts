@@ -1,0 +1,131 @@
+/**
+ * Runs inside workerd, and retries the failed alarms of a function's objects. workerd's own count
+ * starts again whenever a cluster opens the object, as it does after 10 s of backoff. So here each
+ * retry is a new alarm, and its number is stored beside it.
+ */
+
+interface AlarmInfo {
+  readonly retryCount: number
+  readonly isRetry: boolean
+  readonly scheduledTime: number
+}
+
+interface State {
+  readonly id: object
+  readonly storage: {
+    getAlarm(): Promise<number | null>
+    setAlarm(atMs: number): Promise<void>
+    readonly sql: { exec(query: string, ...values: number[]): Iterable<object> }
+  }
+}
+
+interface Attempt {
+  /** The time of the alarm that runs this attempt. */
+  readonly atMs: number
+  readonly retryCount: number
+  /** The time that the function has asked for. */
+  readonly scheduledTime: number
+}
+
+type ObjectClass = new (state: State, env: unknown) => { alarm?: unknown }
+type Handler = (info: AlarmInfo) => unknown
+
+/** These are Cloudflare's numbers. */
+const RETRIES_MAX = 6
+const FIRST_DELAY_MS = 2000
+const JITTER = 0.25
+/** It exists only from a failure until the alarm ends. A key would show in the object's `list`. */
+const TABLE = '__raft_p2p_alarm_retry'
+/** A retry that is this late was cancelled, or has run on another instance. */
+const LATE_MS_MAX = 30_000
+
+/** The next attempts of the objects without SQL, by their ids. */
+const unstored = new Map<string, Attempt>()
+/**
+ * The `atMs` of the attempts that have begun and not ended. This outlasts a reset of the object.
+ */
+const begun = new Map<string, number>()
+
+export function hasUnstoredRetry(): boolean {
+  for (const [id, { atMs }] of unstored) if (Date.now() - atMs > LATE_MS_MAX) unstored.delete(id)
+  return unstored.size > 0
+}
+
+/** The handler may be a field, or come from a library's proxy, so each instance is changed. */
+export function withAlarmRetries(given: ObjectClass, hasSql: boolean): ObjectClass {
+  if (typeof given !== 'function') return given
+  return new Proxy(given, {
+    construct(_, [state, env]) {
+      const object = new given(state, env)
+      const { alarm } = object
+      if (typeof alarm !== 'function') return object
+      const retries = new Retries(state, hasSql)
+      function value(this: unknown, ...args: unknown[]): unknown {
+        // The object may also call its handler itself.
+        return args[0]?.constructor?.name === 'AlarmInvocationInfo'
+          ? retries.run((alarm as Handler).bind(this), args[0] as AlarmInfo)
+          : Reflect.apply(alarm as Handler, this, args)
+      }
+      Reflect.defineProperty(object, 'alarm', { value, writable: true, configurable: true })
+      return object
+    },
+  })
+}
+
+class Retries {
+  readonly #id: string
+  readonly #storage: State['storage']
+  readonly #hasSql: boolean
+
+  constructor({ id, storage }: State, hasSql: boolean) {
+    this.#id = `${id}`
+    this.#storage = storage
+    this.#hasSql = hasSql
+  }
+
+  async run(handler: Handler, { scheduledTime: atMs }: AlarmInfo): Promise<void> {
+    const stored = this.#load()
+    const attempt = stored?.atMs === atMs ? stored : { atMs, retryCount: 0, scheduledTime: atMs }
+    const { retryCount, scheduledTime } = attempt
+    try {
+      if (begun.get(this.#id) === atMs) throw new Error('the object was reset during its alarm')
+      begun.set(this.#id, atMs)
+      await handler({ retryCount, scheduledTime, isRetry: retryCount > 0 })
+      if (stored !== undefined) this.#store(null)
+    } catch (error) {
+      const outcome = await this.#failed(attempt)
+      console.error(`Uncaught in alarm(), ${outcome}:`, (error as Error | null)?.stack ?? error)
+    }
+    begun.delete(this.#id)
+  }
+
+  async #failed({ retryCount, scheduledTime }: Attempt): Promise<string> {
+    const isReplaced = (await this.#storage.getAlarm()) !== null
+    this.#store(null)
+    if (isReplaced) return 'which has set its next alarm'
+    if (retryCount >= RETRIES_MAX) return `which ends after ${RETRIES_MAX} retries`
+    const delayMs = FIRST_DELAY_MS * 2 ** retryCount * (1 + JITTER * Math.random())
+    const atMs = Math.round(Date.now() + delayMs)
+    this.#store({ atMs, retryCount: retryCount + 1, scheduledTime })
+    await this.#storage.setAlarm(atMs)
+    return `which runs again in ${Math.round(delayMs / 1000)} s`
+  }
+
+  #load(): Attempt | undefined {
+    if (!this.#hasSql) return unstored.get(this.#id)
+    const { sql } = this.#storage
+    const tables = [...sql.exec(`SELECT 1 FROM sqlite_master WHERE name = '${TABLE}'`)]
+    return tables.length === 0 ? undefined : ([...sql.exec(`SELECT * FROM ${TABLE}`)][0] as Attempt)
+  }
+
+  #store(next: Attempt | null): void {
+    if (!this.#hasSql)
+      return void (next === null ? unstored.delete(this.#id) : unstored.set(this.#id, next))
+    const { sql } = this.#storage
+    if (next === null) return void sql.exec(`DROP TABLE IF EXISTS ${TABLE}`)
+    sql.exec(
+      `CREATE TABLE ${TABLE} AS SELECT ? AS atMs, ? AS retryCount, ? AS scheduledTime`,
+      ...[next.atMs, next.retryCount, next.scheduledTime],
+    )
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * Runs inside workerd before the function's code (config/main-module.ts). It counts the unfinished
+ * `waitUntil` tasks, which workerd neither reports nor waits for when it stops.
+ */
+import workers from 'cloudflare-internal:workers'
+import type { WorkReport } from '../open-work.ts'
+import { hasUnstoredRetry } from './alarm-retries.ts'
+
+export { withAlarmRetries } from './alarm-retries.ts'
+
+/** A task whose request was cancelled never settles, so it is forgotten after this time. */
+const TASK_MS_MAX = 15 * 60_000
+
+const tasks = new Set<{ readonly startMs: number }>()
+let lastStartMs = 0
+let countsContexts = false
+
+function countTasksOf(owner: typeof workers): void {
+  const { waitUntil } = owner
+  owner.waitUntil = function (work) {
+    // A query builder runs its query at each call of `then`, so there must be only one.
+    const promise = Promise.resolve(work)
+    waitUntil.call(this, promise)
+    lastStartMs = Date.now()
+    const task = { startMs: lastStartMs }
+    const settled = (): boolean => tasks.delete(task)
+    tasks.add(task)
+    promise.then(settled, settled)
+  }
+}
+
+countTasksOf(workers)
+
+/** The function may replace the global. */
+const { Response } = globalThis
+
+/** The entrypoint that answers the host's pings. */
+export const report = {
+  fetch(_request: Request, _env: unknown, ctx: object): Response {
+    // Only an instance leads to this prototype. The first ping comes before any request.
+    if (!countsContexts) countTasksOf(Object.getPrototypeOf(ctx))
+    countsContexts = true
+    const nowMs = Date.now()
+    for (const task of tasks) if (nowMs - task.startMs > TASK_MS_MAX) tasks.delete(task)
+    return Response.json({
+      tasks: tasks.size,
+      newestAgeMs: nowMs - lastStartMs,
+      isRetrying: hasUnstoredRetry(),
+    } satisfies WorkReport)
+  },
+}

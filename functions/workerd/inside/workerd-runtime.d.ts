@@ -1,0 +1,10 @@
+/** The module behind `cloudflare:workers`. */
+declare module 'cloudflare-internal:workers' {
+  const workers: { waitUntil(work: unknown): void }
+  export default workers
+}
+
+declare module 'workerd:unsafe' {
+  const unsafe: { abortAllDurableObjects(): Promise<void> }
+  export default unsafe
+}

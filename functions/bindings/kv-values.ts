@@ -5,7 +5,7 @@ const KEY_BYTES_MAX = 512
  * The highest value that the node's `--max-value` allows. The node checks its configured limit,
  * which may be lower.
  */
-const VALUE_BYTES_MAX = 4 * 1024 * 1024
+export const VALUE_BYTES_MAX = 4 * 1024 * 1024
 
 export function failure(method: string, status: number, text: string): Error {
   return new Error(`KV ${method} failed: ${status} ${text}`)

@@ -31,7 +31,14 @@ export interface FromHost {
   readonly value?: unknown
 }
 
-const PIECE_BYTES = 8192
+/** workerd has these methods and no `Buffer`. On Node before 25 it is the reverse. */
+const {
+  fromBase64,
+  prototype: { toBase64 },
+} = Uint8Array as {
+  fromBase64?: (text: string) => Uint8Array
+  prototype: { toBase64?: () => string }
+}
 
 /** Encodes what JSON does, and also bytes, errors, undefined and infinite numbers. */
 export function lineOf(message: ToHost | FromHost): string {
@@ -54,10 +61,7 @@ function tagged(value: unknown): unknown {
   if (value instanceof Error)
     return ['error', tagged({ ...value, name: value.name, message: value.message })]
   if (!(value instanceof Uint8Array)) return mapFields(value, tagged)
-  let text = ''
-  for (let at = 0; at < value.length; at += PIECE_BYTES)
-    text += String.fromCharCode(...value.subarray(at, at + PIECE_BYTES))
-  return ['bytes', btoa(text)]
+  return ['bytes', toBase64?.call(value) ?? Buffer.from(value).toString('base64')]
 }
 
 function untagged(value: unknown): unknown {
@@ -72,8 +76,7 @@ function untagged(value: unknown): unknown {
       untagged(content),
     )
   if (tag !== 'bytes') return undefined
-  const text = atob(content)
-  return new Uint8Array(text.length).map((_, at) => text.charCodeAt(at))
+  return fromBase64?.(content) ?? new Uint8Array(Buffer.from(content, 'base64'))
 }
 
 function mapFields(value: object, convert: (field: unknown) => unknown): object {

@@ -1,12 +1,14 @@
 /** Answers the HTTP requests of workerd's KV binding from the cluster's keys. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { json } from 'node:stream/consumers'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { decodeJson } from '../../../base/json.ts'
 import { encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import type { KvNamespace } from '../../bindings/kv-namespace.ts'
-import { bytesOfParts } from '../../bindings/kv-values.ts'
+import { bytesOfParts, failure } from '../../bindings/kv-values.ts'
 
 const METADATA = 'cf-kv-metadata'
+/** This holds 100 keys of 512 bytes, even if each byte is escaped. */
+const BULK_BYTES_MAX = 320 * 1024
 
 interface BulkRequest {
   readonly keys: string[]
@@ -24,8 +26,7 @@ export async function serveKv(
   const [key, query] = [decodeURIComponent(path), new URLSearchParams(search)]
   if (incoming.method === 'PUT') await put(kv, key, query, incoming)
   else if (incoming.method === 'DELETE') await kv.delete(key)
-  else if (incoming.method === 'POST')
-    return void outgoing.end(await bulk(kv, (await json(incoming)) as BulkRequest))
+  else if (incoming.method === 'POST') return bulk(kv, await bulkRequestOf(incoming), outgoing)
   else if (key === '') return void outgoing.end(await list(kv, query))
   else return get(kv, key, outgoing)
   outgoing.end()
@@ -63,9 +64,32 @@ async function put(
   })
 }
 
-async function bulk(kv: KvNamespace, { keys, type, withMetadata }: BulkRequest): Promise<string> {
+async function bulkRequestOf(incoming: IncomingMessage): Promise<BulkRequest> {
+  const parts: Buffer[] = []
+  let bytes = 0
+  for await (const part of incoming) {
+    if (bytes <= BULK_BYTES_MAX) parts.push(part)
+    bytes += part.length
+  }
+  const text = `${Buffer.concat(parts)}`
+  if (bytes <= BULK_BYTES_MAX) return JSON.parse(text)
+  const status = text.split('","', 101).length > 100 ? 400 : 414
+  const rule = 'You can request a maximum of 100 keys of 512 bytes'
+  throw failure('GET_BULK', status, `${rule}, but the keys have ${bytes} bytes`)
+}
+
+/** The values may be large, so other work runs between them. */
+async function bulk(
+  kv: KvNamespace,
+  { keys, type, withMetadata }: BulkRequest,
+  outgoing: ServerResponse,
+): Promise<void> {
   const found = await (withMetadata ? kv.getWithMetadata(keys, type) : kv.get(keys, type))
-  return JSON.stringify(Object.fromEntries(found as Map<string, unknown>))
+  for (const [at, [key, value]] of [...(found as Map<string, unknown>)].entries()) {
+    const entry = `${at === 0 ? '{' : ','}${JSON.stringify(key)}:${JSON.stringify(value)}`
+    if (!outgoing.write(entry)) await nextTurn()
+  }
+  outgoing.end('}')
 }
 
 async function list(kv: KvNamespace, query: URLSearchParams): Promise<string> {

@@ -2,6 +2,7 @@
 import type { Held } from '../../../client/client.ts'
 import { decodeResult, encodeResult } from '../../../client/coordination/result-values.ts'
 import { type Method, OPTIONS_AT } from '../bindings/call-messages.ts'
+import { putInParts } from './call-size.ts'
 import { call, type Host, iterate, type Work } from './host-calls.ts'
 
 export { unavailable } from '../../bindings/unavailable.ts'
@@ -32,6 +33,8 @@ export function kv({ host }: Inner): Record<string, Callable> {
     ...Object.fromEntries(
       methods.map((method) => [method, (...args: unknown[]) => call(host, method, args)]),
     ),
+    putMany: (items, options) =>
+      putInParts(items, (part) => call(host, 'putMany', [part, options])),
     list: (...args) => listing(host, 'list', args),
     listBytes: (...args) => listing(host, 'listBytes', args),
     watch: (...args) => iterate(host, 'watch', args),

@@ -9,6 +9,10 @@ import {
   OPTIONS_AT,
   type ToHost,
 } from '../bindings/call-messages.ts'
+import { requireSmall } from './call-size.ts'
+
+/** The function keeps its error. The host gets only the start of the message. */
+const THROWN_CHARS_MAX = 4096
 
 export interface Host {
   readonly fetch: typeof fetch
@@ -35,7 +39,12 @@ export async function call(
       working = (async () => work?.({ ...(value as Held), signal: lost.signal }))()
       void working.then(
         (returned) => tell(host, { type: 'returned', id, value: returned }),
-        (error) => tell(host, { type: 'threw', id, value: `${error?.message ?? error}` }),
+        (error) =>
+          tell(host, {
+            type: 'threw',
+            id,
+            value: `${error?.message ?? error}`.slice(0, THROWN_CHARS_MAX),
+          }),
       )
     }
     return result
@@ -74,6 +83,7 @@ async function* exchange(
       cause: signal.reason,
     })
   }
+  requireSmall(request.method, request.args)
   const abort = (): void => tell(host, { type: 'abort', id: request.id })
   const response = await send(host, request)
   if (!response.ok) throw new Error(await response.text())

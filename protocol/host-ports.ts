@@ -1,7 +1,7 @@
 /**
  * What a node and the function host beside it (`raft-p2p serve`) agree on.
  */
-import { createHmac, hash } from 'node:crypto'
+import { createHash, createHmac } from 'node:crypto'
 import { BOUNDS_MS } from '../base/pure/histogram.ts'
 import {
   type Checked,
@@ -38,7 +38,7 @@ export const VISITOR_HEAD_BYTES = 192
 
 /** A domain may be too long for that head, so 96 bits of its hash stand for it. */
 export function domainMark(name: string): string {
-  return hash('sha256', name, 'base64url').slice(0, 16)
+  return createHash('sha256').update(name).digest('base64url').slice(0, 16)
 }
 
 const isEntrance = objectOf({ port: integer(1, 65_535), secret: text(36), proof: text(36) })

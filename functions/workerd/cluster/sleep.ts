@@ -1,4 +1,5 @@
 /** When a stateful function may sleep, and when it must wake without a request. */
+
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Client } from '../../../client/client.ts'
@@ -6,6 +7,7 @@ import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
 import { askFiles } from '../../../client/file-requests.ts'
 import { linkedSignal } from '../../../client/signals.ts'
 import { bucketOf } from '../account.ts'
+import { SERVER_CLASS } from '../server-program.ts'
 import { type Registry, STAGES } from './registry.ts'
 
 /**
@@ -50,6 +52,8 @@ export async function mustStayAwake(
 ): Promise<boolean> {
   let bytes = 0
   for (const entry of await readdir(objectsFolder, { withFileTypes: true })) {
+    // The object of a server stores nothing, and stays in memory until the function sleeps.
+    if (entry.name === `class-${SERVER_CLASS}`) continue
     const folder = join(objectsFolder, entry.name)
     const files = entry.isDirectory() ? await readdir(folder) : []
     if (files.some((file) => /^[\da-f]{64}\.sqlite-wal$/.test(file))) return true

@@ -177,7 +177,7 @@ test('a domain whose app was removed is a finding, with a remedy', async () => {
   const data = `${front.node.options.data}`
   const isOrphaned = async () => (await front.node.status()).domains?.some((one) => one.isOrphaned)
   assert.not(await isOrphaned())
-  await home.raft('functions', 'remove', 'app', '--yes')
+  await home.raft('functions', 'remove', 'app')
   await eventually('the finding', isOrphaned)
   const text = await operator.run(`raft-p2p status --data ${data}`, null)
   assert.match(text, /^DEGRADED.*the app app, which/s)

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../../base/streams.ts'
+import { BUILD } from '../../../support/process/disk-cluster.ts'
 import {
   cleanUp,
   eventually,
@@ -26,7 +27,7 @@ import { BUN, DENO, NODE } from './programs.ts'
 const POST = { method: 'POST', body: 'grüß', headers: { 'user-agent': 'a (b, like c)' } }
 let app: AppNode
 test.before(async () => {
-  ;[app] = (await startApps([{}])) as [AppNode]
+  ;[app] = (await startApps([{ ...BUILD }])) as [AppNode]
 })
 test.after(cleanUp)
 

@@ -151,6 +151,7 @@ export class WorkerdEngine {
       child,
       gate: membership.gate,
       hidesAlarms: isDrill,
+      expiryMs: () => membership.expiryMs,
       unlisted: () => membership.unlisted,
       isCurrent: (record, etag) => membership.isCurrent(record, etag),
     })

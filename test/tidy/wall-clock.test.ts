@@ -35,6 +35,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/bindings/kv-namespace.ts': [1, 'a KV expiration is a time since 1970'],
   'functions/workerd/cluster/handshake.ts': [1, 'workerd compares it with its own wall clock'],
   'functions/workerd/inside/server/bun.ts': [1, '`Bun.sleep` takes a date'],
+  'functions/workerd/cluster/membership.ts': [1, 'workerd compares it with its own wall clock'],
   'functions/workerd/folder/cache-sweep.ts': [1, 'a cache entry expires at a time since 1970'],
   'functions/workerd/inside/alarm-retries.ts': [2, 'an alarm is a time since 1970'],
   'functions/workerd/inside/background.ts': [2, 'a Worker has no monotonic clock'],

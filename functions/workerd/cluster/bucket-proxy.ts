@@ -14,6 +14,8 @@ export interface BucketProxyParts {
   /** The node's S3 port on loopback. */
   readonly port: number
   readonly child: Pick<WorkerdChild, 'files' | 'failed' | 'ended'>
+  /** Returns the expiry to show in a live record. */
+  readonly expiryMs: () => number
   /** Returns the keys of the instances' records that listings omit. */
   readonly unlisted: () => readonly string[]
   /** Whether a renewal of this version of a record need not be stored. */
@@ -35,6 +37,7 @@ export async function serveBucket({
   port,
   child,
   gate,
+  expiryMs,
   unlisted,
   isCurrent,
   hidesAlarms,
@@ -46,7 +49,7 @@ export async function serveBucket({
     // workerd compares a record's expiry with its own wall clock. Here a record lives until its
     // instance or a host marks it as expired, so only the host's lease decides on a takeover.
     if (method === 'GET' && key.startsWith(RECORDS_PREFIX))
-      return (text) => withExpiry(text, Number.MAX_SAFE_INTEGER)
+      return (text) => withExpiry(text, expiryMs())
     if (method === 'PUT' && key.startsWith(RECORDS_PREFIX) && whole !== null) {
       const etag = await record.spare(`${whole}`, (stored) => isCurrent(key, stored))
       if (etag !== null) return { etag }

@@ -50,6 +50,7 @@ export class Membership {
   readonly #records: NodeRecords
   #instance: Instance
   #revision = 0
+  #isStopping = false
   #predecessors: readonly NodeRecord[] = []
   #tunnel: Tunnel | null = null
   #follow = (): void => {}
@@ -97,6 +98,14 @@ export class Membership {
     return this.#predecessors
       .filter(({ address }) => this.#older.some((one) => one.address === address))
       .map(({ key }) => key)
+  }
+
+  /**
+   * Until when the instance may trust a live record that it reads. Once it stops, it claims nothing
+   * and lists its peers no more. So version 1 finds version 3 only if the record of 2 expires.
+   */
+  get expiryMs(): number {
+    return this.#isStopping ? Date.now() + TRUST_MS : Number.MAX_SAFE_INTEGER
   }
 
   isCurrent(key: string, etag: string): Promise<boolean> {
@@ -195,6 +204,7 @@ export class Membership {
       await peers.until(() => this.#all.every(isQuiet), DRAIN_MS_MAX)
     }
     await release()
+    this.#isStopping = true
     const hasLeft = (): Promise<boolean> =>
       this.#records.live().then(
         (records) => records.every((one) => one.address !== address),

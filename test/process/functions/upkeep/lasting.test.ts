@@ -166,15 +166,18 @@ const CASES: Record<string, () => Promise<void>> = {
     assert.equal(app.lines(/ alarm$/), ['began alarm', 'finished alarm'])
   },
 
-  async 'tasks and requests finish with D1 after a setting'() {
+  async 'tasks and requests finish with D1 after a setting, a deploy and a rollback'() {
     const app = await App.of('replaced')
     const slow = fetch(`${n1.url}/fn/replaced/slow,request`).then(({ status }) => status, String)
     await app.ask('tables', 'task,ctx', 'imported,module', 'rpc,rpc')
     await app.set()
     assert.equal(await app.ask('tables', 'task,second'), [[], null], 'a request was held')
-    await app.logs(/^finished|^Uncaught/, 5)
+    await n1.raft('deploy', lastingProject(app.name, { compatibility_date: '2025-01-01' }))
+    await app.ask('task,third')
+    await n1.raft('functions', 'rollback', app.name)
+    await app.logs(/^finished|^Uncaught/, 6)
     assert.equal(await slow, 200)
-    assert.equal(await app.ask('tables'), [['ctx', 'module', 'request', 'rpc', 'second']])
+    assert.equal(await app.ask('tables'), [['ctx', 'module', 'request', 'rpc', 'second', 'third']])
     assert.equal(app.lines(/^(?!version|cluster:|began|finished)/), [])
   },
 

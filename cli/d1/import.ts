@@ -12,7 +12,7 @@ import { statementsOf } from '../../functions/workerd/inside/sql-statements.ts'
 import { CommandError, failureOf, type Invocation } from '../command.ts'
 import { whilePaused } from '../functions/stopping.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
-import { runAsWorkerd, withSqlite } from './copy/sqlite-file.ts'
+import { reword, runAsWorkerd, withSqlite } from './copy/sqlite-file.ts'
 import { StoredObject } from './copy/stored-object.ts'
 import type { Found } from './database.ts'
 import type { LargeExport } from './sql-input.ts'
@@ -73,6 +73,7 @@ async function fill(database: Database, input: LargeExport, advance: Advance): P
   const failure = (what: string): CommandError =>
     new CommandError('command-failed', `${input.name}: ${what}. Nothing was changed`)
   const decoder = new TextDecoder('utf-8', { fatal: true })
+  const originals: [string, string][] = []
   let [text, line] = ['', 1]
   const lineAt = (at: number): number => line + text.slice(0, at).split('\n').length - 1
   const run = (piece?: Buffer): void => {
@@ -83,7 +84,8 @@ async function fill(database: Database, input: LargeExport, advance: Advance): P
         ;[start, end] = [one.start, one.start + one.sql.length]
         if (!OF_EXPORT.test(one.sql) || one.sql.includes('\0'))
           throw new Error('a file of this size must be an unchanged export')
-        runAsWorkerd(database, one.sql)
+        const ran = runAsWorkerd(database, one.sql)
+        if (ran !== one.sql && /^CREATE/i.test(ran)) originals.push([ran, one.sql])
       }
       if (text.length - end > STATEMENT_CHARS_MAX) throw new Error('a statement does not end')
     } catch (error) {
@@ -105,5 +107,7 @@ async function fill(database: Database, input: LargeExport, advance: Advance): P
   if (orphan) throw failure(`a row of ${orphan.table} refers to no row of ${orphan.parent}`)
   const wide = database.get('SELECT name FROM pragma_table_list WHERE ncol > ?', COLUMNS_MAX)
   if (wide) throw failure(`${wide.name} has more than ${COLUMNS_MAX} columns`)
-  return Number(database.get('SELECT total_changes() AS count')?.count)
+  const changes = Number(database.get('SELECT total_changes() AS count')?.count)
+  reword(database, originals)
+  return changes
 }

@@ -86,13 +86,13 @@ export async function vacuumed(path: string): Promise<string> {
     }
     const stored = schema.filter(({ rootpage }) => rootpage > 0)
     const accepted = await withSqlite(null, (trial) =>
-      stored.map((one) => ({ ...one, sql: runAsWorkerd(trial, one.sql) })),
+      stored.map(({ sql }) => [sql, runAsWorkerd(trial, sql)] as const),
     )
-    define(database, accepted)
+    reword(database, accepted)
     database.run('VACUUM INTO ?', copy)
-    return stored
+    return accepted.map(([given, ran]) => [ran, given] as const)
   })
-  await withSqlite(copy, (database) => define(database, originals))
+  await withSqlite(copy, (database) => reword(database, originals))
   return copy
 }
 
@@ -103,10 +103,14 @@ interface Definition {
   readonly rootpage: number
 }
 
-function define(database: Database, definitions: readonly Definition[]): void {
-  const update = 'UPDATE sqlite_schema SET sql = ?1 WHERE name = ?2 AND rootpage > 0 AND sql != ?1'
+/** Replaces definitions in the schema by other texts with the same meaning. */
+export function reword(
+  database: Database,
+  pairs: readonly (readonly [from: string, to: string])[],
+): void {
   database.exec('PRAGMA writable_schema=ON')
-  for (const { name, sql } of definitions) database.run(update, [sql, name])
+  for (const [from, to] of pairs)
+    if (from !== to) database.run('UPDATE sqlite_schema SET sql = ? WHERE sql = ?', [to, from])
   database.exec('PRAGMA writable_schema=RESET')
 }
 

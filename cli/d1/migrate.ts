@@ -8,8 +8,8 @@ import { decodeJson } from '../../base/json.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
 import { markDone, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
 import { type Config, configOf } from '../functions/project/config.ts'
-import { isFolder } from '../functions/project/entry.ts'
-import { wranglerFileIn } from '../functions/project/wrangler-file.ts'
+import { entryOf } from '../functions/project/entry.ts'
+import { hasWranglerFile, isFolder, wranglerFileIn } from '../functions/project/wrangler-file.ts'
 import { type Ask, withDatabase } from './database.ts'
 import { migrationNames } from './migration-files.ts'
 
@@ -17,12 +17,11 @@ type Declared = Config['databases'][number]
 
 export const migrate: Run = async (invocation) => {
   const path = expandHome(invocation.args[0] ?? '.')
-  const file = isFolder(path) ? wranglerFileIn(path, () => {}) : path
-  const config = configOf(file, textFlag(invocation, 'env'))
+  const config = await configAt(path, textFlag(invocation, 'env'))
   const owner = textFlag(invocation, 'function') ?? config.name
   const isDryRun = switchFlag(invocation, 'dry-run')
   const migrations: { database: string; name: string }[] = []
-  for (const declared of chosenIn(config, file, textFlag(invocation, 'database'))) {
+  for (const declared of chosenIn(config, textFlag(invocation, 'database'))) {
     const { database } = declared
     await withDatabase(invocation, 'migrate', database, owner, async ({ ask, secure }) => {
       for await (const name of applyMigrations(declared, ask, secure, isDryRun)) {
@@ -38,6 +37,15 @@ export const migrate: Run = async (invocation) => {
     { migrations, isDryRun },
     migrations.length === 0 ? ['All migrations are applied.'] : [],
   )
+}
+
+/** A Pages project may have no wrangler file, or may be named by its output. */
+async function configAt(path: string, environment: string | null): Promise<Config> {
+  const touch = (): void => {}
+  if (!isFolder(path)) return configOf(path, environment)
+  if (hasWranglerFile(path, touch)) return configOf(wranglerFileIn(path, touch), environment)
+  const { config } = await entryOf({ path, name: null, environment, mode: 'production', touch })
+  return config as Config
 }
 
 /**
@@ -63,7 +71,7 @@ async function* applyMigrations(
   }
 }
 
-function chosenIn({ databases }: Config, file: string, wanted: string | null): Declared[] {
+function chosenIn({ databases, file }: Config, wanted: string | null): Declared[] {
   const named = databases.filter(({ binding, database }) =>
     [null, binding, database].includes(wanted),
   )

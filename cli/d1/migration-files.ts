@@ -6,8 +6,8 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import picomatch from 'picomatch'
 import { UsageError } from '../command.ts'
-import { isFolder } from '../functions/project/entry.ts'
 import type { Database } from '../functions/project/workerd-config.ts'
+import { isFolder } from '../functions/project/wrangler-file.ts'
 
 export function migrationNames({
   migrationsDirectory: folder,

@@ -61,8 +61,6 @@ export function namesModule(path: string): boolean {
   return !/\.(jsonc?|toml)$/i.test(path) && !isFolder(path)
 }
 
-export { isFolder }
-
 /** Throws UsageError. */
 export async function entryOf(request: EntryRequest): Promise<Entry> {
   const { path, touch } = request

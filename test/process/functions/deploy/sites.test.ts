@@ -89,6 +89,17 @@ test('d1 migrate takes the production database of a Pages project', async () => 
   await check('GET /note 200 first', 'GET /some/route 200 home')
 })
 
+test('d1 migrate needs no wrangler file if a script names the binding', async () => {
+  const folder = folderOf('scripted', {
+    'package.json': { scripts: { dev: 'wrangler pages dev public --d1 DB' } },
+    'migrations/0001.sql': 'CREATE TABLE notes (text)',
+    'public/index.html': 'home',
+    'functions/a.js': 'export const onRequest = () => new Response()',
+  })
+  await deploy(folder)
+  assert.match(await app.raft('d1', 'migrate', folder), 'applied 0001.sql')
+})
+
 test('the hint for the sources of a site builds and deploys it', async () => {
   const folder = folderOf('My Shop', {
     'package.json': {

@@ -220,6 +220,12 @@ export class Engine extends Bundled {
     return Object.setPrototypeOf(step, own)
   }
 
+  /** The status stays so from the end of the wait until the next step, with no alarm for that. */
+  get #waitsInMemory(): boolean {
+    const meta = this.ctx.storage.kv.get('meta')
+    return meta?.status === 'waiting' && meta.dormant === undefined
+  }
+
   get #mayClose(): boolean {
     if (this.#users > 0 || this.#idleChecks < (isLeaving ? 1 : IDLE_CHECKS)) return false
     const meta = this.ctx.storage.kv.get('meta')
@@ -244,6 +250,7 @@ export class Engine extends Bundled {
       if (!this.#mayClose) continue
       // If this fails, as at an instance of 0.4.0, the Workflow keeps its own alarm.
       if (!isLeaving) await this.#shareAlarm().catch(() => {})
+      else if (this.#waitsInMemory) await ctx.storage.setAlarm(Date.now() + WATCH_MS)
       await ctx.storage.sync()
       if (this.#mayClose) return close(CLOSED)
     }

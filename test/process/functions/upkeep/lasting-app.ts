@@ -41,6 +41,7 @@ export class Flow extends WorkflowEntrypoint {
       if (kind === 'until') await step.sleepUntil('wait', Date.now() + 70_000)
       if (kind === 'short') await step.sleep('wait', 20_000)
       if (kind === 'event') await step.waitForEvent('wait', { type: 'go' })
+      if (kind === 'between') await step.sleep('wait', 500).then(() => task('gap', env.A ? 0 : 500))
       if (kind === 'busy') await step.do('wait', () => task('step', env.A ? 0 : 500))
       if (kind === 'retry') await step.do('wait', { retries: { limit: 3, delay: 15_000, backoff: 'constant' } }, async ({ attempt }) => {
         console.log('attempt ' + attempt)

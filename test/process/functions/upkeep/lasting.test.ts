@@ -197,6 +197,14 @@ const CASES: Record<string, () => Promise<void>> = {
     assert.equal(app.lines(/unfinished|caught/), [])
   },
 
+  async 'a Workflow that a new version finds between a wait and its next step goes on'() {
+    const app = await App.of('between')
+    await app.ask('create,a,between')
+    await app.logs(/^began gap/)
+    await app.set()
+    await app.logs(/^finished between/)
+  },
+
   async 'a stateless function finishes a task from RPC, and logs one that takes too long'() {
     const app = await App.of('stateless', lastingProject('stateless', STATELESS))
     const services = [{ binding: 'HELPER', service: app.name, entrypoint: 'Helper' }]

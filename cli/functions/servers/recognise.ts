@@ -26,6 +26,8 @@ const STARTS_ITSELF = /^(@hono\/node-server|@hapi\/hapi|@apollo\/server\/standal
 /** Such a statement fails in a Worker, whatever it exports. */
 const SERVES = /^(var \w+ = )?(await )?(Deno|Bun)\.serve\(/m
 const WORKER_PACKAGES = /^(hono|itty-router|cloudflare:node)\b/
+/** These add the `fetch` listener of a service worker, some in a function named `listen`. */
+const SERVICE_WORKER_PACKAGES = /^(worktop(\/(cache|sw|cfw))?|@cfworker\/web|hono\/service-worker)$/
 /** Matches the definition of a handler in esbuild's output, but not a call of `fetch`. */
 const HANDLER =
   /(?:^ +|[{,] |async |function )(?:fetch|scheduled|changed|queue)(?:\([^()]*\) \{|:|,|$| \})|\.(?:fetch|scheduled|changed) = |\baddEventListener\(["'](?:fetch|scheduled)/m
@@ -97,6 +99,7 @@ function isServer(outline: Outline): boolean {
   const { code, exports } = outline
   if (SERVES.test(code) || isBunObject(outline)) return true
   if (!exports.includes('default')) {
+    if (imports(outline, SERVICE_WORKER_PACKAGES)) return false
     const mayExport = /\bexports\d*\b|\baddEventListener\(["'](fetch|scheduled)/.test(code)
     return startsServer(outline) && !(mayExport && isWorker(outline))
   }

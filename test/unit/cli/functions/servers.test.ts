@@ -36,6 +36,8 @@ test('a module that works as a Worker stays one', async () => {
     [`${EXPRESS} import { httpServerHandler as h } from 'cloudflare:node'; export default h(80)`],
     [`${EXPRESS} export default { scheduled() {} }`],
     ['bus.listen(1); module.exports = { fetch() {} }'],
+    ["import * as Cache from 'worktop/cache'; Cache.listen(API.run)"],
+    ["import { Application } from '@cfworker/web'; new Application().use(a).listen()"],
     ["bus.listen(1); addEventListener('fetch', () => {})"],
   ]) {
     const found = await serverInModule(join(folderWith({ 'a.js': `${code}` }), 'a.js'), () => {})

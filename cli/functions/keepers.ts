@@ -120,7 +120,7 @@ function doubtOf(offer: SharedStore, { project, others }: Situation): string | n
   const { declared, kept, keeper } = offer
   if (haveOtherIds(offer)) return 'their database_id differs'
   if ([declared, kept].some((one) => one.type === 'd1' && one.isUnnamed))
-    return 'only a database_name or database_id is shared'
+    return 'only a database_name or a real database_id is shared'
   // A project that is deployed under several names, as for a test, has data for each. A version of
   // 0.4.0 does not tell its origin.
   const own = project.config?.name ?? project.name

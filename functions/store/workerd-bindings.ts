@@ -39,7 +39,7 @@ export type Store =
       readonly database: string
       /** Its `database_id`, unless that is a placeholder. */
       readonly id?: string
-      /** Whether `database` is only the name of the binding. */
+      /** Whether `database` is only the name of the binding, or a placeholder id. */
       readonly isUnnamed?: true
     }
   | { readonly type: 'r2'; readonly bucket: string }

@@ -87,13 +87,13 @@ export function databasesOf(table: Table, root: string): Database[] {
     const pattern = entry.get('migrations_pattern', TEXT)?.replaceAll('\\', '/')
     // In a generated file, the path may still be relative to the file from which it was generated.
     const isMoved = original !== undefined && !existsSync(resolve(root, folder))
-    const name = entry.get('database_name', TEXT) || entry.get('database_id', TEXT)
+    const name = entry.get('database_name', TEXT)
     const id = `${entry.values.database_id}`.toLowerCase()
     return {
       binding,
-      database: name || binding,
-      ...(REAL_ID.test(id) && { identity: { id } }),
+      database: name || entry.get('database_id', TEXT) || binding,
       ...(!name && { identity: { isUnnamed: true } }),
+      ...(REAL_ID.test(id) && { identity: { id } }),
       migrationsDirectory: isMoved ? resolve(root, original, '..', folder) : resolve(root, folder),
       ...(pattern !== undefined && {
         migrationsPattern: relative(resolve(root, folder), resolve(root, pattern)),

@@ -77,7 +77,7 @@ engines('each kind of binding reaches the record', async () => {
     env: {
       OBJECT: { type: 'durable-object', className: 'A' },
       NAMED: { type: 'd1', database: 'db' },
-      BY_ID: { type: 'd1', database: '2' },
+      BY_ID: { type: 'd1', database: '2', isUnnamed: true },
       BARE: { type: 'd1', database: 'BARE', isUnnamed: true },
       MY_FILES: { type: 'r2', bucket: 'app-my-files' },
       JOBS: { type: 'queue', queue: 'jobs' },

@@ -6,9 +6,11 @@ import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { presentOf, recordAt } from '../../functions/store/versions.ts'
+import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
+import { pastable } from '../../options/data-flag.ts'
 import {
   CommandError,
   EXIT,
@@ -17,6 +19,7 @@ import {
   type Run,
   report,
   textFlag,
+  warn,
 } from '../command.ts'
 import { withAccess } from '../functions/functions.ts'
 import { checkName } from '../functions/names.ts'
@@ -44,8 +47,16 @@ export const vacuumFunction: Run = (invocation) => {
   const [name = ''] = invocation.args
   checkName(name)
   return withAccess(invocation, async (access) => {
-    if ((await recordAt(access, name)) === null)
-      throw new CommandError('not-found', `there is no function ${name}`)
+    const record = await recordAt(access, name)
+    if (record === null) throw new CommandError('not-found', `there is no function ${name}`)
+    for (const { kept, keeper } of sharedStores(record.bindings.workerd)) {
+      if (kept.type !== 'd1') continue
+      const command = `raft-p2p d1 vacuum ${pastable(kept.database)} --function ${keeper}`
+      warn(
+        invocation.io,
+        `the ${storeText(kept)} is left out, because ${keeper} keeps it. Vacuum it with: ${command}`,
+      )
+    }
     return vacuum(invocation, access, name, OBJECTS_PREFIX)
   })
 }

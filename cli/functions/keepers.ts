@@ -15,7 +15,7 @@ import { bucketOf } from '../../functions/workerd/account.ts'
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { UsageError } from '../command.ts'
 import type { Project } from './project/project.ts'
-import { counterpartIn, usesOf, withEnv } from './shared-data.ts'
+import { counterpartIn, missingKeeperNote, usesOf, withEnv } from './shared-data.ts'
 
 /** From this feature level every host knows shared bindings. */
 const SHARING_LEVEL = 5
@@ -58,7 +58,9 @@ async function choose(
   const text = storeText(store)
   const before = counterpartIn(present.bindings, store)
   const sharing = (one: SharedStore): SharedStore => {
-    notes.add(`The ${text} is shared with ${one.keeper}, which keeps it.`)
+    notes.add(
+      missingKeeperNote(one, others) ?? `The ${text} is shared with ${one.keeper}, which keeps it.`,
+    )
     return one
   }
   const isSupported = async (): Promise<boolean> =>
@@ -70,6 +72,8 @@ async function choose(
       notes.add(`The earlier ${text} of ${present.name} stays: --share-with none returns to it.`)
     return sharing(named)
   }
+  if (wanted === null && before?.type === 'shared')
+    notes.add(`${present.name} now has its own ${text}, without the data of ${before.keeper}.`)
   if (wanted === null) return null
   if (before?.type === 'shared') return sharing(before)
   const [first, ...rest] = preferred(offersOf(store, others), others)

@@ -36,6 +36,15 @@ export function usesOf(
   )
 }
 
+/** Returns null if the keeper is deployed. An undo may bring a function back without it. */
+export function missingKeeperNote(
+  { kept, keeper }: SharedStore,
+  others: readonly Version[],
+): string | null {
+  if (others.some(({ name }) => name === keeper)) return null
+  return `Calls to the ${storeText(kept)} fail, because its keeper is removed. Deploy ${keeper} again, or run: raft-p2p undo app ${keeper}`
+}
+
 /** Throws UsageError if a queue would get a second consumer. */
 export function checkConsumers({ bindings }: Version, others: readonly Version[]): void {
   for (const other of others) {

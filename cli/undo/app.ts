@@ -28,7 +28,13 @@ import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { Revival } from '../../protocol/points.ts'
 import { CommandError, failureOf } from '../command.ts'
 import { checkAddressesAreFree } from '../functions/addresses.ts'
-import { checkStillKept, othersOf, usesOf, withEnv } from '../functions/shared-data.ts'
+import {
+  checkStillKept,
+  missingKeeperNote,
+  othersOf,
+  usesOf,
+  withEnv,
+} from '../functions/shared-data.ts'
 import { StillRunningError, untilStopped } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import type { Pass } from './differences.ts'
@@ -39,6 +45,7 @@ import type { Source } from './sources.ts'
 
 /** The codes with which the loss of the lock ends a call or a pause. */
 const LOCK_ENDS = ['lock-lost', 'aborted', 'ABORT_ERR']
+const LATE_PASSES_MAX = 3
 
 type Steps = readonly [
   restoring: Stopped & { is: 'restoring' },
@@ -103,9 +110,10 @@ export class AppUndo {
       this.notes.push(
         `The ${storeText(kept)} goes back for ${user} too, whose calls wait meanwhile.`,
       )
-    for (const { kept, keeper } of sharedStores(bindings.workerd))
+    for (const one of sharedStores(bindings.workerd))
       this.notes.push(
-        `The ${storeText(kept)} stays as it is, because ${keeper} keeps it. \`undo app ${keeper}\` restores it`,
+        missingKeeperNote(one, others) ??
+          `The ${storeText(one.kept)} stays as it is, because ${one.keeper} keeps it. \`undo app ${one.keeper}\` restores it`,
       )
   }
 
@@ -126,6 +134,7 @@ export class AppUndo {
       tally.isOpaque ||= kind !== 'same' && isDatabaseFile(key)
     }
     await undoFiles(pass, whole(from), whole(to), note)
+    if (from === to && !pass.isDryRun) await undoLateMerges(pass, whole(to))
     // A copy must not write to the data of the original, so it gets its own of what that shares.
     for (const one of from === to ? [] : sharedStores(this.#old.bindings.workerd)) {
       const kept = { bucket: bucketOf(one.keeper), key: prefixOfStore(one.kept) }
@@ -210,6 +219,21 @@ export class AppUndo {
 
   #namespaceFor(id: string): string {
     return this.#old.name === this.#name ? id : `${id}-${this.#name}`
+  }
+}
+
+/**
+ * A node may still be merging a log of the stopped function. A pass that meets such a merge halfway
+ * leaves a gap in that log, so the passes go on until one changes no database.
+ */
+async function undoLateMerges(pass: Pass, path: ObjectPath): Promise<void> {
+  // The command fails anyway, and would name each damaged file again.
+  if (pass.tally.refusal || pass.tally.damaged.length > 0) return
+  for (let [count, hasChanged] = [0, true]; hasChanged && count < LATE_PASSES_MAX; count++) {
+    hasChanged = false
+    await undoFiles(pass, path, path, (kind, key) => {
+      hasChanged ||= kind !== 'same' && isDatabaseFile(key)
+    })
   }
 }
 

@@ -108,7 +108,7 @@ test('a function keeps its data over a deploy and a removal, until it is told ot
   assert.match(await app.raft('deploy', trial, ...flag), '--share-with none returns to it')
   await app.raft('deploy', 'trial', '--rollback')
   assert.is(await notes('trial'), 'a')
-  await app.raft('deploy', trial, '--share-with', 'none')
+  assert.match(await app.raft('deploy', trial, '--share-with', 'none'), 'without the data of site')
   assert.is(await notes('trial'), 'own')
   await app.raft('functions', 'remove', 'trial')
 })
@@ -128,6 +128,12 @@ test('only an undo of the keeper takes shared data back, and a copy gets its own
   assert.is(await notes('job', apps[2]), 'a')
 })
 
+test('a vacuum names the shared database that it leaves out', async () => {
+  const { stderr } = await app.attempt(['functions', 'vacuum', 'job'])
+  const words = printed(stderr, 'raft-p2p d1 vacuum').split(' ').slice(1, 6)
+  assert.match(await app.raft(...words), 'vacuumed 1 database of site')
+})
+
 test('two projects that are deployed at once get one database', async () => {
   const deploy = (name: string) => app.raft('deploy', sqlApp(name, { database_name: 'raced' }))
   assert.is((await Promise.all(['x', 'y'].map(deploy))).join().match(/is shared/g)?.length, 1)
@@ -138,6 +144,13 @@ test('shared data survives the kill of the node that ran the database', async ()
   await apps[2].killAll()
   assert.is(await notes('job', apps[1]), 'a,d')
   for (const name of ['job', 'site']) await app.raft('functions', 'remove', name)
+})
+
+test('a function that comes back without its keeper says so', async () => {
+  assert.match(await app.raft('undo', 'app', 'job'), 'Deploy site again')
+  assert.match(await app.raft('deploy', job), 'Deploy site again')
+  await app.raft('deploy', site)
+  assert.is(await notes('job'), 'a,d')
 })
 
 test.run()

@@ -45,6 +45,8 @@ const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
 const FOR_NEW_CODE = ['cron', 'watch', 'port', 'host', 'env', 'engine', 'share-with']
 
+const NO_ADDRESS = 'For other machines, deploy it again with --port 8080, or give it a domain.'
+
 export const deploy: Run = async (invocation) => {
   const { args } = invocation
   if (switchFlag(invocation, 'rollback')) {
@@ -92,12 +94,17 @@ export const deploy: Run = async (invocation) => {
     // A failure is harmless while the version is deployed, and `functions remove` writes them too.
     await keepClasses(client, record).catch(() => {})
     const nodes = await rollout(access, record)
-    const urls = new Set(nodes.flatMap((one) => one.urls))
+    // The paths of a site or a server begin at the root, so it does not work below /fn/.
+    const urls = new Set(
+      nodes.flatMap((one) => one.urls).filter((url) => !(plan.recognised && url.includes('/fn/'))),
+    )
+    const needsAddress = plan.recognised && record.port === null && record.hosts.length === 0
     const lines = [
       `deployed ${record.name}, version ${record.version}`,
       ...(nodes.length === 0 ? [NO_HOST] : [...urls].map((url) => `  ${url}`)),
       ...engineNote(record),
       ...recognisedNote(plan),
+      ...(needsAddress ? [NO_ADDRESS] : []),
       ...(plan.config !== null && !plan.recognised && namesModule(path)
         ? [`configured by ${plan.config.file}`]
         : []),

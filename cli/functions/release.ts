@@ -171,6 +171,7 @@ async function tryOut(
   if (workerd === undefined && !HANDLERS.some((handler) => exports.includes(handler))) {
     throw new UsageError(
       `${path}: the default export has none of fetch, scheduled and changed; it needs one, as in: export default { fetch(request) { ... } }`,
+      exports.includes('email') ? NO_MAIL : null,
     )
   }
   const triggers = [

@@ -27,6 +27,7 @@ import { OpenWork, WAIT_UNTIL_MS } from './open-work.ts'
 import { Output } from './output.ts'
 import { isPlaceable, type Placement, type PlacementParts } from './placement/placement.ts'
 import { refusalOf } from './refusals.ts'
+import { SERVER_CLASS } from './server-program.ts'
 
 export interface WorkerdProcessParts
   extends RunningEvents,
@@ -79,6 +80,7 @@ export class WorkerdProcess implements Running {
   /** While the version before hands its objects over, work waits for this. */
   #held: Promise<void> | null = null
   readonly #open = new OpenWork(this.#watchdog)
+  readonly #isServer: boolean
   #hasEnded = false
   #reportedMs = -1
   #isRetired = false
@@ -111,6 +113,7 @@ export class WorkerdProcess implements Running {
     this.#assets = record.bindings.assets
     this.#memoryMb = record.memoryMb ?? MEMORY_MB
     this.#idle = idle
+    this.#isServer = source.workerd?.exports.includes(SERVER_CLASS) === true
     this.#sleepAfterMs = Math.max(WAIT_UNTIL_MS, sleepAfterMs)
     this.ended = this.#child.ended.finally(() => this.#logCutWork())
     this.ready = engine
@@ -281,7 +284,8 @@ export class WorkerdProcess implements Running {
       isDrained: (isReplaced) => open.requests === 0 && (isReplaced || !open.hasTasks),
       release: () => tell('/close-workflows').then(() => this.#child.release()),
       cutCalls: () => {
-        if (!this.#hasEnded) this.#output.printed(CALLS_CUT)
+        // The object of a server is always busy.
+        if (!this.#hasEnded && !this.#isServer) this.#output.printed(CALLS_CUT)
         void tell('/reset-objects')
       },
     })

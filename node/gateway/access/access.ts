@@ -105,7 +105,7 @@ function permits(role: ClientRole, wanted: ClientRole): boolean {
 /** Returns null when `role` is at least `wanted`, and otherwise the error. */
 export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody | null {
   if (permits(role, wanted)) return null
-  const how = `use raft-p2p token --role ${wanted}, or connect with the topic and role: '${wanted}'`
+  const how = `get it beside a node with raft-p2p token --role ${wanted}, or connect with the topic (in a program with role: '${wanted}')`
   return errorBody('unauthorised', `this needs the ${wanted} token, not the ${role} one: ${how}`)
 }
 

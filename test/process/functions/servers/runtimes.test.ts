@@ -67,6 +67,7 @@ test('Deno.serve', async () => {
   const folder = folderWith(DENO)
   const { url, stdout } = await deployed(app, 'deno', folder)
   assert.match(stdout, 'recognised as a Deno server in web.ts')
+  assert.not.match(stdout, '/fn/')
   const asks: Ask[] = [['/', POST], '/page.txt', '/none.txt', '/chat']
   await compare(url, await control(folder, [...RUNTIMES.deno, 'web.ts']), asks)
 })
@@ -162,6 +163,7 @@ test('what cannot work is named at the deploy, with the alternative', async () =
       true,
       /writeFileSync .* does not last/,
     ],
+    ['export default { email() {} }', false, /"email" never runs/],
     ['export default { fetch() {}, email() {} }', true, /"email" never runs/],
   ] as const) {
     const files = { 'a.js': code, 'node_modules/bcrypt/binding.gyp': '' }

@@ -40,7 +40,7 @@ export class HttpClient {
   }
 
   get host(): string {
-    return this.#url.host
+    return this.#servername || this.#url.host
   }
 
   /** Sends a request on a connection that is kept alive. */

@@ -29,7 +29,7 @@ export const CLUSTER: Flags = {
   ...TOPIC,
   'bootstrap HOST:PORT,...': "the topic's private DHT, as for join (or RAFT_P2P_BOOTSTRAP)",
   ...DATA,
-  'token TOKEN': 'client token, for --connect without a topic (or RAFT_P2P_TOKEN)',
+  'token TOKEN': 'a roaming token, or any token for --connect (or RAFT_P2P_TOKEN)',
   'tls-ca FILE': "certificates to trust, PEM: an authority's or a node's own (or RAFT_P2P_TLS_CA)",
 }
 export const CLIENT: Flags = {

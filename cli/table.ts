@@ -14,6 +14,7 @@ import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN, START } from './node/commands.ts'
 import { BUCKET, FILES, LAYOUT } from './objects/commands.ts'
+import { PROXY } from './proxy/commands.ts'
 import { SERVICE } from './service/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
@@ -35,6 +36,7 @@ export const TABLE: readonly Entry[] = [
   D1,
   ...CLUSTER_COMMANDS,
   USER,
+  PROXY,
   DOMAIN,
   ALERTS,
   SERVICE,
@@ -77,6 +79,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'token',
     'key',
     'context',
+    'proxy',
   ],
   'Monitoring:': ['alerts', 'top', 'doctor', 'dashboard', 'ready', 'bench'],
   "This machine's node:": ['service', 'stop', 'leave', 'rejoin'],

@@ -3,14 +3,17 @@
  * must never read the environment. It uses the WebSocket of the package `ws` (Node 20 has no global
  * one), or an encrypted link if the client knows the topic.
  */
+
 import type { ClientRequest } from 'node:http'
 import { hostname } from 'node:os'
 import { type ClientOptions, WebSocket } from 'ws'
 import { loadNativeCode } from '../base/native-code.ts'
 import { ANY, checkOptions, oneOf, type Rules, TEXT } from '../base/options/check.ts'
+import { bareToken } from '../base/text/token.ts'
 import { useBinaryFrames } from '../protocol/secure/binary-frames.ts'
 import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
 import { type OpenTls, openTls } from '../protocol/secure/node-tls.ts'
+import { roamingTokenOf } from '../protocol/secure/roaming-token.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import {
   Client,
@@ -82,9 +85,12 @@ export async function connectTo(
   openFinder?: OpenFinder,
 ): Promise<Client> {
   checkOptions('connect', all, CONNECT_IN_NODE)
-  const { topic, role = 'write', tls = {}, bootstrap: _used, ...given } = all
+  const { topic: known, role = 'write', tls = {}, bootstrap: _used, ...given } = all
   checkOptions('tls', tls, TLS)
   const options = { ...defaults(), ...given }
+  const mayRoam = known === undefined && (openFinder !== undefined || !given.WebSocket)
+  const user = mayRoam ? roamingTokenOf(bareToken(given.token ?? '')) : null
+  const topic = user?.capability ?? known
   if (topic === undefined) {
     const own = local === undefined ? webSocketWith(tls) : localWebSocket(openerWith(tls), local)
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? own })
@@ -95,7 +101,7 @@ export async function connectTo(
   const { connectByFinder, connectByTopic } = await import('./connection/topic-client.ts')
   const { token: _, ...others } = options
   const connect = (WebSocket: WebSocketConstructor) => connectWith(urls, { ...others, WebSocket })
-  const access = { role, operator: options.operator }
+  const access = { role, operator: options.operator, ...(user && { user }) }
   if (openFinder === undefined)
     return connectByTopic(topic, { ...access, named: [urls].flat() }, connect)
   const finder = await openFinder()

@@ -5,6 +5,7 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
+import { ANY_APP } from '../protocol/proxy.ts'
 
 export interface Caller {
   readonly address: string
@@ -31,13 +32,16 @@ export const PEER_HEADER = 'x-raft-p2p-peer'
 const SECURE = ' https'
 const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
 
-/** The connections that a node with `--https` has decrypted (host/entrance.ts). */
+/**
+ * The connections that a node with `--https` has decrypted, or has from a proxy (host/entrance.ts).
+ */
 export const VISITORS = new WeakMap<object, Visitor>()
 
 /** Returns the address at the other end of a request's connection, and ` https` if it has TLS. */
 export function peerOf({ socket }: IncomingMessage): string {
   const visitor = VISITORS.get(socket)
-  return visitor === undefined ? (socket.remoteAddress ?? '') : `${visitor.address}${SECURE}`
+  if (visitor === undefined) return socket.remoteAddress ?? ''
+  return visitor.name === ANY_APP ? visitor.address : `${visitor.address}${SECURE}`
 }
 
 /**

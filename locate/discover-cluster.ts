@@ -5,7 +5,7 @@
  */
 import type { OpenFinder } from '../client/connection/node-finder.ts'
 import { type GivenOptions, resolveOptions } from '../options/config.ts'
-import type { DerivedTopic } from '../options/topic.ts'
+import type { Locator } from '../protocol/secure/roaming-token.ts'
 import { discoveryOptions } from './discovery-options.ts'
 import type { Discovered } from './known-cluster.ts'
 import { NodeSearch } from './node-search.ts'
@@ -23,12 +23,12 @@ const UNUSED_MS = 2000
  * `isPatient` is true if the user set no timeout, so that hole punching may take longer.
  */
 export async function discoverCluster(
-  topics: readonly DerivedTopic[],
+  topics: readonly Locator[],
   given: GivenOptions,
   isPatient: boolean,
 ): Promise<Discovered | null> {
   const own = new Map([...given].filter(([flag]) => DISCOVERY_FLAGS.includes(flag)))
-  const start = ({ isPhrase, discoveryKey }: DerivedTopic): NodeSearch => {
+  const start = ({ isPhrase, discoveryKey }: Locator): NodeSearch => {
     const options = resolveOptions(own, { topic: '', isPhrase, isTty: false })
     const where = discoveryOptions({ ...options, local: false }, '')
     return new NodeSearch({ where, discoveryKey, punches: options.punch, isPatient })

@@ -27,6 +27,7 @@ import { parseNodeUrl } from '../options/addresses.ts'
 import { type GivenOptions, UsageError } from '../options/config.ts'
 import { dataFlag } from '../options/data-flag.ts'
 import type { DerivedTopic } from '../options/topic.ts'
+import { type Locator, roamingTokenOf } from '../protocol/secure/roaming-token.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import { demoNodes } from './demo-folders.ts'
 import { adminAccess } from './local-pass.ts'
@@ -36,6 +37,7 @@ import {
   givenOptions,
   namedCluster,
   type TopicSource,
+  topicOfFlags,
 } from './named-cluster.ts'
 import type { NamedTopic } from './named-topic.ts'
 import { LOCAL, withContext } from './saved-contexts.ts'
@@ -47,7 +49,7 @@ export interface Target {
   readonly urls: readonly string[]
   /**
    * Null for discovered addresses: a token is sent only to addresses that the user named or a local
-   * node recorded.
+   * node recorded. The exception is a roaming token, which a node must first prove to know.
    */
   readonly token: string | null
   /**
@@ -85,7 +87,7 @@ export interface Discovered extends Required<Pick<Target, 'urls' | 'finder' | 'e
 
 /** Finds the nodes of one of these topics in the network. */
 export type Discover = (
-  topics: readonly DerivedTopic[],
+  topics: readonly Locator[],
   options: GivenOptions,
   isPatient: boolean,
 ) => Promise<Discovered | null>
@@ -119,6 +121,19 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   if (data !== null && textFlag(wanted, 'connect') !== null) {
     warn(wanted.io, '--connect is not used: --data names the node')
   }
+  const search = (topics: readonly Locator[]): Promise<Discovered | null> => {
+    const options = givenOptions(wanted, { bootstrap: wanted.flags.bootstrap })
+    return discover(topics, options, textFlag(wanted, 'timeout') === null)
+  }
+  // A topic in a flag counts before a token in the environment.
+  const isOverruled = data !== null || (topicOfFlags(wanted) && textFlag(wanted, 'token') === null)
+  const roaming = isOverruled ? null : roamingTokenOf(token)
+  if (roaming !== null) {
+    const own = listening(await nodesOfUser(env, toHex(roaming.discoveryKey)))
+    const found = own.length > 0 ? targetOf(own, token, env) : await search([roaming])
+    if (found === null) throw noneFound('token', 'Check that a node runs')
+    return { ...found, token, proof: proofOf(null, env) }
+  }
   const named = await topicNamed(wanted)
   const candidates = data === null && named !== null ? await named.candidates() : []
   // If the topic is malformed and no local data uses it, skip the local nodes and go on to
@@ -132,8 +147,7 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   }
   if (data !== null || named === null) throw noneRuns(nodes, data)
   const derived = await Promise.all(candidates.map((one) => derive(one, env)))
-  const options = givenOptions(wanted, { bootstrap: wanted.flags.bootstrap })
-  const discovered = await discover(derived, options, textFlag(wanted, 'timeout') === null)
+  const discovered = await search(derived)
   if (discovered !== null) {
     if (textFlag(wanted, 'token') !== null) {
       warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
@@ -146,10 +160,14 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   }
   // This throws if the topic is malformed, which is the more useful error.
   await named.here()
-  throw new CommandError(
+  throw noneFound('topic', 'Start one with: raft-p2p join <topic>')
+}
+
+function noneFound(by: 'topic' | 'token', advice: string): CommandError {
+  return new CommandError(
     'unreachable',
-    'no node of that topic was found on this machine, on the local network or in the DHT',
-    'Start one with: raft-p2p join <topic>, or name an address with --connect URL. Nodes in a private DHT need --bootstrap here too',
+    `no node of that ${by} was found on this machine, on the local network or in the DHT`,
+    `${advice}, or name an address with --connect URL. Nodes in a private DHT need --bootstrap here too`,
   )
 }
 

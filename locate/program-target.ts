@@ -47,7 +47,7 @@ export async function destinationOf(
   }
   const target = await findCluster(await wantedWith(flags)).catch(explain)
   if (target.finder !== undefined) {
-    const options = { ...given, topic: await topicOf(target) }
+    const options = { ...given, token: target.token ?? undefined, topic: await topicOf(target) }
     return { urls: target.urls, options, finder: target.finder }
   }
   const destination = {

@@ -41,6 +41,7 @@ import { runtimeName, VERSION } from '../options/version.ts'
 import { NodeAlerts } from './alerts/node-alerts.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { keysFingerprint } from './backup/user-keys.ts'
+import { AppConnections } from './domains/app-connections.ts'
 import { NodeDomains } from './domains/node-domains.ts'
 import { Features } from './features.ts'
 import { NodeFunctions } from './functions/node-functions.ts'
@@ -72,6 +73,7 @@ import { clusterViewOf } from './objects/node-host.ts'
 import { NodeObjects } from './objects/node-objects.ts'
 import { withStateDownloads } from './objects/state-download.ts'
 import { previewRefusal } from './preview/directory.ts'
+import { NodeProxies } from './proxy/node-proxies.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from './raft/types.ts'
 import { REMOVED } from './runtime/admission.ts'
 import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
@@ -247,6 +249,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       random: Math.random,
       limits: { relayBytesPerSecond: options.relay ? options.relayBytesPerSecond : 0 },
       log: (event, fields) => log('debug', event, fields),
+      capabilityOf: (user) => this.#gateway.capabilityOf(user),
       acceptClient: (channel, hello, handshakeHash) => {
         const epoch = epochOfClient(this.#runtime.clientAccess, hello.proofs, handshakeHash)
         this.#gateway.accept(channel, hello, epoch)
@@ -265,6 +268,16 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const store = machine === null ? this.#addStoreFeatures() : null
     this.#functions = store?.functions ?? null
     this.#addCommonFeatures()
+    const proxies = this.#features.add(
+      new NodeProxies({
+        nodeKey: record.publicKey,
+        name: record.name,
+        isReady: () => this.#runtime.readiness().ready,
+        tokens: () => this.#tokens(),
+        listenForApi: () => this.#gateway.listenForProxies(),
+        store,
+      }),
+    )
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
@@ -282,6 +295,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         },
         store?.objects.openFiles,
       ),
+      locator: derived,
+      acceptProxy: (socket, caller) => proxies.accept(socket, caller),
       etcdVersion: options.etcdVersion,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
@@ -526,7 +541,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   /** Adds the features that need the key-value store. */
-  #addStoreFeatures(): { objects: NodeObjects; functions: NodeFunctions } {
+  #addStoreFeatures(): { objects: NodeObjects; functions: NodeFunctions; apps: AppConnections } {
     const [features, options, { directory }] = [this.#features, this.#options, this]
     const common = { runtime: this.#runtime, node: this, log: this.#log }
     const objects = features.add(
@@ -555,16 +570,14 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         acceptUser: (socket, user) => this.#gateway.acceptTrusted(socket, user),
       }),
     )
-    features.add(
-      new NodeDomains({
-        ...common,
-        options,
-        objects,
-        entrance: () => functions.host?.entrance,
-        crowded: (place, origin) => functions.crowded(place, origin),
-      }),
-    )
-    return { objects, functions }
+    const crowded = (place: string, origin: string): void => functions.crowded(place, origin)
+    const apps = new AppConnections({
+      node: this,
+      entrance: () => functions.host?.entrance,
+      crowded,
+    })
+    features.add(new NodeDomains({ ...common, options, objects, apps, crowded }))
+    return { objects, functions, apps }
   }
 
   /** Adds the features that work with any state machine. */

@@ -1,37 +1,51 @@
 /** `raft-p2p dashboard`: prints a link that signs a browser in (docs/guide/dashboard.md). */
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
-import { findCluster, namesAddresses } from '../../locate/find-cluster.ts'
-import { CommandError, type Run, report } from '../command.ts'
+import { findCluster, namesAddresses, type Target } from '../../locate/find-cluster.ts'
+import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
+import { CommandError, type Run, report, textFlag, UsageError } from '../command.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { roleOf } from './secrets.ts'
 
 export const dashboard: Run = async (invocation) => {
   const role = roleOf(invocation)
   const target = await findCluster(invocation)
-  // Refuse addresses that only discovery has found: anyone can announce one, and a page served from
-  // it could read the token.
-  if (target.token === null && !namesAddresses(invocation)) {
+  const user = roamingTokenOf(target.token)
+  if (user !== null && textFlag(invocation, 'role') !== null)
+    throw new UsageError('--role needs the topic or the admin token, but this is a roaming token')
+  const isTerminal = !invocation.json && invocation.io.stdout.isTTY === true
+  const printLink = async (at: Target): Promise<number> => {
+    const url = await withClientAt(
+      {
+        ...at,
+        role: 'admin',
+        timeoutMs: timeoutOf(invocation),
+        followLeader: false,
+        operator: true,
+      },
+      async (client) => (user ? linkOf(at.urls, user.token) : dashboardLink(client, at.urls, role)),
+    )
+    if (isTerminal)
+      invocation.io.stdout.write(
+        `Open this link. It holds ${user ? 'your' : `the ${role}`} token: keep it secret.\n`,
+      )
+    return report(invocation, user ? { url } : { url, role }, [url])
+  }
+  const { finder, ended: _, ...direct } = target
+  if (namesAddresses(invocation) || (target.token !== null && !finder)) return printLink(target)
+  // Anyone can announce an address, and a page served from it could read the token.
+  if (!isTerminal || !finder) {
     throw new CommandError(
       'usage',
       'no node runs on this machine, and the token in the link goes only to an address that you name',
-      'Add --connect URL. `raft-p2p members` shows the addresses',
+      'On a terminal this command serves the page itself, and so does `raft-p2p proxy`. Or add --connect URL; `raft-p2p members` shows the addresses',
     )
   }
-  const url = await withClientAt(
-    {
-      ...target,
-      role: 'admin',
-      timeoutMs: timeoutOf(invocation),
-      followLeader: false,
-      operator: true,
-    },
-    (client) => dashboardLink(client, target.urls, role),
-  )
-  if (!invocation.json && invocation.io.stdout.isTTY === true) {
-    invocation.io.stdout.write(`Open this link. It holds the ${role} token: keep it secret.\n`)
-  }
-  return report(invocation, { url, role }, [url])
+  const { runProxy } = await import('../proxy/proxy.ts')
+  return runProxy(invocation, target, { api: 0 }, async ({ api }) => {
+    await printLink({ ...direct, urls: [`ws://127.0.0.1:${api}`] })
+    invocation.io.stdout.write('This command serves the page until you press Ctrl-C.\n')
+  })
 }
 
 /**
@@ -45,6 +59,10 @@ export async function dashboardLink(
   role: ClientRole,
 ): Promise<string> {
   const { token } = (await client.admin('token', { role })) as { readonly token: string }
+  return linkOf(urls, token)
+}
+
+function linkOf(urls: readonly string[], token: string): string {
   const [first, ...others] = urls.map((url) => url.replace(/^ws/, 'http').replace(/\/$/, ''))
   return `${first}/#token=${token}${others.length === 0 ? '' : `&nodes=${others.join(',')}`}`
 }

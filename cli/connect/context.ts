@@ -4,6 +4,7 @@
  */
 
 import { resolve } from 'node:path'
+import { bareToken } from '../../base/text/token.ts'
 import { connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
 import { namedTopic } from '../../locate/named-topic.ts'
 import {
@@ -18,6 +19,7 @@ import {
   saveContexts,
 } from '../../locate/saved-contexts.ts'
 import { parseTopic } from '../../options/topic.ts'
+import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import { EXIT, type Invocation, type Run, report, textFlag, UsageError, warn } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
@@ -54,7 +56,7 @@ export const list: Run = async (invocation) => {
     { name: LOCAL, cluster: 'the nodes of this machine' },
     ...contexts.map(({ name, flags }) => ({
       name,
-      cluster: flags.data ?? flags.connect ?? 'found by its topic',
+      cluster: flags.data ?? flags.connect ?? `found by its ${flags.topic ? 'topic' : 'token'}`,
     })),
   ].map((one) => ({ ...one, current: one.name === (current ?? LOCAL) }))
   const rows = all.map((one) => [one.current ? '*' : '', one.name, one.cluster])
@@ -89,7 +91,8 @@ async function addContext(
  * another cluster. A new credential replaces the old one of either kind.
  */
 function withKept(given: Context['flags'], before: Context['flags']): Context['flags'] {
-  const addressOf = ({ data, connect, topic }: Context['flags']) => data ?? connect ?? topic
+  const addressOf = ({ data, connect, topic, token }: Context['flags']) =>
+    data ?? connect ?? topic ?? token?.split('.').at(-1)
   if (addressOf(given) !== addressOf(before)) return given
   const { token: _, topic: __, ...settings } = before
   return { ...((given.token ?? given.topic) === undefined ? before : settings), ...given }
@@ -104,8 +107,12 @@ function flagsText(names: readonly string[]): string {
  * other folders.
  */
 async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
-  if (CLUSTER_FLAGS.every((flag) => textFlag(invocation, flag) === null)) {
-    throw new UsageError('a context needs --connect, --topic, --topic-file or --data', HELP)
+  const roams = roamingTokenOf(bareToken(textFlag(invocation, 'token') ?? '')) !== null
+  if (!roams && CLUSTER_FLAGS.every((flag) => textFlag(invocation, flag) === null)) {
+    throw new UsageError(
+      'a context needs --connect, --topic, --topic-file or --data, or a roaming --token',
+      HELP,
+    )
   }
   const names = ['connect', 'data', 'token', 'tls-ca', 'bootstrap']
   const [connect, data, token, ca, bootstrap] = names.map((flag) => textFlag(invocation, flag))

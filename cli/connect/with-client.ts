@@ -50,7 +50,7 @@ export async function openClient(target: ClientTarget): Promise<Client> {
     })
   const { urls, token, tls, proof, role, timeoutMs, followLeader, operator } = target
   const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator }
-  if (token !== null) return connect(urls, { ...options, token }, target.local)
+  if (token !== null) return connect(urls, { ...options, token }, target.local, target.finder)
   const topic = (await proof?.()) ?? null
   if (topic === null) return connect(urls, options)
   return connect(urls, { ...options, topic, role }, undefined, target.finder)
@@ -119,13 +119,13 @@ export async function askLocalNode<T>(
 export async function withClient<T>(
   invocation: Invocation,
   role: ClientRole,
-  work: (client: Client, view: View) => Promise<T>,
+  work: (client: Client, view: View, target: Target) => Promise<T>,
   options: Pick<ClientTarget, 'followLeader' | 'operator'> = {},
 ): Promise<T> {
   const timeoutMs = timeoutOf(invocation)
   const target = await findCluster(invocation)
   return withClientAt({ ...target, role, timeoutMs, ...options }, (client) =>
-    work(client, viewOf(invocation)),
+    work(client, viewOf(invocation), target),
   )
 }
 

@@ -1,6 +1,7 @@
 /**
  * `bucket access`: grants a user a bucket or a prefix, and prints a configuration for an S3 client.
- * Only that goes to stdout, so it can be redirected.
+ * Only that goes to stdout, so it can be redirected. The holder of a roaming token gets its own
+ * keys.
  */
 
 import { createHash } from 'node:crypto'
@@ -8,6 +9,8 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
 import { shellWord } from '../../diagnosis/finding.ts'
+import { PROXY_PORTS } from '../../protocol/proxy.ts'
+import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { grantText } from '../../protocol/user-text.ts'
 import { isS3Secret, ROOT_ROLE, S3_SECRET_RULE, type UserInfo } from '../../protocol/users.ts'
 import {
@@ -25,6 +28,8 @@ import { CLIENT_CONFIGS, REGION } from './client-configs.ts'
 import { type ObjectPath, pathOf, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
 
+const PROXY_ENDPOINT = `http://127.0.0.1:${PROXY_PORTS.s3}`
+
 export const access: Run = async (invocation) => {
   const path = pathOf(invocation.args[0])
   const { bucket, key: prefix } = path
@@ -34,26 +39,27 @@ export const access: Run = async (invocation) => {
     throw new UsageError(`--format takes rclone, aws or env, not ${JSON.stringify(format)}`)
   const given = endpointFlag(invocation)
   const isReadOnly = switchFlag(invocation, 'read-only')
-  const user = textFlag(invocation, 'user') ?? defaultUser(path, isReadOnly)
+  const named = textFlag(invocation, 'user')
   const s3Secret = await secretOf(invocation)
-  return withFiles(invocation, 'admin', async (client, view) => {
+  return withFiles(invocation, 'admin', async (client, view, { token, finder }) => {
     // A grant on a misspelt bucket would go unnoticed.
     await ask(client, 'list', { bucket, prefix, delimiter: '/', after: '' })
-    const others = await grant(
-      invocation,
-      client,
-      user,
-      prefix ? `${bucket}/${prefix}` : bucket,
-      isReadOnly,
-    )
-    markDone(invocation, `the user ${user} has the grant`)
+    const own = named === null && !isReadOnly ? await roamingUser(client, token) : undefined
+    const user = own ?? named ?? defaultUser(path, isReadOnly)
+    const others = own
+      ? []
+      : await grant(invocation, client, user, prefix ? `${bucket}/${prefix}` : bucket, isReadOnly)
+    if (!own) markDone(invocation, `the user ${user} has the grant`)
     if (s3Secret !== null) {
       await client.admin('users.secret', { name: user, s3Secret })
       markDone(invocation, 'its secret key is set')
     }
     const { accessKey, secretKey, endpoints } = await ask(client, 'credentials', { user })
-    const granted = `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
-    const endpoint = given ?? endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
+    const granted = own
+      ? `These are the keys of ${own}, with all its grants`
+      : `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
+    const direct = endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
+    const endpoint = given ?? (own || (finder && !direct) ? PROXY_ENDPOINT : direct)
     if (endpoint === undefined) {
       throw new CommandError(
         'no-s3',
@@ -74,11 +80,24 @@ export const access: Run = async (invocation) => {
     const remarks = [
       granted,
       config.usage(s3, shellWord(`${bucket}/${prefix}`, `${bucket}/PREFIX`)),
-      ...(given === null ? endpointRemarks(endpoint, endpoints) : []),
+      ...(given === null && endpoint === direct ? endpointRemarks(endpoint, endpoints) : []),
+      ...(given === null && (own || finder)
+        ? [`From any network, the endpoint ${PROXY_ENDPOINT} works while this runs: raft-p2p proxy`]
+        : []),
     ]
     for (const remark of remarks) view.remark(escapeControls(remark))
     return code
   })
+}
+
+/** An administrator does not count, because its own keys would open every bucket. */
+async function roamingUser(client: Client, token: string | null): Promise<string | undefined> {
+  const name = roamingTokenOf(token)?.name
+  if (name === undefined) return undefined
+  return client.admin('users.show', { name }).then(
+    () => undefined,
+    (error) => (error?.code === 'unauthorised' ? name : Promise.reject(error)),
+  )
 }
 
 /**

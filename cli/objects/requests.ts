@@ -2,6 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { ClientRole } from '../../client/node.ts'
+import type { Target } from '../../locate/find-cluster.ts'
 import type { FileRequests } from '../../protocol/objects.ts'
 import { CommandError, failureOf, type Invocation } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
@@ -29,7 +30,7 @@ const CHANGES: readonly RequestType[] = [
 export function withFiles<T>(
   invocation: Invocation,
   role: ClientRole,
-  work: (client: Client, view: View) => Promise<T>,
+  work: (client: Client, view: View, target: Target) => Promise<T>,
 ): Promise<T> {
   return withClient(invocation, role, work, { followLeader: false, operator: role === 'admin' })
 }

@@ -11,6 +11,9 @@ const GRANTS: Flags = {
   'read-bucket BUCKET': 'read and list the objects of this bucket',
   'write-bucket BUCKET': 'read and write them; create, configure and remove the bucket',
 }
+const ROAMING: Flags = {
+  roaming: 'the token also finds the cluster from any network, for commands and for `proxy`',
+}
 const GRANT_NOTES = [
   'Each grant flag may be repeated. FROM or TO may be left out, so .. means all keys.',
   "BUCKET is a name, NAME/PREFIX for a part of a bucket, 'logs-*' for all names that begin so, or '*'.",
@@ -37,7 +40,7 @@ export const USER: CommandGroup = {
       usage: 'user add <name>',
       help: 'add a user with the grants of the flags, and print its token',
       notes: [...GRANT_NOTES, 'Example: raft-p2p user add billing --write billing/ --read config/'],
-      flags: { ...GRANTS, ...CLIENT },
+      flags: { ...GRANTS, ...ROAMING, ...CLIENT },
       load: async () => (await import('./user.ts')).add,
     },
     {
@@ -57,7 +60,7 @@ export const USER: CommandGroup = {
     {
       usage: 'user token <name>',
       help: 'print a new token; the old one ends, and a revoked user is readmitted',
-      flags: { ...DESTRUCTIVE, ...CLIENT },
+      flags: { ...ROAMING, ...DESTRUCTIVE, ...CLIENT },
       load: async () => (await import('./user.ts')).token,
     },
     {

@@ -6,7 +6,15 @@
 import { escapeControls } from '../../base/text/escape.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { type GrantedKeys, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
-import { EXIT, type Invocation, markDone, type Run, report, UsageError } from '../command.ts'
+import {
+  EXIT,
+  type Invocation,
+  markDone,
+  type Run,
+  report,
+  switchFlag,
+  UsageError,
+} from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 import { mayProceed, type Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
@@ -43,6 +51,7 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
       const result = (await client.admin(`users.${action}`, {
         name,
         ...(hasGrants && { read, write }),
+        ...(switchFlag(invocation, 'roaming') && { roaming: true }),
       })) as { users?: UserInfo[]; token?: string }
       if (result.users !== undefined) return report(invocation, result, tableOf(result.users))
       if (action === 'remove')

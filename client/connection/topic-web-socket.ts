@@ -4,6 +4,7 @@
  * source: it sends no request before the node has proved the topic, and an impostor can test only
  * one guess of the topic per connection (topic-proof.ts).
  */
+
 import { WebSocket } from 'ws'
 import { CLIENT_PATH, PEER_PATH } from '../../protocol/protocol.ts'
 import {
@@ -11,9 +12,11 @@ import {
   type ClientRole,
   encodeClientHello,
   isClientWelcome,
+  userPrefaceOf,
 } from '../../protocol/secure/client-hello.ts'
 import { CLIENT_KEY_BYTES, clientProof } from '../../protocol/secure/client-key.ts'
 import { NoiseChannel } from '../../protocol/secure/noise-channel.ts'
+import { NO_SUCH_USER } from '../../protocol/secure/roaming-token.ts'
 import { WRONG_TOPIC } from '../../protocol/secure/topic.ts'
 import { type ProofStep, TopicProof } from '../../protocol/secure/topic-proof.ts'
 import {
@@ -28,6 +31,14 @@ import type { NodeFinder } from './node-finder.ts'
 export interface TopicAccess {
   /** The link capability: the 32-byte key, derived from the topic, that both ends prove to know. */
   readonly capability: Uint8Array
+  /** It is set if the capability is that of this roaming token. */
+  readonly user?: { readonly name: string; readonly token: string }
+  readonly isProxy?: boolean
+  /**
+   * After a rotation of the cluster's secret, a client needs a client key besides the topic
+   * (client-key.ts). These are the keys that nodes have sent, the newest first.
+   */
+  readonly keys?: Uint8Array[]
   readonly role: ClientRole
   readonly operator?: boolean | undefined
   /**
@@ -49,10 +60,7 @@ const CLOSE_UNAUTHORISED = 4401
 const CLOSE_ABNORMAL = 1006
 
 export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
-  // After a rotation of the cluster's secret, a client needs a client key besides the topic
-  // (client-key.ts). These are the keys that nodes have sent, the newest first. All connections of
-  // a client share them.
-  const keys: Uint8Array[] = []
+  const { keys = [] } = access
   return class extends TopicWebSocket {
     /**
      * Tells the client that it may dial any learned address, because each node proves the topic.
@@ -88,6 +96,8 @@ class TopicWebSocket {
   readonly #access: TopicAccess
   readonly #keys: Uint8Array[]
   readonly #isNamed: boolean
+  /** A punch leads to the node that has announced itself, and a private address to any. */
+  readonly #isPunched: boolean
   #handshakeHash = new Uint8Array()
   readonly #raw: WebSocket
   #channel: NoiseChannel | null = null
@@ -99,7 +109,9 @@ class TopicWebSocket {
     this.#access = access
     this.#keys = keys
     this.#isNamed = access.named?.some((one) => namedUrl(one) === url) ?? true
-    this.#raw = (access.finder?.punch(url) as WebSocket | null) ?? directWebSocket(url)
+    const punched = access.finder?.punch(url) as WebSocket | null | undefined
+    this.#isPunched = Boolean(punched)
+    this.#raw = punched ?? directWebSocket(url)
     this.#raw.on('open', () => this.#connected())
     this.#raw.on('error', ({ message }) => this.onerror?.({ message }))
     this.#raw.on('close', (code, reason) => this.#end(code, reason.toString()))
@@ -133,7 +145,8 @@ class TopicWebSocket {
     let proof: TopicProof | null = null
     channel.start({
       open: (_nodeKey, handshakeHash) => {
-        const { capability } = this.#access
+        const { capability, user } = this.#access
+        if (user !== undefined) channel.write(userPrefaceOf(user.name))
         this.#handshakeHash = new Uint8Array(handshakeHash)
         proof = new TopicProof({ capability, handshakeHash, isInitiator: true })
         channel.write(proof.start())
@@ -155,12 +168,17 @@ class TopicWebSocket {
     if (outcome === 'proved') {
       channel.trust()
       const proofs = this.#keys.map((key) => clientProof(key, this.#handshakeHash))
-      const { role, operator } = this.#access
-      channel.write(encodeClientHello({ role, proofs, operator }))
+      const { role, operator, user, isProxy } = this.#access
+      channel.write(encodeClientHello({ role, proofs, operator, isProxy, token: user?.token }))
       return true
     }
     if (outcome !== 'wrong-topic')
       this.#end(CLOSE_ABNORMAL, 'the node there speaks another protocol')
+    else if (this.#access.user)
+      this.#end(
+        this.#isNamed || this.#isPunched ? CLOSE_UNAUTHORISED : CLOSE_ABNORMAL,
+        NO_SUCH_USER,
+      )
     else if (this.#isNamed) this.#end(CLOSE_UNAUTHORISED, WRONG_TOPIC)
     else this.#end(CLOSE_ABNORMAL, 'a machine of another cluster answers there')
     return false

@@ -1,5 +1,5 @@
 /**
- * The loopback port at which the host takes the visitors of domains from its node
+ * The loopback port at which the host takes the visitors of domains and proxies from its node
  * (node/domains/app-connections.ts). The node sends their bytes only after the host's answer, so
  * none is buffered when the HTTP server gets the socket.
  */
@@ -7,6 +7,7 @@ import { randomUUID, timingSafeEqual } from 'node:crypto'
 import { createServer, type Socket } from 'node:net'
 import { listenOnLoopback, takeHead } from '../../base/streams.ts'
 import { type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
+import { ANY_APP } from '../../protocol/proxy.ts'
 import { VISITORS } from '../caller.ts'
 
 const HEAD_MS_MAX = 5000
@@ -29,7 +30,7 @@ export async function openEntrance(
     const isNode =
       head?.length === VISITOR_HEAD_BYTES &&
       timingSafeEqual(head.subarray(0, secret.length), Buffer.from(secret))
-    if (!isNode || !serves(name)) return void socket.destroy()
+    if (!isNode || !(name === ANY_APP || serves(name))) return void socket.destroy()
     VISITORS.set(socket, { name, address, domains })
     setImmediate(() => {
       if (socket.destroyed) return

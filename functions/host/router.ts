@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { inNetworks, isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
 import { domainMark } from '../../protocol/host-ports.ts'
+import { ANY_APP, FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import { Admission } from '../admission.ts'
 import { VISITORS } from '../caller.ts'
 import { HttpServer, refuseOn } from '../http-server.ts'
@@ -199,9 +200,10 @@ export class Router {
   #functionOf({ socket, headers, url = '' }: IncomingMessage): DeployedFunction | undefined {
     const { functions } = this.#parts
     const visitor = VISITORS.get(socket)
-    if (visitor !== undefined) return functions.get(visitor.name)
+    if (visitor !== undefined && visitor.name !== ANY_APP) return functions.get(visitor.name)
     const { localPort = 0 } = socket
-    if (localPort !== this.#port) return functions.get(this.#owners.get(localPort) ?? '')
+    if (visitor === undefined && localPort !== this.#port)
+      return functions.get(this.#owners.get(localPort) ?? '')
     const host = hostNameOf(headers.host ?? '')
     const name = this.#owners.get(host) ?? /^([^.]+)\.localhost$/.exec(host)?.[1]
     return functions.get(name ?? '') ?? functions.get(/^\/fn\/([^/?]+)/.exec(url)?.[1] ?? '')
@@ -230,6 +232,9 @@ export class Router {
     refused: (status: number, text: string) => void,
     outgoing?: ServerResponse,
   ): Promise<void> {
+    const { socket, method, headers } = incoming
+    if (VISITORS.get(socket)?.name === ANY_APP && isFromForeignPage(method, headers))
+      return refused(403, FOREIGN_PAGE)
     if (!(await this.#parts.loaded()))
       return refused(503, 'this node does not know the functions yet')
     const found = this.#functionOf(incoming)

@@ -17,13 +17,14 @@ import { httpsSlots } from '../gateway/descriptors.ts'
 import { listenOnFirst } from '../local/listen.ts'
 import type { NodeObjects } from '../objects/node-objects.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { AppConnections, type AppConnectionsParts } from './app-connections.ts'
+import type { AppConnections, AppConnectionsParts } from './app-connections.ts'
 import { Certificates } from './certificates.ts'
 import { DomainTable, type KnownDomain } from './domain-table.ts'
 import { RedirectPort } from './redirect-port.ts'
 import { isOld, retryInMs } from './renewal.ts'
 
-interface NodeDomainsParts extends AppConnectionsParts {
+interface NodeDomainsParts extends Pick<AppConnectionsParts, 'crowded'> {
+  readonly apps: AppConnections
   readonly runtime: Runtime
   readonly objects: NodeObjects
   readonly options: NodeOptions
@@ -38,7 +39,6 @@ export class NodeDomains implements Feature {
   readonly #parts: NodeDomainsParts
   readonly #table: DomainTable
   readonly #certificates: Certificates
-  readonly #apps: AppConnections
   readonly #ports: { close(): void }[] = []
   /** The open connections, each with the domain that it had at its start. */
   readonly #visitors = new Map<Duplex, KnownDomain>()
@@ -50,7 +50,6 @@ export class NodeDomains implements Feature {
     this.#parts = parts
     this.#table = new DomainTable(() => parts.runtime.notes)
     this.#certificates = new Certificates(parts.runtime, this.#table, parts.log)
-    this.#apps = new AppConnections(parts)
   }
 
   /** Opens the ports of `--https`, if that is given. */
@@ -143,7 +142,7 @@ export class NodeDomains implements Feature {
     const others = [...this.#table.all.values()]
       .filter((one) => one.name !== name && one.domain.kind === 'app' && one.domain.to === to)
       .map((one) => one.name)
-    const host = await this.#apps.open(to, `${socket.remoteAddress}`, [name, ...others])
+    const host = await this.#parts.apps.open(to, `${socket.remoteAddress}`, [name, ...others])
     if (host !== null) return splice(socket.setKeepAlive(true, 60_000), host)
     socket.resume().end(NO_APP)
     setTimeout(() => socket.destroy(), LINGER_MS).unref()

@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
 import { originOf } from '../../base/pure/shares.ts'
+import { listenOnLoopback } from '../../base/streams.ts'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
 import { ETCD_VERSION } from '../../options/config.ts'
 import type { NetworkUser } from '../../options/network-users.ts'
@@ -20,9 +21,11 @@ import {
   PEER_PATH,
   SUBPROTOCOL,
 } from '../../protocol/protocol.ts'
+import { FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import { useBinaryFrames } from '../../protocol/secure/binary-frames.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import type { ClientHello } from '../../protocol/secure/client-hello.ts'
+import { type Locator, NO_SUCH_USER } from '../../protocol/secure/roaming-token.ts'
 import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
 import type { Service, Traces } from '../service.ts'
 import {
@@ -100,6 +103,9 @@ export interface GatewayOptions extends TokenEpochs {
    */
   readonly keyValue?: boolean
   readonly etcdVersion?: string
+  readonly locator?: Locator
+  /** Takes over the link of a proxy that is admitted. */
+  readonly acceptProxy?: (socket: WebSocketOverChannel, caller: Caller) => void
   readonly openFiles?: OpenFiles | undefined
   /** The TLS certificate. Without one, tokens travel in clear text. */
   readonly tls?: PortTls | null
@@ -141,6 +147,7 @@ export class Gateway {
   readonly #limits: GatewayLimits
   readonly #server: Server
   #ipv6: Server | null = null
+  #forProxies: { readonly server: Server; readonly port: number } | null = null
   readonly #webSockets: WebSocketServer
   readonly #clients: Clients
   readonly #store: Store
@@ -190,7 +197,9 @@ export class Gateway {
       networkUsers: options.networkUsers ?? [],
       options: () => this.#accessOptions,
       roleAccess: (request) => this.#access(request),
+      isProxied: (socket) => this.#isProxied(socket),
     })
+    this.#store.users.locator = options.locator
     this.#store.users.onChange = (call, change, isCertain) =>
       options.log('info', 'access.changed', { ...describeChange(call, change), isCertain })
     service.onUsersChange?.(() => this.#endExpired())
@@ -286,6 +295,28 @@ export class Gateway {
     })
   }
 
+  /** Opens a port on loopback for the callers of proxies, without TLS. They all need a token. */
+  async listenForProxies(): Promise<number> {
+    const server = this.#createServer(null)
+    this.#forProxies = { server, port: await listenOnLoopback(server) }
+    return this.#forProxies.port
+  }
+
+  #isProxied(socket: Socket): boolean {
+    return this.#forProxies !== null && socket.localPort === this.#forProxies.port
+  }
+
+  /** A foreign page gets not even the probes through a proxy. */
+  #isForeign(request: IncomingMessage): boolean {
+    const { socket, method, headers } = request
+    return this.#isProxied(socket) && isFromForeignPage(method, headers)
+  }
+
+  /** Returns what a client with a roaming token of this user must prove. */
+  capabilityOf(user: string): Uint8Array | null {
+    return this.#userAccess.capabilityOf(user)
+  }
+
   /** Replaces the valid tokens, and ends the connections and streams whose token has expired. */
   renewTokens(tokens: TokenEpochs): void {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
@@ -310,17 +341,27 @@ export class Gateway {
   /**
    * Accepts a client that has proved the topic over the link `channel`. After `token rotate` it
    * must also prove a key, and `epoch` is the epoch of that key. With null it has proved no valid
-   * one, and is refused.
+   * one, and is refused. If the hello has a token, only that counts.
    */
-  accept(channel: Channel, { role, operator }: ClientHello, epoch?: number | null): void {
+  accept(channel: Channel, hello: ClientHello, epoch?: number | null): void {
+    const { operator, token, isProxy } = hello
     const socket = new WebSocketOverChannel(channel, {
       messageBytesMax: this.#limits.frameBytesMax,
     })
     if (this.#closing !== null) return socket.close(1001, 'the node is stopping')
-    if (epoch === null) return socket.close(4401, TOPIC_ALONE)
+    const byTopic =
+      epoch === null
+        ? null
+        : { role: hello.role, origin: null, ...(epoch !== undefined && { epoch }) }
+    const caller: Caller | null =
+      token === undefined ? byTopic : this.#userAccess.byRoamingToken(token)
+    if (caller === null) return socket.close(4401, token === undefined ? TOPIC_ALONE : NO_SUCH_USER)
+    const { role, user } = caller
     // With the topic a client may choose any role. If its key is of the previous epoch, it is no
     // admin, and so gets no reserved slot.
-    const mayBeAdmin = epoch === undefined || epoch !== this.#accessOptions.earlier?.epoch
+    const mayBeAdmin = user
+      ? role === 'admin'
+      : epoch === undefined || epoch !== this.#accessOptions.earlier?.epoch
     const wanted = operator ? 'operator' : role === 'admin' ? 'admin' : 'ordinary'
     const leave = this.#connections.admitLinked(mayBeAdmin ? wanted : 'ordinary')
     if (leave === null) return socket.close(1013, TOO_MANY_CLIENTS)
@@ -329,7 +370,8 @@ export class Gateway {
       this.#linked.delete(socket)
       leave()
     })
-    this.#acceptClient(socket, { role, epoch, origin: LINKED })
+    if (isProxy) this.#options.acceptProxy?.(socket, caller)
+    else this.#acceptClient(socket, { role, user, epoch: caller.epoch, origin: LINKED })
   }
 
   #acceptClient(socket: ClientSocket, admitted: AdmittedClient): void {
@@ -395,6 +437,7 @@ export class Gateway {
     // the transport closes.
     this.#server.close()
     this.#ipv6?.close()
+    this.#forProxies?.server.close()
     this.#leaseHolders?.close()
     this.#clients.close()
     this.#etcd?.loaded?.close()
@@ -420,7 +463,7 @@ export class Gateway {
     return isAnswering || this.#upgraded.has(socket) || socket.writableLength > 0
   }
 
-  #createServer(): Server {
+  #createServer(tls = this.#options.tls ?? null): Server {
     const limits = this.#limits
     const settings = {
       headersTimeout: limits.headerTimeoutMs,
@@ -434,7 +477,7 @@ export class Gateway {
       optimizeEmptyRequests: true,
       ...UPGRADE_SETTINGS,
     }
-    const { listener: server, http } = createPort(settings, this.#options.tls ?? null, {
+    const { listener: server, http } = createPort(settings, tls, {
       http2: (socket) => void this.#acceptGrpc(socket),
       unparsed: (error, socket) => this.#unparsed(error, socket),
     })
@@ -538,6 +581,7 @@ export class Gateway {
     this.#pipelines.set(socket, pipeline)
     pipeline.push(exchange)
     if (this.#closing !== null) exchange.interrupt()
+    else if (this.#isForeign(request)) exchange.refuse(refuse('forbidden-origin', FOREIGN_PAGE))
     else if (pipeline.length === 1) void this.#dispatch(exchange)
   }
 
@@ -566,6 +610,7 @@ export class Gateway {
     useOriginForm(request)
     const [path] = (request.url ?? '').split('?', 1)
     this.#connections.asked(socket)
+    if (this.#isForeign(request)) return void socket.destroy()
     if (path === PEER_PATH && this.#closing === null) {
       this.#options.onPeerUpgrade(request, socket, head, this.#connections.handOver(socket))
       return
@@ -589,7 +634,9 @@ export class Gateway {
       if (this.#closing !== null) return webSocket.close(1001)
       const { role, epoch, user } = admitted
       const origin = originOf(request.socket.remoteAddress ?? '')
-      const leaseHolder = this.#leaseHolders?.open(request.socket, user)
+      const leaseHolder = this.#isProxied(request.socket)
+        ? undefined
+        : this.#leaseHolders?.open(request.socket, user)
       useBinaryFrames(webSocket, { bytesMax: this.#limits.frameBytesMax })
       this.#acceptClient(webSocket, { role, epoch, user, origin, leaseHolder })
     })

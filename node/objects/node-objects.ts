@@ -24,6 +24,7 @@ import { S3_PORT } from '../../options/config.ts'
 import { MemberCalls, type StreamingNode } from '../../protocol/member-calls.ts'
 import type { FileRequests } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
+import { BY_NAME_OR_WRITER } from '../../protocol/users.ts'
 import type { Feature } from '../features.ts'
 import { s3Slots } from '../gateway/descriptors.ts'
 import type { PortTls } from '../gateway/port.ts'
@@ -64,6 +65,7 @@ export class NodeObjects implements Feature {
   #ticks = 0
   #port: S3Port | null = null
   #loopbackPort: S3Port | null = null
+  #proxiesPort: S3Port | null = null
   #url: string | undefined
   #upkeep: Promise<void> | null = null
 
@@ -131,6 +133,11 @@ export class NodeObjects implements Feature {
       workerdLogs: new LogMerger(this.#store),
     })
     return listenOnLoopback(this.#loopbackPort.server)
+  }
+
+  async listenForProxies(): Promise<number> {
+    this.#proxiesPort = await this.newPublicPort({ isProxied: true })
+    return listenOnLoopback(this.#proxiesPort.server)
   }
 
   newPublicPort(settings: Partial<S3PortSettings>): Promise<S3Port> {
@@ -205,6 +212,8 @@ export class NodeObjects implements Feature {
           ? { rights: () => ({ read: [''], write: role() === 'read' ? [] : [''] }) }
           : callerOf(user),
       isAdmin: () => (user === undefined ? role() === 'admin' : user.rank === 'root'),
+      // A user that is known by its address or certificate has no credentials to exchange.
+      ownName: () => (user?.rank && user.generation > BY_NAME_OR_WRITER ? user.name : null),
       memberIdOf: (text) => this.#memberIdOf(text),
       credentialsOf: (name) => this.#credentialsOf(name),
     })
@@ -240,6 +249,7 @@ export class NodeObjects implements Feature {
   async close(): Promise<void> {
     this.#port?.close()
     this.#loopbackPort?.close()
+    this.#proxiesPort?.close()
     this.#host.close()
     await this.#upkeep
   }

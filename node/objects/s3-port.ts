@@ -31,7 +31,7 @@ const SETTINGS = {
 }
 
 export interface S3PortSettings
-  extends Pick<FrontEndParts, 'addressing'>,
+  extends Pick<FrontEndParts, 'addressing' | 'isProxied'>,
     Pick<ConnectionLimits, 'evicted'>,
     Pick<PortEvents, 'takes'> {
   readonly connectionsMax: number

@@ -64,6 +64,7 @@ export interface TransportOptions
    * away.
    */
   readonly acceptClient?: AcceptClient
+  readonly capabilityOf?: LinkOptions['capabilityOf']
   /** Returns a random number in [0, 1), for jitter. */
   readonly random: () => number
   readonly log?: (event: string, fields: Readonly<Record<string, unknown>>) => void
@@ -116,6 +117,7 @@ export class PeerTransport implements Transport {
       makeProof: network.makeProof ?? ((how) => new TopicProof(how)),
       clusterId,
       clock,
+      capabilityOf: options.capabilityOf,
       acceptClient: options.acceptClient ?? ((channel) => channel.close()),
       isMember: (nodeKey) => this.#members.has(nodeKey),
       exchanges: new HandshakeLimit(clock),

@@ -149,6 +149,8 @@ export interface SessionParts {
   readonly caller: Caller
   /** Whether the client is an administrator in this node's applied state. */
   readonly isAdmin: () => boolean
+  /** Returns the user whose S3 keys the caller may read without being an administrator. */
+  readonly ownName?: () => string | null
   /** Throws ObjectError unless the text names exactly one member. */
   readonly memberIdOf: (text: string) => number
   readonly credentialsOf: (user: string) => Promise<FileRequests['credentials'][1]>
@@ -292,7 +294,8 @@ export class FileSession {
   async #runAsAdmin(request: FileRequest, body: Uint8Array): Promise<unknown> {
     const { store, caller, isAdmin, credentialsOf, memberIdOf } = this.#parts
     await store.host.catchUp()
-    if (!isAdmin())
+    const isOwn = request.type === 'credentials' && request.user === this.#parts.ownName?.()
+    if (!isOwn && !isAdmin())
       throw new ObjectError(
         'AccessDenied',
         'this needs the admin role; connect with the topic or the admin token',

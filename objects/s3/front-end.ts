@@ -6,6 +6,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { TurnQueue } from '../../base/turn-queue.ts'
+import { FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import type { LogMerger } from '../databases/log-merger.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
@@ -43,6 +44,8 @@ export interface FrontEndParts extends Keys {
   readonly answered: (exchange: S3Exchange, status: number, durationMs: number) => void
   /** Only the loopback port of the functions on workerd has it. */
   readonly workerdLogs?: LogMerger
+  /** Whether the callers come through `raft-p2p proxy`. */
+  readonly isProxied?: boolean
   /** Reports a bug. */
   readonly failed: (error: unknown) => void
 }
@@ -139,6 +142,12 @@ async function run(
   Object.assign(exchange.headers, cors)
   if (head.method === 'OPTIONS') return preflight(head, cors !== null)
   const { caller, verifier } = await authenticate(parts, head)
+  if (
+    parts.isProxied &&
+    caller === ANONYMOUS &&
+    isFromForeignPage(head.method, exchange.request.headers)
+  )
+    throw new ObjectError('AccessDenied', FOREIGN_PAGE)
   const isRead = head.method === 'GET' || head.method === 'HEAD'
   const probed = caller === ANONYMOUS && isRead && (await probe(store.host, head))
   if (probed) return probed

@@ -33,18 +33,28 @@ export interface ClientHello {
    * not know the field ignores it.
    */
   readonly operator?: boolean | undefined
+  /** The roaming token of a client that has proved its hash in place of the topic. */
+  readonly token?: string | undefined
+  /** Whether the link carries the streams of a proxy in place of the client protocol. */
+  readonly isProxy?: boolean | undefined
 }
 
 export const CLIENT_PROOFS_MAX = 4
 
 const VERSION = 2
-const TYPES = { hello: 4, welcome: 5 } as const
+const TYPES = { hello: 4, welcome: 5, user: 6 } as const
 const HELLO_BYTES_MAX = 4096
 
 export const CLIENT_WELCOME: Uint8Array = Uint8Array.of(VERSION, TYPES.welcome)
 
-export function encodeClientHello({ role, proofs, operator }: ClientHello): Uint8Array {
-  const json = encodeJson({ role, proofs, operator })
+export function encodeClientHello({
+  role,
+  proofs,
+  operator,
+  token,
+  isProxy,
+}: ClientHello): Uint8Array {
+  const json = encodeJson({ role, proofs, operator, token, isProxy })
   const bytes = new Uint8Array(2 + json.length)
   bytes.set([VERSION, TYPES.hello])
   bytes.set(json, 2)
@@ -59,15 +69,32 @@ export function isClientHello(bytes: Uint8Array): boolean {
 /** Returns null when the bytes are not a valid client hello. */
 export function decodeClientHello(bytes: Uint8Array): ClientHello | null {
   if (!isClientHello(bytes) || bytes.length > HELLO_BYTES_MAX) return null
-  const { role, proofs, operator } = decodeJsonObject(bytes.subarray(2)) ?? {}
+  const { role, proofs, operator, token, isProxy } = decodeJsonObject(bytes.subarray(2)) ?? {}
   const known = CLIENT_ROLES.find((one) => one === role)
   if (known === undefined || !isProofs(proofs)) return null
-  return { role: known, proofs, ...(operator === true && { operator }) }
+  return {
+    role: known,
+    proofs,
+    ...(operator === true && { operator }),
+    ...(typeof token === 'string' && { token }),
+    ...(isProxy === true && { isProxy }),
+  }
 }
 
 function isProofs(value: unknown): value is readonly string[] {
   if (!Array.isArray(value) || value.length > CLIENT_PROOFS_MAX) return false
   return value.every((proof) => typeof proof === 'string' && /^[0-9a-f]{64}$/.test(proof))
+}
+
+/** A client with a roaming token names its user before the proof. */
+export function userPrefaceOf(name: string): Uint8Array {
+  return Uint8Array.of(VERSION, TYPES.user, ...new TextEncoder().encode(name))
+}
+
+/** Returns null for any other message. */
+export function userInPreface(bytes: Uint8Array): string | null {
+  const isPreface = bytes[0] === VERSION && bytes[1] === TYPES.user
+  return isPreface ? new TextDecoder().decode(bytes.subarray(2)) : null
 }
 
 export function isClientWelcome(bytes: Uint8Array): boolean {

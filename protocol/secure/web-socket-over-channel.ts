@@ -32,6 +32,8 @@ export class WebSocketOverChannel extends EventEmitter {
   #parts: Uint8Array[] = []
   #partBytes = 0
   #writtenBytes = 0
+  /** The position after the last pong in the written bytes. */
+  #pongAt = Number.NEGATIVE_INFINITY
   /**
    * The pending callbacks of `send`, each with the offset in the written bytes at which its message
    * ends.
@@ -136,6 +138,9 @@ export class WebSocketOverChannel extends EventEmitter {
       case TYPES.end:
         return this.#onPart(body, bytes[0] === TYPES.end)
       case TYPES.ping:
+        // An end that does not read must not make pongs pile up.
+        if (this.#pongAt > this.#writtenBytes - this.#channel.pendingBytes) return
+        this.#pongAt = this.#writtenBytes + 1
         return this.#write(TYPES.pong)
       case TYPES.pong:
         return void this.emit('pong')
@@ -156,7 +161,7 @@ export class WebSocketOverChannel extends EventEmitter {
       this.#parts = []
       return this.close(CLOSE.tooBig, 'a message is too large')
     }
-    this.#parts.push(body)
+    if (body.length > 0) this.#parts.push(body)
     if (!isLast) return
     const [only = body] = this.#parts
     const message =

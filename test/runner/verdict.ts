@@ -28,7 +28,7 @@ export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(aws|rclone|restic|litestream|tofu|minio|sqlite3) is not installed here$/,
   /^(minio-client|boto3-python|aws-sdk-2) is not installed here$/,
   /^a C compiler for Linux is not installed here$/,
-  /^(pebble|ntfy|systemd-nspawn) is not installed here$/,
+  /^(keepalived|pebble|ntfy|systemd-nspawn) is not installed here$/,
   /^(debootstrap|qemu-aarch64|libc6-arm64-cross|flock) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,

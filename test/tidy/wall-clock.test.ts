@@ -17,6 +17,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/data/new-revisions.ts': [1, 'revisions after a restore must exceed those of a lost cluster'],
   'cli/backup/restore-modes.ts': [1, 'a schedule that is taken over begins at a time of day'],
   'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
+  'cli/proxy/node-pool.ts': [2, 'the monotonic clock stands still during a sleep'],
   'cli/undo/sources.ts': [1, "the age of another cluster's backup counts against its TTLs"],
   'cli/output/moment.ts': [
     1,

@@ -202,7 +202,7 @@ export function withoutAdmin(role: ClientRole): ClientRole {
   return role === 'admin' ? 'write' : role
 }
 
-function tokenNeeded(reason: string): Refusal {
+export function tokenNeeded(reason: string): Refusal {
   const advice = 'send "Authorization: Bearer <token>"; `raft-p2p token` prints it'
   return refuse('unauthorised', `a token is needed, because ${reason}: ${advice}`)
 }

@@ -3,10 +3,16 @@
  * of these that applies: a token, a client certificate, running as the node's OS user, an address
  * in a network of `--network-user`.
  */
-import { createHmac } from 'node:crypto'
+
+import { createHmac, randomBytes } from 'node:crypto'
 import { BlockList, isIP, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { NetworkUser } from '../../../options/network-users.ts'
+import {
+  capabilityOfUser,
+  NO_SUCH_USER,
+  roamingTokenOf,
+} from '../../../protocol/secure/roaming-token.ts'
 import { BY_NAME, BY_NAME_OR_WRITER, isName } from '../../../protocol/users.ts'
 import type { Account, Service, UserDirectory } from '../../service.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
@@ -22,6 +28,7 @@ import {
   isLoopbackHost,
   isOfProxy,
   knowsToken,
+  tokenNeeded,
   tokenOf,
   USER_REVOKED,
 } from './access.ts'
@@ -43,6 +50,7 @@ interface UserAccessParts {
   readonly options: () => AccessOptions
   /** Authenticates callers that are not named users (access.ts). */
   readonly roleAccess: Access
+  readonly isProxied: (socket: Socket) => boolean
 }
 
 export class UserAccess {
@@ -67,6 +75,9 @@ export class UserAccess {
       return isOfUser(token)
         ? this.#byToken(token, request.headers.origin ?? null)
         : roleAccess(request)
+    // The node itself is at the other end of such a socket.
+    if (this.#parts.isProxied(request.socket))
+      return tokenNeeded('the caller comes through `raft-p2p proxy`')
     const judged = this.#byCertificate(request, takesAnyCertificate) ?? roleAccess(request)
     if (networkUsers.length === 0) return judged
     const orByNetwork = (one: Judged): Judged | Promise<Judged> =>
@@ -74,6 +85,21 @@ export class UserAccess {
         ? (this.#byNetwork(request) ?? one)
         : one
     return judged instanceof Promise ? judged.then(orByNetwork) : orByNetwork(judged)
+  }
+
+  /**
+   * An unknown user gets a random value, so that a stranger cannot tell which users exist. It
+   * returns null if this node may only lag.
+   */
+  capabilityOf(name: string): Uint8Array | null {
+    const tokenHash = this.#parts.service.users?.()?.find('user', name)?.tokenHash
+    if (!tokenHash && !this.#parts.service.readiness().ready) return null
+    return capabilityOfUser(tokenHash ?? randomBytes(32).toString('hex'))
+  }
+
+  byRoamingToken(token: string): Caller | null {
+    const user = roamingTokenOf(token) && this.#holderOf(token)
+    return user && this.#callerOf(user.name, user.generation, null)
   }
 
   /**
@@ -133,7 +159,7 @@ export class UserAccess {
       // its connections then end when that epoch does.
       const epoch = token.startsWith(LOGIN_PREFIX) ? this.#parts.options().epoch : undefined
       return caller && epoch !== undefined ? { ...caller, epoch } : caller
-    }, 'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced')
+    }, NO_SUCH_USER)
   }
 
   #holderOf(token: string): Account | null {

@@ -11,6 +11,7 @@ import {
   type ClientHello,
   decodeClientHello,
   isClientHello,
+  userInPreface,
 } from '../../../protocol/secure/client-hello.ts'
 import type { TopicProof } from '../../../protocol/secure/topic-proof.ts'
 import type { Clock } from '../clock.ts'
@@ -43,6 +44,8 @@ export interface LinkOptions {
   /** The rate limit of topic proofs, shared by all links. */
   readonly exchanges: HandshakeLimit
   readonly acceptClient: AcceptClient
+  /** Returns what a named user proves in place of the topic, or null if this node cannot tell. */
+  readonly capabilityOf?: ((user: string) => Uint8Array | null) | undefined
   readonly handshakeMs: number
   /** The limit of bytes that wait to be handed to the OS. Beyond it `send` refuses. */
   readonly queueBytesMax: number
@@ -84,9 +87,9 @@ const GOODBYE_MS = 300
 
 /**
  * A link in the stage `leaving` is refused, and stays open only so that the other end can learn
- * why.
+ * why. In the stage `user` the other end has proved only a user's token, and never becomes a peer.
  */
-type Stage = 'noise' | 'proof' | 'hello' | 'up' | 'leaving' | 'closed'
+type Stage = 'noise' | 'proof' | 'user' | 'hello' | 'up' | 'leaving' | 'closed'
 
 /** The stages in which the other end has proved the topic, so that frames may be exchanged. */
 const PROVED: ReadonlySet<Stage> = new Set(['hello', 'up'])
@@ -144,6 +147,8 @@ export class PeerLink implements Link {
   #handshakeHash: Uint8Array = new Uint8Array()
   /** Set once Noise has proved the key. */
   #proof: Proof | null = null
+  #hasBegunProof = false
+  #isUser = false
   /** Set while the peer's key exchange waits in the HandshakeLimit. */
   #cancelExchange: (() => void) | null = null
   #hello: Hello | null = null
@@ -402,6 +407,7 @@ export class PeerLink implements Link {
 
   #received(bytes: Uint8Array): void {
     if (this.#stage === 'proof') return this.#receivedProof(bytes)
+    if (this.#stage === 'user') return this.#handOver(bytes)
     if (!PROVED.has(this.#stage)) return
     if (this.#stage === 'hello' && !this.isInitiator && isClientHello(bytes)) {
       return this.#handOver(bytes)
@@ -434,6 +440,17 @@ export class PeerLink implements Link {
         'a second message arrived before the topic proof was answered',
       )
     if (this.isInitiator) return this.#prove(bytes)
+    const { capabilityOf, makeProof } = this.#options
+    const user = this.#hasBegunProof ? null : userInPreface(bytes)
+    this.#hasBegunProof = true
+    if (user !== null && capabilityOf !== undefined) {
+      const [capability, handshakeHash] = [capabilityOf(user), this.#handshakeHash]
+      if (capability === null)
+        return this.refuse('wrong-topic', 'this node does not know that user yet')
+      this.#proof = makeProof({ capability, handshakeHash, isInitiator: false })
+      this.#isUser = true
+      return
+    }
     let hasRun = false
     const cancel = this.#options.exchanges.take(
       () => {
@@ -454,14 +471,16 @@ export class PeerLink implements Link {
     if (outcome === 'wrong-topic') {
       return this.refuse(
         'wrong-topic',
-        'the other side does not know this topic: if it belongs to this cluster, give both the same topic',
+        this.#isUser
+          ? 'the roaming token of the other side belongs to no user'
+          : 'the other side does not know this topic: if it belongs to this cluster, give both the same topic',
       )
     }
     if (outcome === 'malformed')
       return this.refuse(outcome, "the other side's proof that it knows the topic is malformed")
     this.#proof = null
     this.#channel.trust()
-    this.#stage = 'hello'
+    this.#stage = this.#isUser ? 'user' : 'hello'
     this.#events.proved(this)
     this.sendHello()
   }
@@ -472,7 +491,9 @@ export class PeerLink implements Link {
    */
   #handOver(bytes: Uint8Array): void {
     const hello = decodeClientHello(bytes)
-    if (hello === null) return this.refuse('malformed', 'the hello of a client is malformed')
+    // A hello without a token would have the rights of the topic.
+    if (hello === null || (this.#isUser && hello.token === undefined))
+      return this.refuse('malformed', 'the hello of a client is malformed')
     this.#stage = 'closed'
     this.#cancelTimer()
     this.#channel.write(CLIENT_WELCOME)

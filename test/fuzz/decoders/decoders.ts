@@ -56,6 +56,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'cli/domains/domain.ts': 'a URL that the command has checked',
   'cli/functions/limits.ts': 'an address that isIP has checked',
   'functions/bindings/hyperdrive.ts': "an operator's URL; any error gives null",
+  'protocol/proxy.ts#isFromForeignPage': 'looks at headers that node:http has parsed',
   'node/alerts/ledger.ts#isSender': 'looks at a status',
   'node/alerts/node-alerts.ts': 'a URL that isWebhook has checked',
   'node/domains/certificates.ts': 'parses JSON that it has made',

@@ -44,6 +44,7 @@ export interface Town {
   readonly hosts: readonly NatHost[]
   readonly server: NatHost
   readonly lines: SlowLines
+  readonly bootstrap: string
 }
 
 const removals: (() => unknown)[] = []
@@ -61,7 +62,12 @@ export async function buildTown(kind: NatKind = 'open'): Promise<Town> {
   const lines = await slowLines(lab, HOME_LINE)
   await lines.set([HOMES.length], FAST)
   for (const host of lab.hosts) useCongestionControl(host, 'cubic')
-  return { hosts: lab.hosts.slice(0, -1), server: lab.hosts.at(-1) as NatHost, lines }
+  return {
+    hosts: lab.hosts.slice(0, -1),
+    server: lab.hosts.at(-1) as NatHost,
+    lines,
+    bootstrap: lab.bootstrap,
+  }
 }
 
 /** The bucket `photos` of any S3 server on a host. A call rejects unless it succeeds at once. */

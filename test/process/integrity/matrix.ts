@@ -31,6 +31,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { type ProxyUrls, startProxy } from '../../support/process/proxy.ts'
 import { addUser, asAdmin, type Credentials, endpointOf } from '../../support/process/s3-cluster.ts'
 import { SEED } from '../../support/seed.ts'
 import { rounds } from '../../support/short-run.ts'
@@ -48,6 +49,8 @@ const OBJECT_ROUNDS = [
   { role: 'leader', delivery: 'slow', hasTls: false },
   { role: 'follower', delivery: 'slow', hasTls: true },
   { role: 'follower', delivery: 'split', hasTls: true, isDomain: true },
+  { role: 'proxy', delivery: 'split', hasTls: true },
+  { role: 'proxy', delivery: 'slow', hasTls: false },
 ] as const
 /** No request is retried, so the load must not cause an election. */
 const CALM = ['--heartbeat', '200ms', '--election', `${2 * patience()}s`]
@@ -66,6 +69,7 @@ interface Cluster {
   /** These flags make a command trust the nodes. */
   readonly trust: readonly string[]
   readonly admin: Client
+  proxy?: ProxyUrls
 }
 
 function fileWith(name: string, text: string): string {
@@ -144,21 +148,33 @@ function nodeIn({ nodes, token }: Cluster, wanted: string): Promise<NodeProcess>
   })
 }
 
+/** The role `proxy` is `raft-p2p proxy` on the cluster's runtime. */
+async function addressesAt(cluster: Cluster, role: string, isDomain = false): Promise<ProxyUrls> {
+  const { runtime, nodes, isTls } = cluster
+  if (role === 'proxy') {
+    const flags = ['--connect', await (nodes[0] as NodeProcess).url(), '--topic', TOPIC]
+    cluster.proxy ??= await startProxy(flags, { runtime })
+    return cluster.proxy
+  }
+  const node = await nodeIn(cluster, role)
+  return {
+    api: await node.url(),
+    s3: await (isDomain ? httpsUrl : endpointOf)(node),
+    apps: await (isTls ? httpsUrl : functionsUrl)(node),
+  }
+}
+
 async function withClients(
   cluster: Cluster,
   { role, delivery, dice }: { role: string; delivery: Delivery; dice: Dice },
   use: (clients: Clients) => Promise<void>,
 ): Promise<void> {
   const { runtime, token, trust } = cluster
-  const node = await nodeIn(cluster, role)
+  const { api, apps } = await addressesAt(cluster, role)
   // The relays draw at their own pace, so they must not share the dice of the values.
   const cuts = new Dice(dice.next())
-  const port = await relayTo(await node.url(), delivery, cuts)
-  const functionsPort = await relayTo(
-    await (cluster.isTls ? httpsUrl : functionsUrl)(node),
-    delivery,
-    cuts,
-  )
+  const port = await relayTo(api, delivery, cuts)
+  const functionsPort = await relayTo(apps, delivery, cuts)
   const common = { followLeader: false, timeoutMs: DEADLINE_MS * patience() }
   const target = ['--connect', port.url, '--token', token, ...trust]
   const clients = {
@@ -166,7 +182,7 @@ async function withClients(
     byTopic: await connect(port.url, { ...common, topic: TOPIC }),
     http: new HttpClient(port.url, token),
     grpc: new GrpcClient(port.url, { ca: AUTHORITY }),
-    functions: new HttpClient(functionsPort.url, token, APP_DOMAIN),
+    functions: new HttpClient(functionsPort.url, token, role === 'proxy' ? '' : APP_DOMAIN),
   }
   clients.grpc.headers = { token }
   try {
@@ -240,7 +256,7 @@ async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, 
   // Each runtime draws other sizes.
   const dice = new Dice(SEED * 100 + round + 20 * cluster.runtime.charCodeAt(0))
   const isDomain = 'isDomain' in (OBJECT_ROUNDS[round] ?? {})
-  const endpoint = await (isDomain ? httpsUrl : endpointOf)(await nodeIn(cluster, role))
+  const { s3: endpoint } = await addressesAt(cluster, role, isDomain)
   const port = await relayTo(endpoint, delivery, new Dice(dice.next()))
   const http = new HttpClient(port.url, undefined, isDomain ? 'localhost' : '')
   const client: S3Client = { http, credentials: cluster.credentials, dice: new Dice(dice.next()) }
@@ -293,7 +309,8 @@ async function checkHandOver(admin: Client, { http, dice }: Clients): Promise<vo
 /** Adds the tests of one runtime to the suite. */
 export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
   const thresholdMax = 1024 * rounds('KiB as the largest threshold', { short: 16, long: 1536 })
-  const all = DELIVERIES.flatMap((delivery) => ROLES.map((role) => ({ role, delivery })))
+  const all = DELIVERIES.flatMap((delivery) => ROLES.map((role) => ({ role: `${role}`, delivery })))
+  all.push({ role: 'proxy', delivery: 'split' })
   const count = rounds('rounds of each cluster', { short: 1, long: all.length })
   const objectRounds = OBJECT_ROUNDS.slice(
     0,

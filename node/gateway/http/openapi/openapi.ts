@@ -406,6 +406,7 @@ const FIELDS: Readonly<Record<Field, Json>> = {
   role: oneOfWords('read', 'write', 'admin'),
   off: { ...FLAG, description: 'end the mark' },
   name: { ...TEXT, description: 'the name of a user' },
+  roaming: { ...FLAG, description: 'make a token that also finds the cluster' },
   s3Secret: { ...TEXT, description: 'the secret key of its S3 requests' },
   read: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read' },
   write: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read and write' },

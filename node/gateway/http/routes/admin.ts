@@ -46,6 +46,7 @@ const FIELDS = {
     loseData: SWITCH,
     once: SWITCH,
     off: SWITCH,
+    roaming: SWITCH,
     graceMs: PERIOD,
     validMs: PERIOD,
   },

@@ -29,8 +29,8 @@ export function hashOfToken(token: string): string {
 }
 
 /** A token has 256 random bits, so a fast hash is enough to protect it. */
-export function newToken(): { readonly token: string; readonly tokenHash: string } {
-  const token = USER_TOKEN_PREFIX + randomBytes(32).toString('base64url')
+export function newToken(suffix = ''): { readonly token: string; readonly tokenHash: string } {
+  const token = USER_TOKEN_PREFIX + randomBytes(32).toString('base64url') + suffix
   return { token, tokenHash: hashOfToken(token) }
 }
 

@@ -1,7 +1,9 @@
 /** The admin operations `users.*`, which the commands, the admin routes and the dashboard call. */
+
 import { isObject } from '../../../../base/pure/shapes.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import { isBucketName } from '../../../../protocol/objects.ts'
+import { roamingSuffix } from '../../../../protocol/secure/roaming-token.ts'
 import {
   type Grant,
   type GrantedKeys,
@@ -23,10 +25,10 @@ import type { UserStore } from './user-store.ts'
 export const USER_FIELDS = {
   'users.list': [],
   'users.show': ['name'],
-  'users.add': ['name', 'read', 'write'],
+  'users.add': ['name', 'read', 'write', 'roaming'],
   'users.grant': ['name', 'read', 'write'],
   'users.revoke': ['name', 'read', 'write'],
-  'users.token': ['name'],
+  'users.token': ['name', 'roaming'],
   'users.secret': ['name', 's3Secret'],
   'users.remove': ['name'],
 } as const
@@ -76,7 +78,11 @@ export async function runUserOperation(
       '"read" or "write" must name at least one prefix or range, but neither does',
     )
   }
-  const { token, tokenHash } = newToken()
+  const { roaming = false } = args
+  if (typeof roaming !== 'boolean') throw invalidField('roaming', 'true or false', roaming)
+  const { token, tokenHash } = newToken(
+    roaming && store.locator ? roamingSuffix(name, store.locator) : '',
+  )
   const changes: Record<typeof operation, Omit<UserChange, 'of' | 'name'>> = {
     'users.add': { action: 'add', grants, tokenHash },
     'users.grant': { action: 'grant', grants },

@@ -2,7 +2,9 @@
  * Reads and changes users and roles for every front end, and reports each change with who made it.
  * The front end must have required the admin role.
  */
+
 import type { ErrorCode } from '../../../../protocol/protocol.ts'
+import type { Locator } from '../../../../protocol/secure/roaming-token.ts'
 import {
   CHANGE_OUTCOMES,
   type ChangeOutcome,
@@ -49,6 +51,8 @@ export class UserStore {
   readonly passwords = new Passwords()
   /** Called for each change that was made or, with `isCertain` false, may have been made. */
   onChange = (_call: Call, _change: UserChange, _isCertain: boolean): void => {}
+  /** It goes into roaming tokens. */
+  locator: Locator | undefined
   readonly #parts: UserStoreParts
 
   constructor(parts: UserStoreParts) {

@@ -22,10 +22,11 @@ export const b = (text: string): Buffer => Buffer.from(text)
 export const b64 = (text: string): string => b(text).toString('base64')
 
 export async function openEtcd(
-  options: Partial<GatewayOptions> = {},
+  { isProxied, ...options }: Partial<GatewayOptions> & { readonly isProxied?: boolean } = {},
   tls: SecureClientSessionOptions = {},
 ): Promise<EtcdLab> {
   const lab = await openLab(options)
+  if (isProxied) Object.assign(lab, { port: await lab.gateway.listenForProxies() })
   lab.service.machine.useLevel(2)
   const connect = (more: SecureClientSessionOptions = {}): GrpcClient => {
     const url = `${options.tls ? 'https' : 'http'}://127.0.0.1:${lab.port}`

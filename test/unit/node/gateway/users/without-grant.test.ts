@@ -15,7 +15,7 @@ import { OPERATIONS, QUERIES, STEP_TYPES } from '../../../../../protocol/kv/oper
 import { encodeKvQuery, REQUESTS } from '../../../../../protocol/protocol.ts'
 import { BY_NAME_OR_WRITER, encodeUserChange, envelopeOf } from '../../../../../protocol/users.ts'
 import { put, range, span } from '../../../../support/etcd-requests.ts'
-import { TestClient } from '../../../../support/gateway-lab.ts'
+import { http, TestClient } from '../../../../support/gateway-lab.ts'
 import { b, b64 } from '../etcd/lab.ts'
 import { closeUsers, openUsers, outcomeOf } from './lab.ts'
 
@@ -80,8 +80,12 @@ const CALLS: Record<string, (db: Client) => PromiseLike<unknown>> = {
 
 const sorted = (names: Iterable<string>) => [...new Set(names)].sort()
 
-for (const write of [[], ['own/']]) {
-  const test = suite(`a user with the grants [${write}]`)
+for (const { write, isProxied = false } of [
+  { write: [] },
+  { write: ['own/'] },
+  { write: [], isProxied: true },
+]) {
+  const test = suite(`a user with the grants [${write}]${isProxied ? ', behind a proxy' : ''}`)
   /** A user that may write anywhere may have leases. */
   const isHers = (name: string) =>
     write.length > 0 && /leases.grant|LeaseGrant|grantLease/.test(name)
@@ -90,7 +94,7 @@ for (const write of [[], ['own/']]) {
   let hash: string
 
   test.before(async () => {
-    lab = await openUsers()
+    lab = await openUsers({ isProxied, requireToken: !isProxied })
     const { db, send } = lab.admin
     await db.put(S, S, await db.grantLease(60_000))
     await send('POST /v1/locks/acquire', { name: S })
@@ -121,6 +125,9 @@ for (const write of [[], ['own/']]) {
       // An error may repeat the name that the request gave.
       if (!query.includes(S)) assert.not.match(text, LEAK, route)
       assert.is(headers.etag, undefined)
+      const [method = '', path = ''] = route.replace('{key}', S).split(' ')
+      if (!/healthz|readyz/.test(path))
+        assert.is((await http(lab, path, { method })).status, 401, `${route} without a token`)
     }
   })
 

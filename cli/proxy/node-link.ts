@@ -1,0 +1,99 @@
+/** The proxy's link to one node. */
+import type { Duplex } from 'node:stream'
+import { takeHead } from '../../base/streams.ts'
+import type { Socket } from '../../client/connection/connection.ts'
+import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../node/proxy/tunnels.ts'
+import type { ProxyService } from '../../protocol/proxy.ts'
+
+export interface LinkEnd {
+  readonly reason: string
+  /** Whether the node has refused the credentials. */
+  readonly isRefusal: boolean
+}
+
+/** A link without a byte for this many ticks gets no new connection, and later ends. */
+const SILENT_TICKS = { suspect: 2, gone: 8 }
+const UNAUTHORISED = 4401
+
+export class NodeLink {
+  /** It is null until the node has reported. */
+  node: { readonly key: string; readonly name: string; readonly isReady: boolean } | null = null
+  /** The least round trip, because a transfer lengthens the others. */
+  rttMs = Number.POSITIVE_INFINITY
+  /** For how many ticks the node has said that it is not ready. */
+  unreadyTicks = 0
+  readonly ended: Promise<LinkEnd>
+  readonly tunnels: Tunnels
+  readonly #socket: Socket
+  #silentTicks = 0
+  #receivedBytes = 0
+
+  constructor(socket: Socket, reported: () => void) {
+    this.#socket = socket
+    this.tunnels = new Tunnels({
+      socket,
+      noted: ({ nodeKey, name, isReady, sentMs }) => {
+        if (typeof nodeKey !== 'string' || typeof name !== 'string') return
+        this.node = { key: nodeKey, name, isReady: isReady === true }
+        this.#silentTicks = 0
+        if (typeof sentMs === 'number')
+          this.rttMs = Math.min(this.rttMs, performance.now() - sentMs)
+        reported()
+      },
+    })
+    let failure = 'it does not answer'
+    socket.onopen = () => this.#ping()
+    socket.onmessage = ({ data }) => this.tunnels.receive(new Uint8Array(data as ArrayBuffer))
+    socket.onerror = ({ message }) => {
+      failure = `${message}`
+    }
+    this.ended = new Promise((resolve) => {
+      socket.onclose = ({ code, reason }) => {
+        this.tunnels.cut()
+        resolve({ reason: reason || failure, isRefusal: code === UNAUTHORISED })
+      }
+    })
+  }
+
+  get isSuspect(): boolean {
+    return this.#silentTicks >= SILENT_TICKS.suspect
+  }
+
+  /** Call it once in NOTE_MS. */
+  tick(): void {
+    const { receivedBytes = 0 } = this.#socket
+    this.#silentTicks = receivedBytes === this.#receivedBytes ? this.#silentTicks + 1 : 0
+    this.#receivedBytes = receivedBytes
+    this.unreadyTicks = this.node?.isReady === false ? this.unreadyTicks + 1 : 0
+    if (this.#silentTicks >= SILENT_TICKS.gone) this.close()
+    else this.#ping()
+  }
+
+  /** Returns null if the node does not take the connection, or falls silent. */
+  async open(service: ProxyService): Promise<Duplex | null> {
+    let watch: NodeJS.Timeout | undefined
+    const silence = new Promise<null>((resolve) => {
+      watch = setInterval(() => this.isSuspect && resolve(null), NOTE_MS / 4)
+    })
+    const opening = this.#open(service).catch(() => null)
+    const stream = await Promise.race([opening, silence])
+    clearInterval(watch)
+    if (stream === null) void opening.then((late) => late?.destroy())
+    return stream
+  }
+
+  close(): void {
+    this.#socket.terminate?.()
+  }
+
+  async #open(service: ProxyService): Promise<Duplex> {
+    const stream = await this.tunnels.open()
+    stream.write(service.padEnd(SERVICE_BYTES))
+    await takeHead(stream, ACCEPTED.length)
+    return stream
+  }
+
+  #ping(): void {
+    this.tunnels.note({ sentMs: performance.now() })
+  }
+}

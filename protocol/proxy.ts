@@ -1,0 +1,39 @@
+/** What `raft-p2p proxy` and the nodes agree on (docs/internals/proxy.md). */
+
+export const PROXY_SERVICES = ['api', 's3', 'apps'] as const
+export type ProxyService = (typeof PROXY_SERVICES)[number]
+
+/** The proxy's default ports. They leave the usual ones to a node on the same machine. */
+export const PROXY_PORTS: Readonly<Record<ProxyService, number>> = {
+  api: 17700,
+  s3: 17780,
+  apps: 17790,
+}
+
+/**
+ * Apps see this as the address of a caller behind a proxy. It is the dummy address of RFC 7600, so
+ * that none takes the caller for a local one.
+ */
+export const PROXY_ADDRESS = '192.0.0.8'
+/** A visitor with this name of an app is routed as on the shared port. */
+export const ANY_APP = '*'
+
+export const FOREIGN_PAGE =
+  'the proxy takes requests for localhost or 127.0.0.1, and none from the pages of other sites'
+
+type Headers = Readonly<Record<string, string | readonly string[] | undefined>>
+
+const ON_LOOPBACK = /^https?:\/\/(([\w-]+\.)*localhost\.?|127\.0\.0\.1|\[::1\])(:\d+)?(\/|$)/i
+
+/**
+ * Whether a page from another machine has made the browser send this request, also by DNS
+ * rebinding. A link that the user follows does not count, because that page cannot read the answer.
+ */
+export function isFromForeignPage(method: string | undefined, headers: Headers): boolean {
+  const { host = 'localhost', origin, referer, 'sec-fetch-site': site = 'none' } = headers
+  if (!ON_LOOPBACK.test(`http://${host}`)) return true
+  if (site === 'same-origin') return false
+  if (origin !== undefined) return !ON_LOOPBACK.test(`${origin}`)
+  if (site === 'none' || ON_LOOPBACK.test(`${referer}`)) return false
+  return method !== 'GET' || headers['sec-fetch-dest'] !== 'document'
+}

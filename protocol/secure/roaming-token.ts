@@ -1,0 +1,51 @@
+/**
+ * A roaming token is a named user's token that also finds its cluster, and opens an encrypted link
+ * to it without the topic:
+ *
+ *   user.SECRET.NAME.LOCATOR
+ *
+ * The parts are in base64url. The cluster stores the hash of the whole text, so nobody can make an
+ * ordinary token roam.
+ */
+import { createHash, createHmac } from 'node:crypto'
+
+/** What discovery needs to know of a topic. */
+export interface Locator {
+  readonly discoveryKey: Uint8Array
+  readonly isPhrase: boolean
+}
+
+export interface RoamingToken extends Locator {
+  readonly token: string
+  readonly name: string
+  /** Both ends of a link prove it in place of the topic's. */
+  readonly capability: Uint8Array
+}
+
+export const NO_SUCH_USER =
+  'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced'
+const FORM = /^user\.[\w-]{43}\.([\w-]+)\.([\w-]{44})$/
+
+/** Returns what follows the secret. */
+export function roamingSuffix(name: string, { discoveryKey, isPhrase }: Locator): string {
+  const locator = Buffer.concat([discoveryKey, Uint8Array.of(Number(isPhrase))])
+  return `.${Buffer.from(name).toString('base64url')}.${locator.toString('base64url')}`
+}
+
+/** Returns null for any other token. */
+export function roamingTokenOf(given: string | null | undefined): RoamingToken | null {
+  const [token, name = '', text = ''] = FORM.exec(given ?? '') ?? []
+  if (token === undefined) return null
+  const locator = Buffer.from(text, 'base64url')
+  return {
+    token,
+    name: Buffer.from(name, 'base64url').toString(),
+    capability: capabilityOfUser(createHash('sha256').update(token).digest('hex')),
+    discoveryKey: locator.subarray(0, -1),
+    isPhrase: locator.at(-1) === 1,
+  }
+}
+
+export function capabilityOfUser(tokenHash: string): Uint8Array {
+  return createHmac('sha256', tokenHash).update('raft-p2p/v1/user-link').digest()
+}

@@ -175,6 +175,8 @@ export interface FileRequests extends PointRequests {
     Path,
     FileInfo & {
       readonly isInline: boolean
+      /** From 0.5.0 on, an object that was uploaded in parts has it. */
+      readonly partSizes?: readonly number[]
       readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]
     },
   ]

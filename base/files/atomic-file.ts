@@ -20,6 +20,10 @@ export interface AtomicFileOptions {
   readonly isOutput?: boolean
   /** Never replaces an existing file: `commit` throws EEXIST instead. */
   readonly isExclusive?: boolean
+  /**
+   * Skips the search for abandoned drafts, which takes quadratic time for many files in one folder.
+   */
+  readonly isSwept?: boolean
 }
 
 const PRIVATE = 0o600
@@ -48,7 +52,7 @@ export class AtomicFile {
   constructor(path: string, options: AtomicFileOptions = {}) {
     const { isOutput = false } = options
     const { target, old } = destinationOf(path)
-    removeAbandoned(dirname(target))
+    if (!options.isSwept) removeAbandoned(dirname(target))
     const name = `.raft-p2p-${hostTag()}-${process.pid}-${randomBytes(6).toString('hex')}.tmp`
     this.#target = target
     this.#path = join(dirname(target), name)

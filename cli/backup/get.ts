@@ -1,6 +1,5 @@
 /** `backup get`: extracts one object to a file, or all at a prefix to a folder. */
 import { lstatSync, mkdirSync, statSync, utimesSync } from 'node:fs'
-import { join, resolve } from 'node:path'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
@@ -18,6 +17,7 @@ import {
   UsageError,
   warn,
 } from '../command.ts'
+import { placeOf } from '../objects/folders/place.ts'
 import { isFolder, type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
 import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
@@ -118,24 +118,4 @@ async function extractAll(
     `${verdict} ${folder}  (${counted(counts.files, 'file')}, ${sizeText(counts.size)} from backup ${backup.id}${present})`,
   ])
   return failed.length === 0 ? EXIT.ok : EXIT.error
-}
-
-/**
- * Makes the folders of a key below `folder`, and returns its file, or null for a folder's marker.
- * Throws if the key or a symbolic link could lead elsewhere.
- */
-function placeOf(folder: string, key: string, isEmpty: boolean): string | null {
-  const names = key.split('/')
-  const isMarker = isEmpty && names.at(-1) === ''
-  if (names.slice(0, isMarker ? -1 : undefined).some((one) => ['', '.', '..'].includes(one)))
-    throw new Error('its key is no path within a folder, so extract it alone')
-  let place = resolve(folder)
-  for (const name of names.slice(0, -1)) {
-    place = join(place, name)
-    const found = lstatSync(place, { throwIfNoEntry: false })
-    if (found === undefined) mkdirSync(place)
-    else if (!found.isDirectory())
-      throw new Error(`${place} must be a folder, but is a file or a link`)
-  }
-  return isMarker ? null : join(place, `${names.at(-1)}`)
 }

@@ -87,10 +87,11 @@ export const FILES: CommandGroup = {
   actions: [
     {
       usage: 'files put <file> <path>',
-      help: 'store a file in a bucket, in place of any object with that key',
+      help: 'store a file or a folder in a bucket, in place of any object with the same key',
       notes: [
         PATH,
         "After BUCKET or BUCKET/FOLDER/, the file's name is added. The file - is stdin.",
+        "A folder's contents go below the path. Unchanged files are skipped, and nothing is deleted.",
       ],
       flags: {
         'type TYPE': "its media type (default: by the key's extension)",
@@ -101,10 +102,12 @@ export const FILES: CommandGroup = {
     },
     {
       usage: 'files get <path> [file]',
-      help: 'fetch an object into a file, which is replaced only when all of it has arrived',
+      help: 'fetch an object or a folder; a file is replaced only when all of it has arrived',
       notes: [
         PATH,
         "In a folder (default: .), the file is named after the key's last part. The file - is stdout.",
+        'The contents of BUCKET or BUCKET/FOLDER/ go into the named folder, or into one of that name.',
+        'Unchanged files of a folder are skipped, and nothing is deleted.',
       ],
       flags: { ...CLIENT, ...STALL },
       load: async () => (await import('./get.ts')).get,

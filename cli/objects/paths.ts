@@ -46,6 +46,10 @@ export function isFolder({ key }: ObjectPath): boolean {
   return key === '' || key.endsWith('/')
 }
 
+export function asFolder(path: ObjectPath): ObjectPath {
+  return isFolder(path) ? path : { ...path, key: `${path.key}/` }
+}
+
 /** Formats a path for one line of a terminal. */
 export function pathText({ bucket, key }: ObjectPath): string {
   return escapeControls(`${bucket}/${key}`)

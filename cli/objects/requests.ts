@@ -3,7 +3,7 @@ import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { Target } from '../../locate/find-cluster.ts'
-import type { FileRequests } from '../../protocol/objects.ts'
+import type { FileInfo, FileRequests } from '../../protocol/objects.ts'
 import { CommandError, failureOf, type Invocation } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import type { View } from '../output/types.ts'
@@ -64,6 +64,12 @@ export function withoutDoubt(error: unknown): unknown {
   const { code, message, maybeApplied } = failureOf(error)
   if (!maybeApplied) return error
   return new CommandError(code, code === 'timeout' ? 'no answer in time' : message)
+}
+
+export async function filesAt(client: Client, prefix: ObjectPath): Promise<FileInfo[]> {
+  const all: FileInfo[] = []
+  for await (const { files } of pagesOf(client, prefix, '')) all.push(...files)
+  return all
 }
 
 /**

@@ -1,5 +1,6 @@
 /** The input of `files put`, cut into the pieces of the protocol. */
 import { type FileHandle, open } from 'node:fs/promises'
+import { Readable } from 'node:stream'
 import { inChunks } from '../../base/in-chunks.ts'
 import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import { CommandError, type Io } from '../command.ts'
@@ -16,6 +17,13 @@ export interface Source {
   /** Begins to read. The size is null for a long stream. */
   read(): Promise<{ readonly size: number | null; readonly pieces: Bytes }>
   readonly close?: () => Promise<void>
+}
+
+export const EMPTY_SOURCE: Source = {
+  name: '',
+  isFile: true,
+  size: 0,
+  read: () => begin(Readable.from([]), 0),
 }
 
 /** Throws CommandError if the input cannot be read. A file stays open until `close`. */

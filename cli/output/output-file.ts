@@ -2,7 +2,7 @@
  * The output file of a command, or stdout for `-`. A file gets its final name only when the command
  * has succeeded.
  */
-import { AtomicFile } from '../../base/files/atomic-file.ts'
+import { AtomicFile, type AtomicFileOptions } from '../../base/files/atomic-file.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 import { unwritable } from './unwritable.ts'
@@ -22,6 +22,7 @@ export async function withOutput<T>(
   { io }: Invocation,
   file: string,
   work: (write: Write) => Promise<T>,
+  options: Pick<AtomicFileOptions, 'isSwept'> = {},
 ): Promise<T> {
   if (isStdout(file)) {
     // After a write error the promise never resolves, because cli.ts ends the process.
@@ -39,7 +40,7 @@ export async function withOutput<T>(
   let draft: AtomicFile | undefined
   const discard = atAnyEnd(() => draft?.discard())
   try {
-    const opened = orUnwritable(() => new AtomicFile(file, { isOutput: true }))
+    const opened = orUnwritable(() => new AtomicFile(file, { ...options, isOutput: true }))
     draft = opened
     const result = await work(async (bytes) => orUnwritable(() => opened.write(bytes)))
     orUnwritable(() => opened.commit())

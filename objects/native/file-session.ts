@@ -256,6 +256,7 @@ export class FileSession {
         return {
           ...infoOf(request.key, object),
           isInline: object.isInline,
+          ...(object.etag.includes('-') && { partSizes: object.extents.map(({ size }) => size) }),
           copies: await copiesOf(store.host, object.extents),
         }
       }

@@ -1,0 +1,24 @@
+/** Maps a key to a path that stays within a local folder. */
+import { lstatSync, mkdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { CommandError } from '../../command.ts'
+
+/**
+ * Makes the folders of a key below `folder`, and returns its file, or null for a folder's marker.
+ * Throws if the key or a symbolic link could lead elsewhere.
+ */
+export function placeOf(folder: string, key: string, isEmpty: boolean): string | null {
+  const names = key.split('/')
+  const isMarker = isEmpty && names.at(-1) === ''
+  if (names.slice(0, isMarker ? -1 : undefined).some((one) => ['', '.', '..'].includes(one)))
+    throw new CommandError('unwritable', 'its key is no path within a folder, so get it alone')
+  let place = resolve(folder)
+  for (const name of names.slice(0, -1)) {
+    place = join(place, name)
+    const found = lstatSync(place, { throwIfNoEntry: false })
+    if (found === undefined) mkdirSync(place)
+    else if (!found.isDirectory())
+      throw new CommandError('unwritable', `${place} must be a folder, but is a file or a link`)
+  }
+  return isMarker ? null : join(place, `${names.at(-1)}`)
+}

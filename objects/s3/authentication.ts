@@ -2,10 +2,14 @@
 import { invalid, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
-import type { RequestHead } from './request.ts'
+import { effectiveHeaders, type RequestHead } from './request.ts'
 import { claimOf, matchesPolicy, Verifier } from './signature.ts'
 import { matchesV2, signedTextsOf } from './signature-v2.ts'
 import { splitAt } from './values.ts'
+
+/** Reverse proxies and CDNs commonly replace or remove these headers. */
+const REWRITTEN =
+  /^(accept-encoding|connection|expect|keep-alive|te|transfer-encoding|user-agent|via|range|if-.*|x-forwarded-.*|x-amzn-trace-id|traceparent)$/
 
 export interface Keys {
   readonly store: ObjectStore
@@ -34,8 +38,11 @@ export async function authenticate(
   }
   const claim = claimOf(head, nowMs)
   if (claim === null) return { caller: ANONYMOUS, verifier: null }
-  const { caller, secret } = await keyThatSigned(keys, claim.accessKey, (one) =>
-    new Verifier(claim, one).matchesHead(head),
+  const { caller, secret } = await keyThatSigned(
+    keys,
+    claim.accessKey,
+    (one) => new Verifier(claim, one).matchesHead(head),
+    () => suspectsIn(head, claim.signedHeaders),
   )
   return { caller, verifier: new Verifier(claim, secret) }
 }
@@ -68,6 +75,7 @@ async function keyThatSigned(
   { store, findKey }: Keys,
   accessKey: string,
   matches: (secret: string) => boolean,
+  suspects = (): string => '',
 ): Promise<NonNullable<ReturnType<Keys['findKey']>>> {
   for (const isCurrent of [false, true]) {
     // This node may not have applied a new key yet.
@@ -84,6 +92,18 @@ async function keyThatSigned(
     )
   throw new ObjectError(
     'SignatureDoesNotMatch',
-    'the signature does not match the request; check the secret key, and that no proxy changes the Host header or the path',
+    `the signature does not match the request; check the secret key, and that no proxy changes the Host header or the path${suspects()}`,
   )
+}
+
+/** Returns the sentences that name the signed headers which a proxy may have changed, or ''. */
+function suspectsIn(head: RequestHead, signedHeaders: readonly string[]): string {
+  const headers = effectiveHeaders(head)
+  const suspects = signedHeaders.flatMap((name) => {
+    const value = headers.get(name)
+    if (value === undefined) return `${name} (did not arrive)`
+    return REWRITTEN.test(name) ? `${name} (arrived as ${JSON.stringify(value.slice(0, 60))})` : []
+  })
+  if (suspects.length === 0) return ''
+  return `. A proxy may have changed these signed headers: ${suspects.join(', ').slice(0, 500)}. It must pass them unchanged, or the client must not sign them`
 }

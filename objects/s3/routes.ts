@@ -39,6 +39,7 @@ import {
   putObject,
   putObjectTagging,
 } from './operations/put.ts'
+import { unconfigured } from './operations/unconfigured.ts'
 import { type RequestHead, xmlAnswer } from './request.ts'
 import { selectorsOf } from './selectors.ts'
 import { requireNullVersion } from './values.ts'
@@ -75,6 +76,18 @@ export const ROUTES: Readonly<Record<string, Operation>> = {
   'GET /bucket?tagging': getBucketTagging,
   'PUT /bucket?tagging': putBucketTagging,
   'DELETE /bucket?tagging': (call) => configure(call, { tags: [] }),
+  'GET /bucket?object-lock': unconfigured('Object Lock', 'ObjectLockConfigurationNotFoundError'),
+  'GET /bucket?encryption': unconfigured(
+    'encryption',
+    'ServerSideEncryptionConfigurationNotFoundError',
+  ),
+  'GET /bucket?replication': unconfigured(
+    'replication to another store',
+    'ReplicationConfigurationNotFoundError',
+  ),
+  'GET /bucket?website': unconfigured('a website', 'NoSuchWebsiteConfiguration'),
+  'GET /bucket/key?legal-hold': unconfigured('Object Lock', 'InvalidRequest'),
+  'GET /bucket/key?retention': unconfigured('Object Lock', 'InvalidRequest'),
   'GET /bucket/key': getObject,
   'HEAD /bucket/key': getObject,
   'PUT /bucket/key': putObject,

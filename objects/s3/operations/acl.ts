@@ -6,7 +6,7 @@ import { invalid, ObjectError } from '../../errors.ts'
 import { gather } from '../../store.ts'
 import { payloadOf } from '../payload.ts'
 import { type Answer, xmlAnswer } from '../request.ts'
-import { OWNER } from '../values.ts'
+import { OWNER, OWNER_IDS } from '../values.ts'
 import { Element, type Fields } from '../xml.ts'
 import { isPublicRead } from './attributes.ts'
 import { configure, readBucket } from './buckets.ts'
@@ -45,10 +45,13 @@ function aclAnswer(isPublic = false): Answer {
 
 async function asksForPublic(call: S3Call): Promise<boolean> {
   const body = await gather(payloadOf(call, SETTINGS_BYTES_MAX).bytes)
-  if (body.length > 0 === Boolean(call.headers.get('x-amz-acl')))
+  const isInHeaders = [...call.headers].some(
+    ([name, value]) => /^x-amz-(acl$|grant-)/.test(name) && value !== '',
+  )
+  if (body.length > 0 === isInHeaders)
     throw new ObjectError(
       'InvalidRequest',
-      `an ACL must be given by x-amz-acl or in the body, but is in ${body.length > 0 ? 'both' : 'neither'}`,
+      `an ACL must be given in headers such as x-amz-acl or in the body, but is in ${body.length > 0 ? 'both' : 'neither'}`,
     )
   if (body.length === 0) return isPublicRead(call.headers)
   const list = Element.parse(body, ROOT)
@@ -56,7 +59,10 @@ async function asksForPublic(call: S3Call): Promise<boolean> {
     .child('AccessControlList')
   const grants = (list?.only('Grant').all('Grant') ?? []).map((grant) => {
     const grantee = grant.only('Grantee', 'Permission').child('Grantee')
-    return `${grant.required('Permission')} for ${grantee?.text('URI') || grantee?.text('ID')}`
+    // In MinIO's ACLs the owner has no ID.
+    const name =
+      grantee?.text('URI') || grantee?.text('ID') || grantee?.text('EmailAddress') || OWNER.ID
+    return `${grant.required('Permission')} for ${OWNER_IDS.includes(name) ? OWNER.ID : name}`
   })
   const known = [`READ for ${ALL_USERS}`, `FULL_CONTROL for ${OWNER.ID}`] as const
   const other = grants.find((one) => !known.some((text) => text === one))

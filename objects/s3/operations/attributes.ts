@@ -7,7 +7,7 @@ import { type Attributes, type Pair, TAGS_MAX } from '../../catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
 import type { Answer, RequestHead } from '../request.ts'
 import { STORED_HEADERS, xmlAnswer } from '../request.ts'
-import { defined, parseEtags, parseQuery } from '../values.ts'
+import { defined, OWNER, OWNER_IDS, parseEtags, parseQuery } from '../values.ts'
 import type { Element } from '../xml.ts'
 
 type Headers = RequestHead['headers']
@@ -20,8 +20,9 @@ const UNSUPPORTED =
   /^x-amz-((copy-source-)?server-side-encryption|grant-|(bucket-)?object-lock-|website-|write-offset-|rename-|mfa$|acl$|storage-class$|object-ownership$|if-match-initiated-time$|(source-)?expected-bucket-owner$)/
 /** These values of such headers ask for something that the store does. */
 const SUPPORTED_VALUES: Readonly<Record<string, readonly string[]>> = {
-  'x-amz-acl': ['private', 'public-read', 'bucket-owner-full-control'],
-  'x-amz-storage-class': ['standard'],
+  'x-amz-acl': ['private', 'public-read', 'bucket-owner-read', 'bucket-owner-full-control'],
+  // The second class permits fewer copies, and does not demand them.
+  'x-amz-storage-class': ['standard', 'reduced_redundancy'],
   'x-amz-bucket-object-lock-enabled': ['false'],
   'x-amz-expected-bucket-owner': ['raft-p2p'],
 }
@@ -31,6 +32,10 @@ export function refuseUnsupported(headers: Headers): void {
     const supported = SUPPORTED_VALUES[name]
     if (!UNSUPPORTED.test(name) || value === '' || supported?.includes(value.toLowerCase()))
       continue
+    if (name.startsWith('x-amz-grant-')) {
+      if (value.split(',').every(isOwner)) continue
+      throw invalid(name, `id=${OWNER.ID}, the owner`, value, 'NotImplemented')
+    }
     if (supported !== undefined)
       throw invalid(name, supported.join(' or '), value, 'NotImplemented')
     throw new ObjectError(
@@ -38,6 +43,10 @@ export function refuseUnsupported(headers: Headers): void {
       `the header ${name} asks for a feature that this store does not have; leave it out`,
     )
   }
+}
+
+function isOwner(grantee: string): boolean {
+  return OWNER_IDS.includes(/^id *= *"?([^" ]+)"?$/i.exec(grantee.trim())?.[1] ?? '')
 }
 
 export function isPublicRead(headers: Headers): boolean {

@@ -99,6 +99,7 @@ async function copyObject(call: S3Call, attempt = 1): Promise<Answer> {
     path.key === key &&
     !replacesHeaders &&
     !replacesTags &&
+    !headers.get('x-amz-storage-class') &&
     algorithm === undefined
   )
     throw new ObjectError(

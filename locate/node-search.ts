@@ -50,6 +50,7 @@ export class NodeSearch implements NodeFinder {
   /** The node key for each address, in the order of discovery. */
   readonly #hints = new Map<string, string | null>()
   #hasHeardLan = false
+  #isTokenRefused = false
   #holders = 1
   #connections = 0
   #timer: NodeJS.Timeout
@@ -127,6 +128,10 @@ export class NodeSearch implements NodeFinder {
     if (this.#connections === 0) this.#disconnected()
   }
 
+  tokenRefused(): void {
+    this.#isTokenRefused = true
+  }
+
   needsMoreTime(): boolean {
     const isBusy = this.#discovery.isGuessingPorts() || this.#discovery.isSearching()
     return isBusy && performance.now() < this.#patienceEndMs
@@ -136,6 +141,8 @@ export class NodeSearch implements NodeFinder {
     const view = this.#discovery.view()
     const hidden = view.seen.filter(this.#isHidden)
     const tried = [...this.#hints.keys()].slice(0, 6).join(', ')
+    if (this.#isTokenRefused)
+      return `this token belongs to no user at the nodes that answer (of ${tried}): its user may have been removed or revoked, or the token replaced. Ask an administrator for a new one`
     const found = `nodes of the topic were found, but none could be reached (${tried})`
     const firewalls = `${found}. Check their firewalls, and ${DOCTOR}`
     if (this.#hasHeardLan) return firewalls

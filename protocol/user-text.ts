@@ -3,8 +3,11 @@ import type { GrantedKeys, UserInfo } from './users.ts'
 
 const ACCESS = { read: 'read', readwrite: 'write', write: 'write-only' } as const
 
-export function credentialsText({ isRevoked, hasToken, hasPassword }: UserInfo): string {
-  const kinds = [...(hasToken ? ['token'] : []), ...(hasPassword ? ['password'] : [])]
+export function credentialsText({ isRevoked, hasToken, hasPassword, roaming }: UserInfo): string {
+  const kinds = [
+    ...(hasToken ? [roaming ? 'roaming token' : 'token'] : []),
+    ...(hasPassword ? ['password'] : []),
+  ]
   return isRevoked ? 'revoked' : kinds.join(', ') || 'none'
 }
 

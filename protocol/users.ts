@@ -4,7 +4,7 @@
  * these encodings, and it refuses them from clients. Pure.
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
-import { type Checked, hex, type Shape, text } from '../base/pure/shapes.ts'
+import { type Checked, flag, hex, type Shape, text } from '../base/pure/shapes.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { writeAscii } from './kv/items.ts'
 import { ALL_LEVELS, choice, fits, levelOf, list, optional, record } from './schema.ts'
@@ -12,6 +12,7 @@ import { ALL_LEVELS, choice, fits, levelOf, list, optional, record } from './sch
 export const USERS_LEVEL = 3
 /** From this feature level, the nodes give functions and their users new keys after a rotation. */
 export const REKEYING_LEVEL = 4
+export const ROAMING_LEVEL = 5
 /**
  * The operation codes (first bytes) of a user change, whose body is ASCII JSON, and of an envelope.
  * The operation table must not use these codes.
@@ -80,6 +81,8 @@ export const USER_CHANGE = record({
   roles: [3, optional(list(isName, ROLES_PER_USER_MAX))],
   /** The SHA-256 of the token. */
   tokenHash: [3, optional(hex(64))],
+  /** Whether that token is a roaming one. */
+  roaming: [ROAMING_LEVEL, optional(flag)],
   /** The method, salt and hash of the password, as the gateway has written them. */
   passwordHash: [3, optional(text(256))],
   /**
@@ -136,6 +139,8 @@ export interface UserInfo {
   readonly name: string
   readonly isRevoked: boolean
   readonly hasToken: boolean
+  /** It is set if the user's token, or the last one before a revocation, is a roaming one. */
+  readonly roaming?: true
   readonly hasPassword: boolean
   /** The roles that it was given through etcd's API. */
   readonly roles: readonly string[]

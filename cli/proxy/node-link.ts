@@ -7,13 +7,14 @@ import type { ProxyService } from '../../protocol/proxy.ts'
 
 export interface LinkEnd {
   readonly reason: string
-  /** Whether the node has refused the credentials. */
-  readonly isRefusal: boolean
+  /** It is set if the node has refused the credentials, or is too old to serve a proxy. */
+  readonly refusal?: 'unauthorised' | 'unsupported'
 }
 
 /** A link without a byte for this many ticks gets no new connection, and later ends. */
 const SILENT_TICKS = { suspect: 2, gone: 8 }
-const UNAUTHORISED = 4401
+const CLOSE = { malformed: 1002, unauthorised: 4401 }
+const TOO_OLD = 'a proxy needs nodes of 0.5.0 or later, but the node that answers is older'
 
 export class NodeLink {
   /** It is null until the node has reported. */
@@ -50,7 +51,14 @@ export class NodeLink {
     this.ended = new Promise((resolve) => {
       socket.onclose = ({ code, reason }) => {
         this.tunnels.cut()
-        resolve({ reason: reason || failure, isRefusal: code === UNAUTHORISED })
+        // An older node takes the first note for a frame of the client protocol.
+        if (code === CLOSE.malformed && this.node === null)
+          resolve({ reason: TOO_OLD, refusal: 'unsupported' })
+        else
+          resolve({
+            reason: reason || failure,
+            ...(code === CLOSE.unauthorised && { refusal: 'unauthorised' }),
+          })
       }
     })
   }

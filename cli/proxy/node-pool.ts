@@ -25,8 +25,10 @@ const PAUSE_TICKS_MAX = 30
 const UNREADY_TICKS_MAX = 4
 /** Without a link for this long the search starts afresh, because the network may have changed. */
 const LONELY_TICKS_MAX = 15
-/** A tick that comes this late follows a sleep of the machine, which no link has survived. */
+/** A tick that comes this late follows a sleep of the machine, or a step of its wall clock. */
 const SLEEP_MS_MIN = 60_000
+/** It was a sleep if no link answers at one of this many following ticks. */
+const WAKING_TICKS = 5
 /** A new connection waits this long for a link. */
 const WAIT_MS_MAX = 20_000
 const POLL_MS = 50
@@ -64,8 +66,8 @@ export class NodePool {
 
   /** Says why there is no link. */
   get problem(): string {
-    const { reason = 'no node answers', isRefusal } = this.failure ?? {}
-    return isRefusal || !this.#finder?.urls().length ? reason : this.#finder.explain()
+    const { reason = 'no node answers', refusal } = this.failure ?? {}
+    return refusal || !this.#finder?.urls().length ? reason : this.#finder.explain()
   }
 
   /** Resolves after `close`. */
@@ -94,7 +96,7 @@ export class NodePool {
       const { links } = this
       const link = links.find((one) => !tried.has(one))
       if (link === undefined) {
-        if (links.length > 0 || this.failure?.isRefusal) break
+        if (links.length > 0 || this.failure?.refusal) break
         await pause(POLL_MS)
         continue
       }
@@ -115,18 +117,21 @@ export class NodePool {
 
   async #whileInReach(WebSocket: WebSocketConstructor): Promise<void> {
     const { signal } = this.#stop
+    let wakingTicks = 0
     for (let lonelyTicks = 0; lonelyTicks < LONELY_TICKS_MAX || this.needsMoreTime; ) {
+      if (wakingTicks-- > 0 && this.links.length === 0) return
       const isServed = this.links[0]?.node?.isReady === true
       for (const link of this.#all) {
         link.tick()
         if (isServed && link.unreadyTicks > UNREADY_TICKS_MAX) link.tunnels.cut()
       }
-      this.#dialAll(WebSocket, isServed || this.failure?.isRefusal === true)
+      this.#dialAll(WebSocket, isServed || this.failure?.refusal !== undefined)
       lonelyTicks = this.#all.some(({ node }) => node !== null) ? 0 : lonelyTicks + 1
       // The monotonic clock stands still during a sleep.
       const wallMs = Date.now()
       await pause(NOTE_MS, null, { signal }).catch(() => {})
-      if (signal.aborted || Date.now() - wallMs > SLEEP_MS_MIN) return
+      if (signal.aborted) return
+      if (Date.now() - wallMs > SLEEP_MS_MIN) wakingTicks = WAKING_TICKS
     }
   }
 
@@ -155,7 +160,7 @@ export class NodePool {
     address.link = link
     void link.ended.then((end) => {
       Object.assign(address, { link: undefined, failures: address.failures + 1, idleTicks: 0 })
-      if (end.isRefusal ? this.links.length === 0 : !this.failure?.isRefusal) this.failure = end
+      if (end.refusal ? this.links.length === 0 : !this.failure?.refusal) this.failure = end
     })
   }
 

@@ -25,6 +25,11 @@ type Ports = Partial<Record<ProxyService, number>>
 
 const MAKE_A_TOKEN =
   'An administrator makes a roaming token with `raft-p2p user add NAME --roaming`'
+const HINTS = {
+  unauthorised: MAKE_A_TOKEN,
+  unsupported: 'Upgrade the nodes first',
+  unreachable: null,
+}
 const POLL_MS = 100
 /**
  * At its start, the proxy ends when all nodes in reach have refused it for this long. One may only
@@ -104,17 +109,17 @@ async function follow(
   let [said, admittedMs] = ['', performance.now()]
   for (; !signal.aborted; await pause(POLL_MS)) {
     const [node, nowMs] = [pool.links[0]?.node, performance.now()]
-    if (node || !pool.failure?.isRefusal) admittedMs = nowMs
-    if (said === '' && nowMs - admittedMs > REFUSED_MS_MAX)
-      throw new CommandError('unauthorised', pool.problem, MAKE_A_TOKEN)
+    if (node || !pool.failure?.refusal) admittedMs = nowMs
     if (said === '' && !node) {
-      if (nowMs < endMs || pool.needsMoreTime) continue
-      throw new CommandError('unreachable', pool.problem, 'A proxy needs nodes of 0.5.0 or later')
+      const isLate = nowMs >= endMs && !pool.needsMoreTime
+      if (!isLate && nowMs - admittedMs <= REFUSED_MS_MAX) continue
+      const code = pool.failure?.refusal ?? 'unreachable'
+      throw new CommandError(code, pool.problem, HINTS[code])
     }
     if (said === '') await reached()
     const line = node
       ? `using the node ${node.name}${node.isReady ? '' : ', which is not ready'}`
-      : pool.failure?.isRefusal
+      : pool.failure?.refusal
         ? `refused: ${pool.problem}`
         : 'no node is in reach; searching'
     if (line !== said) invocation.io.stderr.write(`${escapeControls(line)}\n`)
@@ -158,7 +163,7 @@ async function serve(pool: NodePool, service: ProxyService, socket: Socket): Pro
     return splice(socket, stream)
   }
   const refusal = `no node takes this connection${service === 'apps' ? ': apps need a node with --functions' : ''}`
-  const text = `raft-p2p proxy: ${pool.links.length > 0 ? refusal : pool.failure?.isRefusal ? pool.problem : 'no node is in reach'}\n`
+  const text = `raft-p2p proxy: ${pool.links.length > 0 ? refusal : pool.failure?.refusal ? pool.problem : 'no node is in reach'}\n`
   const head = `HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${Buffer.byteLength(text)}`
   socket.resume().end(`${head}\r\n\r\n${text}`)
   setTimeout(() => socket.destroy(), LINGER_MS).unref()

@@ -60,7 +60,13 @@ export const USER: CommandGroup = {
     {
       usage: 'user token <name>',
       help: 'print a new token; the old one ends, and a revoked user is readmitted',
-      flags: { ...ROAMING, ...DESTRUCTIVE, ...CLIENT },
+      notes: ['Without a flag, the new token roams if the old one did.'],
+      flags: {
+        ...ROAMING,
+        'no-roaming': 'replace a roaming token by an ordinary one',
+        ...DESTRUCTIVE,
+        ...CLIENT,
+      },
       load: async () => (await import('./user.ts')).token,
     },
     {

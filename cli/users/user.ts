@@ -4,9 +4,11 @@
  */
 
 import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
-import { type GrantedKeys, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
+import { type GrantedKeys, ROAMING_LEVEL, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
 import {
+  CommandError,
   EXIT,
   type Invocation,
   markDone,
@@ -43,6 +45,7 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
     invocation,
     'admin',
     async (client, view) => {
+      const kind = await tokenKindOf(invocation, client)
       if (['remove', 'revoke', 'token'].includes(action)) {
         const user = (await client.admin('users.show', { name })) as UserInfo
         if (!(await mayProceed(invocation, planOf(action, user, [...read, ...write]))))
@@ -51,7 +54,7 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
       const result = (await client.admin(`users.${action}`, {
         name,
         ...(hasGrants && { read, write }),
-        ...(switchFlag(invocation, 'roaming') && { roaming: true }),
+        ...kind,
       })) as { users?: UserInfo[]; token?: string }
       if (result.users !== undefined) return report(invocation, result, tableOf(result.users))
       if (action === 'remove')
@@ -67,6 +70,22 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
       return report(invocation, info, tableOf([info]))
     },
     OPERATOR,
+  )
+}
+
+/** Returns the field that the flags ask for. Older nodes refuse it, even if it is false. */
+async function tokenKindOf(invocation: Invocation, client: Client): Promise<{ roaming?: boolean }> {
+  const roaming = switchFlag(invocation, 'roaming')
+  if (!roaming && !switchFlag(invocation, 'no-roaming')) return {}
+  // After this linearizable read, the node knows the present level.
+  await client.admin('users.list', {})
+  const { featureLevel = 1 } = await client.status()
+  if (featureLevel >= ROAMING_LEVEL) return { roaming }
+  if (!roaming) return {}
+  throw new CommandError(
+    'unsupported',
+    `a roaming token needs feature level ${ROAMING_LEVEL}, from 0.5.0 on, but the cluster uses level ${featureLevel}`,
+    'Upgrade all members first',
   )
 }
 

@@ -20,6 +20,8 @@ export interface NodeFinder extends AddressSource {
    * eagerly, because nodes may have appeared or moved.
    */
   connected(isUp: boolean): void
+  /** Tells the finder that a node, perhaps of another cluster, does not know the roaming token. */
+  tokenRefused(): void
   /** Whether to keep connecting after the timeout, because a slow hole punch is under way. */
   needsMoreTime(): boolean
   /** Returns a message that says why no node was reached, and what to do. */

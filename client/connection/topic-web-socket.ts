@@ -58,6 +58,8 @@ const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 /** HTTP's 401 in the range of WebSocket codes that is free for applications. */
 const CLOSE_UNAUTHORISED = 4401
 const CLOSE_ABNORMAL = 1006
+const USER_UNANSWERED =
+  'the node does not answer a roaming token: it is not ready, or older than 0.5.0'
 
 export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
   const { keys = [] } = access
@@ -104,6 +106,7 @@ class TopicWebSocket {
   /** Null until the node has let this client in. */
   #socket: WebSocketOverChannel | null = null
   #ended = false
+  #isProvingUser = false
 
   constructor(url: string, access: TopicAccess, keys: Uint8Array[]) {
     this.#access = access
@@ -147,11 +150,13 @@ class TopicWebSocket {
       open: (_nodeKey, handshakeHash) => {
         const { capability, user } = this.#access
         if (user !== undefined) channel.write(userPrefaceOf(user.name))
+        this.#isProvingUser = user !== undefined
         this.#handshakeHash = new Uint8Array(handshakeHash)
         proof = new TopicProof({ capability, handshakeHash, isInitiator: true })
         channel.write(proof.start())
       },
       message: (bytes) => {
+        this.#isProvingUser = false
         if (proof === null) return this.#await(channel, bytes)
         if (this.#prove(channel, proof.receive(bytes))) proof = null
       },
@@ -174,12 +179,13 @@ class TopicWebSocket {
     }
     if (outcome !== 'wrong-topic')
       this.#end(CLOSE_ABNORMAL, 'the node there speaks another protocol')
-    else if (this.#access.user)
+    else if (this.#access.user) {
+      this.#access.finder?.tokenRefused()
       this.#end(
         this.#isNamed || this.#isPunched ? CLOSE_UNAUTHORISED : CLOSE_ABNORMAL,
         NO_SUCH_USER,
       )
-    else if (this.#isNamed) this.#end(CLOSE_UNAUTHORISED, WRONG_TOPIC)
+    } else if (this.#isNamed) this.#end(CLOSE_UNAUTHORISED, WRONG_TOPIC)
     else this.#end(CLOSE_ABNORMAL, 'a machine of another cluster answers there')
     return false
   }
@@ -212,6 +218,8 @@ class TopicWebSocket {
     this.#socket?.terminate()
     this.#channel?.close()
     this.#raw.terminate()
-    queueMicrotask(() => this.onclose?.({ code, reason }))
+    queueMicrotask(() =>
+      this.onclose?.({ code, reason: this.#isProvingUser ? USER_UNANSWERED : reason }),
+    )
   }
 }

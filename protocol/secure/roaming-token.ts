@@ -23,7 +23,7 @@ export interface RoamingToken extends Locator {
 }
 
 export const NO_SUCH_USER =
-  'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced'
+  'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced, or its user was removed'
 const FORM = /^user\.[\w-]{43}\.([\w-]+)\.([\w-]{44})$/
 
 /** Returns what follows the secret. */

@@ -406,21 +406,27 @@ const FIELDS: Readonly<Record<Field, Json>> = {
   role: oneOfWords('read', 'write', 'admin'),
   off: { ...FLAG, description: 'end the mark' },
   name: { ...TEXT, description: 'the name of a user' },
-  roaming: { ...FLAG, description: 'make a token that also finds the cluster' },
+  roaming: {
+    ...FLAG,
+    description: 'make a token that also finds the cluster (default: as before)',
+  },
   s3Secret: { ...TEXT, description: 'the secret key of its S3 requests' },
   read: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read' },
   write: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read and write' },
 }
 
-const USER = object({
-  ...{ name: TEXT, isRevoked: FLAG, hasToken: FLAG, hasPassword: FLAG, roles: list(TEXT) },
-  grants: list(
-    object(
-      { access: oneOfWords('read', 'write', 'readwrite'), keys: GRANTED_KEYS },
-      { role: TEXT },
+const USER = object(
+  {
+    ...{ name: TEXT, isRevoked: FLAG, hasToken: FLAG, hasPassword: FLAG, roles: list(TEXT) },
+    grants: list(
+      object(
+        { access: oneOfWords('read', 'write', 'readwrite'), keys: GRANTED_KEYS },
+        { role: TEXT },
+      ),
     ),
-  ),
-})
+  },
+  { roaming: FLAG },
+)
 const CHANGED_USER = object({ name: TEXT })
 const USER_TOKEN = object({ name: TEXT, token: TEXT })
 const CHANGE = ref('Change')

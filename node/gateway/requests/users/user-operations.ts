@@ -78,16 +78,18 @@ export async function runUserOperation(
       '"read" or "write" must name at least one prefix or range, but neither does',
     )
   }
-  const { roaming = false } = args
+  const before = operation === 'users.token' ? (await store.read(call)).find('user', name) : null
+  const { roaming = before?.roaming ?? false } = args
   if (typeof roaming !== 'boolean') throw invalidField('roaming', 'true or false', roaming)
   const { token, tokenHash } = newToken(
     roaming && store.locator ? roamingSuffix(name, store.locator) : '',
   )
+  const credentials = { tokenHash, ...(roaming && { roaming }) }
   const changes: Record<typeof operation, Omit<UserChange, 'of' | 'name'>> = {
-    'users.add': { action: 'add', grants, tokenHash },
+    'users.add': { action: 'add', grants, ...credentials },
     'users.grant': { action: 'grant', grants },
     'users.revoke': namesGrants ? { action: 'ungrant', grants } : { action: 'revoke' },
-    'users.token': { action: 'credentials', tokenHash },
+    'users.token': { action: 'credentials', ...credentials },
     'users.remove': { action: 'remove' },
   }
   await store.change(call, { of: 'user', name, ...changes[operation] })
@@ -160,6 +162,7 @@ function infoOf(users: UserDirectory, user: Account): UserInfo {
     name,
     isRevoked: state === 'revoked',
     hasToken: tokenHash !== null,
+    ...(user.roaming && { roaming: true }),
     hasPassword: passwordHash !== null,
     roles,
     grants,

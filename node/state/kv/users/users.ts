@@ -5,6 +5,7 @@
 import { decodeAsciiJson, encodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
 import {
   type Checked,
+  flag,
   hex,
   integer,
   listOf,
@@ -77,6 +78,8 @@ const isAccount = objectOf({
    * topic.
    */
   s3Secret: optional(text(S3_SECRET_CHARS_MAX)),
+  /** Whether its last token was a roaming one. */
+  roaming: optional(flag),
 })
 export type Account = Checked<typeof isAccount>
 
@@ -216,6 +219,7 @@ export class Users {
     } = change
     const generation = this.serial + 1
     const { s3Secret: _, ...keyless } = before
+    const { roaming = false } = change.tokenHash === undefined ? before : change
     const named = new Map(grants.map((grant) => [keysOf(grant), isGrant.pick(grant)]))
     const others = before.grants.filter((grant) => !named.has(keysOf(grant)))
     switch (change.action) {
@@ -223,7 +227,8 @@ export class Users {
       case 'grant': {
         if (roles.some((role) => role !== ROOT_ROLE && this.find('role', role) === null))
           return 'no-role'
-        const credentials = change.action === 'add' ? { tokenHash, passwordHash } : {}
+        const credentials =
+          change.action === 'add' ? { tokenHash, passwordHash, ...(roaming && { roaming }) } : {}
         return {
           ...before,
           ...credentials,
@@ -247,6 +252,7 @@ export class Users {
           generation,
           tokenHash,
           passwordHash,
+          ...((roaming || before.roaming) && { roaming }),
           ...(change.s3Secret && { s3Secret: change.s3Secret }),
         }
       case 'revoke':

@@ -24,10 +24,13 @@ export interface Alert {
 const ANSWER_MS_MAX = 10_000
 /** ntfy takes 4,096 bytes, and a character has up to three. */
 const MESSAGE_CHARS_MAX = 1300
+/** Discord refuses a longer `content`. */
+const CONTENT_CHARS_MAX = 2000
 
 /**
- * Slack shows the field `text`. ntfy fills the templates in the headers from the same JSON. An
- * error names only the host, because the rest of the URL is a secret.
+ * Slack shows the field `text`, and Discord `content`, as Markdown. ntfy fills the templates in the
+ * headers from the same JSON. An error names only the host, because the rest of the URL is a
+ * secret.
  */
 export async function sendAlert(address: string, alert: Alert): Promise<void> {
   const { origin, host, pathname, search, username, password } = new URL(address)
@@ -36,6 +39,10 @@ export async function sendAlert(address: string, alert: Alert): Promise<void> {
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')
     .replaceAll('>', '&gt;')
+  const content = `${alert.title}\n${message}`
+    .replace(/[\\*_~`|<[]/g, '\\$&')
+    .slice(0, CONTENT_CHARS_MAX)
+    .replace(/\p{Surrogate}/gu, '')
   const login = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, code) =>
     String.fromCharCode(Number.parseInt(code, 16)),
   )
@@ -49,7 +56,7 @@ export async function sendAlert(address: string, alert: Alert): Promise<void> {
       'x-priority': alert.severity === 'critical' ? 'high' : 'default',
       ...(login !== ':' && { authorization: `Basic ${btoa(login)}` }),
     },
-    body: JSON.stringify({ ...alert, message, text }),
+    body: JSON.stringify({ ...alert, message, text, content, allowed_mentions: { parse: [] } }),
     // After a redirect, `fetch` would send a GET without the message.
     redirect: 'manual',
     signal: AbortSignal.timeout(ANSWER_MS_MAX),

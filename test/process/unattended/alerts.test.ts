@@ -92,6 +92,26 @@ test('each finding has one begin and one end, through a lost quorum, restarts an
   await eventually('no webhook', async () => (await last.status()).alerts === undefined)
 })
 
+test('Discord gets a content within its limit, without markup or mentions', async () => {
+  let got: Record<string, unknown> = {}
+  const server = createServer(async (request, answer) => {
+    got = (await json(request)) as typeof got
+    answer.writeHead(204, { connection: 'close' }).end()
+  }).unref()
+  const [title, message] = ['@everyone *.a', '_'.repeat(1300)]
+  await sendAlert(`http://127.0.0.1:${await listenOnLoopback(server)}`, {
+    state: 'test',
+    kind: 'test',
+    severity: 'notice',
+    members: [],
+    clusterId: null,
+    title,
+    message,
+  })
+  assert.is(got.content, `@everyone \\*.a\n${'\\_'.repeat(1300)}`.slice(0, 2000))
+  assert.equal([got.allowed_mentions, got.text], [{ parse: [] }, `${title}\n${message}`])
+})
+
 const withNtfy = areInstalled('ntfy') ? test : test.skip
 withNtfy('ntfy shows the title and the message', async () => {
   const url = `http://127.0.0.1:${await freePort()}`

@@ -4,9 +4,25 @@ import { durationText, type Finding, finding, shellWord, step } from './finding.
 
 const NOTICE_MS = 7 * 24 * 3_600_000
 
-export function domainText({ name, kind, to, isAutomatic, validForMs }: DomainStatus): string {
+export const HOOK_ADVICE = 'Add --dns-hook <file> to `join` or `service install` on any one machine'
+
+/** The URL has a port unless some member listens on 443. Members of 0.4.0 do not report theirs. */
+export function domainUrl(name: string, reports: NodeStatus['reports'] = []): string {
+  const ports = reports.flatMap(({ httpsPort }) => httpsPort ?? [])
+  return `https://${name}${ports.length === 0 || ports.includes(443) ? '' : `:${Math.min(...ports)}`}`
+}
+
+/** Quotes a wildcard, which a shell would expand. */
+export function domainWord(name: string): string {
+  return /^\*\.[\w.-]+$/.test(name) ? `'${name}'` : shellWord(name, '<name>')
+}
+
+export function domainText(
+  { name, kind, to, isAutomatic, validForMs }: DomainStatus,
+  reports?: NodeStatus['reports'],
+): string {
   const target = kind === 's3' ? 'the S3 API' : `the ${kind} ${to}`
-  return `https://${name} leads to ${target}; ${validityText(validForMs)}${isAutomatic ? '' : ', and you renew it'}`
+  return `${domainUrl(name, reports)} leads to ${target}; ${validityText(validForMs)}${isAutomatic ? '' : ', and you renew it'}`
 }
 
 function validityText(ms: number | null): string {
@@ -22,7 +38,11 @@ export function domainFindings({
 }: NodeStatus): Finding[] {
   // The domains lead to the living cluster, which also renews their certificates.
   if (isDrill) return []
-  const findings = [...domains.flatMap(orphanFindings), ...domains.flatMap(certificateFindings)]
+  const findings = [
+    ...domains.flatMap((one) => orphanFindings(one, reports)),
+    ...domains.flatMap(certificateFindings),
+    ...(leaderId === null || reports.some((one) => one.hasDnsHook) ? [] : hookFindings(domains)),
+  ]
   if (domains.length === 0 || leaderId === null || reports.some((one) => one.servesHttps))
     return findings
   const steps = [step('Start the node to which the DNS records lead with --https')]
@@ -32,12 +52,27 @@ export function domainFindings({
   ]
 }
 
-function orphanFindings({ name, kind, to, isOrphaned }: DomainStatus): Finding[] {
+function hookFindings(domains: readonly DomainStatus[]): Finding[] {
+  const names = domains.filter(({ challenge }) => challenge === 'dns').map(({ name }) => name)
+  if (names.length === 0) return []
+  const problem = `No member that is up has --dns-hook, so no certificate can be ordered for ${names.join(', ')}.`
+  return [
+    finding('dns-hook-missing', {
+      problem,
+      steps: [step(`${HOOK_ADVICE}, or start the member that has it`)],
+    }),
+  ]
+}
+
+function orphanFindings(
+  { name, kind, to, isOrphaned }: DomainStatus,
+  reports: NodeStatus['reports'],
+): Finding[] {
   if (!isOrphaned) return []
-  const problem = `https://${name} leads to the ${kind} ${to}, which does not exist.`
+  const problem = `${domainUrl(name, reports)} leads to the ${kind} ${to}, which does not exist.`
   const steps = [
     step(`To keep the domain, ${kind === 'app' ? 'deploy' : 'create'} ${to} again`),
-    step('Or stop serving it', `raft-p2p domain remove ${shellWord(name, '<name>')}`),
+    step('Or stop serving it', `raft-p2p domain remove ${domainWord(name)}`),
   ]
   return [finding('domain-orphaned', { subject: name, problem, steps })]
 }
@@ -46,13 +81,11 @@ function certificateFindings({
   name,
   isAutomatic,
   validForMs,
+  challenge,
   failure,
   retryInMs = 0,
 }: DomainStatus): Finding[] {
-  const [add, state] = [
-    `raft-p2p domain add ${shellWord(name, '<name>')}`,
-    validityText(validForMs),
-  ]
+  const [add, state] = [`raft-p2p domain add ${domainWord(name)}`, validityText(validForMs)]
   if (failure !== undefined) {
     const problem = `The order of a certificate for ${name} has failed: ${failure}. Meanwhile ${state}.`
     const steps = [
@@ -63,7 +96,7 @@ function certificateFindings({
   if (isAutomatic ? (validForMs ?? 1) > 0 : (validForMs ?? 0) > NOTICE_MS) return []
   const steps = [
     isAutomatic
-      ? step("Check the leader's clock")
+      ? step(`Check the leader's clock${challenge ? ', and that a member has --dns-hook' : ''}`)
       : step('Give it a new one', `${add} --cert <file> --key <file>`),
   ]
   return [

@@ -62,6 +62,8 @@ export const KINDS = {
     'Recent fsyncs took 100 ms or more on average. The alarm is raised when one takes longer than an election timeout; meanwhile the node neither votes nor leads.' },
   divergence: { severities: ['critical'], alarm: 'member', meaning:
     "A member's state hash differs from that of others at the same log index." },
+  'dns-hook-missing': { severities: ['warning'], meaning:
+    'A domain uses the DNS challenge, and no member that is up was started with `--dns-hook`.' },
   'domain-expires': { severities: ['warning'], meaning:
     "A domain's certificate has expired, or one that you renew yourself expires within a week." },
   'domain-failed': { severities: ['warning'], meaning:

@@ -121,6 +121,7 @@ export async function startNode(
   for (const [flag, value] of Object.entries({
     s3: s3 || null,
     https: https || null,
+    'dns-hook': options.dnsHook,
     zone,
     capacity,
     'objects-dir': objectsDir,

@@ -375,6 +375,17 @@ const OPTIONS = {
     help: "the port for redirects to HTTPS, and for the certificate authority's challenges",
     default: '80',
   },
+  dnsHook: {
+    flag: 'dns-hook',
+    ...text('FILE'),
+    help: 'program that sets the TXT record of a DNS challenge; it gets present or cleanup, the name and the value',
+  },
+  dnsTimeoutMs: {
+    flag: 'dns-timeout',
+    ...duration(1000, HOUR_MS),
+    help: 'longest wait for that program, and then for its record to reach the name servers',
+    default: '2m',
+  },
   objectsDir: {
     flag: 'objects-dir',
     ...text('DIR'),

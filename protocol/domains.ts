@@ -5,6 +5,8 @@ import { NOTE_CHARS_MAX } from './notes.ts'
 
 /** The name of a domain's note is this prefix and the host name. */
 export const DOMAIN_NOTE = 'domain '
+/** A leader below this level would use the HTTP challenge, and its members route no wildcard. */
+export const DNS_LEVEL = 5
 export const FAILURE_CHARS_MAX = 600
 
 const pem = text(NOTE_CHARS_MAX)
@@ -16,19 +18,40 @@ export const isDomain = objectOf({
   to: text(255),
   /** The URL of the authority's directory. It is absent with the operator's own certificate. */
   acme: optional(url),
+  /** It is absent for the HTTP challenge. */
+  challenge: optional(oneOf(['dns'])),
   email: optional(text(254)),
-  /** `epoch` is that of the cluster's secret when the key was made. `acme` names the issuer. */
+  /**
+   * `epoch` is that of the cluster's secret when the key was made. `acme` names the issuer, and
+   * `renewAtMs` is the time that was drawn from its renewal window.
+   */
   certificate: optional(
-    objectOf({ cert: pem, key: pem, epoch: optional(integer(0)), acme: optional(url) }),
+    objectOf({
+      cert: pem,
+      key: pem,
+      epoch: optional(integer(0)),
+      acme: optional(url),
+      renewAtMs: optional(integer(0)),
+    }),
   ),
   account: optional(objectOf({ key: pem, epoch: integer(0) })),
   /** The order under way, which the next leader continues. `answer` is that of its challenge. */
   order: optional(objectOf({ url, key: pem, answer: text(512) })),
+  /** `waitMs` is the pause that the authority has asked for. */
   failure: optional(
-    objectOf({ text: text(FAILURE_CHARS_MAX), atMs: integer(0), count: integer(1) }),
+    objectOf({
+      text: text(FAILURE_CHARS_MAX),
+      atMs: integer(0),
+      count: integer(1),
+      waitMs: optional(integer(0)),
+    }),
   ),
 })
 export type Domain = Checked<typeof isDomain>
+
+export function withoutWildcard(name: string): string {
+  return name.replace(/^\*\./, '')
+}
 
 export type Validity = Readonly<Record<'fromMs' | 'toMs', number>>
 

@@ -244,7 +244,7 @@ export interface BackupStatus {
 
 /** A host name that the nodes with `--https` serve. */
 export interface DomainStatus {
-  /** The host name. */
+  /** The host name, or a wildcard such as `*.example.org`. */
   readonly name: string
   /** Whether it leads to an app, to the S3 API or to one bucket. */
   readonly kind: 'app' | 's3' | 'bucket'
@@ -252,6 +252,8 @@ export interface DomainStatus {
   readonly to: string
   /** Whether its certificate comes by ACME. */
   readonly isAutomatic: boolean
+  /** It is present if the domain uses the DNS challenge. */
+  readonly challenge?: 'dns'
   /** Whether it waits for a new certificate. */
   readonly isPending: boolean
   /** How long its certificate stays valid; negative after that, and null without one. */
@@ -465,6 +467,10 @@ export interface MemberReport extends Load {
   readonly memoryBytes?: number | undefined
   /** True if it has `--https`. */
   readonly servesHttps?: boolean | undefined
+  /** The port of its `--https`. */
+  readonly httpsPort?: number | undefined
+  /** True if it has `--dns-hook`. */
+  readonly hasDnsHook?: boolean | undefined
   /** The functions of its host, a hundred at most. Absent without a host, and on older nodes. */
   readonly functions?: readonly FunctionLoad[] | undefined
   /** How many clients are connected to it. */

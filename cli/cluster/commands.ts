@@ -242,7 +242,7 @@ export const ALERTS: CommandGroup = {
     },
     {
       usage: 'alerts set <url>',
-      help: 'test this webhook of ntfy, Slack or your own, and send the alerts to it',
+      help: 'test this webhook of ntfy, Slack, Discord or your own, and send the alerts to it',
       flags: {
         'after D': 'how long a finding must last, or be gone (default: as before, or 1m)',
         ...CLIENT,

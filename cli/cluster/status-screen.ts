@@ -150,7 +150,9 @@ function facts(status: NodeStatus, look: Look): string[] {
   }
   const { dim } = paintOf(look)
   const zones = (status.zones ?? []).map((one) => ['zone', zoneText(status, one)] as const)
-  const domains = (status.domains ?? []).map((one) => ['domain', domainText(one)] as const)
+  const domains = (status.domains ?? []).map(
+    (one) => ['domain', domainText(one, status.reports)] as const,
+  )
   return [...Object.entries(rows), ...zones, ...domains].map(
     ([label, text]) => `${dim(label.padEnd(8))} ${advice(text, look)}`,
   )

@@ -70,6 +70,20 @@ export function sourceOf(
   return { ...(acme && { acme }), ...(email && { email }) }
 }
 
+/** Returns null without the flag. */
+export function challengeIn(invocation: Invocation, name: string): 'http' | 'dns' | null {
+  const given = textFlag(invocation, 'challenge')
+  if (given === null) return null
+  const type = given.toLowerCase().replace(/-01$/, '')
+  if (type !== 'http' && type !== 'dns')
+    throw new UsageError(`--challenge takes http or dns, not "${given}"`)
+  if (textFlag(invocation, 'cert') !== null)
+    throw new UsageError('--challenge is for a domain without --cert')
+  if (type === 'http' && name.startsWith('*'))
+    throw new UsageError('a wildcard needs --challenge dns, not http')
+  return type
+}
+
 function ownCertificate(
   files: Readonly<Record<'cert' | 'key', string>>,
   name: string,
@@ -78,7 +92,11 @@ function ownCertificate(
   const [leaf, key] = [new X509Certificate(pair.cert), createPrivateKey(pair.key)]
   if (!leaf.checkPrivateKey(key))
     throw new UsageError(`${files.cert} and ${files.key} do not belong together`)
-  if (!leaf.checkHost(name))
+  if (
+    name.startsWith('*')
+      ? !leaf.subjectAltName?.toLowerCase().split(', ').includes(`DNS:${name}`.toLowerCase())
+      : !leaf.checkHost(name)
+  )
     throw new UsageError(
       `the certificate must be for ${name}, but ${files.cert} is for ${leaf.subjectAltName ?? leaf.subject}`,
     )

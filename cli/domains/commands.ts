@@ -21,6 +21,8 @@ export const DOMAIN: CommandGroup = {
         'app NAME': 'it leads to this app (default: the only one, or that with this --host)',
         s3: 'it leads to the S3 API',
         'bucket NAME': 'it leads to the public files of this bucket',
+        'challenge TYPE':
+          'http, or dns, which needs no open port (default: dns for a wildcard, else http)',
         'email ADDRESS': 'the contact for the certificate authority',
         'acme URL':
           "the authority's directory (default: that of the other domains, or Let's Encrypt)",
@@ -29,7 +31,8 @@ export const DOMAIN: CommandGroup = {
         ...CLIENT,
       },
       notes: [
-        "The name's DNS records must lead to ports 80 and 443 of nodes that have --https.",
+        "The name's DNS records must lead to nodes that have --https. Quote a wildcard: '*.example.org'.",
+        'The HTTP challenge needs their port 80 open, and the DNS challenge a member with --dns-hook.',
         "Without --cert, `domain add` accepts the authority's terms of service.",
       ],
       load: async () => (await import('./domain.ts')).add,

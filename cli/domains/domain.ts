@@ -4,8 +4,8 @@ import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
-import { domainText } from '../../diagnosis/domains.ts'
-import { DOMAIN_NOTE, isDomain } from '../../protocol/domains.ts'
+import { domainText, domainWord, HOOK_ADVICE } from '../../diagnosis/domains.ts'
+import { DNS_LEVEL, DOMAIN_NOTE, isDomain, withoutWildcard } from '../../protocol/domains.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import type { DomainStatus } from '../../protocol/status.ts'
 import {
@@ -23,30 +23,31 @@ import { durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { hostNameIn } from '../functions/addresses.ts'
 import { withAccess } from '../functions/functions.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { sourceOf, targetOf } from './choices.ts'
+import { challengeIn, sourceOf, targetOf } from './choices.ts'
 
 const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory'
 const ORDER_MS_MAX = 240_000
 const POLL_MS = 250
 
 function nameIn({ args: [given = ''] }: Invocation): string {
-  const name = hostNameIn(given.trim().replace(/^https?:\/\/|\/$/gi, ''))
+  const bare = given.trim().replace(/^https?:\/\/|\/$/gi, '')
+  const name = hostNameIn(withoutWildcard(bare))
   if (name === null || isIP(name) !== 0)
     throw new UsageError(
-      `a domain must be a host name such as app.example.org, without a port, path or *, but is "${given}"`,
+      `a domain must be a host name such as app.example.org or *.example.org, without a port or path, but is "${given}"`,
     )
-  return name
+  return bare.startsWith('*') ? `*.${name}` : name
 }
 
 export const list: Run = async (invocation) => {
-  const { domains = [] } = await withClient(
+  const { domains = [], reports } = await withClient(
     invocation,
     'read',
     (client) => client.status(),
     OPERATOR,
   )
   const lines = domains.flatMap((one) => [
-    domainText(one),
+    domainText(one, reports),
     ...(one.failure ? [`  ${one.failure}`] : []),
   ])
   return report(
@@ -58,10 +59,17 @@ export const list: Run = async (invocation) => {
 
 export const add: Run = async (invocation) => {
   const name = nameIn(invocation)
+  const [chosen, isWildcard] = [challengeIn(invocation, name), name.startsWith('*')]
   const source = sourceOf(invocation, name)
   return withAccess(invocation, async (access) => {
     const { client } = access
-    const { reports = [], domains = [] } = await client.status()
+    const { reports = [], domains = [], featureLevel } = await client.status()
+    if ((isWildcard || chosen === 'dns') && featureLevel < DNS_LEVEL)
+      throw new CommandError(
+        'unsupported',
+        `wildcards and the DNS challenge need feature level ${DNS_LEVEL}, but the cluster is at ${featureLevel}`,
+        'Start or upgrade all members first',
+      )
     let authority: string | undefined
     let wasAutomatic = false
     await changeNote(client, DOMAIN_NOTE + name, async (text) => {
@@ -76,11 +84,31 @@ export const add: Run = async (invocation) => {
       wasAutomatic = before?.acme !== undefined
       if (source.certificate) return JSON.stringify({ ...target, ...source })
       const acme =
-        source.acme ?? (before === null ? await usualAuthority(client, domains) : before.acme)
+        source.acme ??
+        before?.acme ??
+        (before === null || chosen ? await usualAuthority(client, domains) : undefined)
+      const challenge =
+        acme && (isWildcard || (chosen ?? before?.challenge) === 'dns') ? 'dns' : undefined
+      const isSame = acme === before?.acme && challenge === before?.challenge
+      const isSettled = isSame && domains.some((one) => one.name === name && !one.isPending)
+      if (challenge && !isSettled && !reports.some((one) => one.hasDnsHook))
+        throw new CommandError(
+          'bad-request',
+          'the DNS challenge needs a member with --dns-hook, but none that is up has it',
+          HOOK_ADVICE,
+        )
       if (acme !== before?.acme) authority = acme
       const kept =
         acme === before?.acme ? before : { certificate: before?.certificate, email: before?.email }
-      return JSON.stringify({ ...kept, ...target, ...source, acme, failure: undefined })
+      return JSON.stringify({
+        ...kept,
+        ...target,
+        ...source,
+        acme,
+        challenge,
+        order: isSame ? before?.order : undefined,
+        failure: undefined,
+      })
     })
     markDone(invocation, `the domain ${name} is stored`)
     if (wasAutomatic && source.certificate)
@@ -97,7 +125,7 @@ export const add: Run = async (invocation) => {
       name,
       durationOf(invocation, 'timeout') ?? ORDER_MS_MAX,
     )
-    return report(invocation, added, [domainText(added)])
+    return report(invocation, added, [domainText(added, reports)])
   })
 }
 
@@ -124,7 +152,7 @@ async function untilCertified(
       throw new CommandError(
         'certificate',
         `${name} has got no certificate: ${found.failure}`,
-        `The cluster keeps trying. To try at once: raft-p2p domain add ${name}`,
+        `The cluster keeps trying. To try at once: raft-p2p domain add ${domainWord(name)}`,
       )
     if (found?.isPending === false) return found
   }

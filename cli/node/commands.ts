@@ -26,6 +26,8 @@ export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
   'Apps and HTTPS': [
     ...['functions', 'functions-trust-proxy', 'functions-idle', 'functions-unconfined', 'https'],
     'http-port',
+    'dns-hook',
+    'dns-timeout',
   ],
   'Raft and etcd': ['heartbeat', 'election', 'snapshot-entries', 'etcd-version'],
   Limits: [

@@ -1,34 +1,60 @@
 /**
- * Gets one certificate by ACME (RFC 8555) with the challenge http-01. Each step follows from the
- * order's status at the authority, so another node can continue at any point.
+ * Gets one certificate by ACME (RFC 8555), and asks when to renew it (RFC 9773). Each step follows
+ * from the order's status at the authority, so another node can continue at any point.
  */
+import { generateKeyPairSync } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
-import acme from 'acme-client'
-import type { Domain } from '../../protocol/domains.ts'
+import { createSecureContext } from 'node:tls'
+import { type Checked, listOf, objectOf, optional, orNull, text } from '../../base/pure/shapes.ts'
+import { type Domain, type Validity, validityOf } from '../../protocol/domains.ts'
+import { AcmeError, Authority, bodyOf } from './authority.ts'
+import { certificateId, signingRequest } from './der.ts'
 
 type Order = NonNullable<Domain['order']>
-type Problem = { readonly type?: string; readonly detail?: string }
 
-export interface Ordering extends Pick<Domain, 'email' | 'order'> {
+export interface Ordering extends Pick<Domain, 'email' | 'order' | 'challenge' | 'certificate'> {
   readonly name: string
   readonly directoryUrl: string
   readonly accountKey: string
   /** Replicates a new order. It rejects if another node has come first. */
   readonly save: (order: Order) => Promise<void>
+  /** Resolves when the TXT record for this answer is in the DNS. */
+  readonly publish: (answer: string) => Promise<void>
   readonly signal: AbortSignal
 }
 
 const POLL_MS = 1000
-const POLLS_MAX = 180
+const WAIT_MS_MAX = 180_000
 
-// The interceptors are the library's own retries. They would sleep for days after a rate limit, and
-// they turn a network error into a TypeError.
-acme.axios.interceptors.request.clear()
-acme.axios.interceptors.response.clear()
-acme.axios.defaults.timeout = 30_000
+const word = text(2048)
+const isProblem = objectOf({ type: optional(word), detail: optional(text(65_536)) })
+const error = optional(orNull(isProblem))
+const isOrderState = objectOf({
+  status: word,
+  authorizations: listOf(word, 100),
+  finalize: word,
+  certificate: optional(orNull(word)),
+  expires: optional(word),
+  error,
+})
+const isChallenge = objectOf({
+  type: word,
+  url: word,
+  status: word,
+  token: optional(text(400)),
+  error,
+})
+const isAuthorization = objectOf({ challenges: optional(orNull(listOf(isChallenge, 100))) })
+const isRenewalInfo = objectOf({
+  suggestedWindow: objectOf({ start: word, end: word }),
+  explanationURL: optional(orNull(word)),
+})
+type Problem = Checked<typeof isProblem>
+type OrderState = Checked<typeof isOrderState>
 
-export async function newKey(): Promise<string> {
-  return `${await acme.crypto.createPrivateEcdsaKey()}`
+export function newKey(): string {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  return `${privateKey.export({ type: 'pkcs8', format: 'pem' })}`
 }
 
 /** Rejects with a message for the operator. */
@@ -36,67 +62,139 @@ export async function orderCertificate(
   ordering: Ordering,
 ): Promise<Record<'cert' | 'key', string>> {
   const { name, directoryUrl, accountKey, email, signal } = ordering
-  const client = new acme.Client({ directoryUrl, accountKey })
-  const contact = email ? { contact: [`mailto:${email}`] } : {}
-  // The library repeats the fields of a known account as an update, which must not be empty.
-  await client
-    .createAccount({ onlyReturnExisting: true, ...contact })
-    .catch(() => client.createAccount({ termsOfServiceAgreed: true, ...contact }))
-    .catch(({ message, code }: NodeJS.ErrnoException) => {
-      if (/SELF_SIGNED|UNABLE_TO_/.test(`${code}`))
-        throw new Error(
-          `the leader must trust the authority at ${directoryUrl}, but does not: start every node with NODE_EXTRA_CA_CERTS=FILE`,
-        )
-      throw new Error(`the authority at ${directoryUrl} cannot be used: ${message || code}`)
+  const authority = new Authority(directoryUrl, signal)
+  // A refusal here says nothing about the order, so it is not final.
+  const thumbprint = await authority
+    .logIn(accountKey, email)
+    .catch(({ message, waitMs }: AcmeError) => {
+      throw new AcmeError(message, { waitMs })
     })
-  const { url, key } = ordering.order ?? (await begin(client, ordering))
-  let hasAsked = false
-  for (let polls = 0; polls < POLLS_MAX; polls++) {
-    const order = await client.getOrder({ url } as acme.Order)
-    signal.throwIfAborted()
-    if (order.status === 'valid') return { cert: await client.getCertificate(order), key }
+  const { url, key, answer } = ordering.order ?? (await begin(authority, ordering, thumbprint))
+  for (let waitedMs = 0, hasAsked = false; ; ) {
+    let last = await authority.post(url)
+    const order = bodyOf(last, isOrderState, 'an order')
+    if (order.status === 'valid') return { cert: await download(authority, order, key), key }
     if (order.status === 'ready') {
-      const [, request] = await acme.crypto.createCsr({ altNames: [name] }, key)
-      await client.finalizeOrder(order, request)
-    } else if (order.status === 'invalid') {
-      throw new Error(
-        problemText(name, (await challengeOf(client, order))?.error ?? order.error ?? {}),
-      )
+      const csr = signingRequest(name, key).toString('base64url')
+      last = await authority.post(order.finalize, { csr }).catch((error: AcmeError) => {
+        // An earlier request has arrived, and only its answer was lost.
+        if (error.kind === 'orderNotReady') return last
+        throw error
+      })
     } else if (order.status === 'pending' && !hasAsked) {
-      const challenge = await challengeOf(client, order)
-      if (challenge?.status === 'pending') await client.completeChallenge(challenge)
+      const challenge = await challengeOf(authority, order, ordering)
+      if (challenge && ordering.challenge === 'dns') await ordering.publish(answer)
+      if (challenge?.status === 'pending') last = await authority.post(challenge.url, {})
       hasAsked = true
+    } else if (order.status !== 'pending' && order.status !== 'processing') {
+      const problem = (await challengeOf(authority, order, ordering))?.error ?? order.error ?? {}
+      throw new AcmeError(problemText(ordering, problem), { isFinal: true })
     }
-    await pause(POLL_MS, null, { signal })
+    const waitMs = Math.max(POLL_MS, last.waitMs ?? 0)
+    waitedMs += waitMs
+    if (waitedMs > WAIT_MS_MAX)
+      throw new AcmeError(`the authority needs more than ${WAIT_MS_MAX / 1000} s for the order`, {
+        waitMs,
+      })
+    await pause(waitMs, null, { signal })
   }
-  throw new Error(`the authority did not finish the order within ${(POLLS_MAX * POLL_MS) / 1000} s`)
 }
 
-async function begin(client: acme.Client, { name, save }: Ordering): Promise<Order> {
-  const created = await client.createOrder({ identifiers: [{ type: 'dns', value: name }] })
-  const challenge = await challengeOf(client, created)
-  if (challenge === undefined && created.status === 'pending')
-    throw new Error('the authority must offer the challenge http-01, but does not')
-  const answer = challenge ? await client.getChallengeKeyAuthorization(challenge) : ''
-  const order = { url: created.url, key: await newKey(), answer }
-  await save(order)
+export interface RenewalInfo {
+  readonly window: Validity
+  readonly explanation: string | null
+  /** The time until the next question. */
+  readonly waitMs: number | undefined
+}
+
+/** Returns null if the authority offers none. */
+export async function renewalInfo(
+  directoryUrl: string,
+  cert: string,
+  signal: AbortSignal,
+): Promise<RenewalInfo | null> {
+  const authority = new Authority(directoryUrl, signal)
+  const base = (await authority.directory()).renewalInfo
+  const id = base && certificateId(cert)
+  if (!id) return null
+  const answer = await authority.get(`${base.replace(/\/$/, '')}/${id}`)
+  const {
+    suggestedWindow: { start, end },
+    explanationURL = null,
+  } = bodyOf(answer, isRenewalInfo, 'a renewal window')
+  const window = { fromMs: Date.parse(start), toMs: Date.parse(end) }
+  if (window.fromMs < window.toMs)
+    return { window, explanation: explanationURL, waitMs: answer.waitMs }
+  throw new Error(`a renewal window must end after its start, but is from ${start} to ${end}`)
+}
+
+async function begin(authority: Authority, ordering: Ordering, thumbprint: string): Promise<Order> {
+  const { name, certificate, directoryUrl } = ordering
+  const { newOrder, renewalInfo } = await authority.directory()
+  const identifiers = [{ type: 'dns', value: name }]
+  const replaces =
+    renewalInfo && certificate?.acme === directoryUrl && certificateId(certificate.cert)
+  const created = await authority
+    .post(newOrder, { identifiers, ...(replaces && { replaces }) })
+    .catch((error: AcmeError) => {
+      // Besides `alreadyReplaced`, the certificate may be unknown, or belong to a former account.
+      if (replaces && error.isFinal) return authority.post(newOrder, { identifiers })
+      throw error
+    })
+  const [state, url] = [bodyOf(created, isOrderState, 'an order'), created.headers.location]
+  if (!word(url)) throw new Error("the authority must send the order's URL, but does not")
+  const challenge = await challengeOf(authority, state, ordering)
+  if (challenge === undefined && state.status === 'pending')
+    throw new Error(
+      `the authority must offer the challenge ${ordering.challenge ?? 'http'}-01, but does not`,
+    )
+  const order = { url, key: newKey(), answer: challenge ? `${challenge.token}.${thumbprint}` : '' }
+  await ordering.save(order)
   return order
 }
 
+/** An issued certificate counts against the rate limits, so it is tried until its order expires. */
+async function download(
+  authority: Authority,
+  { certificate, expires = '' }: OrderState,
+  key: string,
+): Promise<string> {
+  try {
+    const cert = `${(await authority.post(`${certificate}`)).body}`
+    // These throw for a body that must not replace a working certificate.
+    validityOf(cert)
+    createSecureContext({ cert, key })
+    return cert
+  } catch (error) {
+    const { message, waitMs } = error as AcmeError
+    throw new AcmeError(`the certificate is issued, but its download has failed: ${message}`, {
+      waitMs,
+      isFinal: /key.values.mismatch/i.test(message) || Date.parse(expires) < Date.now(),
+    })
+  }
+}
+
 async function challengeOf(
-  client: acme.Client,
-  order: acme.Order,
-): Promise<acme.Authorization['challenges'][number] | undefined> {
-  const [authorization] = await client.getAuthorizations(order)
-  return authorization?.challenges.find(({ type }) => type === 'http-01')
+  authority: Authority,
+  { authorizations: [url] }: OrderState,
+  { challenge }: Ordering,
+): Promise<Checked<typeof isChallenge> | undefined> {
+  if (url === undefined) return undefined
+  const { challenges } = bodyOf(await authority.post(url), isAuthorization, 'an authorization')
+  return challenges?.find(({ type }) => type === `${challenge ?? 'http'}-01`)
 }
 
 /** The types are those of RFC 8555, 6.7. Pebble reports a missing record as `connection`. */
-function problemText(name: string, { type = '', detail = 'no reason' }: Problem): string {
+function problemText(
+  { name, challenge }: Ordering,
+  { type = '', detail = 'no reason' }: Problem,
+): string {
+  if (challenge === 'dns' && /:(dns|unauthorized|incorrectResponse)$/.test(type))
+    return `the program of --dns-hook must set the TXT record in the public DNS, but the authority did not find it (${detail})`
   const wrongServer = `the DNS record of ${name} must lead to a node with --https, but another server answers on port 80`
   const causes: Readonly<Record<string, string>> = {
     dns: `${name} needs a DNS record of type A or AAAA, but the authority found none`,
-    connection: `port 80 must be open at each address in the DNS records of ${name}, but the authority could not connect`,
+    connection: `port 80 must be open at each address in the DNS records of ${name}, but the authority could not connect; --challenge dns needs no open port`,
     unauthorized: wrongServer,
     incorrectResponse: wrongServer,
   }

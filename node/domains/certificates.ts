@@ -7,8 +7,10 @@ import type { Log } from '../../options/log.ts'
 import { DOMAIN_NOTE, type Domain, FAILURE_CHARS_MAX, validityOf } from '../../protocol/domains.ts'
 import { DRILL_NOTE } from '../../protocol/notes.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import type { AcmeError } from './authority.ts'
+import type { DnsChallenges } from './dns-challenges.ts'
 import type { DomainTable, KnownDomain } from './domain-table.ts'
-import { isDue, isExposed, isOld } from './renewal.ts'
+import { askAgainInMs, isDue, isExposed, isOld, renewalTime } from './renewal.ts'
 
 type Changes = { readonly [Field in keyof Domain]?: Domain[Field] | undefined }
 
@@ -19,10 +21,16 @@ export class Certificates {
   readonly #runtime: Runtime
   readonly #table: DomainTable
   readonly #log: Log
+  readonly #dns: DnsChallenges
+  /** When to ask for the renewal window again, by domain. A new leader asks at once. */
+  readonly #asks = new Map<string, { readonly cert: string; readonly atMs: number }>()
+  /** The `orders` of `renewalTime`, by domain. */
+  readonly #orders = new Map<string, number>()
   #running: AbortController | null = null
   #pausedUntilMs = 0
 
-  constructor(runtime: Runtime, table: DomainTable, log: Log) {
+  constructor(runtime: Runtime, table: DomainTable, dns: DnsChallenges, log: Log) {
+    this.#dns = dns
     this.#runtime = runtime
     this.#table = table
     this.#log = log
@@ -38,11 +46,17 @@ export class Certificates {
     )
       return
     const now = { nowMs: Date.now(), revokedEpoch: this.#revokedEpoch }
-    const due = [...this.#table.all.values()].find(({ domain, tls }) => isDue(domain, tls, now))
-    if (due === undefined) return
+    const all = [...this.#table.all.values()]
+    // Without a hook an order waits, so that it begins as soon as one is back.
+    const due = all.find(
+      ({ domain, tls }) =>
+        isDue(domain, tls, now) && (domain.challenge !== 'dns' || this.#dns.members.length > 0),
+    )
+    const next = due ?? all.find((one) => this.#needsWindow(one, now.nowMs))
+    if (next === undefined) return
     this.#running = new AbortController()
     const { signal } = this.#running
-    void this.#order(due, signal)
+    void (due ? this.#order(next, signal) : this.#askForWindow(next, signal))
       .catch(({ code }) => {
         if (code !== 'compare-failed' && !signal.aborted)
           this.#pausedUntilMs = performance.now() + UNSAVED_MS
@@ -60,6 +74,43 @@ export class Certificates {
     return this.#runtime.replica?.committed?.access?.notesRevokedEpoch ?? 0
   }
 
+  #needsWindow({ name, domain: { acme, certificate }, tls }: KnownDomain, nowMs: number): boolean {
+    if (acme === undefined || certificate?.acme !== acme || (tls?.toMs ?? 0) < nowMs) return false
+    const ask = this.#asks.get(name)
+    return ask?.cert !== certificate.cert || ask.atMs <= performance.now()
+  }
+
+  async #askForWindow({ name, text, domain }: KnownDomain, signal: AbortSignal): Promise<void> {
+    const { cert = '', acme = '', renewAtMs: before } = domain.certificate ?? {}
+    const { renewalInfo } = await import('./acme.ts')
+    const info = await renewalInfo(acme, cert, signal).catch(({ message, waitMs }: AcmeError) => {
+      signal.throwIfAborted()
+      this.#log('warn', 'domain.window-unknown', { domain: name, reason: message })
+      return { window: null, waitMs }
+    })
+    if (info?.window) {
+      const nowMs = Date.now()
+      if (info.window.fromMs > nowMs) this.#orders.delete(name)
+      const renewAtMs = renewalTime(info.window, before, {
+        nowMs,
+        orders: this.#orders.get(name) ?? 0,
+      })
+      if (renewAtMs !== before) {
+        const next = JSON.stringify({
+          ...domain,
+          certificate: { ...domain.certificate, renewAtMs },
+        })
+        await this.#runtime.setNote({ name: DOMAIN_NOTE + name, text: next, ifText: text })
+        this.#log('info', 'domain.renewal-planned', {
+          domain: name,
+          renewAt: new Date(renewAtMs).toISOString(),
+          explanation: info.explanation,
+        })
+      }
+    }
+    this.#asks.set(name, { cert, atMs: performance.now() + askAgainInMs(info?.waitMs) })
+  }
+
   async #order({ name, text, domain }: KnownDomain, signal: AbortSignal): Promise<void> {
     const { acme: directoryUrl = '' } = domain
     const save = async (changes: Changes): Promise<void> => {
@@ -68,19 +119,19 @@ export class Certificates {
       await this.#runtime.setNote({ name: DOMAIN_NOTE + name, text: next, ifText: text })
       ;[text, domain] = [next, JSON.parse(next)]
     }
-    const failureOf = (reason: string): Domain['failure'] => {
+    const failureOf = (reason: string, waitMs = 0): Domain['failure'] => {
       this.#log('warn', 'domain.failed', { domain: name, reason })
       return {
         text: reason.slice(0, FAILURE_CHARS_MAX),
         atMs: Date.now(),
         count: (domain.failure?.count ?? 0) + 1,
+        ...(waitMs > 0 && { waitMs }),
       }
     }
-    let isIssued = false
     try {
       const { newKey, orderCertificate } = await import('./acme.ts')
       const { epoch } = this.#runtime.clientAccess.present
-      const account = this.#accountFor(domain) ?? { key: await newKey(), epoch }
+      const account = this.#accountFor(domain) ?? { key: newKey(), epoch }
       if (account !== domain.account) await save({ account, order: undefined })
       this.#log('info', 'domain.ordering', { domain: name, authority: directoryUrl })
       const pair = await orderCertificate({
@@ -90,8 +141,9 @@ export class Certificates {
         accountKey: account.key,
         signal,
         save: (order) => save({ order }),
+        publish: (answer) => this.#dns.publish({ domain: name, answer }, signal),
       })
-      isIssued = true
+      this.#orders.set(name, (this.#orders.get(name) ?? 0) + 1)
       const validity = validityOf(pair.cert)
       // Without a failure, a clock that is far ahead would order one certificate after another.
       const failure = isOld(validity, Date.now())
@@ -106,10 +158,8 @@ export class Certificates {
       })
     } catch (error) {
       signal.throwIfAborted()
-      await save({
-        ...(!isIssued && { order: undefined }),
-        failure: failureOf((error as Error).message),
-      })
+      const { message, isFinal, waitMs } = error as AcmeError
+      await save({ ...(isFinal && { order: undefined }), failure: failureOf(message, waitMs) })
     }
   }
 

@@ -47,11 +47,23 @@ export class DomainTable {
     return this.#all
   }
 
-  /** `BUCKET.NAME` belongs to the S3 domain NAME, if that has a wildcard certificate. */
+  /** A name's own domain comes before a wildcard. */
   find(host: string): KnownDomain | undefined {
-    const [own, parent] = [this.all.get(host), this.all.get(host.replace(/^[a-z0-9-]+\./, ''))]
+    return host.includes('*') ? undefined : (this.all.get(host) ?? this.#covering(host))
+  }
+
+  /** A wildcard's certificate serves a name until that has its own. */
+  contextOf(host: string): SecureContext | undefined {
+    return (this.find(host)?.tls ?? this.#covering(host)?.tls)?.context
+  }
+
+  /** `BUCKET.NAME` also belongs to the S3 domain NAME, if that has a wildcard certificate. */
+  #covering(host: string): KnownDomain | undefined {
+    const [, rest = ''] = /^[\w-]+\.(.+)$/.exec(host) ?? []
+    const parent = this.all.get(rest)
     return (
-      own ?? (parent?.domain.kind === 's3' && parent.tls?.leaf.checkHost(host) ? parent : undefined)
+      this.all.get(`*.${rest}`) ??
+      (parent?.domain.kind === 's3' && parent.tls?.leaf.checkHost(host) ? parent : undefined)
     )
   }
 }

@@ -9,27 +9,26 @@ import type { TLSSocket } from 'node:tls'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { splice } from '../../base/streams.ts'
 import { hostNameOf } from '../../objects/s3/host-style.ts'
-import type { NodeOptions } from '../../options/config.ts'
-import type { Log } from '../../options/log.ts'
+import { withoutWildcard } from '../../protocol/domains.ts'
 import type { DomainStatus, MemberReport, NodeStatus } from '../../protocol/status.ts'
 import type { Feature } from '../features.ts'
 import { httpsSlots } from '../gateway/descriptors.ts'
 import { listenOnFirst } from '../local/listen.ts'
 import type { NodeObjects } from '../objects/node-objects.ts'
-import type { Runtime } from '../runtime/runtime.ts'
 import type { AppConnections, AppConnectionsParts } from './app-connections.ts'
 import { Certificates } from './certificates.ts'
+import { DnsChallenges, type DnsChallengesParts } from './dns-challenges.ts'
 import { DomainTable, type KnownDomain } from './domain-table.ts'
 import { RedirectPort } from './redirect-port.ts'
 import { isOld, retryInMs } from './renewal.ts'
 
-interface NodeDomainsParts extends Pick<AppConnectionsParts, 'crowded'> {
+interface NodeDomainsParts extends DnsChallengesParts, Pick<AppConnectionsParts, 'crowded'> {
   readonly apps: AppConnections
-  readonly runtime: Runtime
   readonly objects: NodeObjects
-  readonly options: NodeOptions
-  readonly log: Log
 }
+
+/** `host` is the name in the handshake, which differs from that of a wildcard domain. */
+type Visit = KnownDomain & { readonly host: string }
 
 const NO_APP =
   'HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\n\r\nno machine can serve this app at the moment\n'
@@ -39,9 +38,11 @@ export class NodeDomains implements Feature {
   readonly #parts: NodeDomainsParts
   readonly #table: DomainTable
   readonly #certificates: Certificates
+  readonly #dns: DnsChallenges
   readonly #ports: { close(): void }[] = []
   /** The open connections, each with the domain that it had at its start. */
-  readonly #visitors = new Map<Duplex, KnownDomain>()
+  readonly #visitors = new Map<Duplex, Visit>()
+  #httpsPort: number | undefined
   #checked: unknown = null
   /** The domains whose app or bucket does not exist. */
   #orphans: readonly KnownDomain[] = []
@@ -49,31 +50,36 @@ export class NodeDomains implements Feature {
   constructor(parts: NodeDomainsParts) {
     this.#parts = parts
     this.#table = new DomainTable(() => parts.runtime.notes)
-    this.#certificates = new Certificates(parts.runtime, this.#table, parts.log)
+    this.#dns = new DnsChallenges(parts, this.#table)
+    this.#certificates = new Certificates(parts.runtime, this.#table, this.#dns, parts.log)
   }
 
   /** Opens the ports of `--https`, if that is given. */
   async listen(): Promise<void> {
     const { options, objects, log } = this.#parts
+    this.#dns.check()
     if (!options.https) return
     // Without a host, a port listens on IPv6 too, which an authority prefers.
     const { host, port } = options.https === true ? { host: undefined, port: 443 } : options.https
     const slots = httpsSlots(descriptorLimit())
     const secure = await objects.newPublicPort({
       connectionsMax: slots.https,
-      tls: { contextOf: (name) => this.#table.find(hostNameOf(name))?.tls?.context },
+      tls: { contextOf: (name) => this.#table.contextOf(hostNameOf(name)) },
       takes: (socket) => this.#takes(socket),
       evicted: (origin, socket) => {
         if (this.#visitors.get(socket)?.domain.kind === 'app')
           this.#parts.crowded('at the HTTPS port', origin)
       },
       addressing: (socket) => {
-        const { name = '', domain } = this.#visitors.get(socket) ?? {}
-        return { domains: [name], ...(domain?.kind === 'bucket' && { site: domain.to }) }
+        const { name = '', host = '', domain } = this.#visitors.get(socket) ?? {}
+        return domain?.kind === 'bucket'
+          ? { domains: [host], site: domain.to }
+          : { domains: [withoutWildcard(name)] }
       },
     })
     this.#ports.push(secure)
     const httpsPort = await listenOnFirst(secure.server, host, [port], '--https HOST:PORT')
+    this.#httpsPort = httpsPort
     const plain = new RedirectPort(this.#table, { httpsPort, connectionsMax: slots.http })
     this.#ports.push(plain)
     const httpPort = await listenOnFirst(plain.server, host, [options.httpPort], '--http-port PORT')
@@ -82,12 +88,13 @@ export class NodeDomains implements Feature {
 
   tick(): void {
     this.#certificates.tick()
+    this.#dns.tick()
     this.#findOrphans()
     const { all } = this.#table
     if (all === this.#checked) return
     this.#checked = all
-    for (const [socket, { name, domain }] of this.#visitors) {
-      const now = all.get(name)?.domain
+    for (const [socket, { host, domain }] of this.#visitors) {
+      const now = this.#table.find(host)?.domain
       if (now?.kind !== domain.kind || now.to !== domain.to) socket.destroy()
     }
   }
@@ -100,12 +107,17 @@ export class NodeDomains implements Feature {
     return domains.length === 0 ? {} : { domains }
   }
 
-  report(): Pick<MemberReport, 'servesHttps'> {
-    return this.#parts.options.https ? { servesHttps: true } : {}
+  report(): Pick<MemberReport, 'servesHttps' | 'httpsPort' | 'hasDnsHook'> {
+    const { https, dnsHook } = this.#parts.options
+    return {
+      ...(https && { servesHttps: true, httpsPort: this.#httpsPort }),
+      ...(dnsHook && { hasDnsHook: true }),
+    }
   }
 
   close(): void {
     this.#certificates.stop()
+    this.#dns.close()
     for (const port of this.#ports) port.close()
   }
 
@@ -123,22 +135,21 @@ export class NodeDomains implements Feature {
 
   /** Returns false for a connection that the S3 API is to serve. */
   #takes(socket: Socket): boolean {
-    const known = this.#table.find(
-      hostNameOf((socket as TLSSocket & { servername?: string }).servername || ''),
-    )
+    const host = hostNameOf((socket as TLSSocket & { servername?: string }).servername || '')
+    const known = this.#table.find(host)
     if (known === undefined) socket.destroy()
     else {
       this.#visitors.set(
         socket.once('close', () => this.#visitors.delete(socket)),
-        known,
+        { ...known, host },
       )
       if (known.domain.kind !== 'app') return false
-      void this.#toApp(socket, known)
+      void this.#toApp(socket, host, known.domain.to)
     }
     return true
   }
 
-  async #toApp(socket: Socket, { name, domain: { to } }: KnownDomain): Promise<void> {
+  async #toApp(socket: Socket, name: string, to: string): Promise<void> {
     const others = [...this.#table.all.values()]
       .filter((one) => one.name !== name && one.domain.kind === 'app' && one.domain.to === to)
       .map((one) => one.name)
@@ -150,12 +161,14 @@ export class NodeDomains implements Feature {
 }
 
 function statusOf({ name, domain, tls }: KnownDomain, nowMs: number): DomainStatus {
-  const { kind, to, acme, failure, certificate } = domain
+  const { kind, to, acme, failure, certificate, challenge } = domain
   return {
     ...{ name, kind, to },
     isAutomatic: acme !== undefined,
+    ...(challenge && { challenge }),
     isPending:
-      acme !== undefined && (tls === null || certificate?.acme !== acme || isOld(tls, nowMs)),
+      acme !== undefined &&
+      (tls === null || certificate?.acme !== acme || isOld(tls, nowMs, certificate.renewAtMs)),
     validForMs: tls && tls.toMs - nowMs,
     ...(failure && { failure: failure.text, retryInMs: retryInMs(domain, nowMs) }),
   }

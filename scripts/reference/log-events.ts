@@ -45,6 +45,12 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'https.listening': 'The node serves the domains on these ports.',
   'domain.ordering': 'The leader begins or continues the order of a certificate.',
   'domain.certified': 'A domain has a new certificate.',
+  'domain.hook-failed':
+    'The program of `--dns-hook` has failed. `output` is the end of what it printed.',
+  'domain.record-unseen':
+    'The name servers do not show the TXT record, or cannot be reached. The order goes on.',
+  'domain.renewal-planned': "The time of a renewal was drawn from the authority's window.",
+  'domain.window-unknown': 'The authority has not said when to renew. The planned time stays.',
   'domain.failed': 'The order of a certificate has failed. It is repeated after a growing pause.',
   'alert.sent': 'The webhook has taken a message about a finding.',
   's3.listening': 'The node serves the S3 API at `url`.',

@@ -26,9 +26,12 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/cluster/sleep.ts': [2, 'alarms are set by the wall clock'],
   'cli/domains/choices.ts': [2, 'the dates of a certificate'],
   'node/domains/certificates.ts': [
-    3,
+    4,
     'the dates of a certificate; a pause that outlasts the leader',
   ],
+  'node/domains/acme.ts': [1, 'an order expires at a date'],
+  'node/domains/authority.ts': [1, 'Retry-After may be a date'],
+  'node/domains/dns-challenges.ts': [1, 'a pause that outlasts the leader'],
   'node/domains/node-domains.ts': [1, 'the dates of a certificate'],
   'client/coordination/clock.ts': [3, 'cron ticks; a lease also runs out during a suspend'],
   'client/coordination/ticks.ts': [1, 'whether a cron expression ever matches'],

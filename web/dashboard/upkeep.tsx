@@ -41,7 +41,7 @@ export function Upkeep({ status }: { status: NodeStatus }) {
     ['Undo', points && pointsText(points)],
     ['Backups', backup ? backupText(backup) : 'none'],
     ['Alerts', alerts ? `to ${alerts}` : 'no webhook is set'],
-    ...domains.map((one) => ['Domain', domainText(one)]),
+    ...domains.map((one) => ['Domain', domainText(one, status.reports)]),
   ]
   return (
     <Card title="Operation">

@@ -102,6 +102,8 @@ const isSentReport = objectOf<SentReport>({
   chosenTerm: optional(integer(0)),
   memoryBytes: optional(integer(1)),
   servesHttps: optional(flag),
+  httpsPort: optional(integer(1, 65_535)),
+  hasDnsHook: optional(flag),
   functions: optional(listOf(isFunctionLoad, REPORTED_FUNCTIONS_MAX)),
   clients: integer(0),
   writesPerSecond: amount,

@@ -59,6 +59,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'protocol/proxy.ts#isFromForeignPage': 'looks at headers that node:http has parsed',
   'node/alerts/ledger.ts#isSender': 'looks at a status',
   'node/alerts/node-alerts.ts': 'a URL that isWebhook has checked',
+  'node/domains/authority.ts': 'a bad URL in a redirect only fails the order',
   'node/domains/certificates.ts': 'parses JSON that it has made',
   'node/domains/renewal.ts#isOld': 'compares numbers',
   'node/domains/renewal.ts#isExposed': 'compares numbers',

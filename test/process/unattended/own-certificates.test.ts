@@ -69,7 +69,10 @@ test('a domain needs a member with --https', async () => {
 test('wrong input is refused, and adds nothing', async () => {
   await home.raft('bucket', 'create', 'site')
   for (const [words, message] of [
-    [['*.example', ...own(FIRST)], 'must be a host name'],
+    [['a.*.example', ...own(FIRST)], 'must be a host name'],
+    [['*.example', ...own(FIRST)], 'must be for *.example'],
+    [['*.example', '--challenge=http'], 'needs --challenge dns'],
+    [['a.example', '--challenge=tls'], 'takes http or dns'],
     [['other.example', ...own(FIRST)], 'must be for other.example'],
     [['localhost', ...own(EXPIRED_CERTIFICATE)], 'must be valid now'],
     [['node.example', ...own({ ...FIRST, key: RENEWED.key })], 'do not belong together'],

@@ -6,7 +6,7 @@ import { visit } from './visitor.ts'
 
 export const ACME = ['--acme', 'https://127.0.0.1:14000/dir']
 
-export async function startPebble(validSeconds: number) {
+export async function startPebble(validSeconds: number, nameServer = '127.0.0.1:8053') {
   const off = ['http01', 'https01', 'tlsalpn01', 'defaultIPv4', 'defaultIPv6'].map(
     (flag) => `-${flag}=`,
   )
@@ -31,7 +31,7 @@ export async function startPebble(validSeconds: number) {
       '-config',
       fileWith(JSON.stringify({ pebble })),
       '-dnsserver',
-      '127.0.0.1:8053',
+      nameServer,
     ],
     env: { PEBBLE_VA_NOSLEEP: '1', PEBBLE_AUTHZREUSE: '0' },
   })

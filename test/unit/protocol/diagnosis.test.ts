@@ -223,6 +223,8 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     { points: { schedule: 'on', count: 1, bytes: 9, newestAgeMs: 9, evictedMsAgo: 9 } },
     'degraded 3 points-evicted()', 'points'],
   'a domain is served': [{ domains: [DOMAIN], n3: HTTPS }, 'healthy 3'],
+  'nobody has a DNS hook':
+    [{ domains: [{ ...DOMAIN, challenge: 'dns' }], n3: HTTPS }, 'degraded 3 dns-hook-missing()'],
   'nobody serves a domain': [{ domains: [DOMAIN] }, 'degraded 3 https-down()'],
   'the app of a domain was removed':
     [{ domains: [{ ...DOMAIN, isOrphaned: true }], n3: HTTPS }, 'degraded 3 domain-orphaned()', 'remove a.test'],

@@ -161,6 +161,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'chunkRoomBytes'
         | 'routerAddress'
         | 'servesHttps'
+        | 'httpsPort'
+        | 'hasDnsHook'
         | 'majorityRttMs'
         | 'chosenTerm'
         | 'memoryBytes'
@@ -173,6 +175,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       isLogFull: FLAG,
       routerAddress: TEXT,
       servesHttps: FLAG,
+      httpsPort: WHOLE,
+      hasDnsHook: FLAG,
       majorityRttMs: { type: 'number' },
       chosenTerm: WHOLE,
       memoryBytes: WHOLE,
@@ -275,7 +279,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
             isPending: FLAG,
             validForMs: orNull({ type: 'integer' }),
           },
-          { isOrphaned: FLAG, failure: TEXT, retryInMs: WHOLE },
+          { challenge: oneOfWords('dns'), isOrphaned: FLAG, failure: TEXT, retryInMs: WHOLE },
         ),
       ),
       points: object(

@@ -1,7 +1,7 @@
 /** When certificates are ordered. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { isDue, retryInMs } from '../../../../node/domains/renewal.ts'
+import { askAgainInMs, isDue, renewalTime, retryInMs } from '../../../../node/domains/renewal.ts'
 
 const DAY_MS = 86_400_000
 const OWN = {
@@ -31,6 +31,33 @@ test('retries back off to six hours, and a wrong clock cannot postpone them for 
     [1, 4, 16, 64, 256, 360, 360],
   )
   assert.is(minutes(9, 365 * DAY_MS), 0)
+})
+
+test('a planned time moves the renewal either way, but never into the last tenth', () => {
+  const firstDay = (planned: number) =>
+    [9, 10, 61, 70, 81].find((day) =>
+      isDue(
+        { ...DOMAIN, certificate: { ...OWN.certificate, renewAtMs: planned * DAY_MS } },
+        VALID,
+        on(day),
+      ),
+    )
+  assert.equal([10, 70, 500].map(firstDay), [10, 70, 81])
+})
+
+test('a time stays while it is in the window, and windows that are always past cause no loop', () => {
+  const window = { fromMs: 100, toMs: 200 }
+  assert.is(renewalTime(window, 150, { nowMs: 0, orders: 0 }), 150)
+  assert.is(Math.floor(renewalTime(window, 900, { nowMs: 0, orders: 0 }) / 100), 1)
+  assert.equal(
+    [0, 1, 2, 3].map((orders) => renewalTime(window, undefined, { nowMs: 500, orders })),
+    [500, 500, 60_500, 240_500],
+  )
+  assert.is(renewalTime(window, 60_500, { nowMs: 9000, orders: 2 }), 60_500)
+  assert.equal(
+    [0, 90_000, undefined, 9 * DAY_MS].map((ms) => askAgainInMs(ms)),
+    [60_000, 90_000, DAY_MS / 4, DAY_MS],
+  )
 })
 
 test.run()

@@ -1,0 +1,128 @@
+// timeout: 400 s
+// long
+/** Pebble behind a proxy that fails on demand, and that adds renewal information (RFC 9773). */
+import { createServer, request, type Server } from 'node:https'
+import { text } from 'node:stream/consumers'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
+import { BUILD } from '../../support/process/disk-cluster.ts'
+import { CLI, cleanUp, eventually } from '../../support/process/harness.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
+import { areInstalled } from '../etcd/programs.ts'
+import { type AppNode, startApps } from '../functions/workerd/app-cluster.ts'
+import { startPebble } from './pebble.ts'
+import { hasOwnNetwork, visit } from './visitor.ts'
+
+type Reply = readonly [status: number, body: object, retryAfter?: string]
+type Rule = (path: string, payload: { replaces?: string }) => Reply | false | undefined
+
+const FRONT = 'https://127.0.0.1:14001'
+const ADD = ['domain', 'add', 'app.test', '--s3', '--acme', `${FRONT}/dir`]
+const ISSUED = 'Issued certificate'
+const HOUR_MS = 3_600_000
+const withPebble = hasOwnNetwork() && areInstalled('pebble') ? test : test.skip
+let front: Server
+test.after.each(() => cleanUp().then(() => void front.close()))
+
+async function start(rule: Rule, build = BUILD) {
+  const pebble = await startPebble(90 * 86_400)
+  await pebble.point('app.test', '127.0.0.1')
+  front = createServer(LOCAL_CERTIFICATE, async (asked, answer) => {
+    const [{ url = '', method, headers }, body] = [asked, await text(asked)]
+    const payload = body && `${Buffer.from(JSON.parse(body).payload, 'base64url')}`
+    const [status, reply, wait] = rule(url, JSON.parse(payload || '{}')) || []
+    if (status)
+      return void answer
+        .writeHead(status, wait ? { 'retry-after': wait } : {})
+        .end(JSON.stringify(reply))
+    request(`https://127.0.0.1:14000${url}`, { method, headers, ca: AUTHORITY }, async (real) => {
+      const [{ 'content-length': _, ...kept }, sent] = [real.headers, await text(real)]
+      answer
+        .writeHead(real.statusCode ?? 502, kept)
+        .end(
+          url === '/dir'
+            ? JSON.stringify({ ...JSON.parse(sent), renewalInfo: `${FRONT}/ari` })
+            : sent,
+        )
+    })
+      .on('error', () => answer.destroy())
+      .end(body)
+  }).listen(14001, '127.0.0.1')
+  const [app] = await startApps([{ ...build, env: pebble.env, args: ['--https', '127.0.0.1:443'] }])
+  return { ...pebble, app: app as AppNode }
+}
+
+const problem = (type: string) => ({ type: `urn:ietf:params:acme:error:${type}`, detail: type })
+
+withPebble('Retry-After is honoured, and no failed download discards the certificate', async () => {
+  const orders: Reply[] = [
+    [429, problem('rateLimited'), new Date(Date.now() + 5 * HOUR_MS).toUTCString()],
+  ]
+  const downloads: Reply[] = [
+    [503, {}, '7200'],
+    [404, {}],
+    [200, {}],
+    [503, {}, '3'],
+  ]
+  const times: number[] = []
+  const { app, count } = await start((path) => {
+    if (path === '/order-plz') return orders.shift()
+    if (!path.startsWith('/certZ')) return false
+    times.unshift(performance.now())
+    return downloads.shift()
+  })
+  for (const [reason, hours] of [
+    ['rateLimited', 5],
+    ['503', 2],
+    ['404', 0],
+    ['download', 0],
+  ] as const) {
+    assert.match((await app.attempt(ADD)).stderr, reason)
+    assert.is(
+      Math.round(Number((await app.node.status()).domains?.[0]?.retryInMs) / HOUR_MS),
+      hours,
+    )
+  }
+  await app.raft(...ADD)
+  assert.equal([count(ISSUED), times.length], [1, 5])
+  assert.ok(Number(times[0]) - Number(times[1]) > 2900)
+})
+
+const withRelease = haveRelease('0.4.0') ? withPebble : test.skip
+withRelease(
+  "the renewal window replaces a certificate of 0.4.0 early, with that release's account",
+  async () => {
+    const [asked, replaced] = [[] as string[], [] as unknown[]]
+    const inHours = (hours: number) => new Date(Date.now() + hours * HOUR_MS).toISOString()
+    const { app, ca, count } = await start(
+      (path, { replaces }) => {
+        if (path === '/order-plz') replaced.push(replaces)
+        if (replaces) return [409, problem('alreadyReplaced')]
+        if (!path.startsWith('/ari/')) return false
+        const from = asked.push(path.slice(5)) === 1 ? -2 : 100
+        return [200, { suggestedWindow: { start: inHours(from), end: inHours(from + 1) } }, '3600']
+      },
+      { cli: releaseCli('0.4.0') },
+    )
+    await app.raft(...ADD)
+    assert.match((await app.attempt([...ADD, '--challenge', 'dns'])).stderr, 'need feature level 5')
+    const { serial } = await visit('https://app.test/', { ca })
+    await app.killAll()
+    const { node } = app.with({ cli: CLI })
+    const plan = await eventually(
+      'the second window',
+      () => node.running.events.filter(({ event }) => event === 'domain.renewal-planned')[1],
+    )
+    assert.ok(`${plan.renewAt}` > inHours(99) && `${plan.renewAt}` < inHours(101))
+    assert.is.not((await visit('https://app.test/', { ca })).serial, serial)
+    assert.match(
+      Buffer.from(`${asked[0]?.split('.')[1]}`, 'base64url').toString('hex'),
+      serial.toLowerCase(),
+    )
+    assert.equal(replaced.filter(Boolean), [asked[0]])
+    assert.equal([count(ISSUED), count('accounts in memory'), asked.length], [2, 1, 2])
+  },
+)
+
+test.run()

@@ -24,6 +24,8 @@ export interface Feature {
   guard?(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
   /** Takes the node's renewed certificate. */
   renewCertificate?(tls: CertificatePair): void
+  /** Runs when the cluster's valid tokens have changed. */
+  renewTokens?(): void
   /** Ends its background work, as the first step of stopping. Requests are still served. */
   drain?(): void
   /**
@@ -80,6 +82,10 @@ export class Features implements Required<Feature> {
 
   renewCertificate(tls: CertificatePair): void {
     for (const one of this.#all) one.renewCertificate?.(tls)
+  }
+
+  renewTokens(): void {
+    for (const one of this.#all) one.renewTokens?.()
   }
 
   drain(): void {

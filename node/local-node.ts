@@ -710,6 +710,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   #renewTokens(): void {
     this.#gateway.renewTokens(this.#tokens())
+    this.#features.renewTokens()
     // The endpoint file holds the tokens for local commands. Before the node listens, there is no
     // address to write into it.
     if (this.#port !== 0) this.#writeEndpoint()

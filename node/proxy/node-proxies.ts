@@ -81,6 +81,11 @@ export class NodeProxies implements Feature {
     }
   }
 
+  /** It cannot wait for the tick, because a link that misses an epoch is refused. */
+  renewTokens(): void {
+    for (const link of this.#links) this.#isStillAdmitted(link)
+  }
+
   drain(): void {
     this.#isDraining = true
     for (const link of this.#links) this.#report(link)

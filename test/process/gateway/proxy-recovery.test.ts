@@ -132,6 +132,30 @@ test('a jump of the wall clock cuts nothing, and a lost node resets its callers'
   assert.is(await second.end(), 'ECONNRESET')
 })
 
+test('a rotation keeps both kinds of proxy, and a revocation only the roaming one', async () => {
+  const { node, admin, token, url } = await startHome()
+  const [roaming, byTopic] = [
+    await startProxy(['--token', token]),
+    await startProxy(['--connect', url, '--topic', TOPIC]),
+  ]
+  const watches = [await watchAt(roaming.api, token), await watchAt(byTopic.api, token)]
+  for (const grace of ['0s', '0s', '2s']) await admin(`token rotate --grace ${grace}`)
+  await pause(3500)
+  await admin('put own/rotated a')
+  for (const watch of watches) await watch.hears('own/rotated')
+  await node.kill()
+  node.restart()
+  for (const proxy of [roaming, byTopic]) await serves(proxy)
+  const revoked = await watchAt(byTopic.api, token)
+  await admin('token rotate --revoke')
+  assert.is(await revoked.end(), 'ECONNRESET')
+  await eventually('the refusal', () => byTopic.running.stderr.includes('refused: '))
+  assert.is((await http(byTopic.api, '/readyz')).status, 503)
+  await serves(roaming)
+  await serves(await startProxy(['--token', token]))
+  assert.match((await onLaptop('proxy', '--connect', url, '--topic', TOPIC)).stderr, '--roaming')
+})
+
 const withRelease = haveRelease('0.4.0') ? test : test.skip
 withRelease('a node of 0.4.0 is named as too old, and no other failure is', async () => {
   const { node, url } = await startHome({ cli: releaseCli('0.4.0') })

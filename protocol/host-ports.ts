@@ -56,6 +56,8 @@ export const isWork = objectOf({
 export type Work = Checked<typeof isWork>
 
 export const REPORTED_FUNCTIONS_MAX = 100
+/** With this limit, the addresses of all functions fit into a member's report. */
+export const REPORTED_URL_CHARS_MAX = 128
 export const isHostReport = objectOf({
   /** Why functions do not run. */
   problem: orNull(text(Number.POSITIVE_INFINITY)),
@@ -64,7 +66,12 @@ export const isHostReport = objectOf({
   crowdedBy: optional(text(64)),
   functions: optional(
     listOf(
-      objectOf({ name: text(64), restarts: integer(0), work: isWork }),
+      objectOf({
+        name: text(64),
+        restarts: integer(0),
+        work: isWork,
+        urls: optional(listOf(text(REPORTED_URL_CHARS_MAX), 2)),
+      }),
       REPORTED_FUNCTIONS_MAX,
     ),
   ),

@@ -107,6 +107,8 @@ export interface BucketInfo extends BucketLimits {
   /** These two are null for a caller that may read only a part of the bucket. */
   readonly objects: number | null
   readonly bytes: number | null
+  /** With `listsGrants`: the prefixes of keys that the caller may use. Absent on older nodes. */
+  readonly grants?: { readonly read: readonly string[]; readonly write: readonly string[] }
 }
 
 interface Path {
@@ -138,7 +140,7 @@ export interface DamagedFile extends Path {
  * last.
  */
 export interface FileRequests extends PointRequests {
-  buckets: [object, readonly BucketInfo[]]
+  buckets: [{ readonly listsGrants?: boolean }, readonly BucketInfo[]]
   createBucket: [{ readonly bucket: string; readonly isPublic: boolean }, null]
   setPublic: [{ readonly bucket: string; readonly isPublic: boolean }, null]
   /**
@@ -180,8 +182,18 @@ export interface FileRequests extends PointRequests {
       readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]
     },
   ]
-  /** `size` is null if it is not known yet. */
-  create: [Path & { readonly size: number | null; readonly mediaType: string }, null]
+  /**
+   * `size` is null if it is not known yet. With `keepsExisting` the upload fails if the key exists;
+   * nodes before 0.5.0 ignore that.
+   */
+  create: [
+    Path & {
+      readonly size: number | null
+      readonly mediaType: string
+      readonly keepsExisting?: boolean
+    },
+    null,
+  ]
   /** The body of the request is the next piece. */
   write: [object, null]
   commit: [{ readonly md5: string }, FileInfo]

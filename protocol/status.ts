@@ -278,6 +278,8 @@ export interface FunctionLoad {
   readonly sumMs: number
   /** How often its process has crashed, or was killed at a limit. */
   readonly restarts: number
+  /** Its best address on this machine, and the one under `/fn/`. Absent on older nodes. */
+  readonly urls?: readonly string[]
 }
 
 /** One member's disk for chunks. The optional fields are absent on older nodes. */

@@ -73,7 +73,7 @@ export function Ring(props: RingProps) {
   const nodeSize = Math.min(17, 130 / nodes.length)
   const leaders = nodes.filter(({ role }) => role === 'leader').map(({ id }) => id)
   return (
-    <div class="ring" style={{ '--node-size': `${nodeSize}cqw` }}>
+    <div class="ring" data-long={hasLongNames(nodes)} style={{ '--node-size': `${nodeSize}cqw` }}>
       <svg viewBox="0 0 100 100" aria-hidden="true">
         <circle class="ring-orbit" cx="50" cy="50" r={RADIUS} />
         {links.map((link) => {
@@ -93,6 +93,11 @@ export function Ring(props: RingProps) {
       </ul>
     </div>
   )
+}
+
+/** Such names do not fit into a circle, so all stand beside theirs. */
+function hasLongNames(nodes: readonly RingNode[]): boolean {
+  return nodes.some(({ name }) => name.length > 5)
 }
 
 function placeOf(position: number, count: number): Point {
@@ -144,9 +149,7 @@ function Node({ node, place, ring }: { node: RingNode; place: Point; ring: RingP
   )
   const face = (
     <>
-      <b title={node.name} data-long={node.name.length > 5}>
-        {node.name}
-      </b>{' '}
+      {!hasLongNames(ring.nodes) && <b>{node.name}</b>}{' '}
       {node.term !== null && <small>term {node.term}</small>}
       <span class="ring-votes">
         {voters.map(({ id }) => (
@@ -176,6 +179,7 @@ function Node({ node, place, ring }: { node: RingNode; place: Point; ring: RingP
         </button>
       )}
       <span class="ring-role">
+        {hasLongNames(ring.nodes) && <b>{node.name} </b>}
         {ROLE_WORDS[node.role]} {node.note && <em>{node.note}</em>}
       </span>
       <span class="spoken">{votesAndLinks(node, ring)}</span>

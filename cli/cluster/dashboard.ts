@@ -14,8 +14,8 @@ export const dashboard: Run = async (invocation) => {
   if (user !== null && textFlag(invocation, 'role') !== null)
     throw new UsageError('--role needs the topic or the admin token, but this is a roaming token')
   const isTerminal = !invocation.json && invocation.io.stdout.isTTY === true
-  const printLink = async (at: Target): Promise<number> => {
-    const url = await withClientAt(
+  const printLink = async (at: Target, query = ''): Promise<number> => {
+    const link = await withClientAt(
       {
         ...at,
         role: 'admin',
@@ -25,6 +25,7 @@ export const dashboard: Run = async (invocation) => {
       },
       async (client) => (user ? linkOf(at.urls, user.token) : dashboardLink(client, at.urls, role)),
     )
+    const url = link.replace('#', `${query}#`)
     if (isTerminal)
       invocation.io.stdout.write(
         `Open this link. It holds ${user ? 'your' : `the ${role}`} token: keep it secret.\n`,
@@ -42,9 +43,11 @@ export const dashboard: Run = async (invocation) => {
     )
   }
   const { runProxy } = await import('../proxy/proxy.ts')
-  return runProxy(invocation, target, { api: 0 }, async ({ api }) => {
-    await printLink({ ...direct, urls: [`ws://127.0.0.1:${api}`] })
-    invocation.io.stdout.write('This command serves the page until you press Ctrl-C.\n')
+  return runProxy(invocation, target, { api: 0, apps: 0 }, async ({ api, apps }) => {
+    await printLink({ ...direct, urls: [`ws://127.0.0.1:${api}`] }, `?apps=${apps}`)
+    invocation.io.stdout.write(
+      'This command serves the page and the apps until you press Ctrl-C.\n',
+    )
   })
 }
 

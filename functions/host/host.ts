@@ -14,6 +14,7 @@ import {
   type HostPorts,
   type HostReport,
   REPORTED_FUNCTIONS_MAX,
+  REPORTED_URL_CHARS_MAX,
 } from '../../protocol/host-ports.ts'
 import { REKEYING_LEVEL } from '../../protocol/users.ts'
 import { decodeRecordText, FUNCTIONS_PREFIX, keyOf, nameIn, sealRecord } from '../store/record.ts'
@@ -159,6 +160,10 @@ export class FunctionHost {
       name,
       restarts,
       work: meter.work,
+      urls: this.#router
+        .addressesOf(name)
+        .urls.filter((url) => url.length <= REPORTED_URL_CHARS_MAX)
+        .filter((_, at, all) => at === 0 || at === all.length - 1),
     }))
     const crowdedBy = this.#router.takeCrowding()
     return {

@@ -58,8 +58,8 @@ export class NodeFunctions implements Feature {
 
   report(): Pick<MemberReport, 'functions'> {
     const functions = this.host?.functions?.map(
-      ({ name, restarts, work: { counts, sumMs, errors } }) => ({
-        ...{ name, restarts, errors },
+      ({ name, restarts, urls = [], work: { counts, sumMs, errors } }) => ({
+        ...{ name, restarts, errors, urls },
         requests: counts.reduce((sum, count) => sum + count, 0),
         sumMs: Math.round(sumMs),
       }),

@@ -223,6 +223,8 @@ export class Gateway {
       delegate: options.delegate,
       limits,
       keyValue,
+      openFiles: options.openFiles,
+      isProxied: (socket) => this.#isProxied(socket),
       userAccess: this.#userAccess,
       tokens: () => this.#accessOptions,
       access: this.#userAccess.access,

@@ -14,9 +14,11 @@ import {
   type Shape,
   text,
 } from '../../base/pure/shapes.ts'
+import { unpackUtf8 } from '../../base/pure/utf8.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import {
   BUCKET_NAME_RULE,
+  type BucketInfo,
   decodeMessage,
   encodeMessage,
   type FileInfo,
@@ -98,6 +100,8 @@ const FIELDS = {
   isDryRun: ['true or false', flag],
   isMissingOnly: ['true or false', flag],
   listsSingle: ['true or false', optional(flag)],
+  listsGrants: ['true or false', optional(flag)],
+  keepsExisting: ['true or false', optional(flag)],
   quotaBytes: QUOTA,
   quotaObjects: QUOTA,
   zonesMin: ['1, 2 or null', optional(orNull(integer(1, 2)))],
@@ -107,7 +111,7 @@ const FIELDS = {
 } as const
 
 export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof FIELDS)[]>> = {
-  buckets: [],
+  buckets: ['listsGrants'],
   createBucket: ['bucket', 'isPublic'],
   setPublic: ['bucket', 'isPublic'],
   setPublicPrefix: ['bucket', 'key', 'isPublic'],
@@ -116,7 +120,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   list: ['bucket', 'prefix', 'delimiter', 'after'],
   remove: ['bucket', 'keys'],
   where: ['bucket', 'key'],
-  create: ['bucket', 'key', 'size', 'mediaType'],
+  create: ['bucket', 'key', 'size', 'mediaType', 'keepsExisting'],
   write: [],
   commit: ['md5'],
   open: ['bucket', 'key', 'start'],
@@ -218,7 +222,9 @@ export class FileSession {
     const { store, caller } = this.#parts
     switch (request.type) {
       case 'buckets':
-        return store.buckets(caller)
+        return (await store.buckets(caller)).map((one) =>
+          request.listsGrants ? { ...one, grants: grantsIn(one.name, caller) } : one,
+        )
       case 'createBucket':
         return store.createBucket(caller, request.bucket, { isPublic: request.isPublic })
       case 'setPublic':
@@ -263,12 +269,13 @@ export class FileSession {
       case 'create': {
         const { bucket, key, mediaType } = request
         await store.read(caller, 'write', request, () => {})
+        const condition = request.keepsExisting ? { noneMatch: ['*'] } : {}
         const attributes = {
           headers: mediaType === '' ? [] : [['content-type', mediaType] as const],
         }
         return this.#begin(
           new PiecewiseUpload(request, (payload) =>
-            store.put(caller, { bucket, key, attributes, condition: {} }, payload),
+            store.put(caller, { bucket, key, attributes, condition }, payload),
           ),
         )
       }
@@ -337,6 +344,15 @@ function checked(head: unknown): FileRequest {
     if (!fits(request[name])) throw invalid(`"${name}"`, required, request[name])
   }
   return request as FileRequest
+}
+
+function grantsIn(bucket: string, caller: Caller): BucketInfo['grants'] {
+  const [root, { read, write }] = [`${bucket}/`, caller.rights()]
+  const within = (paths: readonly string[]): string[] =>
+    [...new Set(paths)]
+      .filter((path) => path.startsWith(root) || root.startsWith(path))
+      .map((path) => unpackUtf8(path.slice(root.length)))
+  return { read: within(read), write: within(write) }
 }
 
 function infoOf(key: string, { size, etag, modifiedMs }: Content): FileInfo {

@@ -1,4 +1,5 @@
 /** Real nodes behind the dashboard, for its tests and its screenshots. */
+import { readFile } from 'node:fs/promises'
 import type { Page } from 'playwright-core'
 import { agreed, NodeProcess, raft, temporaryDirectory } from './process/harness.ts'
 
@@ -25,4 +26,22 @@ export async function startNamed(args: readonly string[] = []): Promise<Dashboar
 /** Waits until the part of the page with this title shows the text. */
 export function shows(page: Page, title: string, text: string | RegExp): Promise<void> {
   return page.getByRole('region', { name: title, exact: true }).filter({ hasText: text }).waitFor()
+}
+
+/** Drops files and folders of the disk on the page, as a file manager does. */
+export async function dropFiles(page: Page, ...files: string[]): Promise<void> {
+  await page.getByText('Drop files or folders here').waitFor()
+  const session = await page.context().newCDPSession(page)
+  const data = { items: [], files, dragOperationsMask: 1 }
+  for (const type of ['dragEnter', 'dragOver', 'drop'] as const)
+    await session.send('Input.dispatchDragEvent', { type, x: 100, y: 100, data })
+}
+
+/** Clicks a file's Download button, and returns what the browser has saved. */
+export async function downloaded(page: Page, key: string): Promise<[name: string, bytes: Buffer]> {
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByRole('button', { name: `Download: ${key}`, exact: true }).click(),
+  ])
+  return [download.suggestedFilename(), await readFile(await download.path())]
 }

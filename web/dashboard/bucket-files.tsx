@@ -1,60 +1,137 @@
-/** Browses the folders of one bucket, a page at a time. */
+/** Browses the folders of one bucket, a page at a time, and offers what the user's grants allow. */
 import { useState } from 'preact/hooks'
 import { askFiles } from '../../client/file-requests.ts'
-import { shellWord, sizeText } from '../../diagnosis/diagnosis.ts'
-import { Card, Command, Problem, Table, timeText } from './elements.tsx'
-import { type Store, useReading } from './hooks.ts'
+import { sizeText } from '../../diagnosis/diagnosis.ts'
+import type { BucketInfo, FileInfo, FileRequests } from '../../protocol/objects.ts'
+import { Card, Problem, Table, timeText } from './elements.tsx'
+import { FileChoice } from './file-choice.tsx'
+import { download, LinkDialog } from './file-links.tsx'
+import { FileRemoval } from './file-removal.tsx'
+import { problemOf, type Store, useReading } from './hooks.ts'
+import type { LiveCluster } from './live-cluster.ts'
 
-export function BucketFiles({ store, bucket }: { store: Store; bucket: string }) {
+export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: BucketInfo }) {
+  const { store, cluster, info } = props
+  const bucket = info.name
+  const { read, write } = info.grants ?? { read: [''], write: store.role === 'read' ? [] : [''] }
   const [place, setPlace] = useState({ prefix: '', after: '' })
+  const [linked, setLinked] = useState<string | null>(null)
+  const [doomed, setDoomed] = useState<FileInfo | string | null>(null)
+  const [failure, setFailure] = useState<string | null>(null)
   const { prefix } = place
+  // A grant may end within a name, as `2026/jan` does.
+  const folder = prefix.slice(0, prefix.lastIndexOf('/') + 1)
   const { value, problem } = useReading(
     store,
     async ({ signal }) => ({
       place,
-      ...(
-        await askFiles(
-          store.client,
-          'list',
-          { bucket, delimiter: '/', ...place },
-          { ...(signal && { signal }) },
-        )
-      ).head,
+      ...(isGranted(read, prefix)
+        ? (
+            await askFiles(
+              store.client,
+              'list',
+              { bucket, delimiter: '/', ...place },
+              { ...(signal && { signal }) },
+            )
+          ).head
+        : grantedBelow(read, prefix)),
     }),
-    [place],
+    [place, doomed, cluster.uploads.pending.value, JSON.stringify(read)],
   )
   const page = value?.place === place ? value : undefined
   const link = (label: string, prefix: string, after = '') => (
-    <button key={prefix} type="button" onClick={() => setPlace({ prefix, after })}>
+    <button
+      key={prefix}
+      type="button"
+      class="file-name"
+      onClick={() => setPlace({ prefix, after })}
+    >
       {label}
     </button>
   )
+  const action = (verb: string, key: string, run: () => void) => (
+    <button type="button" aria-label={`${verb}: ${key}`} onClick={run}>
+      {verb}
+    </button>
+  )
+  const save = (key: string): void => {
+    setFailure(null)
+    download(cluster, { bucket, key }).catch((error) => setFailure(`${key}: ${problemOf(error)}`))
+  }
   const rows = page && [
-    ...page.prefixes.map((folder) => [link(folder.slice(prefix.length), folder), '', '', '']),
-    ...page.files.map(({ key, size, modifiedMs, isPublic }) => [
-      key.slice(prefix.length),
-      sizeText(size),
-      timeText(modifiedMs),
-      isPublic ? 'public' : 'private',
+    ...page.prefixes.map((one) => [
+      link(one.slice(folder.length), one),
+      '',
+      '',
+      '',
+      isGranted(write, one) && action('Delete', one, () => setDoomed(one)),
+    ]),
+    ...page.files.map((file) => [
+      <span key="name" class="file-name">
+        {file.key.slice(folder.length) || '(folder marker)'}
+      </span>,
+      sizeText(file.size),
+      timeText(file.modifiedMs),
+      file.isPublic ? 'public' : 'private',
+      <div key="actions" class="actions">
+        {action('Download', file.key, () => save(file.key))}
+        {action('Link', file.key, () => setLinked(file.key))}
+        {isGranted(write, file.key) && action('Delete', file.key, () => setDoomed(file))}
+      </div>,
     ]),
   ]
-  const folders = prefix.match(/[^/]*\//g) ?? []
+  const folders = prefix.match(/[^/]*\/|[^/]+/g) ?? []
+  const writable = grantedBelow(write, prefix).prefixes
   return (
     <Card title={`Files of ${bucket}`}>
       <div class="row">
         {[`${bucket}/`, ...folders].map((label, at) => link(label, folders.slice(0, at).join('')))}
       </div>
-      <Problem text={problem} />
-      <Table
-        heads={['Name', 'Size', 'Modified', 'Reads']}
-        rows={rows}
-        empty="This folder is empty."
-      />
+      {isGranted(write, prefix) ? (
+        <FileChoice
+          onChoose={(all) =>
+            cluster.uploads.add(all.map(({ path, file }) => ({ bucket, key: folder + path, file })))
+          }
+        />
+      ) : (
+        <p class="row muted">
+          You may not write here.
+          {writable.map((one) => link(`Upload to ${one}`, one))}
+        </p>
+      )}
+      <Problem text={problem ?? failure} />
+      <div class="files">
+        <Table
+          heads={['Name', 'Size', 'Modified', 'Reads', 'Actions']}
+          rows={rows}
+          empty="This folder is empty."
+        />
+      </div>
       {page?.next && <div class="row">{link('Next page', prefix, page.next)}</div>}
-      <p class="muted">
-        Download one with{' '}
-        <Command text={`raft-p2p files get ${shellWord(`${bucket}/${prefix}NAME`, '<path>')}`} />
-      </p>
+      {linked !== null && (
+        <LinkDialog
+          cluster={cluster}
+          file={{ bucket, key: linked }}
+          onClose={() => setLinked(null)}
+        />
+      )}
+      {doomed !== null && (
+        <FileRemoval
+          client={store.client}
+          bucket={bucket}
+          target={doomed}
+          onEnd={() => setDoomed(null)}
+        />
+      )}
     </Card>
   )
+}
+
+function isGranted(grants: readonly string[], key: string): boolean {
+  return grants.some((prefix) => key.startsWith(prefix))
+}
+
+/** Stands in for the listing of a folder of which only parts are granted. */
+function grantedBelow(grants: readonly string[], prefix: string): FileRequests['list'][1] {
+  return { files: [], prefixes: grants.filter((one) => one.startsWith(prefix)), next: null }
 }

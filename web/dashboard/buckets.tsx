@@ -11,16 +11,17 @@ import type { NodeStatus, ObjectsStatus } from '../../protocol/status.ts'
 import { BucketFiles } from './bucket-files.tsx'
 import { Card, Command, Figures, numberText, Problem, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
+import type { LiveCluster } from './live-cluster.ts'
 import { membersByName } from './statuses.ts'
 
-export function Buckets({ store, status }: { store: Store; status: NodeStatus }) {
+type Props = { store: Store; cluster: LiveCluster; status: NodeStatus }
+
+export function Buckets({ store, cluster, status }: Props) {
   const objects = objectsOf(status)
-  const [chosen, choose] = useState<string | null>(null)
   return (
     <>
       {objects !== null && <Copies objects={objects} />}
-      <BucketList {...{ store, status, chosen, choose }} />
-      {chosen !== null && <BucketFiles key={chosen} store={store} bucket={chosen} />}
+      <BucketList {...{ store, cluster, status }} />
       {objects !== null && <Disks status={status} objects={objects} />}
     </>
   )
@@ -51,23 +52,25 @@ function Copies({ objects }: { objects: ObjectsStatus }) {
   )
 }
 
-function BucketList({
-  store,
-  status,
-  chosen,
-  choose,
-}: {
-  store: Store
-  status: NodeStatus
-  chosen: string | null
-  choose: (name: string) => void
-}) {
+function BucketList({ store, cluster, status }: Props) {
+  const [chosen, choose] = useState<string | null>(null)
   const { value, problem } = useReading(store, async ({ signal }) => {
-    const { head } = await askFiles(store.client, 'buckets', {}, { ...(signal && { signal }) })
+    const { head } = await askFiles(
+      store.client,
+      'buckets',
+      { listsGrants: true },
+      { ...(signal && { signal }) },
+    )
     return head
   })
   const rows = value?.map(({ name, objects, bytes, isPublic, publicPrefixes, createdMs }) => [
-    <button key="name" type="button" aria-pressed={name === chosen} onClick={() => choose(name)}>
+    <button
+      key="name"
+      class="name"
+      type="button"
+      aria-pressed={name === chosen}
+      onClick={() => choose(name)}
+    >
       {name}
     </button>,
     numberText(objects),
@@ -79,19 +82,23 @@ function BucketList({
     ),
     timeText(createdMs),
   ])
+  const info = value?.find(({ name }) => name === chosen)
   return (
-    <Card title="Buckets" aside={status.s3Url && `S3 on ${status.name}: ${status.s3Url}`}>
-      <Problem text={problem} />
-      <Table
-        heads={['Name', 'Objects', 'Size', 'Reads', 'Created']}
-        rows={rows}
-        empty={
-          <>
-            None. Create one with <Command text="raft-p2p bucket create photos" />
-          </>
-        }
-      />
-    </Card>
+    <>
+      <Card title="Buckets" aside={status.s3Url && `S3 on ${status.name}: ${status.s3Url}`}>
+        <Problem text={problem} />
+        <Table
+          heads={['Name', 'Objects', 'Size', 'Reads', 'Created']}
+          rows={rows}
+          empty={
+            <>
+              None. Create one with <Command text="raft-p2p bucket create photos" />
+            </>
+          }
+        />
+      </Card>
+      {info && <BucketFiles key={chosen} {...{ store, cluster, info }} />}
+    </>
   )
 }
 
@@ -107,7 +114,9 @@ function Disks({ status, objects }: { status: NodeStatus; objects: ObjectsStatus
     const disk = objects.disks.find((one) => one.memberId === memberId)
     const state = diskState(member, disk)
     return [
-      <b key="name">{name}</b>,
+      <b key="name" class="name">
+        {name}
+      </b>,
       status.zones?.find((one) => one.memberIds.includes(memberId))?.name ?? '–',
       ...[disk?.bytes, disk?.roomBytes].map((bytes) =>
         bytes === undefined ? '–' : sizeText(bytes),

@@ -40,7 +40,7 @@ export function parseCredentials(text: string): Credentials | null {
  */
 export function takeLinkCredentials(): Credentials | null {
   const given = parseCredentials(location.hash.slice(1))
-  if (given !== null) history.replaceState(null, '', location.pathname)
+  if (given !== null) history.replaceState(null, '', location.pathname + location.search)
   return given
 }
 

@@ -99,7 +99,32 @@ export function Command({ text }: { text: string }) {
 
 /** A dialog that confirms a change. When `onConfirm` is null, the confirming button is disabled. */
 export function Confirmation(
-  props: Titled & { verb: string; onConfirm: (() => void) | null; onClose: () => void },
+  props: Titled & {
+    verb: string
+    other?: ComponentChildren
+    onConfirm: (() => void) | null
+    onClose: () => void
+  },
+) {
+  const buttons = (
+    <>
+      {props.other}
+      <button
+        type="button"
+        class="danger"
+        disabled={props.onConfirm === null}
+        onClick={() => props.onConfirm?.()}
+      >
+        {' '}
+        {props.verb}
+      </button>
+    </>
+  )
+  return <Dialog {...props} closing="Cancel" buttons={buttons} />
+}
+
+export function Dialog(
+  props: Titled & { closing: string; buttons?: ComponentChildren; onClose: () => void },
 ) {
   const dialog = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => dialog.current?.showModal(), [])
@@ -110,16 +135,9 @@ export function Confirmation(
         {props.children}
         <div class="row spread">
           <button type="button" onClick={() => dialog.current?.close()}>
-            Cancel
+            {props.closing}
           </button>
-          <button
-            type="button"
-            class="danger"
-            disabled={props.onConfirm === null}
-            onClick={() => props.onConfirm?.()}
-          >
-            {props.verb}
-          </button>
+          {props.buttons}
         </div>
       </div>
     </dialog>

@@ -7,8 +7,11 @@ import { useMemo, useState } from 'preact/hooks'
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Client, ReadOptions } from '../../client/client.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
+import { Apps } from './apps.tsx'
 import { Card, Command, Problem, Scroller, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
+import type { LiveCluster } from './live-cluster.ts'
 
 const PREFIX = 'functions/'
 const LINE_FEED = 0x0a
@@ -19,7 +22,15 @@ interface Deployed {
   readonly record: Readonly<Record<string, unknown>> | null
 }
 
-export function Functions({ store }: { store: Store }) {
+export function Functions({
+  store,
+  cluster,
+  status,
+}: {
+  store: Store
+  cluster: LiveCluster
+  status: NodeStatus
+}) {
   const known = useMemo(() => new Map<string, Deployed>(), [])
   const { value, problem } = useReading(store, (options) => readAll(store.client, known, options))
   const [chosen, setChosen] = useState<string | null>(null)
@@ -37,6 +48,7 @@ export function Functions({ store }: { store: Store }) {
   ])
   return (
     <>
+      <Apps cluster={cluster} status={status} />
       <Card
         title="Functions"
         aside={

@@ -27,7 +27,7 @@ export interface Reading<T> {
 
 /** Reads now, when one of `inputs` changes, and every few seconds while the tab is visible. */
 export function useReading<T>(
-  { client, hasLeader }: Store,
+  { client, hasLeader }: Pick<Store, 'hasLeader'> & Partial<Store>,
   read: (options: ReadOptions) => Promise<T>,
   inputs: readonly unknown[] = [],
 ): Reading<T> {

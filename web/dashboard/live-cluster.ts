@@ -10,10 +10,12 @@ import { addressOf, type Credentials, storeCredentials } from './credentials.ts'
 import { type Point, Rates } from './rates.ts'
 import { bestInformed, changesBetween } from './statuses.ts'
 import { steadyNowMs } from './steady-clock.ts'
+import { UploadQueue } from './upload-queue.ts'
 
 const STATUS_EVERY_MS = 500
 const METRICS_EVERY_MS = 1000
 const ANSWER_MS_MAX = 3000
+const REQUEST_MS_MAX = 20_000
 /**
  * After this time a status counts as overdue, so that the last status of a frozen node does not
  * hide what the other nodes report.
@@ -38,6 +40,8 @@ export class LiveCluster {
   readonly silentSinceMs = signal<number | null>(null)
   /** Whether no node answers and the node that served this page refuses the credentials. */
   readonly isRefused = signal(false)
+  /** Whether the page came through `raft-p2p proxy`, which chooses the node by itself. */
+  readonly isProxied = signal(false)
   readonly points = signal<readonly Point[]>([])
   /** The changes of members, links and leader that the page has seen, the newest first. */
   readonly events = signal<readonly ClusterEvent[]>([])
@@ -46,6 +50,7 @@ export class LiveCluster {
    * are added or the cluster changes.
    */
   readonly client = signal<Client | null>(null)
+  readonly uploads = new UploadQueue(() => this.#connect())
   /** The last status from each address, or null if it gave no status of this cluster. */
   readonly #answers = signal<ReadonlyMap<string, NodeStatus | null>>(new Map())
   /** Statuses that came late, or whose nodes are late with the next one. */
@@ -65,6 +70,8 @@ export class LiveCluster {
 
   /** The addresses of members that the page does not poll. */
   readonly unasked = computed(() => {
+    // In the laptop's network, a member's LAN address may belong to a stranger.
+    if (this.isProxied.value) return []
     const answers = this.#answers.value
     return (this.status.value?.members ?? [])
       .filter(({ nodeId }) => !this.#nodeIds.has(nodeId))
@@ -100,7 +107,26 @@ export class LiveCluster {
     this.#followAllowed()
   }
 
+  /** The address of a node that answers, if possible of the one that served the page. */
+  get address(): string {
+    const answers = [...this.#answers.peek()]
+    return (answers.find(([, status]) => status?.leaderId) ?? answers[0])?.[0] ?? ''
+  }
+
+  /** Calls the HTTP API at `address`, with POST if there is a body. */
+  async ask<T>(path: string, body?: object): Promise<T> {
+    const { address } = this
+    const answer = await this.#fetch(address + path, {
+      signal: AbortSignal.timeout(REQUEST_MS_MAX),
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    })
+    const json = await answer?.json().catch(() => null)
+    if (answer?.ok && json) return json
+    throw new Error(json?.detail ?? `no node answers at ${address}`)
+  }
+
   close(): void {
+    this.uploads.cancel()
     this.#closed.abort()
     this.client.value?.close()
   }
@@ -117,8 +143,12 @@ export class LiveCluster {
     if (added.length === 0 && this.client.value !== null) return
     for (const address of added) this.#follow(address)
     this.client.value?.close()
-    this.client.value = new Client([...this.#answers.value.keys()], {
-      token: token ?? undefined,
+    this.client.value = this.#connect()
+  }
+
+  #connect(): Client {
+    return new Client([...this.#answers.value.keys()], {
+      token: this.#credentials.token ?? undefined,
       clusterId: this.status.value?.clusterId ?? undefined,
       followLeader: false,
     })
@@ -130,7 +160,7 @@ export class LiveCluster {
     void this.#repeat(STATUS_EVERY_MS, () => this.#askStatus(address, isHome))
     void this.#repeat(METRICS_EVERY_MS, async () => {
       if (!this.#answers.value.get(address)) return
-      const answer = await this.#get(`${address}/metrics`)
+      const answer = await this.#fetch(`${address}/metrics`)
       const text = answer?.ok ? await answer.text().catch(() => null) : null
       if (text !== null) this.#rates.add(text, steadyNowMs())
     })
@@ -140,7 +170,7 @@ export class LiveCluster {
     const askedMs = performance.now()
     const last = this.#answers.value.get(address)
     if (last) setTimeout(() => this.#overdue.add(last), OVERDUE_MS)
-    const answer = await this.#get(`${address}/v1/status`)
+    const answer = await this.#fetch(`${address}/v1/status`)
     const given: NodeStatus | null = answer?.ok ? await answer.json().catch(() => null) : null
     if (this.#closed.signal.aborted) return
     const status = Array.isArray(given?.members) ? given : null
@@ -155,7 +185,8 @@ export class LiveCluster {
       }
       this.#answers.value = answers
       if (status !== null) {
-        this.#nodeIds.add(status.nodeId)
+        if (isHome) this.isProxied.value = answer?.headers.get('raft-proxied') === 'true'
+        if (!this.isProxied.value) this.#nodeIds.add(status.nodeId)
         this.role.value = (answer?.headers.get('raft-role') ?? this.role.value) as ClientRole
       }
       this.#choose()
@@ -182,12 +213,13 @@ export class LiveCluster {
     this.#followAllowed()
   }
 
-  #get(url: string): Promise<Response | null> {
+  #fetch(url: string, init: RequestInit = {}): Promise<Response | null> {
     const { token } = this.#credentials
     return fetch(url, {
       headers: token === null ? {} : { authorization: `Bearer ${token}` },
       redirect: 'error',
       signal: AbortSignal.timeout(ANSWER_MS_MAX),
+      ...init,
     }).catch(() => null)
   }
 

@@ -22,6 +22,7 @@ import { Locks } from './locks.tsx'
 import { Members } from './members.tsx'
 import { Overview } from './overview.tsx'
 import { SignIn } from './sign-in.tsx'
+import { Uploads } from './uploads.tsx'
 import { Users } from './users.tsx'
 import { Watch } from './watch.tsx'
 
@@ -70,6 +71,7 @@ function Dashboard() {
         <div class="stack" data-outdated={cluster.silentSinceMs.value !== null}>
           {status !== null && <Content {...{ cluster, status, view }} />}
         </div>
+        <Uploads queue={cluster.uploads} />
       </main>
     </>
   )
@@ -87,7 +89,7 @@ function Content(props: { cluster: LiveCluster; status: NodeStatus; view: View }
       {!store.hasLeader && (
         <p class="warn">There is no leader. This is the copy of one node, and it may be behind.</p>
       )}
-      <StoreView store={store} status={status} />
+      <StoreView cluster={cluster} store={store} status={status} />
     </>
   )
 }
@@ -97,4 +99,12 @@ addEventListener('hashchange', () => {
   if (credentials !== null) signIn(credentials)
   hash.value = location.hash
 })
+addEventListener('beforeunload', (event) => {
+  if (live.value.uploads.pending.value > 0) event.preventDefault()
+})
+// The browser would open a dropped file in place of the page.
+for (const type of ['dragover', 'drop'] as const)
+  addEventListener(type, (event) => {
+    if (event.dataTransfer?.types.includes('Files')) event.preventDefault()
+  })
 render(<Dashboard />, document.getElementById('page') as HTMLElement)

@@ -39,7 +39,7 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
         isUnique && link !== 'down' && findings.find(({ members }) => members.includes(name))
       return (
         <>
-          <b>{name}</b> {fault && <span class="tag warn">{fault.kind}</span>}
+          <b class="name">{name}</b> {fault && <span class="tag warn">{fault.kind}</span>}
         </>
       )
     },

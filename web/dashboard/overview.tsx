@@ -6,12 +6,13 @@ import { durationText, sizeText } from '../../diagnosis/diagnosis.ts'
 import { missingLink } from '../../diagnosis/links.ts'
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 import { Ring, type RingLink, type RingNode } from '../ring.tsx'
+import { Apps } from './apps.tsx'
 import { Chart, type Line } from './chart.tsx'
 import { Card, Figures, numberText, Scroller, timeText } from './elements.tsx'
 import type { LiveCluster } from './live-cluster.ts'
 import { type Columns, MemberTable } from './members.tsx'
 import { leaderName, membersByName } from './statuses.ts'
-import { Apps, Upkeep } from './upkeep.tsx'
+import { Upkeep } from './upkeep.tsx'
 
 const CHARTS: Readonly<Record<string, readonly Line[]>> = {
   'Requests a second': [
@@ -63,7 +64,7 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
           </Card>
         ))}
       </div>
-      <Apps status={status} />
+      <Apps cluster={cluster} status={status} />
       <Upkeep status={status} />
     </>
   )

@@ -1,37 +1,10 @@
-/** The cards of the overview for a cluster that is left running: its apps, room and backups. */
+/** The card of the overview for a cluster that is left running: its room and backups. */
 import { backupText, pointsText } from '../../diagnosis/backups.ts'
 import { domainText } from '../../diagnosis/domains.ts'
 import { roomText } from '../../diagnosis/objects.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
-import { Card, numberText, Table } from './elements.tsx'
-
-export function Apps({ status }: { status: NodeStatus }) {
-  const loads = status.reports?.flatMap(({ functions = [] }) => functions) ?? []
-  const rows = [...new Set(loads.map(({ name }) => name))].sort().map((name) => {
-    const own = loads.filter((one) => one.name === name)
-    const [requests = 0, errors = 0, sumMs = 0, restarts = 0] = (
-      ['requests', 'errors', 'sumMs', 'restarts'] as const
-    ).map((field) => own.reduce((sum, one) => sum + one[field], 0))
-    return [
-      name,
-      own.length,
-      numberText(requests),
-      numberText(errors),
-      numberText(requests ? sumMs / requests : null, 'ms'),
-      numberText(restarts),
-    ]
-  })
-  return rows.length === 0 ? null : (
-    <Card title="Apps" aside="since each machine's last start">
-      <Table
-        heads={['Name', 'Machines', 'Requests', 'Errors', 'Mean latency', 'Restarts']}
-        rows={rows}
-        empty={null}
-      />
-    </Card>
-  )
-}
+import { Card, Table } from './elements.tsx'
 
 export function Upkeep({ status }: { status: NodeStatus }) {
   const { points, backup, alerts, zones = [], domains = [] } = status

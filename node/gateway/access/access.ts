@@ -311,7 +311,7 @@ function urlOfOrigin(origin: string): URL | null {
     : null
 }
 
-function urlOf(text: string): URL | null {
+export function urlOf(text: string): URL | null {
   return URL.canParse(text) ? new URL(text) : null
 }
 

@@ -10,6 +10,9 @@
  *
  * The ticket of a named user has that user's generation and name as a suffix, which the signature
  * covers too.
+ *
+ * The ticket in a link to a file has a scope, which names that file. The signature covers the
+ * scope, but the ticket does not contain it. The scope of a watch is empty.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { type Refusal, refuse } from '../requests/refusal.ts'
@@ -27,7 +30,7 @@ const SIGNATURE_CHARS = 22
 /**
  * Matches a ticket: `<expiry>.<signature>`, and for a named user the suffix
  * `.<generation>.<base64url name>`. A signature covers the expiry time and a `subject`: for a
- * ticket that suffix, and for a renewal the whole ticket that it renews.
+ * ticket that suffix and its scope, and for a renewal the whole ticket that it renews.
  */
 const TICKET = /^([^.]*\.[^.]*)(\.(\d{1,10})\.([\w-]+))?$/
 
@@ -45,11 +48,12 @@ export function issueTicket(
   epoch: number | undefined,
   endsMs: number,
   user?: Pick<User, 'name' | 'generation'>,
+  scope = '',
 ): string {
   const signer = signersOf(valid).find((one) => one.epoch === (epoch ?? valid.epoch))
   if (signer === undefined) throw refuse('unauthorised', TOKEN_EXPIRED)
   const suffix = user ? `.${user.generation}.${Buffer.from(user.name).toString('base64url')}` : ''
-  return signed(signer, suffix, endsMs) + suffix
+  return signed(signer, suffix + scope, endsMs) + suffix
 }
 
 /** Returns the user that a valid ticket was issued to, or null if it is a ticket for all keys. */
@@ -62,19 +66,29 @@ export function userInTicket(ticket: string): Pick<User, 'name' | 'generation'> 
 
 export function holderOfTicket(
   valid: TokenEpochs,
-  shown: { readonly ticket: string; readonly lastEventId: string; readonly origin: string | null },
+  shown: {
+    readonly ticket: string
+    readonly lastEventId: string
+    readonly origin: string | null
+    readonly scope?: string
+  },
   now: () => number = Date.now,
 ): Caller | Refusal {
-  const { ticket, lastEventId, origin } = shown
+  const { ticket, lastEventId, origin, scope = '' } = shown
   const [, head = '', suffix = ''] = TICKET.exec(ticket) ?? []
-  const signer = signersOf(valid).find((one) => endOf(one, suffix, head) > 0)
+  const signer = signersOf(valid).find((one) => endOf(one, suffix + scope, head) > 0)
+  const endsMs = signer ? endOf(signer, suffix + scope, head) : 0
+  if (scope !== '' && endsMs <= now()) {
+    const why = signer ? 'has expired' : "is mistyped, or the cluster's secret was rotated"
+    return refuse('unauthorised', `this link ${why}; ask its sender for a new one`)
+  }
   if (signer === undefined)
     return refuse(
       'unauthorised',
       'this ticket is not valid here: it is mistyped, from another cluster, or its token was rotated. POST /v1/watch/ticket gives a new one',
     )
   const [, renewal = ''] = lastEventId.split(RENEWAL_MARK)
-  if (Math.max(endOf(signer, suffix, head), endOf(signer, ticket, renewal)) <= now()) {
+  if (Math.max(endsMs, endOf(signer, ticket, renewal)) <= now()) {
     return refuse('unauthorised', 'this ticket has expired: POST /v1/watch/ticket gives a new one')
   }
   const { epoch } = signer

@@ -23,17 +23,21 @@ import {
   runAdminOperation,
   showConfig,
 } from './routes/admin.ts'
+import { type AppParts, sendApps } from './routes/apps.ts'
 import { sendBackup } from './routes/backup.ts'
+import {
+  FILE_PATH,
+  type FileParts,
+  LINK_PATH,
+  sendFile,
+  sendLink,
+  ticketScopeOf,
+} from './routes/files.ts'
 import { KEY_PATH, KEY_ROUTE } from './routes/kv.ts'
 import type { FindDelegate } from './routes/locks.ts'
 import type { StoreRoute } from './routes/route-parts.ts'
 import { STORE_ROUTES } from './routes/store-routes.ts'
-import {
-  sendTicket,
-  TICKET_PATH,
-  type TicketParts,
-  ticketHolderOf,
-} from './routes/watch-tickets.ts'
+import { sendTicket, TICKET_PATH, ticketHolderOf } from './routes/watch-tickets.ts'
 import { corsHeaders } from './wire/browsers.ts'
 import { unknownCoding } from './wire/content-coding.ts'
 import type { Exchange, Method } from './wire/exchange.ts'
@@ -62,7 +66,7 @@ type FindRoute = (method: string, path: string) => DeclaredRoute | null
 
 export type Dispatch = (exchange: Exchange) => Promise<void>
 
-export interface RouteParts extends AdminParts, TicketParts {
+export interface RouteParts extends AdminParts, AppParts, FileParts {
   readonly access: Access
   readonly delegate: FindDelegate
   /** Whether the state machine is the key-value store. If not, the store's routes do not exist. */
@@ -116,9 +120,15 @@ export function createDispatch(parts: RouteParts): Dispatch {
     exchange.reply({ status: 200, headers: METRICS_HEADERS, body: serviceOf(exchange).metrics() })
   })
   show('/v1/status', 'read', (exchange) => {
-    exchange.json(serviceOf(exchange).status(), { headers: { 'raft-role': exchange.caller?.role } })
+    exchange.json(serviceOf(exchange).status(), {
+      headers: {
+        'raft-role': exchange.caller?.role,
+        'raft-proxied': `${parts.isProxied(exchange.request.socket)}`,
+      },
+    })
   })
   show('/v1/members', 'read', (exchange) => exchange.json(service.status().members))
+  show('/v1/apps', 'read', (exchange) => sendApps(parts, exchange))
   show('/v1/leader', 'read', (exchange) => {
     const { leaderId, leaderUrl, term } = service.status()
     exchange.json({ leaderId, leaderUrl, term })
@@ -135,6 +145,12 @@ export function createDispatch(parts: RouteParts): Dispatch {
     }
     const run: Route['run'] = (exchange) => sendTicket(parts, exchange)
     add(['POST'], TICKET_PATH, { role: 'read', isData: true, run })
+    add(['POST'], LINK_PATH, { role: 'read', isData: true, run: (one) => sendLink(parts, one) })
+    add(['GET', 'HEAD'], FILE_PATH, {
+      role: 'read',
+      isData: true,
+      run: (one) => sendFile(parts, one),
+    })
   }
   const adminRoute = (name: AdminOperation): Route => ({
     role: 'admin',
@@ -188,7 +204,9 @@ function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void 
   exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
   // Authenticate before answering 404, so that a stranger cannot learn which paths exist.
-  const caller = ticketHolderOf(parts, exchange) ?? parts.access(request, path === METRICS_PATH)
+  const caller =
+    ticketHolderOf(parts, exchange, ticketScopeOf(exchange)) ??
+    parts.access(request, path === METRICS_PATH)
   const serve = (known: Caller | Refusal) => serveCaller(parts, find, exchange, route, known)
   return caller instanceof Promise ? caller.then(serve) : serve(caller)
 }

@@ -17,7 +17,7 @@ import {
   type Shape,
   text,
 } from '../../../base/pure/shapes.ts'
-import { REPORTED_FUNCTIONS_MAX } from '../../../protocol/host-ports.ts'
+import { REPORTED_FUNCTIONS_MAX, REPORTED_URL_CHARS_MAX } from '../../../protocol/host-ports.ts'
 import type {
   Alarm,
   Durations,
@@ -72,6 +72,7 @@ const isFunctionLoad = objectOf<FunctionLoad>({
   errors: amount,
   sumMs: amount,
   restarts: amount,
+  urls: optional(listOf(text(REPORTED_URL_CHARS_MAX), 2)),
 })
 
 /** The receiver adds `memberId` and `clockOffsetMs`. */

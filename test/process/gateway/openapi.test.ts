@@ -60,7 +60,14 @@ step('the cluster', async () => {
   for (const path of ['/', '/healthz', '/readyz', '/v1/openapi.json', '/v1/status']) {
     await node.call(`GET ${path}`, 200)
   }
-  for (const path of ['/v1/members', '/v1/leader', '/v1/config', '/v1/snapshot', '/metrics']) {
+  for (const path of [
+    '/v1/apps',
+    '/v1/members',
+    '/v1/leader',
+    '/v1/config',
+    '/v1/snapshot',
+    '/metrics',
+  ]) {
     await node.call(`GET ${path}`, 200)
   }
   const post = (path: string, status: number, call: Call = {}) =>
@@ -86,6 +93,8 @@ step('the cluster', async () => {
     await post(`/v1/users/${action}`, 200, { body: { name: 'u' } })
   await post('/v1/leader/transfer', 200)
   await post('/v1/watch/ticket', 200, { body: { validMs: 5000 } })
+  await post('/v1/files/link', 404, { body: { bucket: 'absent', key: 'a' } })
+  await node.call('GET /v1/files', 404, { query: { bucket: 'absent', key: 'a' } })
   await post('/v1/token', 200, { body: { role: 'read' } })
   // The new leader refuses changes until it has committed an entry.
   await succeeds('/v1/invite', { once: true, validMs: 60_000 })

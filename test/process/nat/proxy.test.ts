@@ -1,4 +1,4 @@
-// timeout: 900 s
+// timeout: 1200 s
 // long
 /** A laptop in a fourth home has only a roaming token, and no router forwards a port. */
 import { randomBytes } from 'node:crypto'
@@ -9,6 +9,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PROXY_PORTS } from '../../../protocol/proxy.ts'
 import { closeBrowser, hasBrowser, openPage } from '../../support/browser.ts'
+import { downloaded, dropFiles } from '../../support/dashboard.ts'
 import {
   agreed,
   CLI,
@@ -117,23 +118,41 @@ inLab('it finds the nodes again in another network', async () => {
   )
 })
 
-;(hasBrowser ? inLab : test.skip)('Chromium uses the chat and the dashboard', async () => {
-  await apps[0]?.raft('deploy', chatProject(), '--host', '127.0.0.1')
-  const { page } = await openPage(await laptop.door(PROXY_PORTS.apps))
-  await say(page, 'hello')
-  await shows(page, 'hello\n')
-  const terminal = laptop.run([
-    'script',
-    '-qfec',
-    `${process.execPath} ${CLI} dashboard`,
-    '/dev/null',
-  ])
-  const [, port, fragment] = await prints(terminal, /127\.0\.0\.1:(\d+)(\/#\S+)\s+This/)
-  await page.goto((await laptop.door(Number(port))) + fragment)
-  await page.getByText('n2', { exact: true }).first().waitFor()
-  terminal.write('\x03')
-  assert.is((await terminal.ended()).code, 0, terminal.tail())
-})
+;(hasBrowser ? inLab : test.skip)(
+  'Chromium uses the chat, and uploads 200 MB in the dashboard',
+  async () => {
+    await apps[0]?.raft('deploy', chatProject(), '--host', '127.0.0.1')
+    const { page } = await openPage(await laptop.door(PROXY_PORTS.apps))
+    await say(page, 'hello')
+    await shows(page, 'hello\n')
+    const terminal = laptop.run([
+      'script',
+      '-qfec',
+      `${process.execPath} ${CLI} dashboard`,
+      '/dev/null',
+    ])
+    const [, port, fragment, appsPort] = await prints(
+      terminal,
+      /127\.0\.0\.1:(\d+)(\/\?apps=(\d+)#\S+)\s+This/,
+    )
+    await page.goto((await laptop.door(Number(port))) + fragment)
+    await page.getByText('n2', { exact: true }).first().waitFor()
+    await page.getByRole('link', { name: `.localhost:${appsPort}/` }).waitFor()
+    assert.is((await http(await laptop.door(Number(appsPort)), '/')).status, 200)
+    assert.is(await page.getByText('Ask them too').count(), 0)
+    const [file, bytes] = [join(temporaryDirectory(), 'film'), randomBytes(200e6)]
+    writeFileSync(file, bytes)
+    await page.getByRole('link', { name: 'Buckets' }).click()
+    await page.getByRole('button', { name: 'photos' }).click()
+    await dropFiles(page, file)
+    await page.getByRole('button', { name: 'Dismiss' }).waitFor({ timeout: 10 * DEADLINE_MS })
+    const outcome = await page.getByRole('region', { name: 'Uploads' }).innerText()
+    assert.match(outcome, '1 of 1 stored', outcome)
+    assert.ok((await downloaded(page, 'film'))[1].equals(bytes))
+    terminal.write('\x03')
+    assert.is((await terminal.ended()).code, 0, terminal.tail())
+  },
+)
 
 inLab('removing the user locks out its proxy and its commands', async () => {
   await apps[0]?.raft('user', 'remove', 'laptop')

@@ -49,7 +49,7 @@ buckets('it shows buckets, disks and missing copies, and serves no object', asyn
   await page.getByRole('button', { name: 'photos', exact: true }).click()
   await shows(page, 'Files of photos', /index\.html.*public.*large3\.0 MiB/)
   await page.getByRole('button', { name: '2026/' }).click()
-  await shows(page, 'Files of photos', 'Reads<b>1 B')
+  await shows(page, 'Files of photos', 'Actions<b>1 B')
   assert.equal(await axeFindings(page), [])
   assert.equal(errors, [])
 

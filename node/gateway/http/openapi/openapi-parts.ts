@@ -82,6 +82,7 @@ export const HEADERS = {
   ETag: { schema: ETAG, description: 'the revision of the key' },
   'Raft-Lag-Ms': { schema: { type: 'integer' }, description: 'how old a stale answer may be' },
   'Raft-Role': { schema: TEXT, description: 'the role of the caller' },
+  'Raft-Proxied': { schema: TEXT, description: 'true through `raft-p2p proxy`, else false' },
   'Raft-Cluster-Id': { schema: TEXT, description: 'the cluster id of the snapshot' },
   'Raft-Index': {
     schema: { type: 'integer' },

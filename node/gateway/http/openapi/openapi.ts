@@ -20,6 +20,8 @@ import {
   pathOfAdminOperation,
   REQUIRED,
 } from '../routes/admin.ts'
+import { APPS_OPERATION } from '../routes/apps.ts'
+import { FILE_OPERATION, FILE_PATH, LINK_OPERATION, LINK_PATH } from '../routes/files.ts'
 import { STORE_ROUTES } from '../routes/store-routes.ts'
 import { TICKET_OPERATION, TICKET_PATH } from '../routes/watch-tickets.ts'
 import { UNKNOWN_CODING } from '../wire/content-coding.ts'
@@ -181,7 +183,10 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       chosenTerm: WHOLE,
       memoryBytes: WHOLE,
       functions: list(
-        object({ name: TEXT, requests: WHOLE, errors: WHOLE, sumMs: WHOLE, restarts: WHOLE }),
+        object(
+          { name: TEXT, requests: WHOLE, errors: WHOLE, sumMs: WHOLE, restarts: WHOLE },
+          { urls: list(TEXT) },
+        ),
       ),
       chunkRoomBytes: WHOLE,
       behind: list(
@@ -490,6 +495,9 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
   return {
     ...Object.fromEntries(ofStore),
     [`POST ${TICKET_PATH}`]: TICKET_OPERATION,
+    [`POST ${LINK_PATH}`]: LINK_OPERATION,
+    [`GET ${FILE_PATH}`]: FILE_OPERATION,
+    'GET /v1/apps': APPS_OPERATION,
     ...ADMIN_DESCRIPTIONS,
     'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
     'GET /healthz': { summary: 'the process lives', answer: PLAIN },
@@ -503,7 +511,7 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
     'GET /v1/status': {
       summary: 'how the node sees the cluster',
       answer: json(ref('Status')),
-      headers: ['Raft-Role'],
+      headers: ['Raft-Role', 'Raft-Proxied'],
     },
     'GET /v1/members': { summary: 'the members', answer: json(list(ref('Member'))) },
     'GET /v1/leader': {

@@ -45,22 +45,36 @@ export const TICKET_OPERATION: Operation = {
 }
 
 export async function sendTicket(parts: TicketParts, exchange: Exchange): Promise<void> {
-  const validMs = await jsonBody(parts.store, exchange, (body) => body.validMs ?? TICKET_MS.default)
-  if (!isInteger(validMs, minimum) || validMs > maximum) {
-    throw invalidField('validMs', `an integer from ${minimum} to ${maximum}`, validMs)
-  }
+  const validMs = await jsonBody(parts.store, exchange, (body) =>
+    validMsOf(body.validMs, TICKET_MS),
+  )
+  exchange.json({ ticket: ticketFor(parts, exchange, validMs), validMs })
+}
+
+export function validMsOf(given: unknown, limits: Record<keyof typeof TICKET_MS, number>): number {
+  const validMs = given ?? limits.default
+  if (isInteger(validMs, limits.min) && validMs <= limits.max) return validMs
+  throw invalidField('validMs', `an integer from ${limits.min} to ${limits.max}`, validMs)
+}
+
+export function ticketFor(
+  parts: TicketParts,
+  exchange: Exchange,
+  validMs: number,
+  scope = '',
+): string {
   const { user } = exchange.call
   // A caller that is known by its certificate or network has no generation. Its ticket gets the
   // current one, so that a revocation ends it for good.
   const account =
     user?.generation === BY_NAME ? parts.service.users?.()?.find('user', user.name) : null
-  const ticket = issueTicket(
+  return issueTicket(
     parts.tokens(),
     exchange.caller?.epoch,
     Date.now() + validMs,
     account ?? user,
+    scope,
   )
-  exchange.json({ ticket, validMs })
 }
 
 /**
@@ -70,6 +84,7 @@ export async function sendTicket(parts: TicketParts, exchange: Exchange): Promis
 export function ticketHolderOf(
   parts: TicketParts,
   exchange: Exchange,
+  scope: string,
 ): Caller | Refusal | Promise<Caller | Refusal> | null {
   const { target, operation } = exchange
   const { authorization, origin = null, 'last-event-id': last = '' } = exchange.request.headers
@@ -77,7 +92,12 @@ export function ticketHolderOf(
   if (given === undefined || authorization !== undefined || operation === null) return null
   if (!declaredNames(operation, 'query').includes('ticket')) return null
   const ticket = Buffer.from(given).toString('latin1')
-  const holder = holderOfTicket(parts.tokens(), { ticket, lastEventId: String(last), origin })
+  const holder = holderOfTicket(parts.tokens(), {
+    ticket,
+    lastEventId: String(last),
+    origin,
+    scope,
+  })
   if (!(holder instanceof Refusal)) {
     const named = userInTicket(ticket)
     if (named === null) return holder

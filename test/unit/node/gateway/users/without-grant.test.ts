@@ -10,6 +10,8 @@ import {
   ADMIN_OPERATIONS,
   pathOfAdminOperation,
 } from '../../../../../node/gateway/http/routes/admin.ts'
+import { refuse } from '../../../../../node/gateway/requests/refusal.ts'
+import type { OpenFiles } from '../../../../../node/gateway/ws/client-connection.ts'
 import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'
 import { OPERATIONS, QUERIES, STEP_TYPES } from '../../../../../protocol/kv/operation-table.ts'
 import { encodeKvQuery, REQUESTS } from '../../../../../protocol/protocol.ts'
@@ -33,6 +35,7 @@ const ROUTES: Record<string, typeof OPEN | [query?: string, body?: unknown]> = {
   'GET /': OPEN, 'GET /healthz': OPEN, 'GET /readyz': OPEN, 'GET /v1/openapi.json': OPEN,
   'GET /v1/status': OPEN, 'GET /v1/members': OPEN, 'GET /v1/leader': OPEN, 'GET /v1/config': OPEN,
   'GET /v1/leases': OPEN, 'GET /v1/locks': OPEN, 'GET /v1/elections': OPEN, 'POST /v1/watch/ticket': OPEN,
+  'GET /v1/apps': OPEN, 'GET /v1/files': ['bucket=photos&key=a'], 'POST /v1/files/link': ['', { bucket: 'photos', key: 'a' }],
   'GET /metrics': [], 'GET /v1/snapshot': [], 'PUT /v1/config': [],
   'GET /v1/kv/{key}': [], 'DELETE /v1/kv/{key}': [], 'PUT /v1/kv/{key}': ['', 1], 'POST /v1/kv/{key}': ['', 1], 'PATCH /v1/kv/{key}': ['', 1],
   'GET /v1/kv': [], 'DELETE /v1/kv': ['prefix=s'], 'GET /v1/ttl': [`key=${S}`], 'GET /v1/watch': ['prefix=s'],
@@ -78,6 +81,18 @@ const CALLS: Record<string, (db: Client) => PromiseLike<unknown>> = {
   queues: async (db) => assert.equal(await db.queues(), []),
 }
 
+/**
+ * This lab stores no objects. It shows that a route passes its user on, and
+ * test/process/web/files.test.ts that the real store then refuses it.
+ */
+const openFiles: OpenFiles = (_, user) => ({
+  request: () =>
+    Promise.reject(
+      refuse(user?.objectRights?.read.length === 0 ? 'unauthorised' : 'not-found', 'no'),
+    ),
+  close() {},
+})
+
 const sorted = (names: Iterable<string>) => [...new Set(names)].sort()
 
 for (const { write, isProxied = false } of [
@@ -94,7 +109,7 @@ for (const { write, isProxied = false } of [
   let hash: string
 
   test.before(async () => {
-    lab = await openUsers({ isProxied, requireToken: !isProxied })
+    lab = await openUsers({ isProxied, requireToken: !isProxied, openFiles })
     const { db, send } = lab.admin
     await db.put(S, S, await db.grantLease(60_000))
     await send('POST /v1/locks/acquire', { name: S })

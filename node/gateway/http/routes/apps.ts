@@ -1,0 +1,51 @@
+/** Lists the running apps, each with the addresses that may work for this caller. */
+import type { Socket } from 'node:net'
+import { hostname } from 'node:os'
+import { rangeOf } from '../../../../protocol/protocol.ts'
+import type { Service } from '../../../service.ts'
+import { hostnameOf, isLoopbackHost, urlOf } from '../../access/access.ts'
+import { json, list, type Operation, object, TEXT } from '../openapi/openapi-parts.ts'
+import type { Exchange } from '../wire/exchange.ts'
+
+export interface AppParts {
+  readonly service: Service
+  readonly isProxied: (socket: Socket) => boolean
+}
+
+export const APPS_OPERATION: Operation = {
+  summary: 'the running apps and their addresses',
+  answer: json(object({ apps: list(object({ name: TEXT, urls: list(TEXT) })) })),
+}
+
+export function sendApps(parts: AppParts, exchange: Exchange): void {
+  const { request, call } = exchange
+  const { reports = [], memberId } = parts.service.status()
+  const isProxied = parts.isProxied(request.socket)
+  const asked = hostnameOf(request.headers.host ?? '') ?? ''
+  const apps = new Map<string, string[]>()
+  for (const report of reports) {
+    const isOwn = report.memberId === memberId
+    for (const { name, urls = [] } of report.functions ?? []) {
+      // Every caller behind a proxy can use every app, whatever its grants.
+      if (!isProxied && call.user?.mayRead(rangeOf(Buffer.from(`functions/${name}`))) === false)
+        continue
+      const usable = isProxied ? [] : urls.flatMap((url) => usableUrl(url, isOwn, asked) ?? [])
+      const known = apps.get(name) ?? []
+      apps.set(name, isOwn ? [...usable, ...known] : [...known, ...usable])
+    }
+  }
+  exchange.json({
+    apps: [...apps.keys()].sort().map((name) => ({ name, urls: [...new Set(apps.get(name))] })),
+  })
+}
+
+/** `asked` is the name by which the caller has reached this node. */
+function usableUrl(text: string, isOwn: boolean, asked: string): string | null {
+  const url = urlOf(text)
+  if (url?.protocol !== 'http:') return null
+  if (isLoopbackHost(url.hostname) || url.hostname.endsWith('.localhost'))
+    return isOwn && isLoopbackHost(asked) ? text : null
+  // A host on all interfaces gives its machine's name, which the caller may be unable to resolve.
+  if (isOwn && url.hostname === hostname().toLowerCase()) url.hostname = asked
+  return url.href
+}

@@ -1,0 +1,136 @@
+/**
+ * Downloads of objects, and links to them. This port is the dashboard's origin, so an object must
+ * only ever leave it as an attachment, and never with its stored headers.
+ */
+import { isUtf8 } from 'node:buffer'
+import {
+  decodeMessage,
+  encodeMessage,
+  type FileInfo,
+  type FileRequests,
+} from '../../../../protocol/objects.ts'
+import { errorBodyOf, Refusal, refuse } from '../../requests/refusal.ts'
+import type { OpenFiles } from '../../ws/client-connection.ts'
+import {
+  COUNT,
+  inQuery,
+  json,
+  type Operation,
+  object,
+  request,
+  TEXT,
+} from '../openapi/openapi-parts.ts'
+import type { Exchange } from '../wire/exchange.ts'
+import { jsonBody } from './multi-key.ts'
+import { type TicketParts, ticketFor, validMsOf } from './watch-tickets.ts'
+
+export interface FileParts extends TicketParts {
+  readonly openFiles?: OpenFiles | undefined
+}
+
+export const FILE_PATH = '/v1/files'
+export const LINK_PATH = '/v1/files/link'
+/** The maximum is that of a presigned S3 URL. */
+const LINK_MS = { min: 1000, default: 3_600_000, max: 7 * 24 * 3_600_000 }
+
+export const FILE_OPERATION: Operation = {
+  summary: 'an object, as an attachment',
+  parameters: [
+    { ...inQuery('bucket', TEXT, 'the name of the bucket'), required: true },
+    { ...inQuery('key', TEXT, 'the key of the object'), required: true },
+    inQuery('ticket', TEXT, `in place of a token: from POST ${LINK_PATH}`),
+  ],
+  answer: { 'application/octet-stream': {} },
+  errors: ['not-found'],
+}
+
+export const LINK_OPERATION: Operation = {
+  summary: 'a link that downloads one object without a token, until it expires',
+  body: json(
+    request(
+      { bucket: TEXT, key: TEXT },
+      {
+        validMs: { ...COUNT, minimum: LINK_MS.min, maximum: LINK_MS.max, default: LINK_MS.default },
+      },
+    ),
+  ),
+  answer: json(object({ path: TEXT, validMs: COUNT })),
+  errors: ['not-found', 'too-large'],
+}
+
+/** Returns the scope that this request's ticket must have (access/tickets.ts). */
+export function ticketScopeOf(exchange: Exchange): string {
+  return exchange.operation === FILE_OPERATION ? JSON.stringify(objectInQuery(exchange)) : ''
+}
+
+export async function sendLink(parts: FileParts, exchange: Exchange): Promise<void> {
+  const { bucket, key, validMs: wanted } = await jsonBody(parts.store, exchange, (body) => body)
+  const validMs = validMsOf(wanted, LINK_MS)
+  const session = sessionOf(parts, exchange)
+  await session.ask('open', { bucket, key }).finally(session.close)
+  const ticket = ticketFor(parts, exchange, validMs, JSON.stringify({ bucket, key }))
+  // The key is in the query, because a browser would resolve `..` in a path.
+  const query = new URLSearchParams({ bucket: `${bucket}`, key: `${key}`, ticket })
+  exchange.json({ path: `${FILE_PATH}?${query}`, validMs })
+}
+
+export async function sendFile(parts: FileParts, exchange: Exchange): Promise<void> {
+  const { ask, close } = sessionOf(parts, exchange)
+  try {
+    const { key, size } = (await ask('open', objectInQuery(exchange))).head as FileInfo
+    // The first piece precedes the headers, so that an object without a reachable copy gets an
+    // error.
+    const ahead = [await ask('read')]
+    let isInterrupted = false
+    exchange.stream({
+      headers: {
+        'content-type': 'application/octet-stream',
+        'content-disposition': `attachment; filename*=UTF-8''${encodedNameOf(key)}`,
+        'content-security-policy': "sandbox; default-src 'none'",
+      },
+      sizeBytes: size,
+      next: (give) =>
+        void Promise.resolve(ahead.pop() ?? ask('read')).then(
+          ({ body }) => give(isInterrupted ? null : body),
+          () => give(null),
+        ),
+      interrupt() {
+        isInterrupted = true
+      },
+      close,
+    })
+  } catch (error) {
+    close()
+    throw error
+  }
+}
+
+/** The session checks the arguments and the caller's grants, as it does for `raft-p2p files`. */
+function sessionOf({ openFiles }: FileParts, { call }: Exchange) {
+  const session = openFiles?.(() => 'read', call.user)
+  if (session === undefined) throw refuse('bad-request', 'this node stores no files')
+  return {
+    ask: (type: keyof FileRequests, args: object = {}) =>
+      session
+        .request(encodeMessage({ ...args, type }))
+        .then(decodeMessage, (error) => Promise.reject(new Refusal(errorBodyOf(error)))),
+    close: () => session.close(),
+  }
+}
+
+function objectInQuery({ target }: Exchange): object {
+  const [bucket, key] = ['bucket', 'key'].map((name) => {
+    const bytes = target.query.get(name)
+    if (bytes && !isUtf8(bytes)) throw refuse('bad-request', `"${name}" must be UTF-8, but is not`)
+    return bytes && Buffer.from(bytes).toString()
+  })
+  return { bucket, key }
+}
+
+/** Encodes the key's last segment by RFC 8187. */
+function encodedNameOf(key: string): string {
+  return encodeURIComponent(key.slice(key.lastIndexOf('/') + 1) || 'download').replace(
+    /['()*]/g,
+    (mark) => `%${mark.charCodeAt(0).toString(16)}`,
+  )
+}

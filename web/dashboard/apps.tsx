@@ -1,0 +1,102 @@
+/** The running apps, each with its links and its load. */
+import { signal } from '@preact/signals'
+import { domainUrl } from '../../diagnosis/domains.ts'
+import { PROXY_PORTS } from '../../protocol/proxy.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
+import { Card, numberText, Table } from './elements.tsx'
+import { useReading } from './hooks.ts'
+import type { LiveCluster } from './live-cluster.ts'
+
+const LINKS_MAX = 3
+const LOAD_HEADS = ['Machines', 'Requests', 'Errors', 'Mean latency', 'Restarts']
+
+interface Listing {
+  readonly apps: readonly { readonly name: string; readonly urls: readonly string[] }[]
+}
+
+/**
+ * A node does not know the ports of a proxy, so `raft-p2p dashboard` names this one in its link.
+ */
+const proxyPort = signal(
+  Number(new URLSearchParams(location.search).get('apps')) || PROXY_PORTS.apps,
+)
+
+export function Apps({ cluster, status }: { cluster: LiveCluster; status: NodeStatus }) {
+  const { value } = useReading({ hasLeader: true }, () => cluster.ask<Listing>('/v1/apps'), [
+    cluster,
+  ])
+  const isProxied = cluster.isProxied.value
+  const loads = status.reports?.flatMap(({ functions = [] }) => functions) ?? []
+  const names = new Set([...loads, ...(value?.apps ?? [])].map(({ name }) => name))
+  const rows = [...names].sort().map((name) => {
+    const own = loads.filter((one) => one.name === name)
+    const [requests = 0, errors = 0, sumMs = 0, restarts = 0] = (
+      ['requests', 'errors', 'sumMs', 'restarts'] as const
+    ).map((field) => own.reduce((sum, one) => sum + one[field], 0))
+    const load = [
+      own.length,
+      numberText(requests),
+      numberText(errors),
+      numberText(requests ? sumMs / requests : null, 'ms'),
+      numberText(restarts),
+    ]
+    const links = urlsOf(name, status, isProxied, value).map((url) => (
+      <div key={url}>
+        <a href={url} target="_blank" rel="noreferrer">
+          {url}
+        </a>
+      </div>
+    ))
+    return [
+      <span key="name" class="name">
+        {name}
+      </span>,
+      ...(loads.length > 0 ? load : []),
+      links.length > 0
+        ? links
+        : value && (
+            <>
+              through <code>raft-p2p proxy</code>
+            </>
+          ),
+    ]
+  })
+  return rows.length === 0 ? null : (
+    <Card title="Apps" aside={loads.length > 0 && "since each machine's last start"}>
+      <Table
+        heads={['Name', ...(loads.length > 0 ? LOAD_HEADS : []), 'Open']}
+        rows={rows}
+        empty={null}
+      />
+      {isProxied && (
+        <label class="row muted small">
+          Your proxy's port for apps
+          <input
+            type="number"
+            min={1}
+            max={65_535}
+            defaultValue={proxyPort.peek()}
+            onInput={({ currentTarget }) => {
+              proxyPort.value = currentTarget.valueAsNumber || PROXY_PORTS.apps
+            }}
+          />
+        </label>
+      )}
+    </Card>
+  )
+}
+
+function urlsOf(
+  app: string,
+  { domains = [], reports }: NodeStatus,
+  isProxied: boolean,
+  listing?: Listing,
+): string[] {
+  return [
+    ...(isProxied ? [`http://${app}.localhost:${proxyPort.value}/`] : []),
+    ...domains
+      .filter(({ kind, to, name }) => kind === 'app' && to === app && !name.includes('*'))
+      .map(({ name }) => `${domainUrl(name, reports)}/`),
+    ...(listing?.apps.find(({ name }) => name === app)?.urls ?? []),
+  ].slice(0, LINKS_MAX)
+}

@@ -51,7 +51,6 @@ export function Apps({ cluster, status }: { cluster: LiveCluster; status: NodeSt
       <span key="name" class="name">
         {name}
       </span>,
-      ...(loads.length > 0 ? load : []),
       links.length > 0
         ? links
         : value && (
@@ -59,12 +58,13 @@ export function Apps({ cluster, status }: { cluster: LiveCluster; status: NodeSt
               through <code>raft-p2p proxy</code>
             </>
           ),
+      ...(loads.length > 0 ? load : []),
     ]
   })
   return rows.length === 0 ? null : (
     <Card title="Apps" aside={loads.length > 0 && "since each machine's last start"}>
       <Table
-        heads={['Name', ...(loads.length > 0 ? LOAD_HEADS : []), 'Open']}
+        heads={['Name', 'Open', ...(loads.length > 0 ? LOAD_HEADS : [])]}
         rows={rows}
         empty={null}
       />

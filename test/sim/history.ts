@@ -42,7 +42,7 @@ export interface Operation {
   readonly client: number
   readonly op: (typeof OPERATIONS)[number]
   readonly key: string
-  /** put, append, cas (the new value); null for get and delete. */
+  /** put, append, cas (the new value); null for get, delete and a cas that deletes. */
   readonly value: string | null
   /** cas: null means "absent". Null for everything else. */
   readonly expected: string | null
@@ -165,8 +165,9 @@ export function checkOperation(operation: Operation, line: number): void {
     require(status !== 'unknown', 'unknown, but it returned')
     require(Number.isSafeInteger(returnUs) && returnUs >= callUs, `returned at ${returnUs} us`)
   }
-  const writes = op === 'put' || op === 'append' || op === 'cas'
-  require((value !== null) === writes, `${op} with the value ${JSON.stringify(value)}`)
+  const writes = op === 'put' || op === 'append'
+  require(op === 'cas' ||
+    (value !== null) === writes, `${op} with the value ${JSON.stringify(value)}`)
   require(expected === null || op === 'cas', `${op} that expects something`)
   require(output === null || (op === 'get' && status === 'ok'), `${op}, ${status}, with an output`)
 }

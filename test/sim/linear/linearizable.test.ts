@@ -370,7 +370,7 @@ const MALFORMED: readonly (readonly [string, HistoryError['code'], RegExp])[] = 
   [spoiled('"cas"', '"get"'), 'bad-field', /get with the value/],
   [spoiled('"k"', '7'), 'bad-field', /key/],
   [spoiled('"b"', '{}'), 'bad-field', /value/],
-  [spoiled('"b"', 'null'), 'bad-field', /cas with the value null/],
+  [spoiled('"b"', 'null').replace('"cas"', '"put"'), 'bad-field', /put with the value null/],
   [spoiled('"expected":null', '"expected":0'), 'bad-field', /expected/],
   [spoiled('"call_ns":"0"', '"call_ns":0'), 'bad-field', /call_ns/],
   [spoiled('"call_ns":"0"', '"call_ns":"-1000"'), 'bad-field', /call_ns/],

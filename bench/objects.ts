@@ -2,8 +2,8 @@
  * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [large]
  * [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
  *
- *   transfer an object of 256 MB, in turns with Garage
- *   small    small objects, in turns with Garage
+ *   transfer an object of 256 MB, in turns with each of `--against`: minio, garage or a release
+ *   small    objects of `--kib`, likewise
  *   large    each node's peak memory for one object of `--megabytes`
  *   many     a cluster with `--objects` objects, in turns with one that has 1,000
  */
@@ -11,19 +11,26 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { cleanUp } from '../test/support/process/harness.ts'
 import { startS3Cluster } from '../test/support/process/s3-cluster.ts'
-import { memoryMb, quiet } from './machine.ts'
+import { haveRelease, RELEASES, type Release, releaseCli } from '../test/support/release.ts'
+import { cpuMs, memoryMb, quiet } from './machine.ts'
 import { rateOf, roundTrip, type Send, type Target } from './objects/clients.ts'
 import { startGarage } from './objects/garage.ts'
+import { startMinio } from './objects/minio.ts'
 import { inTurns, QUIET_MS_MAX } from './objects/turns.ts'
 
 const READ_OBJECTS = 200
-/** Three nodes that share two cores need this long until V8 has compiled the path of a GET. */
-const WARM_UP_SECONDS = 10
+/** V8 needs about this many requests to compile their path. Larger PUTs share that of 20 KiB. */
+const WARM_UP = { gets: 30_000, puts: 8500, putBytesMax: 256 * 2 ** 20 }
+const TRANSFER_MB = 256
+
+type Side = Target & { readonly nodes: readonly { readonly pid: number }[] }
 
 process.env.RAFT_P2P_DHT = 'private'
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
+    against: { type: 'string', default: 'minio,garage' },
+    kib: { type: 'string', default: '4,20,256' },
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '2' },
     megabytes: { type: 'string', default: '5000' },
@@ -41,21 +48,64 @@ async function withBucket<T extends Target>(starting: Promise<T>): Promise<T> {
 const peaksOf = (nodes: readonly { pid: number }[]): string =>
   nodes.map(({ pid }) => memoryMb(pid, 'peak').toFixed(0)).join(', ')
 
-async function besideGarage() {
-  return [await withBucket(startS3Cluster(3)), await withBucket(startGarage())] as const
+const peers = values.against.split(',')
+
+function startPeer(name: string): Promise<Side> {
+  if (name === 'minio') return startMinio()
+  if (name === 'garage') return startGarage()
+  if (name in RELEASES && haveRelease(name as Release))
+    return startS3Cluster(3, { cli: releaseCli(name as Release) })
+  throw new Error(`--against takes minio, garage or a release that can be built, not "${name}"`)
+}
+
+async function besidePeers(): Promise<Side[]> {
+  const sides: Side[] = [await withBucket(startS3Cluster(3))]
+  for (const name of peers) sides.push(await withBucket(startPeer(name)))
+  return sides
+}
+
+const cpuMsOf = ({ nodes }: Side): number => nodes.reduce((sum, { pid }) => sum + cpuMs(pid), 0)
+
+/** The CPU time is that of all three nodes, with the background work that follows a round. */
+async function compare(
+  sides: readonly Side[],
+  name: string,
+  warmUpCount: number,
+  step: (send: Send) => Promise<unknown>,
+): Promise<void> {
+  for (const side of sides) await rateOf(side, { count: warmUpCount }, step)
+  const measure = async (side: Side): Promise<Record<string, number>> => {
+    const beforeMs = cpuMsOf(side)
+    let count = 0
+    const rate = await rateOf(side, { seconds }, (send) => step(send).then(() => count++))
+    await quiet(QUIET_MS_MAX)
+    return { [`${name}/s`]: rate, [`CPU ms per ${name}`]: (cpuMsOf(side) - beforeMs) / count }
+  }
+  await inTurns(sides, rounds, measure, peers)
 }
 
 async function transfer(): Promise<void> {
-  const sides = await besideGarage()
-  await inTurns<Target>(sides, rounds, async (side) => {
-    const { up, down } = await roundTrip(side, '/bench/large', 256, () => quiet(QUIET_MS_MAX))
-    return { 'upload, MB/s': up, 'download, MB/s': down }
-  })
+  const sides = await besidePeers()
+  const measure = async (side: Side): Promise<Record<string, number>> => {
+    const startMs = cpuMsOf(side)
+    let middleMs = 0
+    const { up, down } = await roundTrip(side, '/bench/large', TRANSFER_MB, async () => {
+      await quiet(QUIET_MS_MAX)
+      middleMs = cpuMsOf(side)
+    })
+    return {
+      'upload, MB/s': up,
+      'CPU ms per MB uploaded': (middleMs - startMs) / TRANSFER_MB,
+      'download, MB/s': down,
+      'CPU ms per MB downloaded': (cpuMsOf(side) - middleMs) / TRANSFER_MB,
+    }
+  }
+  await inTurns(sides, rounds, measure, peers)
   console.log(`peak MB: ${sides.map(({ nodes }) => peaksOf(nodes)).join(' against ')}`)
 }
 
 async function small(): Promise<void> {
-  const sides = await besideGarage()
+  const sides = await besidePeers()
   const bodies = Array.from({ length: READ_OBJECTS }, () => randomBytes(4096))
   for (const side of sides)
     await rateOf(side, { count: READ_OBJECTS }, (send, at) =>
@@ -66,17 +116,12 @@ async function small(): Promise<void> {
     if (!bodies[at]?.equals(await send('GET', `/bench/read-${at}`)))
       throw new Error(`object ${at} has other bytes than were written`)
   }
-  for (const side of sides) await rateOf(side, { seconds: WARM_UP_SECONDS }, get)
-  await inTurns<Target>(sides, rounds, async (side) => ({
-    '4 KiB GET/s': await rateOf(side, { seconds }, get),
-  }))
-  // Only the first size is stored inline.
-  for (const kib of [4, 20, 256]) {
-    await inTurns<Target>(sides, rounds, async (side) => ({
-      [`${kib} KiB PUT/s`]: await rateOf(side, { seconds }, (send) =>
-        send('PUT', `/bench/${kib}-${randomInt(20_000)}`, randomBytes(kib * 1024)),
-      ),
-    }))
+  await compare(sides, '4 KiB GET', WARM_UP.gets, get)
+  for (const kib of values.kib.split(',').map(Number)) {
+    const warmUpCount = Math.min(WARM_UP.puts, WARM_UP.putBytesMax / 1024 / kib)
+    await compare(sides, `${kib} KiB PUT`, warmUpCount, (send) =>
+      send('PUT', `/bench/${kib}-${randomInt(20_000)}`, randomBytes(kib * 1024)),
+    )
   }
 }
 

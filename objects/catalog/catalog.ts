@@ -38,6 +38,7 @@ export interface HolderSet extends Counter {
   readonly holders: readonly number[]
 }
 
+const NO_RECORD: MemberRecord = Object.freeze({})
 const NOTHING = new Uint8Array(0)
 
 export function headOf<Head>(value: Uint8Array): Head {
@@ -54,7 +55,7 @@ export function decodeObject(row: Uint8Array): StoredObject {
   })
 }
 
-/** Results are copies, and stay valid when the catalog changes. */
+/** Results stay valid when the catalog changes. */
 export class Catalog {
   readonly table: Table
   /**
@@ -69,11 +70,11 @@ export class Catalog {
 
   /** It is null until the first bucket is created. */
   get store(): StoreRecord | null {
-    return this.#head(KEYS.store)
+    return this.#shared(KEYS.store)
   }
 
   has(key: string): boolean {
-    return this.table.get(key) !== null
+    return this.table.decoded.has(key) || this.table.get(key) !== null
   }
 
   counter(key: string): Counter {
@@ -81,11 +82,11 @@ export class Catalog {
   }
 
   bucket(name: string): Bucket | null {
-    return this.#head(KEYS.bucket(name))
+    return this.#shared(KEYS.bucket(name))
   }
 
   member(id: number): MemberRecord {
-    return this.#head(KEYS.member(id)) ?? {}
+    return this.#shared(KEYS.member(id)) ?? NO_RECORD
   }
 
   buckets(): BucketInfo[] {
@@ -202,6 +203,15 @@ export class Catalog {
       (sum, { holders, bytes }) => sum + (holders.includes(member) ? bytes : 0),
       0,
     )
+  }
+
+  /** Every request reads these few rows, so all callers get the same object. */
+  #shared<Head>(key: string): Head | null {
+    const known = this.table.decoded.get(key) as Head | undefined
+    if (known !== undefined) return known
+    const head = this.#head<Head>(key)
+    if (head !== null) this.table.decoded.set(key, Object.freeze(head))
+    return head
   }
 
   #head<Head>(key: string): Head | null {

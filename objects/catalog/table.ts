@@ -20,6 +20,8 @@ export interface ScanStart {
 export interface Table {
   /** What the rows count towards `max-state`. */
   readonly bytes: number
+  /** Decoded rows, which are no part of the state. The table forgets each when it changes. */
+  readonly decoded: Map<string, unknown>
   get(key: string): Uint8Array | null
   /** Yields the rows whose keys begin with `prefix`. */
   scan(prefix: string, start?: ScanStart): Iterable<Row>

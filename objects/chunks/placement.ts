@@ -18,6 +18,9 @@ const NO_STORE: StoreRecord = {
   isWeighted: true,
 }
 
+/** Each upload needs the layout several times, and it rarely changes. */
+const LAST_LAYOUTS = new WeakMap<Catalog, { inputs: readonly unknown[]; layout: Layout }>()
+
 export type PlacedMember = Member & MemberRecord
 
 export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>): Layout {
@@ -27,11 +30,15 @@ export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>
   const isMixed = host.settings().featureLevel < LAYOUT_LEVEL
   const recordOf = (id: number): MemberRecord =>
     isMixed ? { isGone: store.away.includes(id) } : catalog.member(id)
-  return new Layout(
-    self,
-    members.map((one) => Object.assign(recordOf(one.memberId), one)),
-    store,
-  )
+  const inputs: unknown[] = [self, store]
+  for (const one of members) inputs.push(recordOf(one.memberId), ...Object.values(one))
+  const last = LAST_LAYOUTS.get(catalog)
+  if (last?.inputs.length === inputs.length && last.inputs.every((one, at) => one === inputs[at]))
+    return last.layout
+  const placed = members.map((one) => ({ ...recordOf(one.memberId), ...one }))
+  const layout = new Layout(self, placed, store)
+  LAST_LAYOUTS.set(catalog, { inputs, layout })
+  return layout
 }
 
 /**
@@ -116,8 +123,12 @@ export class Layout {
   }
 
   zonesOf(members: readonly number[]): Set<string> {
-    const placed = members.map((one) => this.member(one))
-    return new Set(placed.flatMap(({ zone, isOftenAway }) => (zone && !isOftenAway ? zone : [])))
+    const zones = new Set<string>()
+    for (const one of members) {
+      const { zone, isOftenAway } = this.member(one)
+      if (zone && !isOftenAway) zones.add(zone)
+    }
+    return zones
   }
 
   /** Whether the member is known to be in another zone than this node. */

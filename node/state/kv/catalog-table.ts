@@ -8,16 +8,20 @@ import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
 import { Catalog } from '../../../objects/catalog/catalog.ts'
 import type { Row, ScanStart, Table } from '../../../objects/catalog/table.ts'
 import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
-import { ITEM_HEADER_BYTES, keyAfter, rangeOf, writeItem } from '../../../protocol/protocol.ts'
+import { keyAfter, rangeOf, writeItem } from '../../../protocol/protocol.ts'
 import { hashViewed } from '../hash.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { PackedItems } from './packed-items.ts'
 
 /** What a row counts towards `max-state` besides its key and value. */
 const ROW_OVERHEAD_BYTES = 32
+/** Each row is encoded here, because allocating an array costs more than storing the row. */
+const SCRATCH = new Uint8Array(32 * 1024)
+const SCRATCH_VIEW = viewOf(SCRATCH)
 
 export class CatalogTable implements Table {
   readonly items: PackedItems
+  readonly decoded = new Map<string, unknown>()
   readonly catalog: Catalog = new Catalog(this)
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */
@@ -45,8 +49,9 @@ export class CatalogTable implements Table {
   }
 
   set(name: string, value: Uint8Array): void {
+    this.decoded.delete(name)
     const key = encodeKey(name)
-    const writer = new ByteWriter(ITEM_HEADER_BYTES + key.length + value.length)
+    const writer = new ByteWriter(SCRATCH)
     // No key has the revision 0, so a row never has the hash of a key.
     writeItem(writer, {
       key,
@@ -62,11 +67,12 @@ export class CatalogTable implements Table {
       bytes,
       start: 0,
       end,
-      lanes: hashViewed(viewOf(bytes), 0, end),
+      lanes: hashViewed(bytes === SCRATCH ? SCRATCH_VIEW : viewOf(bytes), 0, end),
     })
   }
 
   delete(key: string): void {
+    this.decoded.delete(key)
     this.items.delete(this.items.find(encodeKey(key)))
   }
 }

@@ -1,9 +1,11 @@
 /**
- * The object store with a slow line and with many chunks. `npx tsx bench/disks.ts [far] [upkeep]`
- * after `npm run build`. Needs root, nftables and loop devices. Nothing leaves this machine.
+ * The object store with a slow line and with many chunks.
+ * `npx tsx bench/disks.ts [far] [upkeep] [start]` after `npm run build`. Needs root, nftables and
+ * loop devices. Nothing leaves this machine.
  *
  *   far     downloads in a zone of three, with the other two members behind 20 Mbit/s and without
  *   upkeep  a node with `--chunks` chunks, in turns with one that has 1,000
+ *   start   restarts of a node with as many small chunks in packs, in turns with chunks in files
  */
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -14,6 +16,13 @@ import { parseArgs } from 'node:util'
 import { crc32 } from 'node:zlib'
 import { CHUNK_BYTES, chunkName } from '../objects/catalog/records.ts'
 import { pathOf } from '../objects/chunks/own-copies.ts'
+import {
+  BLOCK_BYTES,
+  BLOCKS_MAX,
+  blockCountOf,
+  encodeIndex,
+  INDEX_BLOCKS,
+} from '../objects/packs/format.ts'
 import { S3_PORT } from '../options/config.ts'
 import { Disk } from '../test/process/objects/soak-disk.ts'
 import { DiskCluster } from '../test/support/process/disk-cluster.ts'
@@ -28,13 +37,14 @@ import {
   endpointOf,
   raw,
 } from '../test/support/process/s3-cluster.ts'
-import { cpuMs, quiet } from './machine.ts'
+import { cpuMs, memoryMb, quiet } from './machine.ts'
 import { rateOf } from './objects/clients.ts'
 import { fillCatalog } from './objects/stopped-node.ts'
 import { inTurns } from './objects/turns.ts'
 
 const ROUNDS = 5
 const FILE_BYTES = 96e6
+const SMALL_BYTES = 20 * 1024
 const BLOB_CHUNKS = 500
 /** This is longer than the minute after which 0.3.0 listed all files. */
 const IDLE_MS = 70_000
@@ -115,16 +125,48 @@ async function far(): Promise<void> {
   await lab.close()
 }
 
-/** Gives a stopped node objects whose chunks are hard links to sparse files of zeros. */
-async function addChunks(directory: string, folder: string, count: number): Promise<void> {
+type Storing = (folder: string, store: string, names: readonly string[]) => void
+
+/** The files are hard links to a sparse one. */
+const inFiles: Storing = (folder, store, names) => {
+  const [first = '', ...others] = names.map((name) => join(folder, pathOf({ store, name })))
+  for (const shard of new Set([first, ...others].map(dirname)))
+    mkdirSync(shard, { recursive: true })
+  writeFileSync(first, '')
+  truncateSync(first, CHUNK_BYTES)
+  for (const path of others) linkSync(first, path)
+}
+
+/** The pack is sparse after its index, which is all that a start reads. */
+const inPack: Storing = (folder, store, names) => {
+  const [id, size] = [randomBytes(12).toString('hex'), SMALL_BYTES]
+  const entries = names.map((name, at) => ({
+    name,
+    size,
+    block: INDEX_BLOCKS + at * blockCountOf(size),
+  }))
+  const path = join(folder, store, 'packs', id)
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(path, encodeIndex(id, entries))
+  truncateSync(path, BLOCKS_MAX * BLOCK_BYTES)
+}
+
+/** Gives a stopped node objects of this size, which have `count` chunks of zeros together. */
+async function addChunks(
+  directory: string,
+  folder: string,
+  count: number,
+  { size = BLOB_CHUNKS * CHUNK_BYTES, storing = inFiles } = {},
+): Promise<void> {
   await fillCatalog(directory, (apply, store, member) => {
-    const chunks = Array(BLOB_CHUNKS).fill({
+    const names: string[] = []
+    const chunks = Array(Math.ceil(size / CHUNK_BYTES)).fill({
       crc: crc32(Buffer.alloc(CHUNK_BYTES)),
       holders: [member],
     })
-    for (let made = 0; made < count; made += BLOB_CHUNKS) {
+    for (let made = 0; made < count; made += chunks.length) {
       const id = randomBytes(12).toString('hex')
-      const content = { size: BLOB_CHUNKS * CHUNK_BYTES, etag: id, modifiedMs: 0 }
+      const content = { size, etag: id, modifiedMs: 0 }
       apply({ type: 'beginBlob', blob: id, writer: 1 })
       apply({
         type: 'putBlob',
@@ -135,13 +177,8 @@ async function addChunks(directory: string, folder: string, count: number): Prom
         content,
         blob: { id, chunks },
       })
-      const [first = '', ...others] = chunks.map((_, at) =>
-        join(folder, pathOf({ store, name: chunkName(id, at) })),
-      )
-      mkdirSync(dirname(first), { recursive: true })
-      writeFileSync(first, '')
-      truncateSync(first, CHUNK_BYTES)
-      for (const path of others) linkSync(first, path)
+      if (names.push(...chunks.map((_, at) => chunkName(id, at))) === BLOB_CHUNKS)
+        storing(folder, store, names.splice(0))
     }
   })
 }
@@ -156,7 +193,7 @@ function requestsTo({ path }: Disk): number {
 }
 
 async function upkeep(): Promise<void> {
-  const start = async (count: number) => {
+  const startWith = async (count: number) => {
     const disk = new Disk(8e9)
     const cluster = await DiskCluster.of([
       { args: ['--objects-dir', disk.path, '--dht', 'off', '--no-local'] },
@@ -177,7 +214,7 @@ async function upkeep(): Promise<void> {
       credentials: cluster.credentials as Credentials,
     }
   }
-  const sides = [await start(Number(values.chunks)), await start(1000)] as const
+  const sides = [await startWith(Number(values.chunks)), await startWith(1000)] as const
   await sleep(30_000)
   await quiet(60_000)
   for (const { disk } of sides) run(['sync', '--file-system', disk.path])
@@ -189,7 +226,7 @@ async function upkeep(): Promise<void> {
       `idle with ${count} chunks: ${requestsTo(disk) - requests} requests to the disk and ${(cpuMs(node.pid) - ms).toFixed(0)} ms of CPU time in ${IDLE_MS / 1000} s`,
     )
   }
-  const [body, count] = [randomBytes(20 * 1024), 1500]
+  const [body, count] = [randomBytes(SMALL_BYTES), 1500]
   await inTurns(sides, ROUNDS, async (side) => {
     const fromMs = cpuMs(side.node.pid)
     const rate = await rateOf(side, { count }, (send, at) =>
@@ -204,7 +241,40 @@ async function upkeep(): Promise<void> {
   for (const { node, disk } of sides) await node.kill().then(() => disk.destroy())
 }
 
-const PARTS = new Map(Object.entries({ far, upkeep }))
+async function start(): Promise<void> {
+  const filled = async (storing: Storing): Promise<DiskCluster> => {
+    const cluster = await DiskCluster.of([
+      { args: ['--dht', 'off', '--no-local', '--restore-points', 'off'] },
+    ])
+    const data = `${cluster.n(1).options.data}`
+    await cluster.putMany(1)
+    await cluster.n(1).stop()
+    await addChunks(data, join(data, 'objects.d'), Number(values.chunks), {
+      size: SMALL_BYTES,
+      storing,
+    })
+    return cluster
+  }
+  await inTurns([await filled(inPack), await filled(inFiles)], 3, async (cluster) => {
+    const [node, fromMs] = [cluster.n(1), performance.now()]
+    node.restart()
+    await node.ready(120_000)
+    const readyMs = performance.now() - fromMs
+    await cluster.readAll()
+    const readMs = performance.now() - fromMs
+    await quiet(120_000)
+    const figures = {
+      'ms until ready': readyMs,
+      'ms until a small file is read': readMs,
+      'CPU ms with the full pass': cpuMs(node.pid),
+      'peak MB': memoryMb(node.pid, 'peak'),
+    }
+    await node.kill()
+    return figures
+  })
+}
+
+const PARTS = new Map(Object.entries({ far, upkeep, start }))
 for (const name of positionals.length > 0 ? positionals : PARTS.keys()) {
   const part = PARTS.get(name)
   if (part === undefined) throw new Error(`"${name}" is not one of ${[...PARTS.keys()].join(', ')}`)

@@ -149,18 +149,21 @@ export const PEER_FRAMES = {
   snapshotPull: { code: 24, fields: { checksum, offset: u64, lengthBytes: u32 } },
   /** Answers a `snapshotPull`. Empty `bytes` mean that the sender no longer has the file. */
   snapshotChunk: { code: 25, fields: { checksum, offset: u64, bytes: rest } },
-  /** One event of a byte stream between members (member-streams.ts). */
+  /**
+   * One event of a byte stream between members (member-streams.ts), or of a post (member-posts.ts).
+   */
   stream: {
     code: 27,
     fields: {
       streamId: u32,
       /** Whether the sender of this frame is the side that opened the stream. */
       isOpener: flag,
-      /** `open` has the name of the protocol as its body, `reset` the reason. */
-      event: oneOf(['open', 'accept', 'more', 'data', 'end', 'reset']),
+      /** `open` has the name of the protocol as its body, `reset` and `receipt` any error. */
+      event: oneOf(['open', 'accept', 'more', 'data', 'end', 'reset', 'post', 'receipt']),
       /**
        * A byte offset: how far the other side may send (`open`, `accept`, `more`), where the body
-       * begins (`data`), or the total length (`end`).
+       * begins (`data`), or the total length (`end`). For `post` and `receipt` it is the number of
+       * bytes still to come.
        */
       at: u64,
       body: rest,
@@ -187,3 +190,5 @@ export const PEER_FRAMES = {
 export type PeerFrame =
   | { readonly type: 'raft'; readonly message: RaftMessage }
   | FrameOf<typeof PEER_FRAMES>
+
+export type StreamFrame = PeerFrame & { readonly type: 'stream' }

@@ -85,6 +85,7 @@ import { MachineError, type StateMachine } from './state/machine.ts'
 import { type Identity, openIdentity } from './storage/identity.ts'
 import { storageIn } from './storage/open-storage.ts'
 import { addPunchedCarrier } from './transport/carriers/punched-network.ts'
+import { MemberPosts } from './transport/member-posts.ts'
 import { MemberStreams, type StreamHandler } from './transport/member-streams.ts'
 import { createTransport } from './transport/web-socket-transport.ts'
 
@@ -178,6 +179,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #identity: Identity
   readonly #transport: ReturnType<typeof createTransport>
   readonly #streams: MemberStreams
+  readonly #posts = new MemberPosts({
+    send: (to, frames) => this.#transport.send(to, frames),
+    members: () => this.#configured,
+  })
   readonly #runtime: Runtime
   readonly #gateway: Gateway
   readonly #features = new Features()
@@ -527,6 +532,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const self = this.#identity.record
     const own = { nodeKey: self.publicKey, storageId: self.storageId }
     return new MemberStreams({
+      posts: this.#posts,
       send: (to, frame) => {
         if (peerIdOf(to) !== peerIdOf(own)) return this.#transport.send(to, [frame])
         setImmediate(() => this.#streams.receive(own, frame))
@@ -551,6 +557,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         ...common,
         options,
         directory,
+        posts: this.#posts,
         topicKey: this.#derived.s3Key,
         meter: this.#meter.s3,
         view: () => this.#view(),

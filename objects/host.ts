@@ -41,18 +41,38 @@ export interface DiskSpace {
   readonly isNew?: boolean
 }
 
+/** The bytes from `start` up to, but without, `end`. */
+export interface ByteRange {
+  readonly start: number
+  readonly end: number
+}
+
+/** What a write may fill: `roomBytes`, also the spare room for the state of apps, or the disk. */
+export type RoomClaim = 'files' | 'apps' | 'all'
+
+export interface FileEdit {
+  /** The file is first cut to this length. */
+  readonly length?: number
+  readonly writes: readonly { readonly at: number; readonly pieces: readonly Uint8Array[] }[]
+  /** It is given if the writes make the file longer. */
+  readonly claim?: RoomClaim
+}
+
 /** The files of the chunks. Paths are relative to their folder. Any call may hang. */
 export interface ChunkDisk {
   /** The folder, as an operator knows it. */
   readonly path: string
   /** How many I/O threads the disk shares with the log. The default is four. */
   readonly threads?: number
+  /** Resolves when the whole file would survive a power cut. */
+  write(path: string, bytes: Uint8Array, claim?: RoomClaim): Promise<void>
   /**
-   * Resolves when the whole file would survive a power cut. The state of an app may use spare room
-   * beyond `roomBytes`.
+   * Changes an existing file, and syncs the change. A crash or an error leaves any of its sectors
+   * written. An edit without writes syncs the whole file and its name.
    */
-  write(path: string, bytes: Uint8Array, isAppState?: boolean): Promise<void>
-  read(path: string): Promise<Uint8Array>
+  edit(path: string, edit: FileEdit): Promise<void>
+  /** A range has fewer bytes at the end of the file. */
+  read(path: string, range?: ByteRange): Promise<Uint8Array>
   remove(path: string): Promise<void>
   /** Returns the names in a folder, or none if it does not exist. */
   list(folder: string): Promise<string[]>
@@ -150,6 +170,8 @@ export interface Host {
   write(operation: Uint8Array): Promise<Uint8Array>
   /** Sends the concatenated pieces to `Copies.answer` of another member. */
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array>
+  /** Like `ask`, for a question without an answer. The caller limits the bytes in flight. */
+  tell(member: number, question: readonly Uint8Array[]): Promise<unknown>
   /** Runs `use` on a snapshot of the state with all that was acknowledged before the call. */
   withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T>
   /** Clones this node's keys and catalog for a point. Unlike `withSnapshot`, it saves no file. */

@@ -5,7 +5,7 @@
 
 import { Semaphore } from '../base/semaphore.ts'
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
-import { admitChange, refuseHopeless } from './admission.ts'
+import { admitChange, admitData, refuseHopeless } from './admission.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
   type BlobFields,
@@ -32,11 +32,12 @@ import {
   KEYS,
   type ObjectSummary,
 } from './catalog/records.ts'
-import { type ByteRange, Copies } from './chunks/copies.ts'
+import { Copies } from './chunks/copies.ts'
 import { type Share, shareOf } from './chunks/shares.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
-import type { Caller, Host } from './host.ts'
+import type { ByteRange, Caller, Host } from './host.ts'
+import { PACKED_BYTES_MAX } from './packs/format.ts'
 import { untilChunksSpread, untilLogSpread } from './second-zone.ts'
 
 const PIECES_MAX = 64
@@ -201,16 +202,7 @@ export class ObjectStore {
       if (await this.#putInline(caller, { ...request, content }, inline)) return content
       bytes = [inline]
     }
-    // This check only spares a hopeless upload. The state machine decides.
-    const failure = await this.read(caller, 'write', request, (catalog) =>
-      exceedsQuota(catalog, request, payload.size ?? 0)
-        ? 'QuotaExceeded'
-        : failureOf(request.condition, catalog.summary(request.bucket, request.key)),
-    )
-    requireDone(failure ?? 'done')
-    await this.host.read((catalog) =>
-      refuseHopeless(this.host, catalog, request, payload.size ?? 0),
-    )
+    await this.#refuseEarly(caller, request, payload.size)
     const commit = async (written: BlobFields): Promise<Content> => {
       const content = contentOf()
       await this.change(caller, { type: 'putBlob', ...request, content, ...written })
@@ -267,6 +259,26 @@ export class ObjectStore {
       this.host.read((catalog) => admitChange(this.host, catalog, change))
     // This node may not have applied the delete or the setting that makes room.
     return admit().catch(() => this.host.catchUp().then(admit))
+  }
+
+  /**
+   * This only spares a hopeless upload, and the state machine decides. So a small upload needs a
+   * current catalog only to be refused.
+   */
+  async #refuseEarly(caller: Caller, request: PutRequest, size: number | null): Promise<void> {
+    const { bucket, key, condition } = request
+    const isAllowed = (): boolean => covers(caller.rights().write, bucket, key)
+    const check = (catalog: Catalog): void => {
+      if (exceedsQuota(catalog, request, size ?? 0)) throw errorOfOutcome('QuotaExceeded')
+      requireDone(failureOf(condition, catalog.summary(bucket, key)) ?? 'done')
+      refuseHopeless(this.host, catalog, request, size ?? 0)
+    }
+    const checkCurrent = (): Promise<void> => this.#readIf(bucket, isAllowed, check)
+    if (size === null || size > PACKED_BYTES_MAX) return checkCurrent()
+    await this.#readApplied(bucket, isAllowed, (catalog) => {
+      check(catalog)
+      admitData(this.host, catalog, request, size)
+    }).catch(checkCurrent)
   }
 
   /** Returns false if the object must go into a chunk. */

@@ -23,7 +23,10 @@ import { BATCH_MAX } from '../../objects/catalog/changes.ts'
 import { changePoint, releaseKept } from '../../objects/catalog/points.ts'
 import { type Chunk, isChunkName } from '../../objects/catalog/records.ts'
 import { ChunkFiles, isDiskFull } from '../../objects/chunks/chunk-files.ts'
+import { editFile, readPart } from '../../objects/chunks/file-parts.ts'
 import { pathOf } from '../../objects/chunks/own-copies.ts'
+import type { ByteRange, FileEdit } from '../../objects/host.ts'
+import { PackReader } from '../../objects/packs/pack-reader.ts'
 import { dataFlag } from '../../options/data-flag.ts'
 import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import {
@@ -132,7 +135,24 @@ async function markFolder(directory: string, objectsDir: string, store: string):
 async function hasOtherChunks(folder: string, catalog: Catalog): Promise<boolean> {
   const store = join(folder, `${catalog.store?.id}`)
   const paths = (await readdir(store, { recursive: true }).catch(nullIfAbsent)) ?? []
-  return paths.map((one) => basename(one)).some((name) => isChunkName(name) && !catalog.chunk(name))
+  const isOther = (name: string): boolean => isChunkName(name) && !catalog.chunk(name)
+  const { packs } = (await packsIn(folder, catalog)).table
+  return (
+    paths.some((one) => isOther(basename(one))) ||
+    packs.some(({ isDoubted, places }) => isDoubted || places.some(({ name }) => isOther(name)))
+  )
+}
+
+async function packsIn(folder: string, catalog: Catalog): Promise<PackReader> {
+  const disk = {
+    fault: null,
+    list: async (path: string) => nodeDisk.list(join(folder, path)),
+    read: (path: string, range: ByteRange) => readPart(join(folder, path), range),
+    edit: (path: string, edit: FileEdit) => editFile(join(folder, path), edit),
+  }
+  const reader = new PackReader(disk, `${catalog.store?.id}`)
+  await reader.load()
+  return reader
 }
 
 /** A backup has neither the restore points nor the deleted files that they keep. */
@@ -160,15 +180,16 @@ async function writeChunks(
   { folder, member }: { readonly folder: string; readonly member: number },
 ): Promise<number> {
   const [files, store] = [new ChunkFiles(folder), `${catalog.store?.id}`]
+  const packs = await packsIn(folder, catalog)
   let lostCount = 0
   const write = async ({ name, crc, version }: Chunk): Promise<void> => {
     const path = pathOf({ store, name })
-    if (
-      (await files.read(path).then(
-        (bytes) => crc32(bytes),
-        () => null,
-      )) !== crc
-    ) {
+    const isGood = (reading: Promise<Uint8Array | null>): Promise<boolean> =>
+      reading.then(
+        (bytes) => bytes !== null && crc32(bytes) === crc,
+        () => false,
+      )
+    if (!(await isGood(packs.read(name))) && !(await isGood(files.read(path)))) {
       const bytes = await chunkOrNull(repository, name)
       if (bytes === null) return void lostCount++
       await files.write(path, bytes).catch((error) => {

@@ -132,8 +132,12 @@ const LEVELS: Readonly<Record<FrameName, number>> = {
   change: 1,
 }
 
+export const POSTS_LEVEL = 5
+
 export function levelOfFrame(frame: PeerFrame): number {
   if (frame.type === 'raft') return LEVELS[frame.message.type]
+  if (frame.type === 'stream' && (frame.event === 'post' || frame.event === 'receipt'))
+    return POSTS_LEVEL
   return LEVELS[frame.type === 'forward' ? frame.request : frame.type]
 }
 

@@ -9,7 +9,8 @@ import { dirname, join, resolve } from 'node:path'
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { ChunkFiles, syncFolder } from '../../objects/chunks/chunk-files.ts'
-import type { ChunkDisk, DiskSpace } from '../../objects/host.ts'
+import { readPart } from '../../objects/chunks/file-parts.ts'
+import type { ByteRange, ChunkDisk, DiskSpace, FileEdit, RoomClaim } from '../../objects/host.ts'
 import type { DiskNotes } from './disk-notes.ts'
 import { countIoThreads } from './io-threads.ts'
 import { type LogReserve, spareBytesOf } from './log-reserve.ts'
@@ -40,21 +41,21 @@ export class MarkedDisk implements ChunkDisk {
     this.#files = new ChunkFiles(this.path)
   }
 
-  write(path: string, bytes: Uint8Array, isAppState = false): Promise<void> {
-    return this.#files.writeWithin(
-      path,
-      bytes,
-      async () => (await this.#space(isAppState)).roomBytes,
-    )
+  write(path: string, bytes: Uint8Array, claim: RoomClaim = 'files'): Promise<void> {
+    return this.#files.writeWithin(path, bytes, () => this.#roomFor(claim))
   }
 
-  read(path: string): Promise<Uint8Array> {
-    return this.#files.read(path)
+  async edit(path: string, edit: FileEdit): Promise<void> {
+    const roomBytes = await (edit.claim ? this.#roomFor(edit.claim) : this.#requireOwn())
+    await this.#files.editWithin(path, edit, roomBytes ?? Number.POSITIVE_INFINITY)
+  }
+
+  read(path: string, range?: ByteRange): Promise<Uint8Array> {
+    return range ? readPart(join(this.path, path), range) : this.#files.read(path)
   }
 
   async remove(path: string): Promise<void> {
-    // The folder may be another node's by now. The default one may be too full to get its marker.
-    if (!this.#isDefault) await stat(this.#marker)
+    await this.#requireOwn()
     await this.#files.remove(path)
   }
 
@@ -129,6 +130,16 @@ export class MarkedDisk implements ChunkDisk {
 
   async #names(): Promise<string[]> {
     return (await readdir(this.path).catch(nullIfAbsent)) ?? []
+  }
+
+  /** The folder may be another node's by now. The default one may be too full to get its marker. */
+  async #requireOwn(): Promise<void> {
+    if (!this.#isDefault) await stat(this.#marker)
+  }
+
+  async #roomFor(claim: RoomClaim): Promise<number> {
+    const { roomBytes } = await this.#space(claim === 'apps')
+    return claim === 'all' ? Number.POSITIVE_INFINITY : roomBytes
   }
 
   /** It measures the disk through the marker, and so rejects if that is gone. */

@@ -18,12 +18,13 @@ import type { Log } from '../../options/log.ts'
 import type { MemberCalls } from '../../protocol/member-calls.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { SessionWriter } from '../gateway/requests/session-writer.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
-import { peerIdOf } from '../raft/types.ts'
+import { featureLevelOf, POSTS_LEVEL } from '../members/feature-level.ts'
+import { type PeerIdentity, peerIdOf } from '../raft/types.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { Backup } from '../service.ts'
 import { maxStateOf } from '../state/state-limits.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
+import type { MemberPosts } from '../transport/member-posts.ts'
 import type { Link } from '../transport/transport.ts'
 import { streamState } from './state-stream.ts'
 
@@ -59,6 +60,7 @@ export interface NodeHostParts {
   readonly logRoom: () => LogRoom
   readonly keysFingerprint: Host['keysFingerprint']
   readonly calls: MemberCalls
+  readonly posts: MemberPosts
   readonly view: () => ClusterView
   readonly log: Log
 }
@@ -185,6 +187,13 @@ export class NodeHost implements Host {
     return this.#parts.calls.ask(member, CHUNKS_PROTOCOL, question)
   }
 
+  tell(member: number, question: readonly Uint8Array[]): Promise<unknown> {
+    const { runtime, posts } = this.#parts
+    return featureLevelOf(runtime.replica?.committed ?? null) >= POSTS_LEVEL
+      ? posts.post(member, question)
+      : this.ask(member, question)
+  }
+
   async withSnapshot<T>(
     use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>,
   ): Promise<T> {
@@ -271,29 +280,26 @@ export function clusterViewOf(
   own: IdentityRecord,
   links: readonly Link[],
 ): ClusterView {
-  const ownId = peerIdOf({ nodeKey: own.publicKey, storageId: own.storageId })
-  const roundTrips = new Map(links.map(({ hello, rttMs }) => [peerIdOf(hello), rttMs ?? 0])).set(
-    ownId,
-    0,
-  )
-  const distant = links.flatMap(({ hello, leastRttMs }) =>
-    (leastRttMs ?? 0) >= DISTANT_MS ? peerIdOf(hello) : [],
-  )
   const { members = [], voters } = runtime.replica?.committed?.configuration ?? {}
-  const peers = members.map(peerIdOf)
+  const { role, leader } = runtime.replica?.raft ?? {}
+  const isSame = (a: PeerIdentity, b: PeerIdentity): boolean =>
+    a.nodeKey === b.nodeKey && a.storageId === b.storageId
+  const self = members.find((one) =>
+    isSame(one, { nodeKey: own.publicKey, storageId: own.storageId }),
+  )
   return {
-    self: members[peers.indexOf(ownId)]?.memberId ?? 0,
-    isLeader: runtime.replica?.raft.role === 'leader',
-    leader: members[peers.indexOf(runtime.replica?.raft.leader ?? '')]?.memberId,
-    members: members.map(({ memberId, isOftenAway = false }, at) => {
-      const rttMs = roundTrips.get(peers[at] ?? '')
+    self: self?.memberId ?? 0,
+    isLeader: role === 'leader',
+    leader: members.find((one) => peerIdOf(one) === leader)?.memberId,
+    members: members.map((one) => {
+      const link = links.findLast(({ hello }) => isSame(hello, one))
       return {
-        memberId,
-        isReachable: rttMs !== undefined,
-        isVoter: voters?.includes(memberId) === true,
-        isOftenAway,
-        isDistant: distant.includes(peers[at] ?? ''),
-        rttMs: rttMs ?? 0,
+        memberId: one.memberId,
+        isReachable: one === self || link !== undefined,
+        isVoter: voters?.includes(one.memberId) === true,
+        isOftenAway: one.isOftenAway ?? false,
+        isDistant: (link?.leastRttMs ?? 0) >= DISTANT_MS,
+        rttMs: link?.rttMs ?? 0,
       }
     }),
   }

@@ -8,10 +8,9 @@
  * is sent once both directions have ended, or when a handler closes after its complete answer.
  */
 import { Duplex } from 'node:stream'
+import type { StreamFrame } from '../frames.ts'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
-import type { PeerFrame } from './transport.ts'
-
-export type StreamFrame = PeerFrame & { readonly type: 'stream' }
+import type { MemberPosts } from './member-posts.ts'
 
 /** `from` is the memberId of the node that opened the stream. */
 export type StreamHandler = (stream: Duplex, from: number) => void
@@ -20,6 +19,8 @@ export interface StreamsParts {
   /** Returns false when there is no link, or its queue is full. */
   readonly send: (to: PeerIdentity, frame: StreamFrame) => boolean
   readonly memberIdOf: (peer: PeerIdentity) => number | null
+  /** It gets the frames of posts, and is told of lost links. */
+  readonly posts?: MemberPosts
 }
 
 interface Budget {
@@ -110,6 +111,7 @@ export class MemberStreams {
   }
 
   receive(from: PeerIdentity, frame: StreamFrame): void {
+    if (this.#parts.posts?.receive(from, frame)) return
     const { streamId, isOpener, event } = frame
     const key = keyOf(from, streamId, !isOpener)
     const stream = this.#streams.get(key)
@@ -123,6 +125,7 @@ export class MemberStreams {
 
   /** Ends all streams to this peer, because the frames in flight are lost. */
   linkDown(peer: PeerIdentity): void {
+    this.#parts.posts?.linkDown(peer)
     const id = peerIdOf(peer)
     for (const stream of [...this.#streams.values()]) {
       if (stream.peer === id) stream.lose('the link to the member was lost')
@@ -131,6 +134,7 @@ export class MemberStreams {
   }
 
   close(): void {
+    this.#parts.posts?.close()
     for (const stream of [...this.#streams.values()]) stream.lose('this node stops')
   }
 

@@ -37,9 +37,15 @@ import { addTo, updateStore } from './rows.ts'
  */
 const FREED_CHUNKS_MAX = 2048
 
-export function beginBlob(catalog: Catalog, { blob, writer }: Change<'beginBlob'>): Outcome {
-  if (catalog.chunks(blob, '', 1).length > 0 || catalog.has(KEYS.garbage(blob))) return 'malformed'
-  catalog.table.set(KEYS.pending(blob), encodeMessage(writer))
+export function beginBlob(
+  catalog: Catalog,
+  { blob, spares = [], writer }: Change<'beginBlob'>,
+): Outcome {
+  const [blobs, row] = [[blob, ...spares], encodeMessage(writer)]
+  const isTaken = (one: string): boolean =>
+    catalog.chunks(one, '', 1).length > 0 || catalog.has(KEYS.garbage(one))
+  if (blobs.some(isTaken)) return 'malformed'
+  for (const one of blobs) catalog.table.set(KEYS.pending(one), row)
   return 'done'
 }
 

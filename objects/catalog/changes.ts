@@ -51,6 +51,9 @@ export const APP_CHUNKS_LEVEL = 4
 /** The feature level from which a put can delete other objects in the same step. */
 export const ABSORBING_LEVEL = 5
 
+/** The feature level from which one change can begin several blobs. */
+export const SPARE_BLOBS_LEVEL = 5
+
 const isU32 = integer(0, 0xffff_ffff)
 const isMembers = list(isU32, 1024)
 const isNewBlob = record({
@@ -161,7 +164,14 @@ export const CHANGES = {
   ],
   /** With `activeMs`, it is refused if the upload has got a part since. */
   abortUpload: [3, record({ ...PATH, upload: [3, isId], activeMs: [3, optional(integer(0))] })],
-  beginBlob: [3, record({ blob: [3, isId], writer: [3, isU32] })],
+  beginBlob: [
+    3,
+    record({
+      blob: [3, isId],
+      writer: [3, isU32],
+      spares: [SPARE_BLOBS_LEVEL, optional(list(isId, BATCH_MAX))],
+    }),
+  ],
   /** Ends pending blobs. A write that names one of them later is refused. */
   abandonBlobs: [3, record({ blobs: [3, list(isId, BATCH_MAX)] })],
   /** Forgets the chunks of garbage blobs, after which the nodes delete their files. */
@@ -251,9 +261,10 @@ export function isChange(value: unknown, level = ALL_LEVELS): value is Change {
   return since <= level && fits(schema, value, level)
 }
 
-export function encodeChange(change: Change, inline?: Uint8Array): Uint8Array {
-  const message = encodeMessage(change, inline)
-  return new ByteWriter(1 + message.length).u8(OBJECTS_CODE).raw(message).finish()
+export function encodeChange(change: Change, inline: Uint8Array = new Uint8Array(0)): Uint8Array {
+  const head = encodeMessage(change)
+  const writer = new ByteWriter(1 + head.length + inline.length)
+  return writer.u8(OBJECTS_CODE).raw(head).raw(inline).finish()
 }
 
 /**

@@ -5,6 +5,8 @@ import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { Semaphore } from '../../base/semaphore.ts'
+import type { FileEdit } from '../host.ts'
+import { editFile, sizeOf } from './file-parts.ts'
 
 /**
  * Chunks leave this much of the disk to the node, which needs room in its log even to delete an
@@ -71,8 +73,7 @@ export class ChunkFiles {
     bytes: Uint8Array,
     roomBytes: () => Promise<number>,
   ): Promise<void> {
-    if (bytes.length > (await roomBytes()) - this.#writingBytes)
-      throw new Error('ENOSPC: the disk has no room for chunks; free some space')
+    this.#requireRoom(bytes.length, await roomBytes())
     const target = join(this.#root, path)
     const temporary = join(dirname(target), `${this.#ownTemporary}${this.#writeCount++}`)
     this.#writingBytes += bytes.length
@@ -93,6 +94,14 @@ export class ChunkFiles {
     } finally {
       this.#writingBytes -= bytes.length
     }
+  }
+
+  /** @internal Performs `ChunkDisk.edit`, if its writes are within `roomBytes`. */
+  async editWithin(path: string, edit: FileEdit, roomBytes: number): Promise<void> {
+    const target = join(this.#root, path)
+    this.#requireRoom(sizeOf(edit.writes.flatMap(({ pieces }) => pieces)), roomBytes)
+    await editFile(target, edit)
+    if (edit.writes.length === 0) await syncFolder(dirname(target))
   }
 
   /** Returns the content of the file, unchecked. */
@@ -124,6 +133,11 @@ export class ChunkFiles {
         await this.remove(join(folder, name))
     }
     return names.filter((name) => !name.startsWith(TEMPORARY))
+  }
+
+  #requireRoom(bytes: number, roomBytes: number): void {
+    if (bytes > roomBytes - this.#writingBytes)
+      throw new Error('ENOSPC: the disk has no room for chunks; free some space')
   }
 
   async #makeFolder(folder: string): Promise<void> {

@@ -14,21 +14,19 @@ import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { blobOf, CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
-import type { Host } from '../host.ts'
+import type { ByteRange, Host } from '../host.ts'
+import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
 import { type ChunkFile, checked, type MemberRoom, OwnCopies } from './own-copies.ts'
 import { Pins } from './pins.ts'
 import { type Layout, reachableIds } from './placement.ts'
 import { ranked } from './ranking.ts'
 import { SLOW_DISK } from './watched-disk.ts'
 
-/** The bytes from `start` up to, but without, `end`. */
-export interface ByteRange {
-  readonly start: number
-  readonly end: number
-}
-
-/** Writes leave some of the streams to a member free, so that reads do not wait behind them. */
-const WRITES_MAX = 12
+/**
+ * The writes in flight to one member take at most a quarter of its link's queue. Below PACKS_LEVEL
+ * they are streams, of which some stay free for reads.
+ */
+const WRITES_MAX = { packed: 32, large: 4, streamed: 12 }
 /** Round trips that differ by less than this count as equal, so that a LAN shares the reads. */
 const RTT_STEP_MS = 10
 /** The blobs that this node has last sent out are remembered up to this number. */
@@ -63,7 +61,7 @@ export class Copies {
   /** When the leader last asked about garbage, which it frees right afterwards. */
   collectedMs = 0
   readonly #host: Host
-  readonly #writes = new Map<number, Semaphore>()
+  readonly #writes = new Map<string, Semaphore>()
   readonly #sending = new Set<Pick<Chunk, 'name'>>()
   readonly #sentBlobs = new Set<string>()
 
@@ -113,14 +111,12 @@ export class Copies {
   /** Writes bytes from which this node has just computed the CRC. */
   async writeNew(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
     if (member === this.#host.view().self) return this.own.write(file, bytes)
-    const queue = this.#writes.get(member) ?? new Semaphore(WRITES_MAX)
-    this.#writes.set(member, queue)
     const sent = isFile.pick(file)
     this.#sending.add(sent)
     if (this.#sentBlobs.add(blobOf(file.name)).size > SENT_BLOBS_MAX)
       this.#sentBlobs.delete(this.#sentBlobs.values().next().value as string)
-    await queue
-      .run(() => this.#ask(member, { type: 'write', file: sent }, bytes))
+    await this.#queueOf(member, file)
+      .run(() => this.#host.tell(member, [encodeMessage({ type: 'write', file: sent }), bytes]))
       .finally(() => this.#sending.delete(sent))
   }
 
@@ -175,6 +171,14 @@ export class Copies {
     return this.#serve(head, body)
   }
 
+  #queueOf(member: number, { size }: ChunkFile): Semaphore {
+    const isStreamed = this.#host.settings().featureLevel < PACKS_LEVEL
+    const kind = isStreamed ? 'streamed' : size > PACKED_BYTES_MAX ? 'large' : 'packed'
+    const queue = this.#writes.get(kind + member) ?? new Semaphore(WRITES_MAX[kind])
+    this.#writes.set(kind + member, queue)
+    return queue
+  }
+
   #read(
     member: number,
     file: ChunkFile,
@@ -188,10 +192,10 @@ export class Copies {
     return decodeMessage(await this.#ask(member, head)).head as Answer
   }
 
-  #ask(member: number, head: object, body: Uint8Array = new Uint8Array(0)): Promise<Uint8Array> {
+  #ask(member: number, head: object): Promise<Uint8Array> {
     return member === this.#host.view().self
-      ? this.#serve(head, body)
-      : this.#host.ask(member, [encodeMessage(head), body])
+      ? this.#serve(head, new Uint8Array(0))
+      : this.#host.ask(member, [encodeMessage(head)])
   }
 
   async #serve(head: unknown, body: Uint8Array): Promise<Uint8Array> {

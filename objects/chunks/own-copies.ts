@@ -5,8 +5,10 @@
 import { crc32 } from 'node:zlib'
 import { mark } from '../../base/pure/marks.ts'
 import type { Catalog } from '../catalog/catalog.ts'
-import { type Chunk, isChunkName } from '../catalog/records.ts'
+import { CHUNK_BYTES, type Chunk, isChunkName } from '../catalog/records.ts'
 import type { Host, LogRoom } from '../host.ts'
+import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
+import { Packs } from '../packs/packs.ts'
 import { isDiskFull } from './chunk-files.ts'
 import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
 
@@ -53,7 +55,12 @@ export class OwnCopies {
   comparedGeneration = -1
   /** When a chunk last found no room. */
   refusedMs = Number.NEGATIVE_INFINITY
+  /** What compaction is about to free of a disk that is short of room. */
+  freeingBytes = 0
   readonly #host: Host
+  readonly #packs = new Map<string, Packs>()
+  /** The chunks in packs that may also have a file of their own, as after a repair or a restore. */
+  readonly #doubled = new Set<string>()
   #writingBytes = 0
 
   constructor(host: Host) {
@@ -66,18 +73,37 @@ export class OwnCopies {
     return this.comparedGeneration === this.disk.generation && this.suspects.size === 0
   }
 
+  packsOf(store: string): Packs {
+    const packs = this.#packs.get(store) ?? new Packs(this.#host, this.disk, store)
+    this.#packs.set(store, packs)
+    return packs
+  }
+
+  /** Has repair look at a copy. */
+  suspect(name: string): void {
+    if (!this.suspects.has(name)) this.changed.add(name)
+    this.suspects.add(name)
+  }
+
+  /**
+   * It includes `freeingBytes`, so that no restore point is evicted for room that is on its way.
+   */
   async room(): Promise<MemberRoom> {
     const host = this.#host
     const { self } = host.view()
     const { roomBytes = 0, lackBytes = 0 } = this.disk.space ?? {}
+    const [{ freeingBytes }, log] = [this, host.logRoom()]
     const leftBytes = await host.read((catalog) => {
       const { capacity } = catalog.member(self)
-      return typeof capacity === 'number' ? capacity - catalog.bytesOn(self) : roomBytes
+      return typeof capacity === 'number'
+        ? capacity - catalog.bytesOn(self)
+        : Number.POSITIVE_INFINITY
     })
+    const hasRefused = Number.isFinite(this.refusedMs) && freeingBytes < CHUNK_BYTES
     return {
-      bytes: Math.min(leftBytes, roomBytes - lackBytes),
-      refusedMsAgo: Number.isFinite(this.refusedMs) ? host.nowMs() - this.refusedMs : null,
-      log: host.logRoom(),
+      bytes: Math.min(leftBytes, roomBytes - lackBytes + freeingBytes),
+      refusedMsAgo: hasRefused ? host.nowMs() - this.refusedMs : null,
+      log: log.isShared ? { ...log, lackBytes: log.lackBytes - freeingBytes } : log,
     }
   }
 
@@ -92,7 +118,7 @@ export class OwnCopies {
       this.#writingBytes += file.size
     })
     try {
-      await this.disk.write(pathOf(file), bytes, file.isAppState)
+      await this.#store(file, bytes)
       this.unlisted.set(file.name, file.size)
       this.changed.add(file.name)
     } catch (error) {
@@ -107,7 +133,7 @@ export class OwnCopies {
   async read(file: ChunkFile, isImpatient = false): Promise<Uint8Array> {
     const host = this.#host
     try {
-      const bytes = checked(file, await this.disk.read(pathOf(file), isImpatient))
+      const bytes = await this.#load(file, isImpatient)
       // A download has found a good copy that repair had found damaged.
       if (isImpatient && this.unlisted.has(file.name)) this.changed.add(file.name)
       return bytes
@@ -119,24 +145,29 @@ export class OwnCopies {
       ) {
         host.warn('a chunk cannot be read, and will be copied from another member', message)
         mark('copies: a listed copy is unreadable')
-        if (!this.suspects.has(file.name)) this.changed.add(file.name)
-        this.suspects.add(file.name)
+        this.suspect(file.name)
       }
       throw error
     }
   }
 
-  /** Deletes a file that is not listed. */
+  /** Deletes a copy that is not listed. The compactor erases one in a pack. */
   async remove(file: Pick<ChunkFile, 'store' | 'name'>): Promise<void> {
     this.unlisted.delete(file.name)
-    await this.disk.remove(pathOf(file)).catch((error) => {
+    try {
+      const { table } = (await this.packsOf(file.store).loaded()).reader
+      if (!table.delete(file.name) || this.#doubled.has(file.name))
+        await this.disk.remove(pathOf(file))
+      this.#doubled.delete(file.name)
+    } catch (error) {
       this.unlisted.set(file.name, 0)
       throw error
-    })
+    }
   }
 
-  /** Yields each shard with the names of its files. A folder that cannot be listed has none. */
+  /** Yields each shard with the names of its copies. A folder that cannot be listed has none. */
   async *shards(store: string): AsyncGenerator<[shard: string, files: string[]]> {
+    const { table } = (await this.packsOf(store).refreshed()).reader
     const folders = new Set(await this.disk.list(store))
     for (let at = 0; at < SHARDS; at++) {
       const shard = at.toString(16).padStart(2, '0')
@@ -145,10 +176,34 @@ export class OwnCopies {
             .list(`${store}/${shard}`)
             .catch(({ message }) => this.#host.warn('a folder of chunks cannot be listed', message))
         : []
-      yield [shard, (names ?? []).filter(isChunkName)]
-      // Empty shards need no I/O, and would otherwise never yield to the event loop.
-      if (at % 16 === 15) await this.#host.sleep(0)
+      const copies = new Set(table.namesIn(shard))
+      for (const name of (names ?? []).filter(isChunkName))
+        (copies.has(name) ? this.#doubled : copies).add(name)
+      yield [shard, [...copies]]
+      // Shards without a folder need no I/O, and would otherwise never yield to the event loop.
+      if (at % 16 === 15 || copies.size > 100) await this.#host.sleep(0)
     }
+  }
+
+  #store(file: ChunkFile, bytes: Uint8Array): Promise<void> {
+    const [{ name, crc }, claim] = [file, file.isAppState ? 'apps' : 'files'] as const
+    if (bytes.length > PACKED_BYTES_MAX || this.#host.settings().featureLevel < PACKS_LEVEL)
+      return this.disk.write(pathOf(file), bytes, claim)
+    if (this.unlisted.has(name) || this.suspects.has(name)) this.#doubled.add(name)
+    return this.packsOf(file.store).write({ name, crc, bytes }, claim)
+  }
+
+  async #load(file: ChunkFile, isImpatient: boolean): Promise<Uint8Array> {
+    const fromFile = async (): Promise<Uint8Array> =>
+      checked(file, await this.disk.read(pathOf(file), undefined, isImpatient))
+    if (file.size > PACKED_BYTES_MAX) return fromFile()
+    try {
+      const bytes = await this.packsOf(file.store).read(file.name, isImpatient)
+      if (bytes !== null) return checked(file, bytes)
+    } catch (error) {
+      return fromFile().catch(() => Promise.reject(error))
+    }
+    return fromFile()
   }
 
   /** The chunks of uploads in progress count too. */

@@ -12,9 +12,10 @@ import { admitData } from '../admission.ts'
 import { APP_CHUNKS_LEVEL, type BlobFields } from '../catalog/changes.ts'
 import type { Destination } from '../catalog/limits.ts'
 import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
-import { ObjectError, requireDone } from '../errors.ts'
-import { type Host, propose } from '../host.ts'
-import type { ByteRange, Copies } from './copies.ts'
+import { ObjectError } from '../errors.ts'
+import type { ByteRange, Host } from '../host.ts'
+import type { Copies } from './copies.ts'
+import { PendingBlobs } from './pending-blobs.ts'
 import { layoutOf } from './placement.ts'
 import { NODE_SHARE, type Share, Shares } from './shares.ts'
 import { type Spread, Spreader } from './spreader.ts'
@@ -26,21 +27,17 @@ export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 const AHEAD_MAX = 3
 const ALL_AHEAD_MAX = 8
 /**
- * An upload waits this long for its last copies. A copy that comes later costs a log entry of its
- * own.
+ * An upload waits for its last copies, because one that comes later costs a read and a log entry.
+ * Under load all copies are slow, so the wait grows with the time that the required ones took.
  */
-const LATE_COPY_MS = 20
+const LATE_COPY_MS = { min: 20, max: 100 }
 /** A download holds only this much of its chunk while a small machine runs many. */
 const SLICE_BYTES = 256 * 1024
 /** A read is repeated after these pauses, because a copy may have moved or a link may be back. */
 const RETRY_MS = [100, 1000, 3000]
 
 export class Transfers {
-  /**
-   * The blobs that this node is writing. Its other pending blobs are left over from a failure or an
-   * earlier start.
-   */
-  readonly writing = new Set<string>()
+  readonly pending: PendingBlobs
   readonly #host: Host
   readonly #copies: Copies
   readonly #spreader: Spreader
@@ -51,6 +48,7 @@ export class Transfers {
   constructor(host: Host, copies: Copies) {
     this.#host = host
     this.#copies = copies
+    this.pending = new PendingBlobs(host)
     this.#spreader = new Spreader(host, copies)
   }
 
@@ -73,12 +71,11 @@ export class Transfers {
           : admitData(host, catalog, to, size),
       )
     const isOfApp = !isPoint && to.bucket.startsWith(APP_BUCKET_PREFIX)
-    const id = isPoint ? to : host.randomId()
-    invariant(!this.writing.has(id), 'two uploads must not write the same blob')
-    this.writing.add(id)
+    await admit(0)
+    const { id, begun } = this.pending.begin(isPoint ? to : undefined)
     try {
-      await admit(0)
-      requireDone(await propose(host, { type: 'beginBlob', blob: id, writer: host.view().self }))
+      await begun
+      let spreadMs = 0
       const chunks: (Spread & { readonly crc: number })[] = []
       const written = this.#pipelined(
         share,
@@ -98,16 +95,17 @@ export class Transfers {
             size: bytes.length,
             crc: crc32(bytes),
           }
-          return {
-            crc: file.crc,
-            ...(await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })),
-          }
+          const startMs = host.nowMs()
+          const spread = await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })
+          // The time of a distant line is no sign of load.
+          if (!layout.members.some((one) => one.isDistant)) spreadMs = host.nowMs() - startMs
+          return { crc: file.crc, ...spread }
         },
       )
       for await (const chunk of written) chunks.push(chunk)
       await Promise.race([
         Promise.all(chunks.map(({ settled }) => settled)),
-        host.sleep(LATE_COPY_MS),
+        host.sleep(Math.min(LATE_COPY_MS.max, LATE_COPY_MS.min + Math.floor(2 * spreadMs))),
       ])
       invariant(
         chunks.every(({ holders }) => holders.length > 0),
@@ -118,7 +116,7 @@ export class Transfers {
         ...(isOfApp && host.settings().featureLevel >= APP_CHUNKS_LEVEL && { isOfApp }),
       })
     } finally {
-      this.writing.delete(id)
+      this.pending.end(id)
     }
   }
 

@@ -11,7 +11,7 @@
  */
 import { mark } from '../../base/pure/marks.ts'
 import { Semaphore } from '../../base/semaphore.ts'
-import type { DiskSpace, Host } from '../host.ts'
+import type { ByteRange, DiskSpace, FileEdit, Host, RoomClaim } from '../host.ts'
 import { isDiskFull } from './chunk-files.ts'
 
 /**
@@ -67,11 +67,15 @@ export class WatchedDisk {
     return this.#fault
   }
 
-  async write(path: string, bytes: Uint8Array, isAppState = false): Promise<void> {
+  async write(path: string, bytes: Uint8Array, claim?: RoomClaim): Promise<void> {
     if (this.space === null) await this.examine()
     const write = (): Promise<void> =>
-      this.#change(path, () => this.#host.disk.write(path, bytes, isAppState))
+      this.#change(path, () => this.#host.disk.write(path, bytes, claim))
     return bytes.length > SMALL_BYTES_MAX ? this.#largeWrites.run(write) : write()
+  }
+
+  edit(path: string, edit: FileEdit): Promise<void> {
+    return this.#change(path, () => this.#host.disk.edit(path, edit))
   }
 
   remove(path: string): Promise<void> {
@@ -79,10 +83,10 @@ export class WatchedDisk {
   }
 
   /** An impatient read fails with SLOW_DISK rather than wait for seconds. */
-  read(path: string, isImpatient = false): Promise<Uint8Array> {
+  read(path: string, range?: ByteRange, isImpatient = false): Promise<Uint8Array> {
     return this.#doubting(
       path,
-      this.#run(this.#reads, () => this.#host.disk.read(path), isImpatient),
+      this.#run(this.#reads, () => this.#host.disk.read(path, range), isImpatient),
     )
   }
 
@@ -108,6 +112,8 @@ export class WatchedDisk {
     for (const call of this.#running) call.ticks++
     if (this.#isHung) {
       mark('disk: a call hangs')
+      // Their callers are about to give up, so the disk stays failed until all of them have ended.
+      for (const call of this.#running) call.ticks = HUNG_TICKS
       this.#doubted ??= ''
       this.#noteFault(`it has not answered for ${HUNG_TICKS} s`)
     }
@@ -168,7 +174,7 @@ export class WatchedDisk {
 
   async #probe(path: string): Promise<void> {
     const { disk } = this.#host
-    await disk.write(path, PROBE, true)
+    await disk.write(path, PROBE, 'apps')
     await disk.read(path).finally(() => disk.remove(path))
   }
 

@@ -7,13 +7,17 @@ import { mark } from '../../base/pure/marks.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
+import type { PendingBlobs } from '../chunks/pending-blobs.ts'
 import { type Host, type Member, propose } from '../host.ts'
 
 /**
  * Ends the pending blobs that this node no longer writes. The leader also ends those of former
  * members and of members that are away.
  */
-export async function abandonLeftovers(host: Host, writing: ReadonlySet<string>): Promise<void> {
+export async function abandonLeftovers(
+  host: Host,
+  writing: Pick<PendingBlobs, 'has'>,
+): Promise<void> {
   const blobs = await host.read((catalog) => {
     const { self, isLeader, members } = host.view()
     const present = presentOf(members, catalog.store)

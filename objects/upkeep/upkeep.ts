@@ -8,6 +8,7 @@ import type { StoreRecord } from '../catalog/records.ts'
 import { PointKeeper } from '../points/keeper.ts'
 import type { ObjectStore } from '../store.ts'
 import { abandonLeftovers, freeGarbage } from './collector.ts'
+import { Compactor } from './compactor.ts'
 import { Expiry } from './expiry.ts'
 import { MemberMarks } from './member-marks.ts'
 import { Repair } from './repair.ts'
@@ -44,10 +45,11 @@ export async function runUpkeep({ host, copies, transfers }: ObjectStore): Promi
     'the expiry of restore points': asMember(() => points.run()),
     repair: withBuckets(new Repair(host, copies, throttle)),
     'the deletion of chunks': withBuckets(new Sweeper(host, copies)),
+    compaction: withBuckets(new Compactor(host, copies.own, throttle)),
     scrubbing: withBuckets({ run: (store) => scrub(host, copies, throttle, store) }),
     expiry: withBuckets(new Expiry(host)),
     'the clean-up of failed uploads': withBuckets({
-      run: () => abandonLeftovers(host, transfers.writing),
+      run: () => abandonLeftovers(host, transfers.pending),
     }),
     'garbage collection': withBuckets({ run: () => freeGarbage(host, copies) }),
   }

@@ -319,7 +319,7 @@ export const requestFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
     type: fc.constant('stream' as const),
     streamId: u32,
     isOpener: fc.boolean(),
-    event: fc.constantFrom('open', 'accept', 'more', 'data', 'end', 'reset'),
+    event: fc.constantFrom('open', 'accept', 'more', 'data', 'end', 'reset', 'post', 'receipt'),
     at: u64,
     body: bytes,
   }),

@@ -7,6 +7,7 @@
  */
 import { TURN_BYTES } from '../../../base/turn-budget.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
+import type { StreamFrame } from '../../frames.ts'
 import type { Clock } from '../clock.ts'
 import { encodeBatch, FRAMES_MAX, frameBytes, type WireFrame } from './codec.ts'
 import { firstPart, splitPart } from './frame-parts.ts'
@@ -273,13 +274,11 @@ export class SendQueue {
     // The 25% slack avoids copying a maximum-size value, which with its key and headers is slightly
     // larger than the largest piece.
     if (size <= pieceBytes * 1.25) return null
-    if (frame.type === 'stream' ? frame.event !== 'data' : !this.maySplit) return null
+    if (frame.type === 'stream' ? frame.event !== 'data' && frame.event !== 'post' : !this.maySplit)
+      return null
     const pieces: [WireFrame, WireFrame] =
       frame.type === 'stream'
-        ? [
-            { ...frame, body: frame.body.subarray(0, pieceBytes) },
-            { ...frame, at: frame.at + pieceBytes, body: frame.body.subarray(pieceBytes) },
-          ]
+        ? splitStream(frame, pieceBytes)
         : splitPart(
             frame.type === 'part' ? frame : firstPart(this.#options.clusterId(), frame, isChunk),
             pieceBytes,
@@ -287,4 +286,14 @@ export class SendQueue {
     this.#waitingBytes += frameBytes(pieces[0]) + frameBytes(pieces[1]) + WAITING_FRAME_BYTES - size
     return pieces
   }
+}
+
+/** The offset of a stream's data counts from the start, and that of a post from the end. */
+function splitStream(frame: StreamFrame, pieceBytes: number): [StreamFrame, StreamFrame] {
+  const [first, rest] = [frame.body.subarray(0, pieceBytes), frame.body.subarray(pieceBytes)]
+  const isPost = frame.event === 'post'
+  return [
+    { ...frame, at: frame.at + (isPost ? rest.length : 0), body: first },
+    { ...frame, at: frame.at + (isPost ? 0 : pieceBytes), body: rest },
+  ]
 }

@@ -1,13 +1,14 @@
 // timeout: 400 s
 // long
 /** A backup of a cluster that cannot read some of its chunks. */
-import { readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
 import { ChunkLostError } from '../../../protocol/errors.ts'
+import { loseCopy } from '../../support/process/chunk-damage.ts'
 import { removeAll } from '../../support/process/disk-cluster.ts'
 import { temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin, chunkFilesOf } from '../../support/process/s3-cluster.ts'
@@ -22,7 +23,7 @@ test('it saves all but the lost chunks, and the last whole backup is never prune
   await site.run('backup run T')
   await site.cluster.putMany(60)
   const lost = chunkFilesOf(node)
-  for (const path of lost) rmSync(path)
+  for (const path of lost) loseCopy(path)
   await site.cluster.put('whole', 100_000)
   for (const id of [2, 3])
     assert.match(
@@ -50,7 +51,7 @@ test('it waits for a member that is rebooting with the last copy', async () => {
   await cluster.putMany(2)
   await cluster.settled()
   await cluster.n(3).kill()
-  for (const path of [1, 2].flatMap((one) => chunkFilesOf(cluster.n(one)))) rmSync(path)
+  for (const path of [1, 2].flatMap((one) => chunkFilesOf(cluster.n(one)))) loseCopy(path)
   const running = site.start('backup run T')
   await sleep(25_000)
   cluster.n(3).restart()

@@ -156,19 +156,21 @@ test('a take-over needs no further command, also after a rotation and from a mov
   )
 })
 
-test('a take-over keeps the chunks of newer files that it finds', async () => {
-  const { ops, node } = await living()
-  await backUp(ops)
-  await ops.run('raft-p2p files put film films/newer')
-  await node.stop()
-  const output = await ops.run(
-    `raft-p2p rejoin --data a && raft-p2p backup restore ${TARGET} --take-over --data a`,
-  )
-  assert.match(output, 'It stays until')
-  await ops.join('raft-p2p join --topic-file topic --data a')
-  await ops.until('a', ({ findings }) => findings.some(({ kind }) => kind === 'collection-held'))
-  assert.is((await ops.run('find a/objects.d -size +200k | wc -l')).trim(), '2')
-})
+for (const bytes of [300_000, 20_000]) {
+  test(`a take-over keeps the chunk of a newer file of ${bytes} bytes that it finds`, async () => {
+    const { ops, node } = await living()
+    await backUp(ops)
+    await ops.run(`yes newer | head -c ${bytes} > new; raft-p2p files put new films/newer`)
+    await node.stop()
+    const output = await ops.run(
+      `raft-p2p rejoin --data a && raft-p2p backup restore ${TARGET} --take-over --data a`,
+    )
+    assert.match(output, 'It stays until')
+    await ops.join('raft-p2p join --topic-file topic --data a')
+    await ops.until('a', ({ findings }) => findings.some(({ kind }) => kind === 'collection-held'))
+    assert.match(await ops.run('grep -ralx newer a/objects.d'), 'objects.d')
+  })
+}
 
 test('a restored cluster does not inherit points-evicted', async () => {
   const { ops, node } = await living('--capacity 10MB --restore-points-share 1')

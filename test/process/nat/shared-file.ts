@@ -1,9 +1,9 @@
 /** Puts a file into a bucket in one of three homes, and reads it in another. */
 import { randomBytes } from 'node:crypto'
-import { rmSync } from 'node:fs'
 import * as assert from 'uvu/assert'
 import { CHUNK_BYTES } from '../../../objects/catalog/records.ts'
 import { S3_PORT } from '../../../options/config.ts'
+import { loseCopy } from '../../support/process/chunk-damage.ts'
 import {
   DEADLINE_MS,
   eventually,
@@ -60,6 +60,6 @@ export async function shareFile(writer: Home, reader: Home, third: NodeProcess):
       [writer.node, reader.node, third].every((node) => chunkFilesOf(node).length === CHUNKS),
     2 * DEADLINE_MS,
   )
-  for (const file of [reader.node, third].flatMap(chunkFilesOf)) rmSync(file)
+  for (const file of [reader.node, third].flatMap(chunkFilesOf)) loseCopy(file)
   assert.ok((await send(reader, { path })).body.equals(body))
 }

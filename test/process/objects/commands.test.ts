@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
+import { loseCopy, readIfPresent } from '../../support/process/chunk-damage.ts'
 import {
   agreed,
   cleanUp,
@@ -355,7 +356,7 @@ step('without its chunks, get leaves the old file and check names the object', a
   await Promise.all(cluster.nodes.map((node) => node.kill()))
   // This removes every copy of the object's last chunk.
   for (const path of cluster.nodes.flatMap(chunkFilesOf))
-    if (readFileSync(path).length === 123) rmSync(path)
+    if (readIfPresent(path)?.length === 123) loseCopy(path)
   await restart(...cluster.nodes)
   mkdirSync(join(folder, 'kept'))
   writeFileSync(join(folder, 'kept/large.bin'), 'old')

@@ -6,6 +6,7 @@ import { readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { fileOf } from '../../support/process/chunk-damage.ts'
 import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import {
   eventually,
@@ -69,7 +70,7 @@ test('downloads pass a read that hangs, and the node can be stopped', async () =
   const cluster = await DiskCluster.of([{}, {}, {}])
   await cluster.putMany(10)
   await cluster.settled()
-  for (const path of chunkFilesOf(cluster.n(1))) {
+  for (const path of new Set(chunkFilesOf(cluster.n(1)).map(fileOf))) {
     rmSync(path)
     execFileSync('mkfifo', [path])
   }
@@ -92,13 +93,16 @@ for (const [name, options] of Object.entries({
   onLoops(`the log does not wait for a frozen disk, on ${name}`, () =>
     withExt4(async (disk, data) => {
       const cluster = await DiskCluster.of([{ data, ...options }])
-      await cluster.putMany(1)
+      await cluster.putMany(1, 300_000)
       const [path = ''] = chunkFilesOf(cluster.n(1))
       rmSync(path)
       execFileSync('mkfifo', [path])
       execFileSync('fsfreeze', ['--freeze', disk.path])
       for (let at = 0; at < 36; at++)
-        Promise.all([cluster.put(`hangs${at}`, 20_000), cluster.readAll()]).catch(() => {})
+        Promise.all([
+          cluster.put(`hangs${at}`, at % 2 ? 20_000 : 300_000),
+          cluster.readAll(),
+        ]).catch(() => {})
       await cluster.shows(/objects-disk-failed: n1 .*has not answered/)
       await putUntilAcknowledged(await cluster.n(1).url(), 'key', 'value')
     }),

@@ -5,12 +5,13 @@
  * `npm run soak:objects` mixes such faults at random.
  */
 import { randomBytes } from 'node:crypto'
-import { appendFileSync, rmSync, statSync } from 'node:fs'
+import { appendFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CHUNK_BYTES } from '../../../objects/catalog/records.ts'
+import { flipBit, readIfPresent } from '../../support/process/chunk-damage.ts'
 import {
   agreed,
   cleanUp,
@@ -33,7 +34,6 @@ import {
   raw,
   startS3Node,
 } from '../../support/process/s3-cluster.ts'
-import { flipBit, readIfPresent } from './chunk-damage.ts'
 
 const faults = suite('objects through faults')
 const DISK_BYTES = 600e6
@@ -75,7 +75,7 @@ async function assertWhole(node: NodeProcess): Promise<void> {
 /** Waits until each node has the chunks of BODY and no other file, and the catalog lists them. */
 async function untilOnlyGoodCopies(): Promise<void> {
   const isRight = (node: NodeProcess): boolean => {
-    const files = chunkFilesOf(node).sort().map(readIfPresent)
+    const files = chunkFilesOf(node).map(readIfPresent)
     return files.length === CHUNKS.length && CHUNKS.every((chunk, at) => files[at]?.equals(chunk))
   }
   await eventually(
@@ -131,7 +131,7 @@ onSmallDisk('a full disk gets 507, and leaves the old object whole and no chunk 
 
 faults('a node with flipped bits serves the right bytes, and repairs its copies', async () => {
   const [node] = nodes
-  const [first, ...others] = chunkFilesOf(node).sort() as [string, ...string[]]
+  const [first, ...others] = chunkFilesOf(node) as [string, ...string[]]
   assert.ok(flipBit(first, 1000))
   const range = await send(node, { path: '/bucket/kept', headers: { range: 'bytes=990-1009' } })
   assert.equal(range.body, BODY.subarray(990, 1010))
@@ -141,7 +141,7 @@ faults('a node with flipped bits serves the right bytes, and repairs its copies'
 })
 
 faults('a chunk that is damaged on all nodes is not served, and no copy is deleted', async () => {
-  const paths = nodes.map((node) => chunkFilesOf(node).sort()[0] as string)
+  const paths = nodes.map((node) => chunkFilesOf(node)[0] as string)
   for (const path of paths) assert.ok(flipBit(path, 0))
   try {
     const { status, code } = await raw(await endpointOf(nodes[1]), credentials, {
@@ -176,9 +176,7 @@ faults('a slow download survives the deletion of its object, whose chunks go the
   // When the chunk of this later object has gone, those of the first were due too.
   const marker = randomBytes(100_000)
   const markers = (): string[] =>
-    nodes
-      .flatMap(chunkFilesOf)
-      .filter((path) => statSync(path, { throwIfNoEntry: false })?.size === marker.length)
+    nodes.flatMap(chunkFilesOf).filter((path) => readIfPresent(path)?.length === marker.length)
   await put('marker', marker)
   assert.ok(markers().length >= 2)
   await remove('marker')

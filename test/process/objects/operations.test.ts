@@ -5,7 +5,7 @@
  * restore and recovery.
  */
 import { randomBytes } from 'node:crypto'
-import { existsSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
@@ -14,6 +14,7 @@ import { askFiles } from '../../../client/file-requests.ts'
 import { ranked } from '../../../objects/chunks/ranking.ts'
 import type { ObjectsStatus } from '../../../protocol/status.ts'
 import { patience } from '../../support/patience.ts'
+import { loseCopy } from '../../support/process/chunk-damage.ts'
 import {
   agreed,
   cleanUp,
@@ -280,8 +281,8 @@ operations('a recovered cluster keeps the chunks that its survivor never heard o
 
   await passRepair(recovered, credentials)
   assert.equal(
-    newer.filter((path) => !existsSync(path)),
-    [],
+    recovered.flatMap(chunksOf).filter((name) => name === basename(`${newer[0]}`)).length,
+    newer.length,
   )
   await resumeCollection(leader)
   for (const node of recovered)
@@ -301,11 +302,11 @@ async function passRepair(nodes: readonly NodeProcess[], keys: Credentials): Pro
     for (let round = 0; round < 3; round++) {
       await reaches(node, { objects: 2, missingCopies: 0 })
       const paths = chunkFilesOf(node).filter((path) => !before.includes(basename(path)))
-      for (const path of paths) rmSync(path, { force: true })
+      for (const path of paths) loseCopy(path)
       await eventually('that the copy comes back', async () => {
         // A read makes the node notice the loss.
         await send(node, keys, 'GET', '/bucket/probe')
-        return paths.some((path) => existsSync(path))
+        return paths.some((path) => chunksOf(node).includes(basename(path)))
       })
     }
   }

@@ -5,9 +5,9 @@
 import { strict as assert } from 'node:assert'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '../../../node/raft/random.ts'
+import { flipBit } from '../../support/process/chunk-damage.ts'
 import { eventually } from '../../support/process/harness.ts'
 import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
-import { flipBit } from './chunk-damage.ts'
 import { administer, type Machine, RECOVERY_MS, type SoakCluster } from './soak-cluster.ts'
 
 export interface Scene {

@@ -18,11 +18,6 @@ export function zoneOf({ oracle }: Site, { name }: Pick<Server, 'name'>): string
   return oracle.catalog?.member(oracle.idOf(name)).zone ?? ''
 }
 
-/** Damage that nobody has noticed counts as a copy, as the manual says. */
-export function hasFile({ disk }: Server, path: string): boolean {
-  return disk.files.has(path) || disk.damaged.has(path)
-}
-
 /** The log of a machine that is down or starting cannot be seen, and is given the benefit. */
 export function hasSynced({ node }: Server, index: number): boolean {
   return (node?.process.runtime?.replica?.raft.log.stableIndex ?? index) >= index
@@ -38,7 +33,7 @@ export function checkClaims(site: Site): void {
     ({ name }) => !away.includes(name) && !oracle.catalog?.member(oracle.idOf(name)).fault,
   )
   for (const { name, path } of chunks) {
-    if (working.filter((one) => hasFile(one, path)).length < status.objects.fewestCopies)
+    if (working.filter((one) => one.disk.has(path)).length < status.objects.fewestCopies)
       wrong('status', `${name} has fewer than ${status.objects.fewestCopies} copies`)
   }
   for (const { name: zone, dataSurvives, quorumSurvives } of status.zones ?? []) {
@@ -49,7 +44,7 @@ export function checkClaims(site: Site): void {
     world.count(`the loss of a zone is called ${dataSurvives ? 'safe' : 'unsafe'}`)
     if (!dataSurvives) continue
     const lost = chunks.find(
-      ({ path }) => !working.some((one) => isOutside(one) && hasFile(one, path)),
+      ({ path }) => !working.some((one) => isOutside(one) && one.disk.has(path)),
     )
     if (lost !== undefined) wrong('status', `${lost.name} is only in zone ${zone}`)
     if (!servers.some((one) => isOutside(one) && hasSynced(one, status.appliedIndex)))

@@ -4,7 +4,7 @@ import { acceptDisk, limitBucket, setLayout } from '../../../objects/native/layo
 import { pause } from '../apps/app-context.ts'
 import { wrong } from '../failure.ts'
 import type { SimChunkDisk } from './chunk-disk.ts'
-import { hasFile, hasSynced, statusOf, zoneOf } from './claims.ts'
+import { hasSynced, statusOf, zoneOf } from './claims.ts'
 import type { ObjectNode } from './object-node.ts'
 import { chunksOf } from './oracle.ts'
 import type { Server, Site } from './site.ts'
@@ -92,7 +92,7 @@ export const DISK_TROUBLES: Readonly<Record<string, Trouble>> = {
         const path = oracle.chunks.find((one) => one.name === name)?.path
         if (
           zonesWith((one) => hasSynced(one, index + 1)) < 2 ||
-          (path && zonesWith((one) => hasFile(one, path)) < 2)
+          (path && zonesWith((one) => one.disk.has(path)) < 2)
         )
           wrong('zones', `${bucket}/${key} is acknowledged, but is in one zone`)
         world.count('an upload has reached two zones')

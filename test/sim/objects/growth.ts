@@ -78,7 +78,7 @@ export async function growAndShrink(site: Site, workload: Workload): Promise<voi
   const laptop = site.add({ away })
   count(away ? 'a laptop joins with --away' : 'a laptop is marked later')
   await change(away ? 1 : 3)
-  if (away && laptop.disk.files.size > 0) wrong('away', 'a laptop has got copies')
+  if (away && laptop.disk.copies.length > 0) wrong('away', 'a laptop has got copies')
   if (!away) {
     const mark = (): void => {
       for (const node of dice.shuffle(site.nodes).slice(0, 1))

@@ -12,12 +12,14 @@ import { peerIdOf } from '../../../node/raft/types.ts'
 import type { RuntimeParts } from '../../../node/runtime/parts.ts'
 import type { Runtime } from '../../../node/runtime/runtime.ts'
 import type { SimProcess } from '../../../node/testing/sim-machine.ts'
+import { MemberPosts } from '../../../node/transport/member-posts.ts'
 import { MemberStreams } from '../../../node/transport/member-streams.ts'
 import type { Transport } from '../../../node/transport/transport.ts'
 import { type Change, decodeChange } from '../../../objects/catalog/changes.ts'
 import { ID_DIGITS } from '../../../objects/catalog/records.ts'
+import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { clusterError } from '../../../objects/errors.ts'
-import type { ChunkDisk, Notes } from '../../../objects/host.ts'
+import type { Notes } from '../../../objects/host.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
 import type { NodeOptions } from '../../../options/config.ts'
@@ -28,6 +30,7 @@ import { App } from '../apps/app.ts'
 import { pause } from '../apps/app-context.ts'
 import type { BusyWorld } from '../busy-cluster.ts'
 import { wrong } from '../failure.ts'
+import type { SimChunkDisk } from './chunk-disk.ts'
 
 export type ObjectOptions = Pick<
   NodeOptions,
@@ -122,7 +125,7 @@ export class ObjectNode {
     parts: {
       process: SimProcess
       transport: Transport
-      disk: ChunkDisk
+      disk: SimChunkDisk
       notes: Notes
       options: ObjectOptions
     },
@@ -131,7 +134,9 @@ export class ObjectNode {
     const { name, clockPpm } = process.machine.options
     const app = new App(name, { clockPpm, sleeps: false }, world)
     const members = () => process.runtime?.replica?.committed?.configuration.members ?? []
+    const posts = new MemberPosts({ send: (to, frames) => transport.send(to, frames), members })
     const streams = new MemberStreams({
+      posts,
       send: (to, frame) => transport.send(to, [frame]),
       memberIdOf: (peer) =>
         members().find((one) => peerIdOf(one) === peerIdOf(peer))?.memberId ?? null,
@@ -150,7 +155,13 @@ export class ObjectNode {
     this.app = app
     this.host = new SimHost(
       {
-        ...{ disk, calls, runtime: runtimeIn(app, process), options: options as NodeOptions },
+        ...{
+          disk,
+          calls,
+          posts,
+          runtime: runtimeIn(app, process),
+          options: options as NodeOptions,
+        },
         view: () =>
           clusterViewOf(process.runtime as Runtime, process.identity.record, transport.links),
         notes,
@@ -161,11 +172,19 @@ export class ObjectNode {
       world,
     )
     this.store = new ObjectStore(this.host)
+    // The disk sees the removal of a packed copy only later, as zeros.
+    const { own } = this.store.copies
+    const remove = own.remove.bind(own)
+    own.remove = (file) => {
+      if (disk.isPacked(pathOf(file))) disk.removing(pathOf(file))
+      return remove(file)
+    }
     this.streams = {
       receive: (from, frame) => app.run(() => streams.receive(from, frame)),
       linkDown: (peer) => app.run(() => streams.linkDown(peer)),
     }
     calls.handle(CHUNKS_PROTOCOL, (question) => this.store.copies.answer(question))
+    posts.handler = (question) => this.store.copies.answer(question)
     app.after(0, () => void runUpkeep(this.store))
   }
 

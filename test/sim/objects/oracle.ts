@@ -151,7 +151,7 @@ export class Oracle {
         wrong('majority', `${name} of an app was committed with the holders ${holders}`)
       for (const holder of this.holdersOf(chunk)) {
         const disk = this.disks.get(holder)
-        if (!disk?.files.has(path) && !disk?.damaged.has(path))
+        if (!disk?.has(path))
           wrong('holders', `${holder} is listed as a holder of ${name}, but has no file`)
       }
     }
@@ -189,9 +189,9 @@ export class Oracle {
     }
     for (const name of used)
       wrong('last-copy', `an object uses ${name}, which is garbage or unknown`)
-    for (const [name, { files }] of this.disks) {
+    for (const [name, { copies }] of this.disks) {
       const own = chunks.filter((one) => this.holdersOf(one).includes(name)).map(({ path }) => path)
-      const left = [...files.keys()].find((path) => !own.includes(path) && !path.endsWith('probe'))
+      const left = copies.find((path) => !own.includes(path) && !path.endsWith('probe'))
       if (left !== undefined) return `${name} has the file ${left} left over`
     }
     return null

@@ -13,6 +13,7 @@ import { KEY_BUGS } from './planted-keys.ts'
 import { MEMBER_BUGS } from './planted-members.ts'
 import { OBJECT_BUGS } from './planted-objects.ts'
 import { OPERATED_BUGS } from './planted-operated.ts'
+import { PACK_BUGS } from './planted-packs.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -26,6 +27,8 @@ export interface PlantedBug {
   readonly isForFuzz?: boolean
   /** The simulation of the object store (objects/cli.ts) finds it, with these troubles. */
   readonly objectTroubles?: readonly string[]
+  /** The simulation of pack files (objects/pack-world.ts) finds it. */
+  readonly isForPacks?: boolean
   /** Which check must be the one that finds it, where only one will do. */
   readonly check?: string
   /** A world that shows it. For a new row write 1, and run `npm run sim:planted -- --record`. */
@@ -326,6 +329,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...OPERATED_BUGS,
   ...DEFINED_BUGS,
   ...OBJECT_BUGS,
+  ...PACK_BUGS,
   // --- sessions and requests ---------------------------------------------------------------------
   {
     name: 'a repeated write runs again',

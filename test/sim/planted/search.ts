@@ -4,6 +4,7 @@
  */
 import { FuzzWorld } from '../fuzz-world.ts'
 import { runObjectWorld } from '../objects/object-world.ts'
+import { runPackWorld } from '../objects/pack-world.ts'
 import { drawOptions } from '../options.ts'
 import type { Finding } from '../tally.ts'
 import { SimWorld } from '../world.ts'
@@ -20,6 +21,7 @@ export type Found = Pick<Finding, 'kind' | 'check' | 'seed'>
 async function failureOf(bug: PlantedBug, seed: number): Promise<Omit<Found, 'seed'> | null> {
   const { objectTroubles: troubles, isForFuzz, preset = 'default' } = bug
   if (troubles !== undefined) return (await runObjectWorld(seed, { troubles })).failure
+  if (bug.isForPacks === true) return (await runPackWorld(seed)).failure
   if (isForFuzz === true) return new FuzzWorld(seed).run().failure
   return (await new SimWorld(drawOptions(seed, preset)).run()).failure
 }

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { Agent, request as httpsRequest } from 'node:https'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { S3, type S3ClientConfig } from '@aws-sdk/client-s3'
 import aws4 from 'aws4'
@@ -13,6 +13,7 @@ import { askFiles } from '../../../client/file-requests.ts'
 import { type Client, connect } from '../../../client/node.ts'
 import { freePort } from '../free-port.ts'
 import { AUTHORITY } from '../network/certificate.ts'
+import { copiesIn } from './chunk-damage.ts'
 import { type NodeOptions, NodeProcess, TOPIC, temporaryDirectory } from './harness.ts'
 import { leading } from './leading.ts'
 
@@ -151,9 +152,12 @@ export async function raw(
   }
 }
 
-/** Returns the paths of all files in a node's folder of chunks. */
+/** Returns the paths of a node's copies (chunk-damage.ts), in the order of their names. */
 export function chunkFilesOf(node: NodeProcess): string[] {
   const folder = join(node.options.data as string, 'objects.d')
   const paths = existsSync(folder) ? (readdirSync(folder, { recursive: true }) as string[]) : []
-  return paths.filter((path) => path.split('/').length === 3).map((path) => join(folder, path))
+  return paths
+    .filter((path) => path.split('/').length === 3)
+    .flatMap((path) => copiesIn(join(folder, path)))
+    .sort((a, b) => basename(a).localeCompare(basename(b)))
 }

@@ -48,7 +48,7 @@ test('a database that changes, grows or shrinks costs its new pieces, and leaves
   assert.is(await cost('x', Buffer.concat([changed, DATABASE.subarray(0, PIECE)])), 1)
   assert.is(await cost('w', changed.subarray(0, 3 * PIECE)), 0)
   for (const name of 'yxw') remove(name)
-  assert.is(host.catalog.garbage('', 1000).length, host.files.size)
+  assert.is(host.catalog.garbage('', 1000).length, host.catalog.chunks('', '', 1000).length)
 })
 
 test('a cut or damaged upload stores no object, and the next one resumes it', async () => {

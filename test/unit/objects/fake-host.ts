@@ -12,6 +12,7 @@ import type { Catalog } from '../../../objects/catalog/catalog.ts'
 import { type Change, decodeOutcomes, encodeChange } from '../../../objects/catalog/changes.ts'
 import { ID_DIGITS } from '../../../objects/catalog/records.ts'
 import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../../objects/host.ts'
+import { absent, edited, namesIn } from '../../sim/objects/cached-files.ts'
 
 export class FakeHost implements Host {
   readonly machine = new KvMachine()
@@ -38,21 +39,19 @@ export class FakeHost implements Host {
   /** It runs once, between the next write's decision and its place in the log. */
   beforeWrite: (() => void) | null = null
   ask: Host['ask'] = () => Promise.reject(new Error('no other member answers'))
+  tell: Host['tell'] = (member, question) => this.ask(member, question)
   readonly #timeline = new Timeline()
   readonly #dice = new Dice(1)
 
   readonly disk: ChunkDisk = {
     write: async (path, bytes) => void this.files.set(path, this.#accessed(bytes)),
-    read: async (path) => {
-      const bytes = this.files.get(path)
-      if (bytes === undefined) throw Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' })
-      return this.#accessed(bytes)
+    edit: async (path, edit) => {
+      this.files.set(path, edited(this.files.get(path) ?? absent(path), edit))
     },
+    read: async (path, range) =>
+      this.#accessed((this.files.get(path) ?? absent(path)).subarray(range?.start, range?.end)),
     remove: async (path) => void this.files.delete(path),
-    list: async (folder) =>
-      [...this.files.keys()]
-        .filter((path) => path.startsWith(`${folder}/`))
-        .map((path) => path.slice(folder.length + 1).split('/')[0] ?? ''),
+    list: async (folder) => namesIn(this.files.keys(), folder),
     path: '/chunks',
     check: async () => ({ sizeBytes: 0, roomBytes: 2 ** 50 }),
     accept: async () => {},

@@ -32,7 +32,8 @@ function start({
     isLeader: false,
     members: [1, 2].map((memberId) => ({ memberId, isReachable: true })),
   }
-  host.limits = { ...host.limits, repairBytesPerSecond: RATE, scrubIntervalMs }
+  // At this level each chunk is a file, so that accesses can be counted.
+  host.limits = { ...host.limits, featureLevel: 4, repairBytesPerSecond: RATE, scrubIntervalMs }
   host.ask = async () => data
   host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
   for (let at = 0; at < held + missing; at++) {

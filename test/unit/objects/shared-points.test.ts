@@ -6,20 +6,27 @@ import { Dice } from '../../../node/testing/dice.ts'
 import { bytesOfPoints } from '../../../objects/admission.ts'
 import { isAvailable } from '../../../objects/catalog/blobs.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
+import { checked } from '../../../objects/chunks/own-copies.ts'
 import { ChunkReader } from '../../../objects/points/reading.ts'
 import { takePoint } from '../../../objects/points/taking.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import type { PointInfo } from '../../../protocol/points.ts'
+import { absent } from '../../sim/objects/cached-files.ts'
 import { SEED } from '../../support/seed.ts'
 import { FakeHost } from './fake-host.ts'
 
 class Points extends FakeHost {
   readonly store = new ObjectStore(this)
+  /** The data of each chunk, in the order of the writes. */
+  readonly copies = new Map<string, Uint8Array>()
   /** The step runs before the write that finds the count at zero. */
   interruption = { writesLeft: -1, step: () => {} }
 
   constructor(outputLength = 3e5) {
     super()
+    const { own } = this.store.copies
+    own.write = async ({ name }, bytes) => void this.copies.set(name, bytes)
+    own.read = async (file) => checked(file, this.copies.get(file.name) ?? absent(file.name))
     this.snapshot = createHash('shake128', { outputLength }).digest()
   }
 
@@ -40,12 +47,11 @@ class Points extends FakeHost {
 
   /** Also frees all that the catalog lets go, at once. */
   remove({ blob }: Pick<PointInfo, 'blob'>): void {
-    const { catalog, files } = this
+    const { catalog } = this
     this.change({ type: 'removePoint', point: blob })
     this.change({ type: 'releaseKept', blobs: catalog.keptBlobs('', 1000).map(([one]) => one) })
     this.change({ type: 'freeBlobs', blobs: catalog.garbage('', 1000) })
-    for (const path of files.keys())
-      if (!catalog.knowsChunk(`${path.split('/')[2]}`)) files.delete(path)
+    for (const name of this.copies.keys()) if (!catalog.knowsChunk(name)) this.copies.delete(name)
   }
 
   async checkWhole(point: PointInfo & { snapshot: Uint8Array }): Promise<void> {
@@ -89,23 +95,23 @@ test('a removal at any step of the next point keeps the others whole, and erases
       )
     const named = secretsIn(points.map(({ snapshot }) => snapshot))
     assert.equal(
-      secretsIn([...host.files.values()]).filter((one) => !named.includes(one)),
+      secretsIn([...host.copies.values()]).filter((one) => !named.includes(one)),
       [],
     )
   }
   for (const one of points) host.remove(one)
-  assert.equal([host.files.size, bytesOfPoints(host.catalog)], [0, 0])
+  assert.equal([host.copies.size, bytesOfPoints(host.catalog)], [0, 0])
 })
 
 test('the next point inherits no lost or damaged file', async () => {
   const host = new Points()
   let before = await host.take()
-  for (let at = 0; at < 2 * host.files.size; at++) {
-    const paths = [...host.files.keys()]
-    // The last file is the index.
-    const path = `${paths.at(at % 5 === 4 ? -1 : 0)}`
-    if (at % 2 === 0) host.files.delete(path)
-    else host.files.get(path)?.reverse()
+  for (let at = 0; at < 2 * host.copies.size; at++) {
+    const names = [...host.copies.keys()]
+    // The last chunk is the index.
+    const name = `${names.at(at % 5 === 4 ? -1 : 0)}`
+    if (at % 2 === 0) host.copies.delete(name)
+    else host.copies.get(name)?.reverse()
     assert.match(await host.checkWhole(before).then(String, String), 'whole copy')
     const next = await host.take()
     await host.checkWhole(next)
@@ -130,7 +136,7 @@ test('at feature level 4 a point is one blob, which stays readable', async () =>
   const host = new Points()
   host.limits = { ...host.limits, featureLevel: 4 }
   const old = await host.take()
-  assert.is(host.files.size, 1)
+  assert.is(host.copies.size, 1)
   host.limits = { ...host.limits, featureLevel: 5 }
   for (const one of [await host.take(), old]) await host.checkWhole(one)
 })

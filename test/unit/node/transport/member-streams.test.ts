@@ -8,13 +8,13 @@ import { finished } from 'node:stream/promises'
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { StreamFrame } from '../../../../node/frames.ts'
 import { createNode, type LocalNode } from '../../../../node/node.ts'
 import type { PeerIdentity } from '../../../../node/raft/types.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import {
   MemberStreams,
   STREAMS_MAX,
-  type StreamFrame,
   TUNNEL_PROTOCOL,
   WINDOW_BYTES,
 } from '../../../../node/transport/member-streams.ts'

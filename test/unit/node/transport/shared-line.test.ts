@@ -1,10 +1,10 @@
 /** The links of one node share an uplink with a deep queue, in virtual time. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { StreamFrame } from '../../../../node/frames.ts'
 import { Timeline } from '../../../../node/testing/timeline.ts'
 import { decodeBatch, frameBytes, type WireFrame } from '../../../../node/transport/links/codec.ts'
 import { SendQueue, WAITING_FRAME_BYTES } from '../../../../node/transport/links/send-queue.ts'
-import type { StreamFrame } from '../../../../node/transport/member-streams.ts'
 import type { Channel } from '../../../../protocol/secure/channel.ts'
 
 const PIECE = new Uint8Array(64 * 1024)
@@ -177,6 +177,21 @@ test('the window follows a slower line at once, and a longer route within three 
   line.rttMs = 120
   line.run(185_000)
   assert.ok(line.run(5000).share > 0.9)
+})
+
+test('a post that is cut for a thin line says in each piece how much is still to come', () => {
+  const line = new Line(2, 30)
+  const send = line.link()
+  for (let left = 7; left >= 0; left--) send(frameOf(1, 'post', left * PIECE.length))
+  line.run(5000)
+  const pieces = line.others.flatMap(({ frame }) => (frame.type === 'stream' ? frame : []))
+  assert.ok(pieces.length > 8)
+  let leftBytes = 8 * PIECE.length
+  for (const { at, body } of pieces) {
+    leftBytes -= body.length
+    assert.is(at, leftBytes)
+  }
+  assert.is(leftBytes, 0)
 })
 
 test.run()

@@ -1,0 +1,137 @@
+/** The bytes of a pack file (docs/internals/packs.md). */
+import { crc32 } from 'node:zlib'
+import { blobOf, type Chunk, chunkName, ID_DIGITS } from '../catalog/records.ts'
+
+/** Below this feature level a node may go back to a release that cannot read packs. */
+export const PACKS_LEVEL = 5
+export const PACKED_BYTES_MAX = 256 * 1024
+export const BLOCK_BYTES = 4096
+export const INDEX_BLOCKS = 4
+export const BLOCKS_MAX = 4096
+export const RECORDS_MAX = 800
+
+const MAGIC = { record: 0x5250_4331, index: 0x5250_4931 }
+const CHECKED_AT = 8
+const ENTRY_BYTES = 20
+const ENTRIES_AT = CHECKED_AT + 4
+const HEADER_BYTES = CHECKED_AT + ENTRY_BYTES + 4
+const ZEROS = Buffer.alloc(BLOCK_BYTES)
+
+export interface Entry extends Pick<Chunk, 'name' | 'size'> {
+  readonly block: number
+}
+
+export interface PackedChunk extends Pick<Chunk, 'name' | 'crc'> {
+  readonly bytes: Uint8Array
+}
+
+/** The blocks from `start` up to, but without, `end`. */
+export interface Blocks {
+  readonly start: number
+  readonly end: number
+}
+
+export function blockCountOf(size: number): number {
+  return Math.ceil((HEADER_BYTES + size) / BLOCK_BYTES)
+}
+
+export function blocksOf({ block, size }: Entry): Blocks {
+  return { start: block, end: block + blockCountOf(size) }
+}
+
+export function zeroBlocks(count: number): Uint8Array[] {
+  return Array<Uint8Array>(count).fill(ZEROS)
+}
+
+/** Returns pieces, so that the data is not copied. */
+export function encodeRecord(pack: string, block: number, chunk: PackedChunk): Uint8Array[] {
+  const [header, size] = [Buffer.allocUnsafe(HEADER_BYTES), chunk.bytes.length]
+  writeEntry(header, CHECKED_AT, { name: chunk.name, block, size })
+  header.writeUInt32BE(chunk.crc, HEADER_BYTES - 4)
+  const padding = ZEROS.subarray(0, blockCountOf(size) * BLOCK_BYTES - HEADER_BYTES - size)
+  return [sealed(pack, MAGIC.record, header), chunk.bytes, padding]
+}
+
+/** `from` begins at `block`. The data is unchecked, and may be cut short. */
+export function decodeRecord(
+  pack: string,
+  block: number,
+  from: Uint8Array,
+): (Entry & PackedChunk) | null {
+  const header = unsealed(pack, MAGIC.record, from, HEADER_BYTES)
+  const entry = header && readEntry(header, CHECKED_AT)
+  if (header === null || entry?.block !== block) return null
+  const { name, size } = entry
+  const bytes = from.subarray(HEADER_BYTES, HEADER_BYTES + size)
+  return { name, block, size, crc: header.readUInt32BE(HEADER_BYTES - 4), bytes }
+}
+
+export function isWhole(record: (Entry & PackedChunk) | null): record is Entry & PackedChunk {
+  return (
+    record !== null && record.bytes.length === record.size && crc32(record.bytes) === record.crc
+  )
+}
+
+export function encodeIndex(pack: string, entries: readonly Entry[]): Uint8Array {
+  const index = Buffer.alloc(INDEX_BLOCKS * BLOCK_BYTES)
+  index.writeUInt32BE(entries.length, CHECKED_AT)
+  for (const [at, entry] of entries.entries())
+    writeEntry(index, ENTRIES_AT + at * ENTRY_BYTES, entry)
+  return sealed(pack, MAGIC.index, index)
+}
+
+export function decodeIndex(pack: string, from: Uint8Array): Entry[] | null {
+  const index = unsealed(pack, MAGIC.index, from, INDEX_BLOCKS * BLOCK_BYTES)
+  const length = index?.readUInt32BE(CHECKED_AT) ?? 0
+  if (index === null || length > RECORDS_MAX) return null
+  return Array.from({ length }, (_, at) => readEntry(index, ENTRIES_AT + at * ENTRY_BYTES))
+}
+
+/** Finds the records of a whole pack, and the other blocks that are not zeros. */
+export function scanPack(
+  pack: string,
+  bytes: Uint8Array,
+): { readonly records: (Entry & PackedChunk)[]; readonly debris: Blocks[] } {
+  const found: ReturnType<typeof scanPack> = { records: [], debris: [] }
+  for (let block = INDEX_BLOCKS; block * BLOCK_BYTES < bytes.length; ) {
+    const rest = bytes.subarray(block * BLOCK_BYTES)
+    const record = decodeRecord(pack, block, rest)
+    if (record !== null) found.records.push(record)
+    else if (!ZEROS.equals(rest.subarray(0, BLOCK_BYTES)))
+      found.debris.push({ start: block, end: block + 1 })
+    block += record === null ? 1 : blockCountOf(record.size)
+  }
+  return found
+}
+
+function writeEntry(to: Buffer, at: number, { name, block, size }: Entry): void {
+  to.write(blobOf(name) + name.slice(ID_DIGITS + 1), at, 'hex')
+  to.writeUInt16BE(block, at + 14)
+  to.writeUInt32BE(size, at + 16)
+}
+
+function readEntry(from: Buffer, at: number): Entry {
+  return {
+    name: chunkName(from.toString('hex', at, at + 12), from.readUInt16BE(at + 12)),
+    block: from.readUInt16BE(at + 14),
+    size: from.readUInt32BE(at + 16),
+  }
+}
+
+function checkOf(pack: string, bytes: Buffer): number {
+  return crc32(bytes.subarray(CHECKED_AT), crc32(pack))
+}
+
+function sealed(pack: string, magic: number, bytes: Buffer): Buffer {
+  bytes.writeUInt32BE(magic)
+  bytes.writeUInt32BE(checkOf(pack, bytes), 4)
+  return bytes
+}
+
+function unsealed(pack: string, magic: number, from: Uint8Array, length: number): Buffer | null {
+  if (from.length < length) return null
+  const bytes = Buffer.from(from.buffer, from.byteOffset, length)
+  return bytes.readUInt32BE() === magic && bytes.readUInt32BE(4) === checkOf(pack, bytes)
+    ? bytes
+    : null
+}

@@ -1,0 +1,148 @@
+/** Reads the packs of one store, and builds their table (docs/internals/packs.md, "Recovery"). */
+import { mark } from '../../base/pure/marks.ts'
+import { isId } from '../catalog/records.ts'
+import { EXHAUSTED, type WatchedDisk } from '../chunks/watched-disk.ts'
+import {
+  BLOCK_BYTES,
+  BLOCKS_MAX,
+  type Blocks,
+  blocksOf,
+  decodeIndex,
+  decodeRecord,
+  type Entry,
+  INDEX_BLOCKS,
+  isWhole,
+  scanPack,
+} from './format.ts'
+import { type Pack, PackTable, type Place } from './pack-table.ts'
+
+type Disk = Pick<WatchedDisk, 'list' | 'read' | 'edit' | 'fault'>
+
+const SCAN_BLOCKS = 256
+/** Of two records of a chunk, the one with the higher rank is kept. */
+const RANKS = { erased: 0, damaged: 1, whole: 2, synced: 3 }
+
+export class PackReader {
+  readonly table = new PackTable()
+  readonly #disk: Disk
+  readonly #folder: string
+
+  constructor(disk: Disk, store: string) {
+    this.#disk = disk
+    this.#folder = `${store}/packs`
+  }
+
+  pathOf({ id }: Pick<Pack, 'id'>): string {
+    return `${this.#folder}/${id}`
+  }
+
+  /** Call it once, while nothing changes the packs. */
+  async load(): Promise<void> {
+    for (const id of await this.#ids()) {
+      const head = await this.readBlocks({ id }, { start: 0, end: INDEX_BLOCKS }).catch(nullIfLocal)
+      const indexed = head && decodeIndex(id, head)
+      const pack = this.table.addPack(id, indexed?.length)
+      pack.isIndexed = indexed !== null
+      for (const entry of indexed ?? (await this.#scan(pack))) {
+        pack.blocks = Math.max(pack.blocks, blocksOf(entry).end)
+        const known = this.table.find(entry.name)
+        if (known === null) this.table.add(pack, entry)
+        else await this.#keepOne(known, { ...entry, pack })
+      }
+    }
+  }
+
+  /** Whether another `load` might find other records, as after an operator has moved packs. */
+  async isOutdated(): Promise<boolean> {
+    const before = this.table.packs
+    const used = before.filter(({ liveBlocks }) => liveBlocks > 0)
+    const ids = new Set(await this.#ids())
+    if (used.some(({ id, liveBlocks }) => liveBlocks > 0 && !ids.has(id))) return true
+    for (const { id } of [...before, ...this.table.packs]) ids.delete(id)
+    return ids.size > 0 || before.some(({ isDoubted }) => isDoubted)
+  }
+
+  /** Returns the unchecked data of a chunk, or null if no pack has it. */
+  async read(name: string, isImpatient = false): Promise<Uint8Array | null> {
+    for (let place = this.table.find(name); place !== null; place = this.table.find(name)) {
+      const record = await this.#recordAt(place, isImpatient).catch((error: Error) => error)
+      // The blocks are erased only after the table has changed, and are never used again.
+      if (!this.table.isCurrent(place)) continue
+      if (record instanceof Error) throw record
+      if (record !== null) return record.bytes
+      throw new Error(`chunk ${name} is damaged in ${this.pathOf(place.pack)}; check this disk`)
+    }
+    return null
+  }
+
+  readBlocks(pack: Pick<Pack, 'id'>, blocks: Blocks, isImpatient = false): Promise<Uint8Array> {
+    const range = { start: blocks.start * BLOCK_BYTES, end: blocks.end * BLOCK_BYTES }
+    return this.#disk.read(this.pathOf(pack), range, isImpatient)
+  }
+
+  async #ids(): Promise<string[]> {
+    return (await this.#disk.list(this.#folder)).filter(isId)
+  }
+
+  async #recordAt(place: Place, isImpatient = false): Promise<ReturnType<typeof decodeRecord>> {
+    const bytes = await this.readBlocks(place.pack, blocksOf(place), isImpatient)
+    return decodeRecord(place.pack.id, place.block, bytes)
+  }
+
+  async #scan(pack: Pack): Promise<Entry[]> {
+    mark('packs: a pack without an index is scanned')
+    // A killed process may have left records that only the kernel's cache has.
+    const synced = await this.#disk.edit(this.pathOf(pack), { writes: [] }).catch(nullIfLocal)
+    if (synced === null) pack.isDoubted = true
+    const pieces: Uint8Array[] = []
+    for (let start = 0; start < BLOCKS_MAX; start += SCAN_BLOCKS) {
+      pieces.push(await this.#salvage(pack, { start, end: start + SCAN_BLOCKS }))
+      if (pieces.at(-1)?.length !== SCAN_BLOCKS * BLOCK_BYTES) break
+    }
+    const bytes = Buffer.concat(pieces)
+    const { records, debris } = scanPack(pack.id, bytes)
+    pack.blocks = Math.max(pack.blocks, Math.ceil(bytes.length / BLOCK_BYTES))
+    // In a doubted pack, debris may be the data of a header that can be read another time.
+    if (!pack.isDoubted) pack.unerased.push(...debris)
+    return records
+  }
+
+  /** Reads around bad sectors, and returns zeros for them. */
+  async #salvage(pack: Pack, { start, end }: Blocks): Promise<Uint8Array> {
+    try {
+      return await this.readBlocks(pack, { start, end })
+    } catch (error) {
+      nullIfLocal(error as Error)
+      pack.isDoubted = true
+      const isSector = (error as NodeJS.ErrnoException).code === 'EIO' && this.#disk.fault === null
+      if (!isSector) return new Uint8Array(0)
+      if (end - start === 1) return new Uint8Array(BLOCK_BYTES)
+      const middle = (start + end) / 2
+      const first = await this.#salvage(pack, { start, end: middle })
+      return Buffer.concat([first, await this.#salvage(pack, { start: middle, end })])
+    }
+  }
+
+  async #keepOne(known: Place, found: Place): Promise<void> {
+    const rankOf = async (place: Place): Promise<number> => {
+      const record = await this.#recordAt(place).catch((error: Error) => error)
+      if (record === null) return RANKS.erased
+      if (record instanceof Error || !isWhole(record)) return RANKS.damaged
+      return place.pack.isDoubted ? RANKS.whole : RANKS.synced
+    }
+    const ranks = [await rankOf(known), await rankOf(found)] as const
+    const other = ranks[1] > ranks[0] ? known : found
+    if (other === known) {
+      this.table.forget(known.name)
+      this.table.add(found.pack, found)
+    }
+    if (ranks.includes(RANKS.synced) || ranks.includes(RANKS.erased)) other.pack.discard(other)
+    else other.pack.isDoubted = true
+  }
+}
+
+/** One bad file must not hide the others. An error of the process says nothing about the file. */
+function nullIfLocal(error: Error): null {
+  if (EXHAUSTED.test(error.message)) throw error
+  return null
+}

@@ -1,0 +1,178 @@
+/**
+ * What a node knows of its packs, and where each record is. It is a chained hash table in typed
+ * arrays, because a Map of a million names would take a small machine's memory. Pure.
+ */
+import { invariant } from '../../base/pure/assert.ts'
+import { chunkName } from '../catalog/records.ts'
+import { type Blocks, blockCountOf, blocksOf, type Entry, INDEX_BLOCKS } from './format.ts'
+
+/** A row has three words of the blob's id, and then these. The row of a deleted record is zeros. */
+const [NUMBER_AND_BLOCK, SIZE, NEXT, ROW_WORDS] = [3, 4, 5, 6]
+/**
+ * A *link* names a row: its pack's slot, and below that this many bits. The link 0 ends a chain.
+ */
+const ROW_BITS = 10
+/** Names are random, so their first four digits choose the chain. */
+const CHAINS = 2 ** 16
+
+export class Pack {
+  readonly id: string
+  readonly slot: number
+  /** The length of the file. */
+  blocks: number = INDEX_BLOCKS
+  liveBlocks = 0
+  /** The blocks that hold deleted data. */
+  readonly unerased: Blocks[] = []
+  /** Whether the index in the file lists exactly the live records. */
+  isIndexed = false
+  /** Whether the file may have records that the table lacks, or that are not synced. */
+  isDoubted = false
+  rowCount = 0
+  rows: Uint32Array
+
+  constructor(id: string, slot: number, expectedRows: number) {
+    this.id = id
+    this.slot = slot
+    this.rows = new Uint32Array(ROW_WORDS * expectedRows)
+  }
+
+  /** The live records, in the order of their blocks. */
+  get places(): Place[] {
+    return Array.from({ length: this.rowCount }, (_, row) => ROW_WORDS * row)
+      .filter((at) => this.rows[at + NUMBER_AND_BLOCK] !== 0)
+      .map((at) => placeAt(this, at))
+  }
+
+  /** Notes a record that is to be erased. */
+  discard(entry: Entry): void {
+    this.unerased.push(blocksOf(entry))
+    this.isIndexed = false
+  }
+}
+
+export interface Place extends Entry {
+  readonly pack: Pack
+}
+
+export class PackTable {
+  readonly #slots: (Pack | null)[] = [null]
+  readonly #freeSlots: number[] = []
+  readonly #chains = new Uint32Array(CHAINS)
+
+  get packs(): Pack[] {
+    return this.#slots.filter((one) => one !== null)
+  }
+
+  has(pack: Pack): boolean {
+    return this.#slots[pack.slot] === pack
+  }
+
+  addPack(id: string, expectedRows = 0): Pack {
+    const pack = new Pack(id, this.#freeSlots.pop() ?? this.#slots.length, expectedRows)
+    this.#slots[pack.slot] = pack
+    return pack
+  }
+
+  removePack({ slot, liveBlocks }: Pack): void {
+    invariant(liveBlocks === 0, 'only a pack without records may be removed')
+    this.#slots[slot] = null
+    this.#freeSlots.push(slot)
+  }
+
+  find(name: string): Place | null {
+    const [words, at] = this.#linkTo(name)
+    const link = words[at] as number
+    return link === 0 ? null : placeAt(this.#packOf(link), rowAt(link), name)
+  }
+
+  isCurrent({ name, pack, block }: Place): boolean {
+    const found = this.find(name)
+    return found?.pack === pack && found.block === block
+  }
+
+  /** The name must be absent, and the block must follow those of the pack's other records. */
+  add(pack: Pack, { name, block, size }: Entry): void {
+    invariant(pack.rowCount < 2 ** ROW_BITS, 'a pack has a limited number of records')
+    const at = ROW_WORDS * pack.rowCount
+    if (at === pack.rows.length) {
+      const larger = new Uint32Array(at + 32 * ROW_WORDS)
+      larger.set(pack.rows)
+      pack.rows = larger
+    }
+    const [a, b, c, number] = wordsOf(name)
+    pack.rows.set([a, b, c, (number << 16) | block, size, this.#chains[a >>> 16] as number], at)
+    this.#chains[a >>> 16] = (pack.slot << ROW_BITS) | pack.rowCount++
+    pack.liveBlocks += blockCountOf(size)
+  }
+
+  /** Returns where the record was. */
+  forget(name: string): Place | null {
+    const [words, linkAt] = this.#linkTo(name)
+    const link = words[linkAt] as number
+    if (link === 0) return null
+    const [pack, at] = [this.#packOf(link), rowAt(link)]
+    const place = placeAt(pack, at, name)
+    words[linkAt] = pack.rows[at + NEXT] as number
+    pack.rows.fill(0, at, at + ROW_WORDS)
+    pack.liveBlocks -= blockCountOf(place.size)
+    return place
+  }
+
+  /** Forgets a record, and has it erased. Returns whether there was one. */
+  delete(name: string): boolean {
+    const place = this.forget(name)
+    place?.pack.discard(place)
+    return place !== null
+  }
+
+  /** Returns the names that begin with these two digits. */
+  namesIn(shard: string): string[] {
+    const [first, names] = [Number.parseInt(`${shard}00`, 16), [] as string[]]
+    for (let link of this.#chains.subarray(first, first + 256)) {
+      for (; link !== 0; link = this.#packOf(link).rows[rowAt(link) + NEXT] as number)
+        names.push(nameAt(this.#packOf(link), rowAt(link)))
+    }
+    return names
+  }
+
+  /** Returns the word that holds the link to the name's row, or else the end of its chain. */
+  #linkTo(name: string): [words: Uint32Array, at: number] {
+    const [a, b, c, number] = wordsOf(name)
+    let words: Uint32Array = this.#chains
+    let linkAt = a >>> 16
+    for (let link = words[linkAt]; link; link = words[linkAt]) {
+      const { rows } = this.#packOf(link)
+      const at = rowAt(link)
+      const isSameBlob = rows[at] === a && rows[at + 1] === b && rows[at + 2] === c
+      if (isSameBlob && (rows[at + NUMBER_AND_BLOCK] as number) >>> 16 === number) break
+      words = rows
+      linkAt = at + NEXT
+    }
+    return [words, linkAt]
+  }
+
+  #packOf(link: number): Pack {
+    return this.#slots[link >>> ROW_BITS] as Pack
+  }
+}
+
+function rowAt(link: number): number {
+  return ROW_WORDS * (link % 2 ** ROW_BITS)
+}
+
+function wordsOf(name: string): [number, number, number, number] {
+  const word = (at: number): number => Number.parseInt(name.slice(at, at + 8), 16)
+  return [word(0), word(8), word(16), word(25)]
+}
+
+const BLOB_ID = Buffer.alloc(12)
+
+function nameAt({ rows }: Pack, at: number): string {
+  for (let word = 0; word < 3; word++) BLOB_ID.writeUInt32BE(rows[at + word] as number, 4 * word)
+  return chunkName(BLOB_ID.toString('hex'), (rows[at + NUMBER_AND_BLOCK] as number) >>> 16)
+}
+
+function placeAt(pack: Pack, at: number, name = nameAt(pack, at)): Place {
+  const block = (pack.rows[at + NUMBER_AND_BLOCK] as number) & 0xffff
+  return { pack, name, block, size: pack.rows[at + SIZE] as number }
+}

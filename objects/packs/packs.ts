@@ -1,0 +1,85 @@
+/** Keeps the table of one store's packs current while its disk fails, returns or is replaced. */
+import { SLOW_DISK, type WatchedDisk } from '../chunks/watched-disk.ts'
+import type { Host, RoomClaim } from '../host.ts'
+import type { PackedChunk } from './format.ts'
+import { PackReader } from './pack-reader.ts'
+import { PackWriter } from './pack-writer.ts'
+
+/** An impatient read waits for the table until it has been loading for this long. */
+const PATIENCE_MS = 2000
+
+interface Load {
+  /** The generation of the disk, or -1 if that had failed. */
+  readonly generation: number
+  readonly startMs: number
+  readonly ended: Promise<PackWriter>
+  writer?: PackWriter
+}
+
+export class Packs {
+  readonly #host: Host
+  readonly #disk: WatchedDisk
+  readonly #store: string
+  #load: Load | null = null
+
+  constructor(host: Host, disk: WatchedDisk, store: string) {
+    this.#host = host
+    this.#disk = disk
+    this.#store = store
+  }
+
+  loaded(): Promise<PackWriter> {
+    return this.#current.ended
+  }
+
+  /** Like `loaded`, but it also notices packs that another program has added or deleted. */
+  async refreshed(): Promise<PackWriter> {
+    if (await (await this.loaded()).reader.isOutdated()) this.#loadAgain()
+    return this.loaded()
+  }
+
+  async write(chunk: PackedChunk, claim: RoomClaim): Promise<void> {
+    if (this.#disk.space === null) await this.#disk.examine()
+    const writer = await this.loaded()
+    try {
+      await writer.append(chunk, claim)
+    } catch (error) {
+      if (!writer.isStopped) throw error
+      await this.write(chunk, claim)
+    }
+  }
+
+  /** Returns the unchecked data, or null if no pack has the chunk. */
+  async read(name: string, isImpatient: boolean): Promise<Uint8Array | null> {
+    const [host, load] = [this.#host, this.#current]
+    if (isImpatient && load.writer === undefined) {
+      const leftMs = Math.max(0, load.startMs + PATIENCE_MS - host.nowMs())
+      if (!(await Promise.race([load.ended, host.sleep(leftMs)]))) throw new Error(SLOW_DISK)
+    }
+    return (await load.ended).reader.read(name, isImpatient)
+  }
+
+  /** A failed disk is still read, by the table from before. */
+  get #current(): Load {
+    const [load, { fault, generation }] = [this.#load, this.#disk]
+    return load && (fault !== null || load.generation === generation) ? load : this.#loadAgain()
+  }
+
+  #loadAgain(): Load {
+    const [host, disk, before] = [this.#host, this.#disk, this.#load]
+    const read = async (): Promise<PackWriter> => {
+      await (await before?.ended.catch(() => null))?.stop()
+      const reader = new PackReader(disk, this.#store)
+      await reader.load().catch((error) => {
+        if (this.#load === load) this.#load = null
+        throw error
+      })
+      load.writer = new PackWriter(reader, disk, () => host.randomId())
+      return load.writer
+    }
+    const generation = disk.fault === null ? disk.generation : -1
+    const load: Load = { generation, startMs: host.nowMs(), ended: read() }
+    this.#load = load
+    return load
+  }
+}

@@ -1,0 +1,131 @@
+/** Erases the deleted records of packs, and frees their space (docs/internals/packs.md). */
+import { InvariantError } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
+import type { StoreRecord } from '../catalog/records.ts'
+import type { OwnCopies } from '../chunks/own-copies.ts'
+import type { Host } from '../host.ts'
+import { BLOCK_BYTES, blocksOf, decodeRecord, INDEX_BLOCKS, isWhole } from '../packs/format.ts'
+import type { Pack } from '../packs/pack-table.ts'
+import type { PackWriter } from '../packs/pack-writer.ts'
+import type { Throttle } from './throttle.ts'
+
+/** A pack is compacted while this share of it is free. */
+const FREE_SHARE = { busy: 1 / 2, quiet: 1 / 5, short: 1 / 100 }
+const QUIET_MS = 5000
+/** A disk with less room than this is short of it. */
+const SHORT = { share: 0.02, bytesMin: 16 * 2 ** 20, bytesMax: 2 ** 31 }
+const STEP_BLOCKS = 256
+/** A run ends after this time, so that a long compaction delays no erasure. */
+const RUN_MS = 3000
+const RETRY_MS = { min: 1000, max: 600_000 }
+
+interface Progress {
+  liveBlocks: number
+  /** When a record of the pack was last deleted. */
+  deletedMs: number
+  failures: number
+  retryMs: number
+}
+
+export class Compactor {
+  readonly #host: Host
+  readonly #own: OwnCopies
+  readonly #throttle: Throttle
+  readonly #progress = new WeakMap<Pack, Progress>()
+
+  constructor(host: Host, own: OwnCopies, throttle: Throttle) {
+    this.#host = host
+    this.#own = own
+    this.#throttle = throttle
+  }
+
+  /** Calls must not overlap. */
+  async run({ id }: Pick<StoreRecord, 'id'>): Promise<void> {
+    const [host, own] = [this.#host, this.#own]
+    if (own.disk.space === null || own.disk.fault !== null) return
+    const writer = await own.packsOf(id).loaded()
+    const { table } = writer.reader
+    const due = (): Pack[] => table.packs.filter((pack) => this.#isDue(writer, pack))
+    const freeing = this.#isShort ? due() : []
+    own.freeingBytes =
+      BLOCK_BYTES * freeing.reduce((sum, one) => sum + one.blocks - one.liveBlocks, 0)
+    // The emptiest packs go first, because they make room for the work on the others.
+    for (const pack of emptiestFirst(table.packs.filter((one) => !writer.isSettled(one))))
+      await this.#attempt(pack, () => writer.settle(pack))
+    const endMs = host.nowMs() + RUN_MS
+    for (const pack of emptiestFirst(due())) {
+      while (host.nowMs() < endMs && table.has(pack) && this.#isDue(writer, pack))
+        await this.#attempt(pack, () => this.#step(writer, pack))
+    }
+  }
+
+  get #isShort(): boolean {
+    const { sizeBytes = 0, roomBytes = 0 } = this.#own.disk.space ?? {}
+    return roomBytes < Math.min(SHORT.bytesMax, Math.max(SHORT.bytesMin, SHORT.share * sizeBytes))
+  }
+
+  #isDue(writer: PackWriter, pack: Pack): boolean {
+    const [{ deletedMs, retryMs }, nowMs] = [this.#progressOf(pack), this.#host.nowMs()]
+    if (pack.isDoubted || nowMs < retryMs) return false
+    const pace = this.#isShort ? 'short' : nowMs < deletedMs + QUIET_MS ? 'busy' : 'quiet'
+    // The index of a closed pack counts as free, so that tiny packs are merged.
+    const blocks = pack.blocks - (writer.isOpen(pack) ? INDEX_BLOCKS : 0)
+    return blocks > 0 && blocks - pack.liveBlocks >= FREE_SHARE[pace] * blocks
+  }
+
+  #progressOf(pack: Pack): Progress {
+    const [{ liveBlocks }, nowMs] = [pack, this.#host.nowMs()]
+    const known = this.#progress.get(pack) ?? {
+      liveBlocks,
+      deletedMs: nowMs,
+      failures: 0,
+      retryMs: 0,
+    }
+    if (liveBlocks < known.liveBlocks) Object.assign(known, { deletedMs: nowMs, retryMs: 0 })
+    known.liveBlocks = liveBlocks
+    this.#progress.set(pack, known)
+    return known
+  }
+
+  /** A pack that fails holds up no other. */
+  async #attempt(pack: Pack, work: () => Promise<void>): Promise<void> {
+    const [host, progress] = [this.#host, this.#progressOf(pack)]
+    if (host.nowMs() < progress.retryMs) return
+    await host.sleep(0)
+    await work().catch((error: Error) => {
+      if (error instanceof InvariantError) throw error
+      host.warn('compaction will try again', error.message)
+      const pauseMs = Math.min(RETRY_MS.max, RETRY_MS.min * 2 ** progress.failures++)
+      progress.retryMs = host.nowMs() + pauseMs
+    })
+  }
+
+  /** Moves the last records of the pack, and cuts them off. */
+  async #step(writer: PackWriter, pack: Pack): Promise<void> {
+    await writer.close(pack)
+    const [{ reader }, { places }, progress] = [writer, pack, this.#progressOf(pack)]
+    const last = places.at(-1)
+    if (last === undefined) return writer.settle(pack)
+    // A nearly full disk may still have room for one record.
+    const start = Math.max(0, last.block - (progress.failures > 0 ? 0 : STEP_BLOCKS))
+    const bytes = await reader.readBlocks(pack, { start, end: blocksOf(last).end })
+    const moved = places
+      .filter((place) => place.block >= start && reader.table.isCurrent(place))
+      .map((from) => {
+        const rest = bytes.subarray((from.block - start) * BLOCK_BYTES)
+        const record = decodeRecord(pack.id, from.block, rest)
+        if (isWhole(record)) return { ...record, from }
+        this.#own.suspect(from.name)
+        throw new Error(`chunk ${from.name} is damaged in ${reader.pathOf(pack)}; check this disk`)
+      })
+    mark('compactor: records are moved')
+    await Promise.all(moved.map((record) => writer.append(record, 'all')))
+    progress.liveBlocks = pack.liveBlocks
+    await writer.settle(pack)
+    await this.#throttle.take(bytes.length)
+  }
+}
+
+function emptiestFirst(packs: Pack[]): Pack[] {
+  return packs.sort((a, b) => a.liveBlocks / a.blocks - b.liveBlocks / b.blocks)
+}

@@ -1,0 +1,129 @@
+// long
+// timeout: 400 s
+/** Small files in packs, on real disks and every runtime. */
+import { appendFileSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { inParallel } from '../../../base/in-parallel.ts'
+import { fileOf, flipBit, readIfPresent } from '../../support/process/chunk-damage.ts'
+import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
+import { eventually, type NodeProcess } from '../../support/process/harness.ts'
+import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
+
+test.after.each(removeAll)
+
+/** The second size leaves a record no padding, and the last is the largest that is packed. */
+const SIZES = [16_385, 20_448, 20_449, 70_000, 262_144]
+const filesOf = (node: NodeProcess) => [...new Set(chunkFilesOf(node).map(fileOf))]
+const contentOf = (node: NodeProcess) =>
+  Buffer.concat(filesOf(node).flatMap((path) => readIfPresent(path) ?? []))
+
+/** Each look reads all packs, so it pauses in between. */
+const until = (what: string, holds: () => unknown) =>
+  eventually(what, async () => (await holds()) || sleep(1000, false))
+
+async function putMany(cluster: DiskCluster, count: number, keyOf: (at: number) => string) {
+  await inParallel([...Array(count).keys()], 16, async (at) =>
+    assert.is(await cluster.put(keyOf(at), SIZES[at % SIZES.length] as number), 200),
+  )
+}
+
+async function deleteAll(cluster: DiskCluster, prefix: string) {
+  for (const key of [...cluster.stored.keys()].filter((one) => one.startsWith(prefix))) {
+    assert.is((await cluster.send({ method: 'DELETE', path: `/bucket/${key}` })).status, 204)
+    cluster.stored.delete(key)
+  }
+}
+
+async function restart(node: NodeProcess, meanwhile = () => {}) {
+  await node.kill()
+  meanwhile()
+  node.restart()
+  await node.ready()
+}
+
+for (const runtime of ['node', 'bun', 'deno'] as const) {
+  test(`on ${runtime}, packs survive a torn tail, erase what is deleted, and shrink`, async () => {
+    const cluster = await DiskCluster.of([{ runtime }])
+    const node = cluster.n(1)
+    await putMany(
+      cluster,
+      250,
+      (at) => `${at % 21 === 3 ? 'secret' : at % 2 ? 'bulk' : 'kept'}${at}`,
+    )
+    assert.is(filesOf(node).length, 2)
+    await restart(node, () => {
+      const open = filesOf(node).filter((path) => readFileSync(path)[0] === 0)
+      assert.ok(open.length > 0)
+      for (const path of open) appendFileSync(path, 'RPC1 secret'.repeat(500))
+    })
+    await cluster.readAll()
+    await deleteAll(cluster, 'secret')
+    await until('the erasure', () => !contentOf(node).includes('secret'))
+    await deleteAll(cluster, 'bulk')
+    const liveBytes = [...cluster.stored.values()].reduce((sum, size) => sum + size + 4096, 0)
+    await until('the compaction', () => contentOf(node).length < 1.25 * liveBytes)
+    await restart(node)
+    await cluster.readAll()
+    await cluster.deleteAll()
+    await until('no pack', () => filesOf(node).length === 0)
+  })
+}
+
+const mounting = canMount() ? test : test.skip
+
+mounting('scattered deletions free a disk that another program has filled', async () => {
+  const disk = smallDisk(60e6)
+  const cluster = await DiskCluster.of([{ args: ['--objects-dir', join(disk, 'objects')] }])
+  await putMany(cluster, 200, (at) => `${at % 9 === 0 ? 'bulk' : 'kept'}${at}`)
+  // The last record is the deleted one, which gives compaction its first room.
+  assert.is(await cluster.put('bulk-last', 262_144), 200)
+  assert.is(await cluster.put('bulk-end', 20_000), 200)
+  assert.throws(() => writeFileSync(join(disk, 'other'), Buffer.alloc(60e6)), /ENOSPC/)
+  assert.is(await cluster.put('refused', 20_000), 507)
+  await deleteAll(cluster, 'bulk')
+  await until('free space', () => statfsSync(disk).bavail * statfsSync(disk).bsize > 1.6e6)
+  await restart(cluster.n(1))
+  await cluster.readAll()
+})
+
+test('repair replaces a damaged record that holds up compaction, and a deleted pack', async () => {
+  const cluster = await DiskCluster.of([{}, {}, {}])
+  await putMany(cluster, 30, (at) => `bulk${at}`)
+  await putMany(cluster, 5, (at) => `kept${at}`)
+  await cluster.settled()
+  const node = cluster.n(1)
+  assert.ok(flipBit(`${chunkFilesOf(node).find((one) => readIfPresent(one)?.includes('kept'))}`, 9))
+  await deleteAll(cluster, 'bulk')
+  await until('the compaction', () => contentOf(node).length < 600_000)
+  for (const path of filesOf(node)) rmSync(path, { force: true })
+  await cluster.readAll()
+  await until('the repair', () => chunkFilesOf(node).length === 5)
+})
+
+const mixed = haveRelease('0.4.0') ? test : test.skip
+
+mixed(
+  'beside 0.4.0 nothing is packed, and those files are read and deleted afterwards',
+  async () => {
+    const cluster = await DiskCluster.of([{}, {}, { cli: releaseCli('0.4.0') }])
+    const isLoose = (path: string) => fileOf(path) === path
+    await putMany(cluster, 10, (at) => `old${at}`)
+    await cluster.settled()
+    assert.is(cluster.nodes.flatMap(chunkFilesOf).filter(isLoose).length, 30)
+    const old = cluster.nodes.pop() as NodeProcess
+    await old.stop()
+    await cluster.add({ data: `${old.options.data}` })
+    for (const node of cluster.nodes)
+      await until('level 5', async () => (await node.status()).featureLevel === 5)
+    await putMany(cluster, 10, (at) => `new${at}`)
+    await cluster.readAll(cluster.n(3))
+    await deleteAll(cluster, 'old')
+    await until('only packs', () => !cluster.nodes.flatMap(chunkFilesOf).some(isLoose))
+  },
+)
+
+test.run()

@@ -1,0 +1,66 @@
+/** Uploads share the log operations that begin their blobs, and leave no spare behind. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { KEYS } from '../../../objects/catalog/records.ts'
+import { PendingBlobs } from '../../../objects/chunks/pending-blobs.ts'
+import { abandonLeftovers } from '../../../objects/upkeep/collector.ts'
+import { FakeHost } from './fake-host.ts'
+import { createBucket } from './point-changes.ts'
+
+class Uploader extends FakeHost {
+  readonly pending = new PendingBlobs(this)
+  writes = 0
+
+  constructor() {
+    super()
+    createBucket(this)
+  }
+
+  override write(operation: Uint8Array): Promise<Uint8Array> {
+    this.writes++
+    return super.write(operation)
+  }
+
+  async upload(count: number): Promise<void> {
+    for (let left = count; left > 0; left--) {
+      const { id, begun } = this.pending.begin()
+      await begun.finally(() => this.pending.end(id))
+      assert.ok(this.catalog.has(KEYS.pending(id)))
+      this.change({ type: 'abandonBlobs', blobs: [id] })
+    }
+  }
+}
+
+for (const [featureLevel, writes] of [
+  [4, 500],
+  [5, 8],
+] as const) {
+  test(`at level ${featureLevel}, 500 uploads take ${writes} operations`, async () => {
+    const host = new Uploader()
+    host.limits = { ...host.limits, featureLevel }
+    await host.upload(500)
+    assert.is(host.writes, writes)
+  })
+}
+
+test('spares stay for seconds, and a rare upload begins none', async () => {
+  const host = new Uploader()
+  await host.upload(5)
+  await abandonLeftovers(host, host.pending)
+  assert.is(host.catalog.pendingBlobs().length, 6)
+  await host.run(4000)
+  await abandonLeftovers(host, host.pending)
+  await host.upload(1)
+  assert.equal(host.catalog.pendingBlobs(), [])
+})
+
+test('the spares of a failed operation are not used', async () => {
+  const host = new Uploader()
+  await host.upload(1)
+  host.beforeWrite = () => assert.unreachable('timeout')
+  assert.match(await host.upload(1).then(String, String), 'timeout')
+  host.beforeWrite = null
+  await host.upload(3)
+})
+
+test.run()

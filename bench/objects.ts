@@ -1,15 +1,16 @@
 /**
- * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [large]
+ * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [calls] [large]
  * [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
  *
  *   transfer an object of 256 MB, in turns with each of `--against`: minio, garage or a release
  *   small    objects of `--kib`, likewise
+ *   calls    the system calls of a PUT of 20 KiB, likewise; it needs root, perf and tracefs
  *   large    each node's peak memory for one object of `--megabytes`
  *   many     a cluster with `--objects` objects, in turns with one that has 1,000
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
-import { cleanUp } from '../test/support/process/harness.ts'
+import { cleanUp, Running } from '../test/support/process/harness.ts'
 import { startS3Cluster } from '../test/support/process/s3-cluster.ts'
 import { haveRelease, RELEASES, type Release, releaseCli } from '../test/support/release.ts'
 import { cpuMs, memoryMb, quiet } from './machine.ts'
@@ -21,6 +22,7 @@ import { inTurns, QUIET_MS_MAX } from './objects/turns.ts'
 const READ_OBJECTS = 200
 /** V8 needs about this many requests to compile their path. Larger PUTs share that of 20 KiB. */
 const WARM_UP = { gets: 30_000, puts: 8500, putBytesMax: 256 * 2 ** 20 }
+const COUNTED_PUTS = 2000
 const TRANSFER_MB = 256
 
 type Side = Target & { readonly nodes: readonly { readonly pid: number }[] }
@@ -104,6 +106,11 @@ async function transfer(): Promise<void> {
   console.log(`peak MB: ${sides.map(({ nodes }) => peaksOf(nodes)).join(' against ')}`)
 }
 
+const putOf =
+  (kib: number) =>
+  (send: Send): Promise<Buffer> =>
+    send('PUT', `/bench/${kib}-${randomInt(20_000)}`, randomBytes(kib * 1024))
+
 async function small(): Promise<void> {
   const sides = await besidePeers()
   const bodies = Array.from({ length: READ_OBJECTS }, () => randomBytes(4096))
@@ -119,10 +126,28 @@ async function small(): Promise<void> {
   await compare(sides, '4 KiB GET', WARM_UP.gets, get)
   for (const kib of values.kib.split(',').map(Number)) {
     const warmUpCount = Math.min(WARM_UP.puts, WARM_UP.putBytesMax / 1024 / kib)
-    await compare(sides, `${kib} KiB PUT`, warmUpCount, (send) =>
-      send('PUT', `/bench/${kib}-${randomInt(20_000)}`, randomBytes(kib * 1024)),
-    )
+    await compare(sides, `${kib} KiB PUT`, warmUpCount, putOf(kib))
   }
+}
+
+async function calls(): Promise<void> {
+  const sides = await besidePeers()
+  for (const side of sides) await rateOf(side, { count: WARM_UP.puts }, putOf(20))
+  const measure = async (side: Side): Promise<Record<string, number>> => {
+    const pids = side.nodes.map(({ pid }) => pid)
+    const perf = new Running({
+      command: ['perf', 'stat', '-x,', '-e', 'raw_syscalls:sys_enter', '-p', `${pids}`],
+    })
+    await quiet(0)
+    await rateOf(side, { count: COUNTED_PUTS }, putOf(20))
+    await quiet(QUIET_MS_MAX)
+    perf.signal('SIGINT')
+    await perf.ended()
+    const [, count] = /^(\d+),/m.exec(perf.stderr) ?? []
+    if (count === undefined) throw new Error(`perf must print a count, but printed: ${perf.tail()}`)
+    return { 'system calls per PUT': Number(count) / COUNTED_PUTS }
+  }
+  await inTurns(sides, rounds, measure, peers)
 }
 
 async function large(): Promise<void> {
@@ -158,7 +183,7 @@ async function many(): Promise<void> {
   )
 }
 
-const PARTS = new Map(Object.entries({ transfer, small, large, many }))
+const PARTS = new Map(Object.entries({ transfer, small, calls, large, many }))
 for (const name of positionals.length > 0 ? positionals : PARTS.keys()) {
   const part = PARTS.get(name)
   if (part === undefined) throw new Error(`"${name}" is not one of ${[...PARTS.keys()].join(', ')}`)

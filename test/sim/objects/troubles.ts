@@ -23,6 +23,12 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
   kill: (site, victim) => stop(site, [victim], 'killed'),
   'power cut': (site, victim) => stop(site, [victim], 'powerCut'),
   'power cut of all': (site) => stop(site, site.servers, 'powerCut', 2000),
+  'power cut of a zone': (site, { zone }) =>
+    stop(
+      site,
+      site.servers.filter((one) => one.zone === zone),
+      'powerCut',
+    ),
   'kill of the leader': (site, victim) => stop(site, [site.leader ?? victim], 'killed'),
 
   async freeze(site, { node }) {

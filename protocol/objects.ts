@@ -179,6 +179,8 @@ export interface FileRequests extends PointRequests {
       readonly isInline: boolean
       /** From 0.5.0 on, an object that was uploaded in parts has it. */
       readonly partSizes?: readonly number[]
+      /** From 0.5.0 on, it is set if some chunk has no reachable copy. */
+      readonly isUnreadable?: true
       readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]
     },
   ]

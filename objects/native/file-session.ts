@@ -259,11 +259,17 @@ export class FileSession {
         const object = await store.read(caller, 'read', request, (catalog) =>
           found(catalog.object(request.bucket, request.key), 'NoSuchKey'),
         )
+        const copies = await copiesOf(store.host, object.extents)
+        const layout = await store.host.read((catalog) => layoutOf(catalog, store.host))
+        const isUnreadable = copies.some(
+          ({ holders }) => !holders.some((one) => layout.isSound(one)),
+        )
         return {
           ...infoOf(request.key, object),
           isInline: object.isInline,
           ...(object.etag.includes('-') && { partSizes: object.extents.map(({ size }) => size) }),
-          copies: await copiesOf(store.host, object.extents),
+          ...(isUnreadable && { isUnreadable }),
+          copies,
         }
       }
       case 'create': {

@@ -62,8 +62,9 @@ export async function copyAll(
         counts[outcome]++
         if (outcome !== 'present') counts.size += size
       } catch (error) {
-        const { message, exitCode } = failureOf(error)
-        failed.push({ path, problem: message })
+        const { message, exitCode, maybeApplied } = failureOf(error)
+        const doubt = maybeApplied ? '; it may have been stored, so repeat the command' : ''
+        failed.push({ path, problem: message + doubt })
         code = Math.max(code, exitCode)
         // A lost chunk fails one file, but without the cluster each would wait for its timeout.
         if (exitCode === EXIT.unavailable && !(await isServing(client))) return

@@ -5,7 +5,7 @@ import { extname } from 'node:path'
 import { lookup } from 'mime-types'
 import { CommandError } from '../../command.ts'
 import { unreadable } from '../../data/input-stream.ts'
-import { filesAt } from '../requests.ts'
+import { ask, filesAt } from '../requests.ts'
 import { stallMsOf } from '../transfer.ts'
 import { send } from '../upload.ts'
 import { EMPTY_SOURCE, openSource } from '../upload-source.ts'
@@ -23,6 +23,8 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
   const { invocation, prefix, folder } = copy
   const [{ bucket }, root, stallMs] = [prefix, folder.replace(/\/*$/, '/'), stallMsOf(invocation)]
   const stored = new Map((await filesAt(copy.client, prefix)).map((one) => [one.key, one]))
+  // A user with narrow grants is not told this count.
+  const isAllReadable = (await copy.client.status()).objects?.unreadableChunks === 0
   const jobOf = ({ name, size = 0, problem }: Entry): Job => ({
     path: root + name,
     size,
@@ -35,7 +37,10 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
         if (!old) await send(client, { ...upload, mediaType: '', source: EMPTY_SOURCE }, advance)
         return 'folder'
       }
-      if (old && (await hasSameContent(client, file, bucket, old))) return 'present'
+      const isSame = old && (await hasSameContent(client, file, bucket, old))
+      // An object keeps its ETag when its chunks are lost, and a new upload is the remedy.
+      if (isSame && (isAllReadable || !(await ask(client, 'where', { bucket, key })).isUnreadable))
+        return 'present'
       const source = await openSource(invocation.io, file)
       await send(client, { ...upload, source }, advance).finally(source.close)
       return old ? 'replaced' : 'added'

@@ -3,20 +3,24 @@
 /** `files put` and `files get` of folders, on one real node. */
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import fs from 'node:fs'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { WebSocket, WebSocketServer } from 'ws'
 import {
   cleanUp,
   eventually,
   type NodeOptions,
+  type NodeProcess,
   Running,
   raft,
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { sdkClient, startS3Cluster } from '../../support/process/s3-cluster.ts'
+import { chunkFilesOf, sdkClient, startS3Cluster } from '../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { areInstalled } from '../etcd/programs.ts'
@@ -188,6 +192,52 @@ test('an interrupted get leaves the old file, and the next one no draft', async 
   }
   await site.run('files get box/big half')
   assertSame('big', 'half')
+})
+
+test('put stores an object again whose chunks are lost', async () => {
+  const node = site.node as NodeProcess
+  const { token } = await site.run('user add mender --write-bucket box/lost/')
+  writeFiles(at('lost'), { sound: 's'.repeat(99_000) })
+  await site.run('files put lost box/lost')
+  const others = chunkFilesOf(node)
+  writeFiles(at('lost'), { film: 'f'.repeat(99_000) })
+  await site.run('files put lost box/lost')
+  for (const flags of ['', ` --token ${token}`]) {
+    for (const path of chunkFilesOf(node))
+      if (!others.includes(path)) fs.rmSync(path, { force: true })
+    await site.run('files get box/lost/film', 4)
+    await eventually('the loss', async () => (await node.status()).objects?.unreadableChunks)
+    await site.run('files check', 1)
+    assert.equal(await site.counts(`files put lost box/lost${flags}`), [1, 1, 1])
+    await site.run('files get box/lost/film')
+    assertSame('film', 'lost/film')
+  }
+})
+
+test('put says that a file may be stored if only the last answer is lost', async () => {
+  const url = await site.node?.url()
+  const { token } = await site.run('user add doubter --write-bucket box')
+  const relay = new WebSocketServer({ host: '127.0.0.1', port: 0 })
+  relay.on('connection', (near, { url: path }) => {
+    const far = new WebSocket(`${url}${path}`, near.protocol, {
+      headers: { authorization: `Bearer ${token}` },
+    })
+    const opened = once(far, 'open')
+    near
+      .on('message', (bytes) => void opened.then(() => far.send(bytes)))
+      .on('close', () => far.close())
+    far.on('message', (bytes) =>
+      `${bytes}`.includes('"etag"') ? near.terminate() : near.send(bytes),
+    )
+  })
+  await once(relay, 'listening')
+  writeFiles(at('doubt'), { a: 'a' })
+  const flags = `--connect ws://127.0.0.1:${(relay.address() as AddressInfo).port} --token ${token}`
+  const { failed } = await site
+    .run(`files put doubt box/doubt ${flags}`, 4)
+    .finally(() => relay.close())
+  assert.equal(await site.counts('files put doubt box/doubt'), [0, 0, 1])
+  assert.match(failed[0].problem, 'may have been stored')
 })
 
 const withRelease = haveRelease('0.4.0') ? test : test.skip

@@ -1,8 +1,10 @@
 /** Requests to an ACME server (RFC 8555, 6): signatures, nonces, errors and short retries. */
 import { createHash, createPublicKey, sign } from 'node:crypto'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { Agent, type AgentOptions, request } from 'node:https'
+import { Agent, request } from 'node:https'
 import { setTimeout as pause } from 'node:timers/promises'
+import { HttpsProxyAgent } from 'https-proxy-agent'
+import { getProxyForUrl } from 'proxy-from-env'
 import { decodeJson } from '../../base/json.ts'
 import { type Checked, objectOf, optional, type Shape, text } from '../../base/pure/shapes.ts'
 
@@ -179,7 +181,7 @@ function retryAfterMs({
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX)
 }
 
-/** It does not use `fetch`, which on Node ignores HTTPS_PROXY. */
+/** On Node 20, neither `fetch` nor the built-in agent follows HTTPS_PROXY. */
 function exchange(
   method: string,
   url: string,
@@ -192,7 +194,8 @@ function exchange(
       'user-agent': 'raft-p2p',
       ...(content && { 'content-type': 'application/jose+json', 'content-length': content.length }),
     }
-    const agent = new Agent({ proxyEnv: process.env } as AgentOptions)
+    const proxy: string = getProxyForUrl(url)
+    const agent = proxy ? new HttpsProxyAgent(proxy) : new Agent()
     const sent = request(url, { method, headers, agent, signal }, (answer) => {
       let body = Buffer.alloc(0)
       answer.on('error', reject).on('end', () => resolve([answer, body]))

@@ -1,10 +1,13 @@
 // timeout: 400 s
 // long
 /** Pebble behind a proxy that fails on demand, and that adds renewal information (RFC 9773). */
+import { createServer as createPlainServer } from 'node:http'
 import { createServer, request, type Server } from 'node:https'
+import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { splice } from '../../../base/streams.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import { BUILD } from '../../support/process/disk-cluster.ts'
 import { CLI, cleanUp, eventually } from '../../support/process/harness.ts'
@@ -25,7 +28,7 @@ const withPebble = hasOwnNetwork() && areInstalled('pebble') ? test : test.skip
 let front: Server
 test.after.each(() => cleanUp().then(() => void front.close()))
 
-async function start(rule: Rule, build = BUILD) {
+async function start(rule: Rule, build = BUILD, env = {}) {
   const pebble = await startPebble(90 * 86_400)
   await pebble.point('app.test', '127.0.0.1')
   front = createServer(LOCAL_CERTIFICATE, async (asked, answer) => {
@@ -49,7 +52,9 @@ async function start(rule: Rule, build = BUILD) {
       .on('error', () => answer.destroy())
       .end(body)
   }).listen(14001, '127.0.0.1')
-  const [app] = await startApps([{ ...build, env: pebble.env, args: ['--https', '127.0.0.1:443'] }])
+  const [app] = await startApps([
+    { ...build, env: { ...pebble.env, ...env }, args: ['--https', '127.0.0.1:443'] },
+  ])
   return { ...pebble, app: app as AppNode }
 }
 
@@ -88,6 +93,23 @@ withPebble('Retry-After is honoured, and no failed download discards the certifi
   assert.equal([count(ISSUED), times.length], [1, 5])
   assert.ok(Number(times[0]) - Number(times[1]) > 2900)
 })
+
+for (const exempt of ['other.test', '127.0.0.1'])
+  withPebble(`HTTPS_PROXY is honoured, with NO_PROXY=${exempt}`, async () => {
+    const asked = new Set<string>()
+    const proxy = createPlainServer()
+      .on('connect', ({ url, headers }, socket) => {
+        asked.add(`${url} ${headers['proxy-authorization']}`)
+        socket.write('HTTP/1.1 200 OK\r\n\r\n')
+        splice(socket, connect(14001, '127.0.0.1'))
+      })
+      .listen(14002, '127.0.0.1')
+    const url = 'http://a:b@127.0.0.1:14002'
+    const env = { HTTPS_PROXY: url, https_proxy: url, NO_PROXY: exempt, no_proxy: exempt }
+    const { app } = await start(() => false, BUILD, env)
+    await app.raft(...ADD).finally(() => proxy.close())
+    assert.equal([...asked], exempt === '127.0.0.1' ? [] : [`127.0.0.1:14001 Basic ${btoa('a:b')}`])
+  })
 
 const withRelease = haveRelease('0.4.0') ? withPebble : test.skip
 withRelease(

@@ -78,6 +78,7 @@ export interface HyperDhtNode extends EventEmitter {
 export interface HyperDhtClass {
   new (options: Record<string, unknown>): HyperDhtNode
   bootstrapper(port: number, host: string, options: Record<string, unknown>): HyperDhtNode
+  keyPair(): KeyPair
   /** The bootstrap nodes of the public DHT, each as `address@name:port`. */
   readonly BOOTSTRAP: readonly string[]
 }

@@ -7,7 +7,7 @@
  */
 import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
-import type { HyperDhtNode, KeyPair, SwarmStream } from './hyperdht-types.ts'
+import type { HyperDhtClass, HyperDhtNode, KeyPair, SwarmStream } from './hyperdht-types.ts'
 import type { NatFinding } from './nat.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
@@ -133,7 +133,7 @@ export class Punches {
   }
 
   #start(nodeKey: string): Attempt | null {
-    const { node, keyPair } = this.#options
+    const { node, isClient } = this.#options
     const answered = (): void => {
       attempt.hasAnswered = true
       this.#options.answered(nodeKey)
@@ -154,6 +154,8 @@ export class Punches {
       reach('punching', PUNCH_MS)
       return true
     }
+    // The node's Hyperswarm keeps one stream for each key, and a client may need several at once.
+    const keyPair = isClient ? (node.constructor as HyperDhtClass).keyPair() : this.#options.keyPair
     const stream = node.connect(b4a.from(nodeKey, 'hex'), { keyPair, holepunch })
     const attempt: Attempt = {
       stream,

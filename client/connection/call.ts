@@ -160,6 +160,10 @@ export class ClientCall {
     return this.request.type === 'write' && this.request.isPatient === true && this.maybeApplied
   }
 
+  get isTransferStep(): boolean {
+    return this.request.type === 'admin' && this.request.isSingle === true
+  }
+
   /** Whether the call is a long poll, which the node holds until something changes. */
   get isPoll(): boolean {
     const { type } = this.request

@@ -61,6 +61,12 @@ const SUSPECT_MS = 250
  * the requests that queue ahead of it.
  */
 const BYTES_PER_ROUND_TRIP = 16 * 1024
+/**
+ * While a connection carries files, a probe may take this long. Transfers fill the line's
+ * buffer, the pieces of all connections queue ahead of the probe, and a move would start the file
+ * over. Between files the time is shorter, so that a call can still move within its timeout.
+ */
+const TRANSFER_MS = { inFile: 20_000, betweenFiles: 5_000 }
 /** After this much further silence, the client ends the connection. */
 const GONE_MS = 2_750
 /**
@@ -173,6 +179,8 @@ export class Connection {
   /** Whether a message has arrived since the last liveness check. */
   #heard = false
   #silence: 'none' | 'asked' | 'suspected' = 'none'
+  #probedMs = 0
+  #carriesFiles = false
   #bufferedBytes = 0
   #arrivedBefore = 0
   #openedMs = 0
@@ -272,6 +280,8 @@ export class Connection {
     this.#pending[slot] = call
     this.#pendingBytes += call.sentBytes
     if (call.isPoll) this.#polls++
+    if (call.isTransferStep) this.#carriesFiles = true
+    else if (call.request.type !== 'admin') this.#carriesFiles = false
     if (call.provesService) this.#majorityCalls++
     if ((this.#frame?.length ?? 0) >= FRAME_BYTES_MAX) this.flush()
   }
@@ -432,9 +442,12 @@ export class Connection {
         if (this.inFlight > 0) this.#monitor()
       } else if (this.#silence === 'none') {
         this.#silence = 'asked'
+        this.#probedMs = performance.now()
         this.ask(this.#onlyPolls ? askBriefly : askStatus)
         this.#sendFrame()
         this.#monitor((this.#onlyPolls ? WATCHING_SUSPECT_MS : SUSPECT_MS) + this.#travelMs)
+      } else if (this.#silence === 'asked' && this.#mayBeBehindFiles) {
+        this.#monitor(SUSPECT_MS)
       } else if (this.#silence === 'asked') {
         this.#silence = 'suspected'
         this.#monitor(GONE_MS)
@@ -470,6 +483,12 @@ export class Connection {
   get #travelMs(): number {
     const bytes = Math.min(this.#pendingBytes, FRAME_BYTES_MAX)
     return this.#rttMs * (2 + bytes / BYTES_PER_ROUND_TRIP)
+  }
+
+  get #mayBeBehindFiles(): boolean {
+    if (!this.#carriesFiles) return false
+    const isInFile = this.#pending.some((call) => call?.isTransferStep)
+    return performance.now() - this.#probedMs < TRANSFER_MS[isInFile ? 'inFile' : 'betweenFiles']
   }
 
   get #onlyPolls(): boolean {

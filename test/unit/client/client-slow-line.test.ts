@@ -8,12 +8,15 @@ import { type AddressInfo, connect as connectSocket, createServer, type Socket }
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connectTo } from '../../../client/connect-to.ts'
+import { SINGLE } from '../../../client/connection/call.ts'
 import { topicWebSocket } from '../../../client/connection/topic-web-socket.ts'
 import { type ConnectOptions, connect } from '../../../client/node.ts'
 import type { AcceptClient } from '../../../node/transport/links/peer-link.ts'
 import { createTransport } from '../../../node/transport/web-socket-transport.ts'
+import { FILES_OPERATION } from '../../../protocol/objects.ts'
 import { closeLabs, type Lab, openLab } from '../../support/gateway-lab.ts'
 import { CAPABILITY, TestPeer } from '../../support/network/transport-lab.ts'
+import { StandInCluster } from '../../support/stand-in-cluster.ts'
 import { useTurnClock } from '../../support/turn-clock.ts'
 
 useTurnClock()
@@ -25,8 +28,8 @@ const VALUE = 'v'.repeat(900_000)
 
 test.after(closeLabs)
 
-/** Accepts everything at once, as a socket's buffer does. */
-function carry(from: Socket, to: Socket): void {
+/** Accepts everything at once, as a socket's buffer does. Other traffic adds `queuedMs`. */
+function carry(from: Socket, to: Socket, line: { readonly queuedMs: number }): void {
   let freeMs = 0
   let last: Promise<unknown> = Promise.resolve()
   from.on('error', () => {}).on('close', () => to.destroy())
@@ -35,7 +38,7 @@ function carry(from: Socket, to: Socket): void {
       const packet = chunk.subarray(at, at + PACKET_BYTES)
       freeMs = Math.max(freeMs, performance.now()) + packet.length / BYTES_PER_MS
       const due = new Promise((resolve) =>
-        setTimeout(resolve, freeMs + DELAY_MS - performance.now()),
+        setTimeout(resolve, freeMs + DELAY_MS + line.queuedMs - performance.now()),
       )
       last = Promise.all([last, due]).then(() => to.write(packet))
     }
@@ -43,12 +46,12 @@ function carry(from: Socket, to: Socket): void {
 }
 
 async function openLine(port: number) {
-  const seen = { connections: 0 }
+  const seen = { connections: 0, queuedMs: 0 }
   const line = createServer((near) => {
     const far = connectSocket(port, '127.0.0.1')
     seen.connections++
-    carry(near, far)
-    carry(far, near)
+    carry(near, far, seen)
+    carry(far, near, seen)
   }).listen(0, '127.0.0.1')
   await once(line, 'listening')
   return { line, seen, url: `ws://127.0.0.1:${(line.address() as AddressInfo).port}` }
@@ -92,6 +95,27 @@ test('a read alone, by a client that would look for the token of a local node', 
   } finally {
     db.close()
     line.close()
+  }
+})
+
+test('a transfer outwaits a full line, but still gives up a frozen node', async () => {
+  const cluster = await StandInCluster.start(1)
+  const node = cluster.node(1)
+  const { line, seen, url } = await openLine(Number(new URL(node.url).port))
+  const db = await connect(url, { followLeader: false, timeoutMs: 40_000 })
+  const ask = (options: object) => db.admin(FILES_OPERATION, Buffer.from('{}'), options)
+  try {
+    seen.queuedMs = 3500
+    await ask({ [SINGLE]: true })
+    seen.queuedMs = 2200
+    await ask({})
+    assert.is(seen.connections, 1)
+    node.silent = true
+    assert.is(await ask({ [SINGLE]: true }).catch(({ code }) => code), 'unreachable')
+  } finally {
+    db.close()
+    line.close()
+    await cluster.stop()
   }
 })
 

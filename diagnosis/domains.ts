@@ -38,13 +38,14 @@ export function domainFindings({
 }: NodeStatus): Finding[] {
   // The domains lead to the living cluster, which also renews their certificates.
   if (isDrill) return []
+  // A named user gets no reports, so it cannot tell which flags the members have.
+  const isUnknown = leaderId === null || reports.length === 0
   const findings = [
     ...domains.flatMap((one) => orphanFindings(one, reports)),
     ...domains.flatMap(certificateFindings),
-    ...(leaderId === null || reports.some((one) => one.hasDnsHook) ? [] : hookFindings(domains)),
+    ...(isUnknown || reports.some((one) => one.hasDnsHook) ? [] : hookFindings(domains)),
   ]
-  if (domains.length === 0 || leaderId === null || reports.some((one) => one.servesHttps))
-    return findings
+  if (domains.length === 0 || isUnknown || reports.some((one) => one.servesHttps)) return findings
   const steps = [step('Start the node to which the DNS records lead with --https')]
   return [
     ...findings,

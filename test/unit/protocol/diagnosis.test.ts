@@ -225,6 +225,8 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a domain is served': [{ domains: [DOMAIN], n3: HTTPS }, 'healthy 3'],
   'nobody has a DNS hook':
     [{ domains: [{ ...DOMAIN, challenge: 'dns' }], n3: HTTPS }, 'degraded 3 dns-hook-missing()'],
+  'a named user sees a domain, but no reports':
+    [{ domains: [{ ...DOMAIN, challenge: 'dns' }], reports: [] }, 'healthy 3'],
   'nobody serves a domain': [{ domains: [DOMAIN] }, 'degraded 3 https-down()'],
   'the app of a domain was removed':
     [{ domains: [{ ...DOMAIN, isOrphaned: true }], n3: HTTPS }, 'degraded 3 domain-orphaned()', 'remove a.test'],

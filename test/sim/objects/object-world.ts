@@ -8,6 +8,7 @@ import { Dice } from '../../../node/testing/dice.ts'
 import { Timeline } from '../../../node/testing/timeline.ts'
 import { propose } from '../../../objects/host.ts'
 import { VirtualGlobals } from '../apps/virtual-globals.ts'
+import type { BusyWorld } from '../busy-cluster.ts'
 import { SimFailure } from '../failure.ts'
 import { RollingHash } from '../rolling-hash.ts'
 import { growAndShrink } from './growth.ts'
@@ -47,7 +48,21 @@ export interface Plan {
   readonly trace?: ((line: string) => void) | undefined
 }
 
-export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<ObjectResult> {
+export function runObjectWorld(seed: number, plan: Plan = {}): Promise<ObjectResult> {
+  const story = (world: BusyWorld): Promise<void> => {
+    const { troubles = drawTroubles(world.dice), faultPhaseMs = FAULT_PHASE_MS } = plan
+    const kind = { hasZones: troubles.includes(ZONES), isAlone: troubles.includes(GROWTH) }
+    return live(new Site(world, kind), troubles, faultPhaseMs)
+  }
+  return runInWorld(seed, story, plan.trace)
+}
+
+/** Runs a story in virtual time, and returns its first failure. */
+export async function runInWorld(
+  seed: number,
+  story: (world: BusyWorld) => Promise<void>,
+  trace?: Plan['trace'],
+): Promise<ObjectResult> {
   const [timeline, dice, hash] = [new Timeline(), new Dice(seed), new RollingHash()]
   const counts = new Map<string, number>()
   let failure: SimFailure | null = null
@@ -69,29 +84,13 @@ export async function runObjectWorld(seed: number, plan: Plan = {}): Promise<Obj
     counts.set(what, (counts.get(what) ?? 0) + 1)
     hash.add(timeline.nowUs, what.length)
   }
-  const tell = (text: () => string): void => plan.trace?.(`${timeline.nowMs.toFixed(1)} ${text()}`)
+  const tell = (text: () => string): void => trace?.(`${timeline.nowMs.toFixed(1)} ${text()}`)
   const marks = new Map<string, number>()
   listenToMarks((name) => marks.set(name, (marks.get(name) ?? 0) + 1))
   globals.install()
   try {
-    const { troubles = drawTroubles(dice), faultPhaseMs = FAULT_PHASE_MS } = plan
-    await live(
-      new Site(
-        {
-          timeline,
-          dice,
-          globals,
-          until,
-          failed,
-          count,
-          tell,
-          hasFailed: () => failure !== null,
-        },
-        { hasZones: troubles.includes(ZONES), isAlone: troubles.includes(GROWTH) },
-      ),
-      troubles,
-      faultPhaseMs,
-    )
+    const hasFailed = (): boolean => failure !== null
+    await story({ timeline, dice, globals, until, failed, count, tell, hasFailed })
   } catch (error) {
     failed(error)
   }

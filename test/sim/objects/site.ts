@@ -4,7 +4,7 @@
  */
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { type MachineHooks, SimMachine } from '../../../node/testing/sim-machine.ts'
-import { CALM, SimNetwork } from '../../../node/testing/sim-network.ts'
+import { CALM, type NetworkHooks, SimNetwork } from '../../../node/testing/sim-network.ts'
 import type { Notes } from '../../../objects/host.ts'
 import { App } from '../apps/app.ts'
 import type { BusyWorld } from '../busy-cluster.ts'
@@ -39,16 +39,22 @@ export class Site {
   readonly director: App
   readonly #all: Server[] = []
   readonly #founders: number
+  readonly #isSteady: boolean
   /** The letter at each machine's index is its zone. */
   readonly #zones: string
 
-  constructor(world: BusyWorld, { hasZones, isAlone }: { hasZones: boolean; isAlone: boolean }) {
+  /** With `steady` there are three members on a fast network with these hooks, to count steps. */
+  constructor(
+    world: BusyWorld,
+    { hasZones, isAlone, steady }: { hasZones: boolean; isAlone: boolean; steady?: NetworkHooks },
+  ) {
+    this.#isSteady = steady !== undefined
     const { timeline, dice, count } = world
     this.world = world
     this.director = new App('director', { clockPpm: 1_000_000, sleeps: false }, world)
     // Member streams need the order of a real link, so no frame is lost, repeated or overtaken.
-    const weather = { ...CALM, delayUsMax: dice.magnitude(500, 20_000) }
-    this.network = new SimNetwork(timeline, dice, weather, { recode: null })
+    const weather = { ...CALM, delayUsMax: steady ? CALM.delayUsMin : dice.magnitude(500, 20_000) }
+    this.network = new SimNetwork(timeline, dice, weather, steady ?? { recode: null })
     this.oracle = new Oracle(count)
     this.options = {
       replaceAfterMs: dice.pick([3000, 6000, 600_000]),
@@ -60,7 +66,7 @@ export class Site {
       scrubIntervalMs: dice.pick([20_000, 40_000]),
     }
     this.#zones = hasZones ? dice.pick(['aabab', 'abbaa', 'aaabb', 'abcab', 'abaaa']) : ''
-    this.#founders = isAlone ? 1 : dice.pick([3, 3, 4, 5])
+    this.#founders = isAlone ? 1 : steady ? 3 : dice.pick([3, 3, 4, 5])
     while (this.#all.length < this.#founders) this.add()
   }
 
@@ -102,8 +108,10 @@ export class Site {
       // The autopilot removes nobody, because its removals do not check for last copies.
       autopilot: { maxVoters: 5, replaceAfterMs: 3_600_000, admit: 'auto', away },
       limits: { snapshotEntries: 100, snapshotLogShare: 0, snapshotTailEntries: 20 },
+      ...(this.#isSteady && { limits: {}, segmentBytes: 16 * MIB }),
       makeStateMachine: () => new KvMachine(),
     })
+    if (this.#isSteady) machine.mood.writeUsMax = machine.mood.writeUsMin
     const disk = new SimChunkDisk(dice, (path) => {
       this.world.tell(() => `${name} deletes ${path}`)
       // The node would catch an exception, and try again.

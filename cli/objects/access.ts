@@ -12,7 +12,13 @@ import { shellWord } from '../../diagnosis/finding.ts'
 import { PROXY_PORTS } from '../../protocol/proxy.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { grantText } from '../../protocol/user-text.ts'
-import { isS3Secret, ROOT_ROLE, S3_SECRET_RULE, type UserInfo } from '../../protocol/users.ts'
+import {
+  isS3Secret,
+  ROAMING_LEVEL,
+  ROOT_ROLE,
+  S3_SECRET_RULE,
+  type UserInfo,
+} from '../../protocol/users.ts'
 import {
   CommandError,
   type Invocation,
@@ -59,7 +65,8 @@ export const access: Run = async (invocation) => {
       ? `These are the keys of ${own}, with all its grants`
       : `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
     const direct = endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
-    const endpoint = given ?? (own || (finder && !direct) ? PROXY_ENDPOINT : direct)
+    const hasProxy = finder && (await client.status()).featureLevel >= ROAMING_LEVEL
+    const endpoint = given ?? (own || (hasProxy && !direct) ? PROXY_ENDPOINT : direct)
     if (endpoint === undefined) {
       throw new CommandError(
         'no-s3',
@@ -81,7 +88,7 @@ export const access: Run = async (invocation) => {
       granted,
       config.usage(s3, shellWord(`${bucket}/${prefix}`, `${bucket}/PREFIX`)),
       ...(given === null && endpoint === direct ? endpointRemarks(endpoint, endpoints) : []),
-      ...(given === null && (own || finder)
+      ...(given === null && (own || hasProxy)
         ? [`From any network, the endpoint ${PROXY_ENDPOINT} works while this runs: raft-p2p proxy`]
         : []),
     ]

@@ -305,7 +305,11 @@ export class Gateway {
   }
 
   #isProxied(socket: Socket): boolean {
-    return this.#forProxies !== null && socket.localPort === this.#forProxies.port
+    if (this.#forProxies === null) return false
+    // A closed socket no longer tells its port, and must not count as local for that.
+    return socket.localPort === undefined
+      ? socket.destroyed
+      : socket.localPort === this.#forProxies.port
   }
 
   /** A foreign page gets not even the probes through a proxy. */

@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket, WebSocketServer } from 'ws'
+import { loseCopy, readIfPresent } from '../../support/process/chunk-damage.ts'
 import {
   cleanUp,
   eventually,
@@ -197,14 +198,11 @@ test('an interrupted get leaves the old file, and the next one no draft', async 
 test('put stores an object again whose chunks are lost', async () => {
   const node = site.node as NodeProcess
   const { token } = await site.run('user add mender --write-bucket box/lost/')
-  writeFiles(at('lost'), { sound: 's'.repeat(99_000) })
-  await site.run('files put lost box/lost')
-  const others = chunkFilesOf(node)
-  writeFiles(at('lost'), { film: 'f'.repeat(99_000) })
+  writeFiles(at('lost'), { sound: 's'.repeat(99_000), film: 'f'.repeat(99_000) })
   await site.run('files put lost box/lost')
   for (const flags of ['', ` --token ${token}`]) {
     for (const path of chunkFilesOf(node))
-      if (!others.includes(path)) fs.rmSync(path, { force: true })
+      if (readIfPresent(path)?.includes('f'.repeat(99))) loseCopy(path)
     await site.run('files get box/lost/film', 4)
     await eventually('the loss', async () => (await node.status()).objects?.unreadableChunks)
     await site.run('files check', 1)

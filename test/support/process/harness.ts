@@ -118,7 +118,7 @@ export class Running {
   private readonly changes = new EventEmitter().setMaxListeners(0)
 
   constructor(options: StartOptions) {
-    const env = { ...process.env, ...options.env }
+    const env = { ...process.env, DENO_NO_UPDATE_CHECK: '1', ...options.env }
     assertPrivate(env)
     const [file = '', ...args] = options.command
     this.child = spawn(file, args, {

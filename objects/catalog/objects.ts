@@ -1,8 +1,9 @@
 /** Applies the changes of objects. Each checks everything before it writes anything. Pure. */
+import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../base/pure/slices.ts'
-import { equalBytes } from '../../protocol/bytes.ts'
-import { encodeMessage, type ObjectRights } from '../../protocol/objects.ts'
+import { ByteWriter, equalBytes } from '../../protocol/bytes.ts'
+import type { ObjectRights } from '../../protocol/objects.ts'
 import { commitBlob, isAvailable, releaseBlob, unkeep } from './blobs.ts'
 import type { Catalog, StoredObject } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
@@ -15,6 +16,8 @@ export interface ObjectPath {
   readonly bucket: string
   readonly key: string
 }
+
+const ROW_SCRATCH = new Uint8Array(2 * INLINE_BYTES_MAX)
 
 type NewObject = Omit<StoredObject, 'version'>
 
@@ -186,9 +189,9 @@ function writeRow(catalog: Catalog, { bucket, key }: ObjectPath, object: NewObje
     isInline,
     upload,
   }
-  const rest = encodeMessage(
-    object.attributes,
-    isInline ? object.inline : encodeExtents(object.extents),
-  )
-  catalog.table.set(KEYS.object(bucket, key), encodeMessage(summary, rest))
+  const data = isInline ? object.inline : encodeExtents(object.extents)
+  // This is a Message whose body is another, without a copy of the data for each.
+  const row = new ByteWriter(ROW_SCRATCH)
+  row.bytes(encodeAsciiJson(summary)).bytes(encodeAsciiJson(object.attributes)).raw(data)
+  catalog.table.set(KEYS.object(bucket, key), row.since(0))
 }

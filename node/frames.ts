@@ -158,11 +158,14 @@ export const PEER_FRAMES = {
       streamId: u32,
       /** Whether the sender of this frame is the side that opened the stream. */
       isOpener: flag,
-      /** `open` has the name of the protocol as its body, `reset` and `receipt` any error. */
-      event: oneOf(['open', 'accept', 'more', 'data', 'end', 'reset', 'post', 'receipt']),
+      /**
+       * `open` has the name of the protocol as its body, `reset` and `receipt` any error. A `post`
+       * has the first piece, and a `sequel` each further one.
+       */
+      event: oneOf(['open', 'accept', 'more', 'data', 'end', 'reset', 'post', 'sequel', 'receipt']),
       /**
        * A byte offset: how far the other side may send (`open`, `accept`, `more`), where the body
-       * begins (`data`), or the total length (`end`). For `post` and `receipt` it is the number of
+       * begins (`data`), or the total length (`end`). For a post it is the number of
        * bytes still to come.
        */
       at: u64,

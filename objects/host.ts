@@ -50,10 +50,13 @@ export interface ByteRange {
 /** What a write may fill: `roomBytes`, also the spare room for the state of apps, or the disk. */
 export type RoomClaim = 'files' | 'apps' | 'all'
 
+/** Bytes in the pieces in which they arrived, because joining them would be a copy. */
+export type Pieces = readonly Uint8Array[]
+
 export interface FileEdit {
   /** The file is first cut to this length. */
   readonly length?: number
-  readonly writes: readonly { readonly at: number; readonly pieces: readonly Uint8Array[] }[]
+  readonly writes: readonly { readonly at: number; readonly pieces: Pieces }[]
   /** It is given if the writes make the file longer. */
   readonly claim?: RoomClaim
 }
@@ -65,7 +68,7 @@ export interface ChunkDisk {
   /** How many I/O threads the disk shares with the log. The default is four. */
   readonly threads?: number
   /** Resolves when the whole file would survive a power cut. */
-  write(path: string, bytes: Uint8Array, claim?: RoomClaim): Promise<void>
+  write(path: string, pieces: Pieces, claim?: RoomClaim): Promise<void>
   /**
    * Changes an existing file, and syncs the change. A crash or an error leaves any of its sectors
    * written. An edit without writes syncs the whole file and its name.

@@ -136,7 +136,7 @@ export const POSTS_LEVEL = 5
 
 export function levelOfFrame(frame: PeerFrame): number {
   if (frame.type === 'raft') return LEVELS[frame.message.type]
-  if (frame.type === 'stream' && (frame.event === 'post' || frame.event === 'receipt'))
+  if (frame.type === 'stream' && ['post', 'sequel', 'receipt'].includes(frame.event))
     return POSTS_LEVEL
   return LEVELS[frame.type === 'forward' ? frame.request : frame.type]
 }

@@ -10,7 +10,14 @@ import { nullIfAbsent } from '../../base/files/absent.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { ChunkFiles, syncFolder } from '../../objects/chunks/chunk-files.ts'
 import { readPart } from '../../objects/chunks/file-parts.ts'
-import type { ByteRange, ChunkDisk, DiskSpace, FileEdit, RoomClaim } from '../../objects/host.ts'
+import type {
+  ByteRange,
+  ChunkDisk,
+  DiskSpace,
+  FileEdit,
+  Pieces,
+  RoomClaim,
+} from '../../objects/host.ts'
 import type { DiskNotes } from './disk-notes.ts'
 import { countIoThreads } from './io-threads.ts'
 import { type LogReserve, spareBytesOf } from './log-reserve.ts'
@@ -41,8 +48,8 @@ export class MarkedDisk implements ChunkDisk {
     this.#files = new ChunkFiles(this.path)
   }
 
-  write(path: string, bytes: Uint8Array, claim: RoomClaim = 'files'): Promise<void> {
-    return this.#files.writeWithin(path, bytes, () => this.#roomFor(claim))
+  write(path: string, pieces: Pieces, claim: RoomClaim = 'files'): Promise<void> {
+    return this.#files.writeWithin(path, pieces, () => this.#roomFor(claim))
   }
 
   async edit(path: string, edit: FileEdit): Promise<void> {

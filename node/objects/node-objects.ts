@@ -96,7 +96,7 @@ export class NodeObjects implements Feature {
     this.#store = new ObjectStore(this.#host)
     this.#schedule = new PointSchedule(this.#store)
     this.#keys = new AccessKeys(parts.runtime, parts.topicKey)
-    this.#calls.handle(CHUNKS_PROTOCOL, (question) => this.#store.copies.answer(question))
+    this.#calls.handle(CHUNKS_PROTOCOL, (question) => this.#store.copies.answer([question]))
     parts.posts.handler = (question) => this.#store.copies.answer(question)
     this.#calls.handle(ENDPOINT_PROTOCOL, () => this.#url ?? '')
   }

@@ -1,6 +1,6 @@
 /**
  * Sends bulk data to a member as one message, a *post*, which gets one receipt. Unlike a stream, a
- * post has no handshake and no window, and its sender makes no copy. So the sender must limit the
+ * post has no handshake and no window, and neither end copies it. So the sender must limit the
  * bytes that it has in flight. Posts take turns with streams on the link.
  */
 
@@ -13,6 +13,8 @@ export interface PostsParts {
   readonly members: () => readonly (PeerIdentity & { readonly memberId: number })[]
 }
 
+type Event = 'post' | 'sequel' | 'receipt'
+
 interface Sent {
   readonly timer: NodeJS.Timeout
   /** An empty text means success. */
@@ -20,8 +22,9 @@ interface Sent {
 }
 
 interface Arriving {
-  readonly bytes: Buffer
-  filledBytes: number
+  /** They are views of received batches, which a link never uses again. */
+  readonly pieces: Uint8Array[]
+  leftBytes: number
   reportedMs: number
 }
 
@@ -36,6 +39,7 @@ interface Line {
 
 const PIECE_BYTES = 64 * 1024
 const POST_BYTES_MAX = 4 * 2 ** 20
+const PIECES_MAX = 4096
 const ARRIVING_MAX = 64
 const REASON_CHARS_MAX = 200
 /** A post fails after this time without progress, which the receiver reports on a thin line. */
@@ -46,8 +50,11 @@ const FIRST_ID = 2 ** 31
 const NOTHING = new Uint8Array(0)
 
 export class MemberPosts {
-  /** Takes each post. The message of its error reaches the sender. */
-  handler: (post: Uint8Array) => Promise<unknown> = () =>
+  /**
+   * Takes each post. Its first piece arrives uncut. The message of its error reaches the
+   * sender.
+   */
+  handler: (pieces: readonly Uint8Array[]) => Promise<unknown> = () =>
     Promise.reject(new Error('the member takes no posts'))
   readonly #parts: PostsParts
   readonly #lines = new Map<PeerId, Line>()
@@ -57,18 +64,23 @@ export class MemberPosts {
     this.#parts = parts
   }
 
-  /** Resolves when the member's handler has. The pieces must not change any more. */
+  /**
+   * Resolves when the member's handler has. The first piece must be small, and none may change any
+   * more.
+   */
   post(member: number, pieces: readonly Uint8Array[]): Promise<void> {
     const peer = this.#parts.members().find(({ memberId }) => memberId === member)
     if (peer === undefined) return Promise.reject(new Error(`there is no member ${member}`))
     this.#lastId = (this.#lastId + 1) >>> 0
     const [line, id] = [this.#lineTo(peer), this.#lastId]
     let leftBytes = pieces.reduce((sum, { length }) => sum + length, 0)
+    let event: Event = 'post'
     for (const piece of pieces) {
       for (let at = 0; at < piece.length; at += PIECE_BYTES) {
         const body = piece.subarray(at, at + PIECE_BYTES)
         leftBytes -= body.length
-        this.#say(line, id, 'post', leftBytes, body)
+        this.#say(line, id, event, leftBytes, body)
+        event = 'sequel'
       }
     }
     return new Promise((resolve, reject) => {
@@ -86,8 +98,9 @@ export class MemberPosts {
 
   /** Returns false for a frame of a stream. */
   receive(from: PeerIdentity, frame: StreamFrame): boolean {
-    if (frame.event === 'post') this.#take(this.#lineTo(from), frame)
-    if (frame.event !== 'receipt') return frame.event === 'post'
+    const isPiece = frame.event === 'post' || frame.event === 'sequel'
+    if (isPiece) this.#take(this.#lineTo(from), frame)
+    if (frame.event !== 'receipt') return isPiece
     const sent = this.#lineTo(from).sent.get(frame.streamId)
     if (frame.at > 0) sent?.timer.refresh()
     else sent?.end(`${Buffer.from(frame.body.subarray(0, REASON_CHARS_MAX))}`)
@@ -103,19 +116,21 @@ export class MemberPosts {
     for (const { peer } of this.#lines.values()) this.linkDown(peer)
   }
 
-  #take(line: Line, { streamId: id, at: leftBytes, body }: StreamFrame): void {
+  #take(line: Line, { streamId: id, event, at: leftBytes, body }: StreamFrame): void {
     const answer = (failure: string): void =>
       this.#say(line, id, 'receipt', 0, Buffer.from(failure.slice(0, REASON_CHARS_MAX)))
     const size = body.length + leftBytes
-    const post = line.arriving.get(id) ?? this.#begin(line, size)
+    // A sequel must never begin a post, because the handler would take a user's data for its head.
+    const post = event === 'post' ? this.#begin(line, size) : line.arriving.get(id)
     line.arriving.delete(id)
     if (typeof post === 'string') return answer(post)
-    if (post.filledBytes + size !== post.bytes.length) return answer('a part of the data was lost')
-    post.bytes.set(body, post.filledBytes)
-    post.filledBytes += body.length
+    if (post?.leftBytes !== size) return answer('a part of the data was lost')
+    if (post.pieces.push(body) > PIECES_MAX)
+      return answer(`a post may have ${PIECES_MAX} pieces, but has more`)
+    post.leftBytes = leftBytes
     if (leftBytes === 0) {
       // The promise keeps the handler, and its exceptions, out of the node's call stack.
-      return void Promise.resolve(post.bytes)
+      return void Promise.resolve(post.pieces)
         .then(this.handler)
         .then(
           () => answer(''),
@@ -135,17 +150,18 @@ export class MemberPosts {
     if (!this.#parts.members().some(isSender)) return 'only members may send posts'
     if (size > POST_BYTES_MAX) return `a post may have ${POST_BYTES_MAX} bytes, but has ${size}`
     if (arriving.size >= ARRIVING_MAX) return `${ARRIVING_MAX} posts are arriving already`
-    return { bytes: Buffer.allocUnsafe(size), filledBytes: 0, reportedMs: performance.now() }
+    return { pieces: [], leftBytes: size, reportedMs: performance.now() }
   }
 
-  #say(
-    line: Line,
-    streamId: number,
-    event: 'post' | 'receipt',
-    at: number,
-    body: Uint8Array,
-  ): void {
-    const frame = { type: 'stream', streamId, isOpener: event === 'post', event, at, body } as const
+  #say(line: Line, streamId: number, event: Event, at: number, body: Uint8Array): void {
+    const frame = {
+      type: 'stream',
+      streamId,
+      isOpener: event !== 'receipt',
+      event,
+      at,
+      body,
+    } as const
     if (line.outbox.push(frame) === 1) setImmediate(() => this.#flush(line))
   }
 

@@ -5,8 +5,8 @@ import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { Semaphore } from '../../base/semaphore.ts'
-import type { FileEdit } from '../host.ts'
-import { editFile, sizeOf } from './file-parts.ts'
+import type { FileEdit, Pieces } from '../host.ts'
+import { createFile, editFile, sizeOf } from './file-parts.ts'
 
 /**
  * Chunks leave this much of the disk to the node, which needs room in its log even to delete an
@@ -61,29 +61,24 @@ export class ChunkFiles {
 
   /** Replaces the file, and resolves when it is synced. */
   write(path: string, bytes: Uint8Array): Promise<void> {
-    return this.#writes.run(() => this.writeWithin(path, bytes, () => this.roomBytes()))
+    // A program without types may pass text.
+    const pieces = [typeof bytes === 'string' ? Buffer.from(bytes) : bytes]
+    return this.#writes.run(() => this.writeWithin(path, pieces, () => this.roomBytes()))
   }
 
   /**
    * @internal Like `write`, for a caller with its own reserve and its own limit on concurrent
    * writes. If `roomBytes` rejects, nothing is written.
    */
-  async writeWithin(
-    path: string,
-    bytes: Uint8Array,
-    roomBytes: () => Promise<number>,
-  ): Promise<void> {
-    this.#requireRoom(bytes.length, await roomBytes())
+  async writeWithin(path: string, pieces: Pieces, roomBytes: () => Promise<number>): Promise<void> {
+    const size = sizeOf(pieces)
+    this.#requireRoom(size, await roomBytes())
     const target = join(this.#root, path)
     const temporary = join(dirname(target), `${this.#ownTemporary}${this.#writeCount++}`)
-    this.#writingBytes += bytes.length
+    this.#writingBytes += size
     try {
       await this.#makeFolder(dirname(target))
-      const file = await open(temporary, 'wx', 0o600)
-      await file
-        .writeFile(bytes)
-        .then(() => file.sync())
-        .finally(() => file.close())
+      await createFile(temporary, pieces)
       await rename(temporary, target)
       await syncFolder(dirname(target))
     } catch (error) {
@@ -92,7 +87,7 @@ export class ChunkFiles {
       await rm(temporary, { force: true }).catch(() => {})
       throw error
     } finally {
-      this.#writingBytes -= bytes.length
+      this.#writingBytes -= size
     }
   }
 

@@ -14,9 +14,9 @@ import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { blobOf, CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
-import type { ByteRange, Host } from '../host.ts'
+import type { ByteRange, Host, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
-import { type ChunkFile, checked, type MemberRoom, OwnCopies } from './own-copies.ts'
+import { type ChunkFile, type MemberRoom, OwnCopies, requireWhole } from './own-copies.ts'
 import { Pins } from './pins.ts'
 import { type Layout, reachableIds } from './placement.ts'
 import { ranked } from './ranking.ts'
@@ -165,10 +165,10 @@ export class Copies {
     )
   }
 
-  /** Answers another member's question. */
-  answer(question: Uint8Array): Promise<Uint8Array> {
-    const { head, body } = decodeMessage(question)
-    return this.#serve(head, body)
+  /** Answers another member's question, whose first piece has the whole head. */
+  answer([first = new Uint8Array(0), ...others]: Pieces): Promise<Uint8Array> {
+    const { head, body } = decodeMessage(first)
+    return this.#serve(head, [body, ...others])
   }
 
   #queueOf(member: number, { size }: ChunkFile): Semaphore {
@@ -194,18 +194,19 @@ export class Copies {
 
   #ask(member: number, head: object): Promise<Uint8Array> {
     return member === this.#host.view().self
-      ? this.#serve(head, new Uint8Array(0))
+      ? this.#serve(head, [])
       : this.#host.ask(member, [encodeMessage(head)])
   }
 
-  async #serve(head: unknown, body: Uint8Array): Promise<Uint8Array> {
+  async #serve(head: unknown, body: Pieces): Promise<Uint8Array> {
     if (isRead(head)) {
       if (head.isSpreading && this.#sentBlobs.has(blobOf(head.file.name)))
         throw new Error(SENT_ALREADY)
       return (await this.own.read(head.file, head.isImpatient)).subarray(head.start, head.end)
     }
     if (!isWrite(head)) return encodeMessage((await this.#reply(head)) ?? null)
-    await this.own.write(head.file, checked(head.file, body))
+    requireWhole(head.file, body)
+    await this.own.write(head.file, ...body)
     return new Uint8Array(0)
   }
 

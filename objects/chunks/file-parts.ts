@@ -1,11 +1,13 @@
 /**
- * Reads and changes parts of a file. No descriptor outlasts a call, so a disk can be unmounted, and
+ * Reads and writes files in parts. No descriptor outlasts a call, so a disk can be unmounted, and
  * no write goes to a deleted file.
  */
 import fs from 'node:fs'
-import type { ByteRange, FileEdit } from '../host.ts'
+import type { ByteRange, FileEdit, Pieces } from '../host.ts'
 
-const { O_DSYNC, O_RDONLY, O_WRONLY } = fs.constants
+const { O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_WRONLY } = fs.constants
+/** This is within the system's limit on the pieces of one write. */
+const PIECES_MAX = 512
 
 export function readPart(path: string, { start, end }: ByteRange): Promise<Buffer> {
   return withFile(path, O_RDONLY, async (file) => {
@@ -30,15 +32,27 @@ export function editFile(path: string, { length, writes }: FileEdit): Promise<vo
   })
 }
 
-export function sizeOf(pieces: readonly Uint8Array[]): number {
+/** Resolves when the new file is synced, but not its name. */
+export function createFile(path: string, pieces: Pieces): Promise<void> {
+  return withFile(path, O_WRONLY | O_CREAT | O_EXCL, async (file) => {
+    await writeAll(file, pieces, 0)
+    await call((done) => fs.fsync(file, done))
+  })
+}
+
+export function sizeOf(pieces: Pieces): number {
   return pieces.reduce((sum, { length }) => sum + length, 0)
 }
 
-async function writeAll(file: number, pieces: readonly Uint8Array[], at: number): Promise<void> {
-  const count = await call<number>((done) => fs.writev(file, pieces, at, done))
-  if (count === sizeOf(pieces)) return
-  if (count === 0) throw new Error('ENOSPC: the disk has taken no byte of a write')
-  await writeAll(file, [Buffer.concat(pieces).subarray(count)], at + count)
+async function writeAll(file: number, pieces: Pieces, start: number): Promise<void> {
+  const left = pieces.filter(({ length }) => length > 0)
+  for (let at = start; left.length > 0; ) {
+    const some = left.splice(0, PIECES_MAX)
+    const count = await call<number>((done) => fs.writev(file, some, at, done))
+    if (count === 0) throw new Error('ENOSPC: the disk has taken no byte of a write')
+    if (count < sizeOf(some)) left.unshift(Buffer.concat(some).subarray(count))
+    at += count
+  }
 }
 
 async function withFile<T>(
@@ -46,7 +60,7 @@ async function withFile<T>(
   flags: number,
   use: (file: number) => Promise<T>,
 ): Promise<T> {
-  const file = await call<number>((done) => fs.open(path, flags, done))
+  const file = await call<number>((done) => fs.open(path, flags, 0o600, done))
   try {
     return await use(file)
   } finally {

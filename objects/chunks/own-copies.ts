@@ -6,10 +6,11 @@ import { crc32 } from 'node:zlib'
 import { mark } from '../../base/pure/marks.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { CHUNK_BYTES, type Chunk, isChunkName } from '../catalog/records.ts'
-import type { Host, LogRoom } from '../host.ts'
+import type { Host, LogRoom, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
 import { Packs } from '../packs/packs.ts'
 import { isDiskFull } from './chunk-files.ts'
+import { sizeOf } from './file-parts.ts'
 import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
 
 /**
@@ -108,7 +109,7 @@ export class OwnCopies {
   }
 
   /** The caller has checked the bytes. */
-  async write(file: ChunkFile, bytes: Uint8Array): Promise<void> {
+  async write(file: ChunkFile, ...pieces: Pieces): Promise<void> {
     const host = this.#host
     await host.read((catalog) => {
       if (!this.#fitsCapacity(catalog, file)) {
@@ -118,7 +119,7 @@ export class OwnCopies {
       this.#writingBytes += file.size
     })
     try {
-      await this.#store(file, bytes)
+      await this.#store(file, pieces)
       this.unlisted.set(file.name, file.size)
       this.changed.add(file.name)
     } catch (error) {
@@ -185,12 +186,12 @@ export class OwnCopies {
     }
   }
 
-  #store(file: ChunkFile, bytes: Uint8Array): Promise<void> {
-    const [{ name, crc }, claim] = [file, file.isAppState ? 'apps' : 'files'] as const
-    if (bytes.length > PACKED_BYTES_MAX || this.#host.settings().featureLevel < PACKS_LEVEL)
-      return this.disk.write(pathOf(file), bytes, claim)
+  #store(file: ChunkFile, pieces: Pieces): Promise<void> {
+    const [{ name, size, crc }, claim] = [file, file.isAppState ? 'apps' : 'files'] as const
+    if (size > PACKED_BYTES_MAX || this.#host.settings().featureLevel < PACKS_LEVEL)
+      return this.disk.write(pathOf(file), pieces, claim)
     if (this.unlisted.has(name) || this.suspects.has(name)) this.#doubled.add(name)
-    return this.packsOf(file.store).write({ name, crc, bytes }, claim)
+    return this.packsOf(file.store).write({ name, size, crc, pieces }, claim)
   }
 
   async #load(file: ChunkFile, isImpatient: boolean): Promise<Uint8Array> {
@@ -217,7 +218,12 @@ export class OwnCopies {
   }
 }
 
-export function checked({ name, size, crc }: ChunkFile, bytes: Uint8Array): Uint8Array {
-  if (bytes.length === size && crc32(bytes) === crc) return bytes
+export function checked(file: ChunkFile, bytes: Uint8Array): Uint8Array {
+  requireWhole(file, [bytes])
+  return bytes
+}
+
+export function requireWhole({ name, size, crc }: ChunkFile, pieces: Pieces): void {
+  if (sizeOf(pieces) === size && pieces.reduce((sum, one) => crc32(one, sum), 0) === crc) return
   throw new Error(`chunk ${name} does not match its checksum; check this machine's disk and memory`)
 }

@@ -11,8 +11,9 @@
  */
 import { mark } from '../../base/pure/marks.ts'
 import { Semaphore } from '../../base/semaphore.ts'
-import type { ByteRange, DiskSpace, FileEdit, Host, RoomClaim } from '../host.ts'
+import type { ByteRange, DiskSpace, FileEdit, Host, Pieces, RoomClaim } from '../host.ts'
 import { isDiskFull } from './chunk-files.ts'
+import { sizeOf } from './file-parts.ts'
 
 /**
  * Time is counted in ticks of a second, so that a paused process does not blame its disk. A
@@ -25,7 +26,7 @@ const IDLE_CHECK_TICKS = 5
  * Only two larger chunks are written at a time, because the log's syncs queue behind their bytes.
  */
 const SMALL_BYTES_MAX = 256 * 1024
-const PROBE = new Uint8Array(1)
+const PROBE = [new Uint8Array(1)]
 /** The message with which an impatient read is refused. */
 export const SLOW_DISK = 'the disk is slow to answer'
 /** These errors are the process's, and say nothing about the disk or the file. */
@@ -67,11 +68,11 @@ export class WatchedDisk {
     return this.#fault
   }
 
-  async write(path: string, bytes: Uint8Array, claim?: RoomClaim): Promise<void> {
+  async write(path: string, pieces: Pieces, claim?: RoomClaim): Promise<void> {
     if (this.space === null) await this.examine()
     const write = (): Promise<void> =>
-      this.#change(path, () => this.#host.disk.write(path, bytes, claim))
-    return bytes.length > SMALL_BYTES_MAX ? this.#largeWrites.run(write) : write()
+      this.#change(path, () => this.#host.disk.write(path, pieces, claim))
+    return sizeOf(pieces) > SMALL_BYTES_MAX ? this.#largeWrites.run(write) : write()
   }
 
   edit(path: string, edit: FileEdit): Promise<void> {

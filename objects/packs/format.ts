@@ -1,6 +1,7 @@
 /** The bytes of a pack file (docs/internals/packs.md). */
 import { crc32 } from 'node:zlib'
 import { blobOf, type Chunk, chunkName, ID_DIGITS } from '../catalog/records.ts'
+import type { Pieces } from '../host.ts'
 
 /** Below this feature level a node may go back to a release that cannot read packs. */
 export const PACKS_LEVEL = 5
@@ -21,7 +22,13 @@ export interface Entry extends Pick<Chunk, 'name' | 'size'> {
   readonly block: number
 }
 
-export interface PackedChunk extends Pick<Chunk, 'name' | 'crc'> {
+export interface PackedChunk extends Pick<Chunk, 'name' | 'size' | 'crc'> {
+  readonly pieces: Pieces
+}
+
+/** Its data is unchecked, and may be cut short. */
+export interface FoundRecord extends Entry {
+  readonly crc: number
   readonly bytes: Uint8Array
 }
 
@@ -43,21 +50,16 @@ export function zeroBlocks(count: number): Uint8Array[] {
   return Array<Uint8Array>(count).fill(ZEROS)
 }
 
-/** Returns pieces, so that the data is not copied. */
 export function encodeRecord(pack: string, block: number, chunk: PackedChunk): Uint8Array[] {
-  const [header, size] = [Buffer.allocUnsafe(HEADER_BYTES), chunk.bytes.length]
+  const [header, size] = [Buffer.allocUnsafe(HEADER_BYTES), chunk.size]
   writeEntry(header, CHECKED_AT, { name: chunk.name, block, size })
   header.writeUInt32BE(chunk.crc, HEADER_BYTES - 4)
   const padding = ZEROS.subarray(0, blockCountOf(size) * BLOCK_BYTES - HEADER_BYTES - size)
-  return [sealed(pack, MAGIC.record, header), chunk.bytes, padding]
+  return [sealed(pack, MAGIC.record, header), ...chunk.pieces, padding]
 }
 
-/** `from` begins at `block`. The data is unchecked, and may be cut short. */
-export function decodeRecord(
-  pack: string,
-  block: number,
-  from: Uint8Array,
-): (Entry & PackedChunk) | null {
+/** `from` begins at `block`. */
+export function decodeRecord(pack: string, block: number, from: Uint8Array): FoundRecord | null {
   const header = unsealed(pack, MAGIC.record, from, HEADER_BYTES)
   const entry = header && readEntry(header, CHECKED_AT)
   if (header === null || entry?.block !== block) return null
@@ -66,7 +68,7 @@ export function decodeRecord(
   return { name, block, size, crc: header.readUInt32BE(HEADER_BYTES - 4), bytes }
 }
 
-export function isWhole(record: (Entry & PackedChunk) | null): record is Entry & PackedChunk {
+export function isWhole(record: FoundRecord | null): record is FoundRecord {
   return (
     record !== null && record.bytes.length === record.size && crc32(record.bytes) === record.crc
   )
@@ -91,7 +93,7 @@ export function decodeIndex(pack: string, from: Uint8Array): Entry[] | null {
 export function scanPack(
   pack: string,
   bytes: Uint8Array,
-): { readonly records: (Entry & PackedChunk)[]; readonly debris: Blocks[] } {
+): { readonly records: FoundRecord[]; readonly debris: Blocks[] } {
   const found: ReturnType<typeof scanPack> = { records: [], debris: [] }
   for (let block = INDEX_BLOCKS; block * BLOCK_BYTES < bytes.length; ) {
     const rest = bytes.subarray(block * BLOCK_BYTES)

@@ -10,6 +10,7 @@ import {
   decodeIndex,
   decodeRecord,
   type Entry,
+  type FoundRecord,
   INDEX_BLOCKS,
   isWhole,
   scanPack,
@@ -84,7 +85,7 @@ export class PackReader {
     return (await this.#disk.list(this.#folder)).filter(isId)
   }
 
-  async #recordAt(place: Place, isImpatient = false): Promise<ReturnType<typeof decodeRecord>> {
+  async #recordAt(place: Place, isImpatient = false): Promise<FoundRecord | null> {
     const bytes = await this.readBlocks(place.pack, blocksOf(place), isImpatient)
     return decodeRecord(place.pack.id, place.block, bytes)
   }

@@ -32,8 +32,6 @@ interface Batch {
 
 /** A batch ends at these sizes, because the log's syncs queue behind its bytes. */
 const BATCH = { recordsMax: 128, blocksMax: 1024 }
-/** This keeps the pieces of one write within the system's limit of 1,024. */
-const ZEROED_BLOCKS_MAX = 512
 
 export class PackWriter {
   readonly reader: PackReader
@@ -65,7 +63,7 @@ export class PackWriter {
   /** Resolves when the record is synced, and has replaced any other of its name. */
   append(record: NewRecord, claim: RoomClaim): Promise<void> {
     const batch = this.#gathering.get(claim) ?? this.#newBatch(claim)
-    batch.blocks += blockCountOf(record.bytes.length)
+    batch.blocks += blockCountOf(record.size)
     if (batch.records.push(record) >= BATCH.recordsMax || batch.blocks >= BATCH.blocksMax)
       this.#gathering.delete(claim)
     return batch.synced
@@ -133,11 +131,11 @@ export class PackWriter {
     const at = pack.blocks * BLOCK_BYTES
     this.#open = pack
     this.#appended = (fits ? this.#appended : 0) + records.length
-    const pieces: Uint8Array[] = []
+    const pieces = zeroBlocks(fits ? 0 : INDEX_BLOCKS)
     let end = pack.blocks
     const placed = records.map((record) => {
-      const { name, bytes, from } = record
-      const entry = { name, size: bytes.length, block: end, from }
+      const { name, size, from } = record
+      const entry = { name, size, block: end, from }
       pieces.push(...encodeRecord(pack.id, entry.block, record))
       end = blocksOf(entry).end
       return entry
@@ -145,10 +143,7 @@ export class PackWriter {
     invariant(end <= BLOCKS_MAX, 'a scan must reach the end of each pack')
     try {
       if (fits) await this.#edit(pack, { writes: [{ at, pieces }], claim })
-      else {
-        const bytes = Buffer.concat([...zeroBlocks(INDEX_BLOCKS), ...pieces])
-        await this.#call(() => this.#disk.write(this.reader.pathOf(pack), bytes, claim))
-      }
+      else await this.#call(() => this.#disk.write(this.reader.pathOf(pack), pieces, claim))
     } catch (error) {
       // After a failed sync, the kernel may show records that will never reach the disk.
       if (fits) await this.#edit(pack, { length: at, writes: [] }).catch(() => {})
@@ -182,7 +177,7 @@ function zerosFor(spans: readonly Blocks[]): FileEdit['writes'] {
   const joined: { start: number; end: number }[] = []
   for (const span of spans.toSorted((a, b) => a.start - b.start)) {
     const last = joined.at(-1)
-    if (last?.end === span.start && last.end - last.start < ZEROED_BLOCKS_MAX) last.end = span.end
+    if (last?.end === span.start) last.end = span.end
     else joined.push({ ...span })
   }
   return joined.map(({ start, end }) => ({

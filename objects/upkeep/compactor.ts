@@ -114,7 +114,7 @@ export class Compactor {
       .map((from) => {
         const rest = bytes.subarray((from.block - start) * BLOCK_BYTES)
         const record = decodeRecord(pack.id, from.block, rest)
-        if (isWhole(record)) return { ...record, from }
+        if (isWhole(record)) return { ...record, pieces: [record.bytes], from }
         this.#own.suspect(from.name)
         throw new Error(`chunk ${from.name} is damaged in ${reader.pathOf(pack)}; check this disk`)
       })

@@ -274,7 +274,9 @@ export class SendQueue {
     // The 25% slack avoids copying a maximum-size value, which with its key and headers is slightly
     // larger than the largest piece.
     if (size <= pieceBytes * 1.25) return null
-    if (frame.type === 'stream' ? frame.event !== 'data' && frame.event !== 'post' : !this.maySplit)
+    if (
+      frame.type === 'stream' ? frame.event !== 'data' && frame.event !== 'sequel' : !this.maySplit
+    )
       return null
     const pieces: [WireFrame, WireFrame] =
       frame.type === 'stream'
@@ -291,7 +293,7 @@ export class SendQueue {
 /** The offset of a stream's data counts from the start, and that of a post from the end. */
 function splitStream(frame: StreamFrame, pieceBytes: number): [StreamFrame, StreamFrame] {
   const [first, rest] = [frame.body.subarray(0, pieceBytes), frame.body.subarray(pieceBytes)]
-  const isPost = frame.event === 'post'
+  const isPost = frame.event === 'sequel'
   return [
     { ...frame, at: frame.at + (isPost ? rest.length : 0), body: first },
     { ...frame, at: frame.at + (isPost ? 0 : pieceBytes), body: rest },

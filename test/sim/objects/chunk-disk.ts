@@ -5,7 +5,7 @@
 
 import type { Dice } from '../../../node/testing/dice.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
-import type { ByteRange, ChunkDisk, DiskSpace, FileEdit } from '../../../objects/host.ts'
+import type { ByteRange, ChunkDisk, DiskSpace, FileEdit, Pieces } from '../../../objects/host.ts'
 import { BLOCK_BYTES, isWhole, scanPack } from '../../../objects/packs/format.ts'
 import { pause } from '../apps/app-context.ts'
 import { absent, CachedFiles, namesIn } from './cached-files.ts'
@@ -62,7 +62,8 @@ export class SimChunkDisk implements ChunkDisk {
 
   // These methods wait on the timers of the calling process, so they stop with it.
 
-  async write(path: string, bytes: Uint8Array): Promise<void> {
+  async write(path: string, pieces: Pieces): Promise<void> {
+    const bytes = Buffer.concat(pieces)
     await this.#work()
     this.#requireWritable()
     if (this.isFull) throw new Error('ENOSPC: the simulated disk is full')

@@ -183,7 +183,7 @@ export class ObjectNode {
       receive: (from, frame) => app.run(() => streams.receive(from, frame)),
       linkDown: (peer) => app.run(() => streams.linkDown(peer)),
     }
-    calls.handle(CHUNKS_PROTOCOL, (question) => this.store.copies.answer(question))
+    calls.handle(CHUNKS_PROTOCOL, (question) => this.store.copies.answer([question]))
     posts.handler = (question) => this.store.copies.answer(question)
     app.after(0, () => void runUpkeep(this.store))
   }

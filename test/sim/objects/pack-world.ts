@@ -193,7 +193,8 @@ class PackWorld {
       this.#cut()
     }
     const disk: Partial<ChunkDisk> = {
-      write: async (path, bytes) => {
+      write: async (path, pieces) => {
+        const bytes = Buffer.concat(pieces)
         if (!path.endsWith('probe'))
           await change(path, bytes.length, () => this.#files.set(path, bytes))
       },

@@ -44,7 +44,7 @@ export class FakeHost implements Host {
   readonly #dice = new Dice(1)
 
   readonly disk: ChunkDisk = {
-    write: async (path, bytes) => void this.files.set(path, this.#accessed(bytes)),
+    write: async (path, pieces) => void this.files.set(path, this.#accessed(Buffer.concat(pieces))),
     edit: async (path, edit) => {
       this.files.set(path, edited(this.files.get(path) ?? absent(path), edit))
     },

@@ -33,7 +33,7 @@ test('a folder that vanishes gets no write, not even before the next check', asy
   const disk = diskOf(data, join(mount, 'chunks'))
   await disk.check(null)
   rmSync(disk.path, { recursive: true })
-  assert.match(await outcomeOf(disk.write('a/b/c', new Uint8Array(1))), 'ENOENT')
+  assert.match(await outcomeOf(disk.write('a/b/c', [new Uint8Array(1)])), 'ENOENT')
   assert.match(await started(data, disk.path), 'not mounted')
   assert.equal(readdirSync(mount), [])
 })

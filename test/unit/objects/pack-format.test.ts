@@ -22,7 +22,7 @@ const INDEX = checked('RPI1', `00000001 ${ENTRY}`, 16_384)
 const RECORD = Buffer.concat([checked('RPC1', `${ENTRY} 352441c2`, 32), bytes], 4096)
 
 test('a record and an index are written and read as documented', async () => {
-  assert.ok(RECORD.equals(Buffer.concat(encodeRecord(ID, 4, { ...FILE, bytes }))))
+  assert.ok(RECORD.equals(Buffer.concat(encodeRecord(ID, 4, { ...FILE, pieces: [bytes] }))))
   assert.ok(INDEX.equals(encodeIndex(ID, [{ ...FILE, block: 4 }])))
   for (const index of [INDEX, Buffer.alloc(16_384)]) {
     const host = new FakeHost()

@@ -23,7 +23,7 @@ for (const [threads, bytes, expected] of [
     await disk.examine()
     const errors: string[] = []
     for (let at = 0; at < 20; at++)
-      for (const call of [disk.write(`a/${at}`, bytes), disk.read(`a/${at}`)])
+      for (const call of [disk.write(`a/${at}`, [bytes]), disk.read(`a/${at}`)])
         call.catch(({ message }) => errors.push(message))
     for (let second = 0; second <= 20; second++) {
       await host.run(1000)

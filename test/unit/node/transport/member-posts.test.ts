@@ -25,7 +25,7 @@ function linked({
   }
   const n1 = new MemberPosts({ send, members: () => [N1, N2] })
   const n2 = new MemberPosts({ send, members: () => knownToN2 })
-  n2.handler = async (post) => got.push(post)
+  n2.handler = async (post) => got.push(Buffer.concat(post))
   const post = (...pieces: Buffer[]) => n1.post(2, pieces).then(() => 'done', String)
   return { n1, n2, writes, got, post }
 }
@@ -42,7 +42,11 @@ test('the posts of one turn share a write, and so do their receipts', async () =
 test('the sender learns why a post has failed', async () => {
   assert.match(await linked({ isUp: false }).post(LARGE), 'cannot be reached')
   assert.match(await linked({ knownToN2: [N2] }).post(LARGE), 'only members')
-  assert.match(await linked({ isLost: (at) => at === 1 }).post(LARGE), 'was lost')
+  for (const lost of [0, 1]) {
+    const { post, got } = linked({ isLost: (at) => at === lost })
+    assert.match(await post(LARGE), 'was lost')
+    assert.equal(got, [])
+  }
   assert.match(await linked().post(Buffer.alloc(5e6)), 'but has 5000000')
   const { n2, post } = linked()
   n2.handler = () => assert.unreachable('ENOSPC') as never

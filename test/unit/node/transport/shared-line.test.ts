@@ -182,7 +182,7 @@ test('the window follows a slower line at once, and a longer route within three 
 test('a post that is cut for a thin line says in each piece how much is still to come', () => {
   const line = new Line(2, 30)
   const send = line.link()
-  for (let left = 7; left >= 0; left--) send(frameOf(1, 'post', left * PIECE.length))
+  for (let left = 7; left >= 0; left--) send(frameOf(1, 'sequel', left * PIECE.length))
   line.run(5000)
   const pieces = line.others.flatMap(({ frame }) => (frame.type === 'stream' ? frame : []))
   assert.ok(pieces.length > 8)

@@ -104,7 +104,7 @@ export function clusterError(body: ErrorBody): ObjectError {
 
 const MESSAGES = {
   AccessDenied:
-    'the caller needs a grant on this bucket or prefix, but has none; an administrator gives one with `raft-p2p bucket access`',
+    'the caller needs a grant on this bucket or prefix, but has none; an administrator gives one with `raft-p2p user grant <name> --read-bucket <bucket>`, or --write-bucket',
   NoSuchBucket: 'the bucket does not exist; create it with `raft-p2p bucket create`',
   NoSuchKey: 'the bucket has no object with this key',
   NoSuchUpload:

@@ -181,7 +181,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: a read does not check the CRC',
     file: 'objects/chunks/own-copies.ts',
-    find: ' && crc32(bytes) === crc',
+    find: ' && pieces.reduce((sum, one) => crc32(one, sum), 0) === crc',
     replace: '',
     breaks,
     objectTroubles: ['flipped bits'],

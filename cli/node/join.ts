@@ -213,7 +213,8 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
  * process. systemd takes SIGTERM for a clean end.
  */
 async function endIfDiskHangs(code: number): Promise<void> {
-  const isBusy = (): boolean => process.getActiveResourcesInfo?.().includes('FSReqPromise')
+  const isBusy = (): boolean =>
+    process.getActiveResourcesInfo?.().some((one) => one.startsWith('FSReq'))
   for (const endMs = performance.now() + 3000; isBusy(); await sleep(20)) {
     if (performance.now() > endMs)
       process.removeAllListeners('SIGTERM').kill(process.pid, code === 0 ? 'SIGTERM' : 'SIGKILL')

@@ -26,12 +26,17 @@ export function entryBytes(entry: Entry): number {
  * Writes `entry` at `at` and returns the offset after it. `view` and `bytes` cover the same buffer.
  */
 export function writeEntry(view: DataView, bytes: Uint8Array, at: number, entry: Entry): number {
+  bytes.set(entry.payload, writeEntryHeader(view, at, entry))
+  return at + entryBytes(entry)
+}
+
+/** Writes all of `entry` but its payload, and returns the offset after that. */
+export function writeEntryHeader(view: DataView, at: number, entry: Entry): number {
   view.setUint8(at, KINDS.indexOf(entry.kind))
   writeU64(view, at + 1, entry.term)
   writeU64(view, at + 9, entry.index)
   view.setUint32(at + 17, entry.payload.length)
-  bytes.set(entry.payload, at + ENTRY_HEADER_BYTES)
-  return at + ENTRY_HEADER_BYTES + entry.payload.length
+  return at + ENTRY_HEADER_BYTES
 }
 
 /**

@@ -12,7 +12,7 @@ import { Raft } from '../../node/raft/raft.ts'
 import { Random } from '../../node/raft/random.ts'
 import type { Save } from '../../node/raft/ready.ts'
 import { type Entry, type Index, type PeerId, peerIdOf, type Term } from '../../node/raft/types.ts'
-import { decodeRecord, encodeRecord, recordBytes } from '../../node/storage/wal/segment.ts'
+import { decodeRecord, encodeRecord } from '../../node/storage/wal/segment.ts'
 import { decodeBatch, encodeBatch, MalformedFrame } from '../../node/transport/links/codec.ts'
 import {
   configurationOf,
@@ -303,9 +303,8 @@ export class HostileWorld {
     if (ready.save === null) return null
     assert.is(this.#saving, null, 'two saves at a time')
     this.#saving = ready.save
-    const bytes = new Uint8Array(recordBytes(ready.save, null))
-    encodeRecord(bytes, ready.save, { seed: 0, sequence: 1, previous: 0, start: null })
-    return decodeRecord(bytes, 0, 0).ok ? null : 'unreadable: a record of the log'
+    const { pieces } = encodeRecord(ready.save, { seed: 0, sequence: 1, previous: 0, start: null })
+    return decodeRecord(Buffer.concat(pieces), 0, 0).ok ? null : 'unreadable: a record of the log'
   }
 }
 

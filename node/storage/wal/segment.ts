@@ -7,7 +7,14 @@
 import { crc32 } from 'node:zlib'
 import { viewOf } from '../../../base/pure/data-view.ts'
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
-import { entryBytes, readEntry, readU64, writeEntry, writeU64 } from '../../raft/entry-codec.ts'
+import {
+  entryBytes,
+  readEntry,
+  readU64,
+  writeEntry,
+  writeEntryHeader,
+  writeU64,
+} from '../../raft/entry-codec.ts'
 import type { Entry, EntryId, HardState } from '../../raft/types.ts'
 import type { Save } from '../storage.ts'
 
@@ -39,6 +46,8 @@ const HEADER_CHECKED_BYTES = 60
 const VOTE_CHARS_MAX = 255
 const HARD_STATE_FIXED_BYTES = 8 + 8 + 1
 const ID_BYTES = 8 + 8
+/** A smaller payload is copied, which costs less than a checksum call and a buffer of its own. */
+const UNCOPIED_BYTES_MIN = 32 * 1024
 
 export type SegmentHeader = Readonly<Exclude<ReturnType<typeof decodeSegmentHeader>, string>>
 export type RecordHeader = Readonly<Exclude<ReturnType<typeof decodeRecordHeader>, string>>
@@ -156,32 +165,59 @@ export interface Chain {
   readonly start: EntryId | null
 }
 
-/**
- * Writes the record at the start of `into` (at least `recordBytes(batch, start)` long) and returns
- * its checksum.
- */
-export function encodeRecord(into: Uint8Array, batch: Save, chain: Chain): number {
+export interface EncodedRecord {
+  /** The bytes of the record, in order. Large payloads are among them as they are, uncopied. */
+  readonly pieces: readonly Uint8Array[]
+  readonly sizeBytes: number
+  readonly checksum: number
+}
+
+/** `allocate` returns the memory for all but the large payloads, with any content. */
+export function encodeRecord(
+  batch: Save,
+  chain: Chain,
+  allocate = (bytes: number): Uint8Array => new Uint8Array(bytes),
+): EncodedRecord {
+  const sizeBytes = recordBytes(batch, chain.start)
+  if (sizeBytes > RECORD_BODY_BYTES_MAX) throw new Error(`bug: a batch of ${sizeBytes} bytes`)
+  let copiedBytes = sizeBytes
+  for (const { payload } of batch.entries)
+    if (payload.length >= UNCOPIED_BYTES_MIN) copiedBytes -= payload.length
+  const into = allocate(copiedBytes)
   const view = viewOf(into)
   let at = RECORD_HEADER_BYTES
   if (chain.start !== null) at = writeId(view, at, chain.start)
   if (batch.base !== undefined) at = writeId(view, at, batch.base)
   if (batch.hardState !== null) at = writeHardState(view, at, batch.hardState)
-  for (const entry of batch.entries) at = writeEntry(view, into, at, entry)
+  const pieces: Uint8Array[] = []
+  let pieceAt = 0
+  for (const entry of batch.entries) {
+    if (entry.payload.length < UNCOPIED_BYTES_MIN) {
+      at = writeEntry(view, into, at, entry)
+      continue
+    }
+    at = writeEntryHeader(view, at, entry)
+    pieces.push(into.subarray(pieceAt, at), entry.payload)
+    pieceAt = at
+  }
   view.setUint32(0, RECORD_MAGIC)
   view.setUint8(4, KIND_BATCH)
   view.setUint8(5, flagsOf(batch, chain.start))
   view.setUint16(6, 0)
   writeU64(view, 8, chain.sequence)
   view.setUint32(16, chain.previous)
-  view.setUint32(20, at - RECORD_HEADER_BYTES)
+  view.setUint32(20, sizeBytes - RECORD_HEADER_BYTES - RECORD_TRAILER_BYTES)
   view.setUint32(24, batch.entries.length)
   view.setUint32(28, crc32(into.subarray(0, 28), chain.seed))
-  const checksum = crc32(into.subarray(0, at), chain.seed)
+  let checksum = chain.seed
+  for (const piece of pieces) checksum = crc32(piece, checksum)
+  if (pieceAt < at) checksum = crc32(into.subarray(pieceAt, at), checksum)
   view.setUint32(at, checksum)
   // The end marker is not zero, so a record whose last sectors were never written cannot look
   // complete.
   view.setUint32(at + 4, END_MAGIC)
-  return checksum
+  pieces.push(into.subarray(pieceAt, copiedBytes))
+  return { pieces, sizeBytes, checksum }
 }
 
 function flagsOf({ hardState, base }: Save, start: EntryId | null): number {

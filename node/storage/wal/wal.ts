@@ -21,10 +21,10 @@ import {
 import type { BatchLocations } from './batch-locations.ts'
 import { type RecoveredLog, recoverLog, type SegmentLocation } from './recovery.ts'
 import {
+  type EncodedRecord,
   encodeRecord,
   encodeSegmentHeader,
   FORMAT_VERSION,
-  RECORD_BODY_BYTES_MAX,
   RECORD_HEADER_BYTES,
   recordBytes,
   recordSeed,
@@ -90,8 +90,7 @@ interface Segment extends SegmentLocation {
 
 interface PendingSave {
   readonly batch: Save
-  readonly bytes: Uint8Array
-  readonly checksum: number
+  readonly record: EncodedRecord
   readonly seed: number
   /**
    * Whether the batch is the first of the next segment, instead of being appended to the active
@@ -227,8 +226,8 @@ class Wal implements LogStorage {
     const active = this.#active
     const startsSegment = active === null || !this.#fits(batch, active)
     const seed = this.#seedOf((active?.number ?? 0) + Number(startsSegment))
-    const { bytes, checksum } = this.#encoded(batch, startsSegment, seed)
-    this.#pending = { batch, startsSegment, done, progress, bytes, checksum, seed }
+    const record = this.#encoded(batch, startsSegment, seed)
+    this.#pending = { batch, startsSegment, done, progress, record, seed }
     if (this.#fatal !== null) this.#finishSoon(this.#fatal)
     else if (isEmpty(batch)) this.#finishSoon(null)
     else this.#writeOrWait(this.#pending)
@@ -260,26 +259,19 @@ class Wal implements LogStorage {
     return this.#seed.seed
   }
 
-  #encoded(batch: Save, startsSegment: boolean, seed: number) {
+  #encoded(batch: Save, startsSegment: boolean, seed: number): EncodedRecord {
     const start = startsSegment ? this.#last : null
     const hardState = batch.hardState ?? (startsSegment ? this.#hardState : null)
     const { entries, base } = batch
     const full = base === undefined ? { hardState, entries } : { hardState, entries, base }
-    const bytes = this.#buffer(recordBytes(full, start))
-    const checksum = encodeRecord(bytes, full, {
-      seed,
-      sequence: this.#sequence + 1,
-      previous: this.#previous,
-      start,
-    })
-    return { bytes, checksum }
+    const chain = { seed, sequence: this.#sequence + 1, previous: this.#previous, start }
+    return encodeRecord(full, chain, (bytes) => this.#buffer(bytes))
   }
 
   #buffer(sizeBytes: number): Uint8Array {
-    if (sizeBytes > RECORD_BODY_BYTES_MAX) throw new Error(`bug: a batch of ${sizeBytes} bytes`)
     if (sizeBytes > KEPT_BUFFER_BYTES) return new Uint8Array(sizeBytes)
     if (sizeBytes > this.#kept.length) this.#kept = new Uint8Array(2 * sizeBytes)
-    return this.#kept.subarray(0, sizeBytes)
+    return this.#kept
   }
 
   /**
@@ -450,7 +442,7 @@ class Wal implements LogStorage {
     ) {
       return this.#erase(leftover, pending, segment)
     }
-    segment.file.write([pending.bytes], segment.position, (error) => {
+    segment.file.write(pending.record.pieces, segment.position, (error) => {
       this.#writing = false
       if (error === null) {
         this.#leftover = null
@@ -491,11 +483,11 @@ class Wal implements LogStorage {
 
   #advance(pending: PendingSave, segment: Segment): void {
     invariant(pending === this.#pending, 'only the pending save may advance the log')
-    const { batch, bytes, checksum, seed } = pending
+    const { batch, record, seed } = pending
     const { path, position: at } = segment
-    segment.position += bytes.length
+    segment.position += record.sizeBytes
     this.#sequence++
-    this.#previous = checksum
+    this.#previous = record.checksum
     this.#hardState = batch.hardState ?? this.#hardState
     if (segment !== this.#active) this.#take(segment)
     if (batch.base !== undefined) this.#forget(batch.base, segment)

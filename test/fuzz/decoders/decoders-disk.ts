@@ -77,9 +77,8 @@ export const batch: fc.Arbitrary<Batch> = fc.record(
 )
 
 function writeRecord({ sequence, previous, start, ...save }: Batch): Uint8Array {
-  const made = new Uint8Array(recordBytes(save, start))
-  encodeRecord(made, save, { seed: SEED, sequence, previous, start })
-  return made
+  const { pieces } = encodeRecord(save, { seed: SEED, sequence, previous, start })
+  return new Uint8Array(Buffer.concat(pieces))
 }
 
 function batchOf(record: LogRecord): Batch {

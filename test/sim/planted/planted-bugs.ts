@@ -82,9 +82,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'the log calls a batch durable before the fsync has ended',
     file: 'node/storage/wal/wal.ts',
-    find: '    segment.file.write([pending.bytes], segment.position, (error) => {\n      this.#writing = false\n',
+    find: '    segment.file.write(pending.record.pieces, segment.position, (error) => {\n      this.#writing = false\n',
     replace:
-      '    const bytes = pending.bytes.slice()\n    segment.file.write([bytes], segment.position, () => {})\n' +
+      '    const bytes = Buffer.concat(pending.record.pieces)\n    segment.file.write([bytes], segment.position, () => {})\n' +
       '    const soon = (go: (error: StorageError | null) => void) => this.#disk.soon(() => go(null))\n' +
       '    soon((error) => {\n      this.#writing = false\n',
     breaks: 'rule 12',

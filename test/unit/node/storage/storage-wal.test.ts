@@ -6,6 +6,7 @@ import { nodeDisk } from '../../../../directory/node-disk.ts'
 import type { StorageError } from '../../../../directory/storage-error.ts'
 import type { LogStorage } from '../../../../node/storage/storage.ts'
 import { dumpLog } from '../../../../node/storage/wal/dump.ts'
+import { encodeRecord } from '../../../../node/storage/wal/segment.ts'
 import { openWal } from '../../../../node/storage/wal/wal.ts'
 import {
   close,
@@ -47,6 +48,28 @@ segments('one batch is one write and one fsync, hard state and entries together'
   assert.is(writes.length, 2)
   assert.match(writes[0] ?? '', `write 0000000001.wal ${HEADER_BYTES} `)
   await close(log)
+})
+
+segments('large payloads are written uncopied, at any place in a batch', async () => {
+  const { directory, log } = make()
+  const all = [40_000, 5, 32_767, 32_768, 70_000].flatMap((bytes, i) =>
+    entries(i + 1, i + 1, 1, bytes),
+  )
+  const chain = { seed: 1, sequence: 1, previous: 0, start: null }
+  const { pieces } = encodeRecord({ hardState: null, entries: all }, chain)
+  assert.equal(
+    all.map(({ payload }) => pieces.includes(payload)),
+    [true, false, false, true, true],
+  )
+  const more = [...entries(6, 6, 1, 40_000), ...entries(7, 7)]
+  await saved(log, { hardState: hardState(1, 0, 'a'), entries: all })
+  await saved(log, { entries: more })
+  await close(log)
+  const found = (await reopenedContents(directory)).map((text) => text.split(':')[2])
+  assert.equal(
+    found,
+    [...all, ...more].map(({ payload }) => Buffer.from(payload).toString()),
+  )
 })
 
 segments('roll on, keep their size, and are all read back', async () => {

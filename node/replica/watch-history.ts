@@ -308,7 +308,7 @@ function readChanges(
     ) {
       return found({ from: revision, skip: count }, events, scannedBytes, false)
     }
-    scannedBytes += change.event.length
+    scannedBytes += change.eventBytes ?? change.event.length
     if (!isInRange(change.key, range)) continue
     count++
     if (revision === from && count <= cursor.skip) continue

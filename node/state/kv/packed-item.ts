@@ -23,7 +23,20 @@ export interface Encoded {
   readonly start: number
   readonly end: number
   readonly lanes: Lanes
+  /**
+   * The array holds only this item, with MARGIN_BYTES free on each side. The map takes it over, and
+   * changes only the header and the margins.
+   */
+  readonly isGiven?: boolean
 }
+
+/**
+ * The history may share a value of this size with the map (history/large-event.ts). It is above
+ * BLOCK_BYTES_MAX, so the item is alone in its block.
+ */
+export const SHARED_BYTES_MIN = 30 * 1024
+/** A packed header is at most 6 bytes longer than an encoded one, and a directory entry takes 2. */
+export const MARGIN_BYTES = 8
 
 const MEDIA_LENGTH_AT = 1
 const KEY_LENGTH_AT = 2
@@ -96,6 +109,10 @@ export class PackedItem implements KvItem {
   }
 
   get lanes(): Lanes {
+    if (isLargeAt(this.array, this.start)) {
+      const at = this.start + LANES_AT
+      return { a: readU32(this.array, at) | 0, b: readU32(this.array, at + 4) | 0 }
+    }
     if (this.#lanes !== null) return this.#lanes
     const writer = new ByteWriter()
     this.writeTo(writer)
@@ -107,10 +124,8 @@ export class PackedItem implements KvItem {
    * `view` at `start`.
    */
   lanesIn(view: DataView, start: number): Lanes {
-    const at = this.start + LANES_AT
-    this.#lanes = isLargeAt(this.array, this.start)
-      ? { a: readU32(this.array, at) | 0, b: readU32(this.array, at + 4) | 0 }
-      : hashViewed(view, start, start + this.bytes)
+    if (isLargeAt(this.array, this.start)) return this.lanes
+    this.#lanes = hashViewed(view, start, start + this.bytes)
     return this.#lanes
   }
 
@@ -177,7 +192,25 @@ export function packedBytesOf(made: Encoded, mask: number): number {
 }
 
 export function pack(made: Encoded, mask: number, into: Uint8Array, position: number): void {
-  const { bytes, start, end, lanes } = made
+  const body = made.bytes.subarray(made.start + ITEM_HEADER_BYTES, made.end)
+  into.set(body, packHeader(made, mask, into, position))
+}
+
+/**
+ * Packs an item that `isGiven` where it is, which destroys its encoded header. Returns the array
+ * from the packed item on.
+ */
+export function packInPlace(made: Encoded, mask: number): Uint8Array {
+  const header = new Uint8Array(LARGE_HEADER_BYTES + (WORD_BYTES[mask] as number))
+  packHeader(made, mask, header, 0)
+  const packed = made.bytes.subarray(made.start + ITEM_HEADER_BYTES - header.length)
+  packed.set(header)
+  return packed
+}
+
+/** Returns the offset after the header. */
+function packHeader(made: Encoded, mask: number, into: Uint8Array, position: number): number {
+  const { bytes, start, lanes } = made
   const keyBytes = readU32(bytes, start + ENCODED_KEY_LENGTH_AT)
   into[position] = mask
   into[position + MEDIA_LENGTH_AT] = bytes[start + ENCODED_MEDIA_LENGTH_AT] as number
@@ -193,7 +226,7 @@ export function pack(made: Encoded, mask: number, into: Uint8Array, position: nu
     copyWord(bytes, start + 4 * word, into, at)
     at += 4
   }
-  into.set(bytes.subarray(start + ITEM_HEADER_BYTES, end), at)
+  return at
 }
 
 /** Returns a copy of the key of the encoded item at `start`. */

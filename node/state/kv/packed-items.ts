@@ -7,7 +7,8 @@
  *
  * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first
  * low key is empty, and its block is always there. A block of more than one item needs at most
- * BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
+ * BLOCK_BYTES_MAX bytes, so that a large value has a block of its own. A block whose item has
+ * SHARED_BYTES_MIN or more is replaced and never changed, because the history may share its value.
  *
  * A look-up first tries the location where the key was last seen (key-locations.ts), and then the
  * ordered search for its block.
@@ -28,7 +29,9 @@ import {
   type PackedItem,
   pack,
   packedBytesOf,
+  packInPlace,
   revisionOfEncoded,
+  SHARED_BYTES_MIN,
 } from './packed-item.ts'
 import { type Run, SortedItems } from './reading/sorted-items.ts'
 import { UndoLog } from './undo-log.ts'
@@ -245,7 +248,10 @@ export class PackedItems {
     this.#prefetched[0] = sum
   }
 
-  /** Stores a copy of an item with this key, at the location that `find` has just returned. */
+  /**
+   * Stores an item with this key, as a copy unless it `isGiven`, at the location that `find` has
+   * just returned.
+   */
   set(location: ItemLocation, made: Encoded): void {
     const { item, number, at } = location
     const mask = maskOf(made)
@@ -260,9 +266,12 @@ export class PackedItems {
     }
     if (item === null) this.#note(location.hash, number, at)
     else this.#discount(item)
-    const block = this.#resize(location, before, after)
-    pack(made, mask, block.bytes, block.startOf(at))
-    block.revisionMax = Math.max(block.revisionMax, revisionOfEncoded(made))
+    const revision = revisionOfEncoded(made)
+    const block = made.isGiven
+      ? this.#replace(number, after, packInPlace(made, mask))
+      : this.#resize(location, before, after)
+    if (!made.isGiven) pack(made, mask, block.bytes, block.startOf(at))
+    block.revisionMax = Math.max(block.revisionMax, revision)
     this.countOnly(made)
   }
 
@@ -443,6 +452,7 @@ export class PackedItems {
     before: number,
     after: number,
   ): Block {
+    if (Math.max(before, after) >= SHARED_BYTES_MIN) return this.#replace(number, after)
     let block = this.#blockOf(number)
     block.thaw()
     if (!this.#clones.isEmpty) {
@@ -455,6 +465,19 @@ export class PackedItems {
     }
     block.resize(at, before, after)
     if (after < before) block.trim(ROOM_TIMES_MAX)
+    return block
+  }
+
+  /**
+   * Replaces a block of at most one item by a new one, with room for an item of `itemBytes` unless
+   * that is 0. The old block stays as it is, for the history, clones and long reads.
+   */
+  #replace(number: number, itemBytes: number, bytes: Uint8Array = NOTHING): Block {
+    invariant(this.#blockOf(number).count <= 1, 'a large item is alone in its block')
+    const block = new Block(this.#undo)
+    block.bytes = bytes
+    block.resize(0, 0, itemBytes)
+    this.#blocks[number] = block
     return block
   }
 

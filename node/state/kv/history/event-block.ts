@@ -6,6 +6,7 @@ import { viewOf } from '../../../../base/pure/data-view.ts'
 import { compareBytes } from '../../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KeyRange } from '../../../../protocol/protocol.ts'
 import { compareStored } from '../packed-item.ts'
+import type { LargeEvent } from './large-event.ts'
 
 /**
  * The offsets of an event's item, and of that item's fields (protocol/kv/items.ts), from the start
@@ -29,6 +30,8 @@ export interface Outline {
 export class EventBlock {
   bytes: Uint8Array
   readonly lastRevision: number
+  /** The block's only event, if `bytes` is just its stub. */
+  readonly large: LargeEvent | null
   /** The total size of the events that delete a key. */
   deletedBytes = 0
   /**
@@ -49,9 +52,15 @@ export class EventBlock {
   readMs = 0
   #outline: Outline | null = null
 
-  constructor(bytes: Uint8Array, lastRevision: number) {
+  constructor(bytes: Uint8Array, lastRevision: number, large: LargeEvent | null = null) {
     this.bytes = bytes
     this.lastRevision = lastRevision
+    this.large = large
+  }
+
+  /** The size of the encoded events, which is what the history's limits count. */
+  get sizeBytes(): number {
+    return this.large === null ? this.bytes.length : 4 + this.large.eventBytes
   }
 
   /**

@@ -22,7 +22,6 @@ import { viewOf } from '../../../../base/pure/data-view.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import {
   eventTypeFrom,
-  ITEM_HEADER_BYTES,
   isInRange,
   type KeyRange,
   type KvEvent,
@@ -34,9 +33,10 @@ import {
 } from '../../../../protocol/protocol.ts'
 import { hashViewed, type Lanes, MultisetHash } from '../../hash.ts'
 import { Clones } from '../clones.ts'
-import type { Encoded, PackedItem } from '../packed-item.ts'
+import { type Encoded, MARGIN_BYTES, type PackedItem } from '../packed-item.ts'
 import { Deletions } from './deletions.ts'
 import { blocksFrom, EventBlock, EventCursor } from './event-block.ts'
+import { encodedBytesOf, LargeEvent, sharesValue, withValue } from './large-event.ts'
 import { Retention } from './retention.ts'
 import { SPARE_TIMES_MAX, SpareArrays } from './spare-arrays.ts'
 
@@ -44,6 +44,7 @@ import { SPARE_TIMES_MAX, SpareArrays } from './spare-arrays.ts'
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
 /** A block fits into one piece of a snapshot (pieces.ts). A larger event has a block of its own. */
 const BLOCK_BYTES = 60 * 1024
+const ROOM_STEP_BYTES = 256
 const NOTHING = new Uint8Array(0)
 
 const ALL_KEYS: KeyRange = { from: NOTHING, to: null }
@@ -58,7 +59,7 @@ export interface KnownEvents {
 }
 
 /** The item that a change replaces. */
-type Previous = Pick<PackedItem, 'bytes' | 'lanesIn' | 'writeTo'>
+type Previous = KvItem & Pick<PackedItem, 'bytes' | 'lanes' | 'lanesIn' | 'writeTo'>
 
 /** One event of the history. Its byte arrays are views, valid until the next change. */
 export interface Change {
@@ -70,6 +71,8 @@ export interface Change {
   readonly event: Uint8Array
   /** The encoded KvEvent without the previous item. */
   readonly alone: Uint8Array
+  /** @internal The size of `event`, if reading that would have to encode it first. */
+  readonly eventBytes?: number
 }
 
 export class History implements KnownEvents {
@@ -87,7 +90,12 @@ export class History implements KnownEvents {
   readonly #ownerOfOriginal: object | null = null
   readonly #clones: Clones
   readonly #spares = new SpareArrays(BLOCK_BYTES)
-  /** The newest block, which takes the next event. */
+  /**
+   * The memory of the shared values that no long read can hold, because they were written after the
+   * last `freeze`.
+   */
+  #unfrozen = new WeakSet<ArrayBufferLike>()
+  /** The block that takes the next event. It is empty after a large event. */
   #open: ByteWriter
   #openDeletedBytes = 0
   #viewed: { readonly room: Uint8Array; readonly view: DataView } | null = null
@@ -96,7 +104,7 @@ export class History implements KnownEvents {
   readonly #hash: MultisetHash
   /**
    * Invariant: it is the size of `#blocks` and `#open` together. An append leaves it above
-   * `#bytesMax` only if `#blocks` is empty.
+   * `#bytesMax` only if one block is left.
    */
   #bytes: number
   #bytesMax: number
@@ -151,7 +159,7 @@ export class History implements KnownEvents {
 
   /**
    * Sets the size limit, which is equal on all members at the same index, and drops old blocks to
-   * meet it. The open block is never dropped.
+   * meet it. The block of the newest event is never dropped.
    */
   limit(bytesMax: number): void {
     this.#bytesMax = bytesMax
@@ -178,27 +186,57 @@ export class History implements KnownEvents {
    * next change.
    */
   append(type: KvEvent['type'], item: KvItem, previous: Previous | null): Encoded {
-    const { key, value, mediaType } = item
-    const itemBytes = ITEM_HEADER_BYTES + key.length + mediaType.length + value.length
+    const itemBytes = encodedBytesOf(item)
     const bytes = 4 + 1 + itemBytes + (previous?.bytes ?? 0)
-    if (this.#open.length + bytes > BLOCK_BYTES) this.#seal(bytes)
-    const open = this.#open
-    const itemStart = writeEventHead(open.u32(bytes - 4), type)
-    writeItem(open, item)
-    previous?.writeTo(open)
-    if (this.#viewed?.room !== open.room)
-      this.#viewed = { room: open.room, view: viewOf(open.room) }
-    const lanes = hashViewed(this.#viewed.view, itemStart, itemStart + itemBytes)
-    this.#count(lanes)
-    if (previous !== null) this.#count(previous.lanesIn(this.#viewed.view, itemStart + itemBytes))
-    if (type === 'delete') {
-      this.#openDeletedBytes += bytes
-      this.deletions.add(key, item.revision)
-    }
+    if (this.#open.length + bytes > BLOCK_BYTES) this.#seal()
+    const made =
+      bytes > BLOCK_BYTES
+        ? this.#appendLarge(type, item, previous)
+        : this.#appendSmall(type, item, previous, bytes)
+    if (type === 'delete') this.deletions.add(item.key, item.revision)
     this.#lastRevision = item.revision
     this.#bytes += bytes
     if (this.#bytes > this.#bytesMax) this.#forget()
-    return { bytes: open.room, start: itemStart, end: itemStart + itemBytes, lanes }
+    return made
+  }
+
+  #appendSmall(
+    type: KvEvent['type'],
+    item: KvItem,
+    previous: Previous | null,
+    bytes: number,
+  ): Encoded {
+    const open = this.#open
+    const itemStart = writeEventHead(open.u32(bytes - 4), type)
+    writeItem(open, item)
+    const itemEnd = open.length
+    previous?.writeTo(open)
+    if (this.#viewed?.room !== open.room)
+      this.#viewed = { room: open.room, view: viewOf(open.room) }
+    const lanes = hashViewed(this.#viewed.view, itemStart, itemEnd)
+    this.#count(lanes)
+    if (previous !== null) this.#count(previous.lanesIn(this.#viewed.view, itemEnd))
+    if (type === 'delete') this.#openDeletedBytes += bytes
+    return { bytes: open.room, start: itemStart, end: itemEnd, lanes }
+  }
+
+  /** Adds a block for this event alone. A shared value is encoded into an array for the map. */
+  #appendLarge(type: KvEvent['type'], item: KvItem, previous: Previous | null): Encoded {
+    const isGiven = sharesValue(item)
+    const end = MARGIN_BYTES + encodedBytesOf(item)
+    // Rounding up lets keys of different lengths reuse each other's arrays.
+    const roomBytes = Math.ceil((end + MARGIN_BYTES) / ROOM_STEP_BYTES) * ROOM_STEP_BYTES
+    const bytes = isGiven ? this.#spares.take(roomBytes) : new Uint8Array(end)
+    if (isGiven) this.#unfrozen.add(bytes.buffer)
+    writeItem(new ByteWriter(bytes.subarray(MARGIN_BYTES)), item)
+    const lanes = hashViewed(viewOf(bytes), MARGIN_BYTES, end)
+    this.#count(lanes)
+    if (previous !== null) this.#count(previous.lanes)
+    const stored = withValue(item, bytes.subarray(end - item.value.length, end))
+    const large = new LargeEvent({ type, item: stored, previous })
+    const block = new EventBlock(large.stub, item.revision, large)
+    this.#push(block, type === 'delete' ? block.sizeBytes : 0)
+    return { bytes, start: MARGIN_BYTES, end, lanes, isGiven }
   }
 
   #count(lanes: Lanes): void {
@@ -253,7 +291,13 @@ export class History implements KnownEvents {
         const { revision } = events
         block.readMs = this.#retention.nowMs
         if (revision === from && left > 0) left--
-        else yield { revision, key: events.key, event: events.event, alone: events.alone }
+        else
+          yield block.large ?? {
+            revision,
+            key: events.key,
+            event: events.event,
+            alone: events.alone,
+          }
       }
     }
   }
@@ -274,6 +318,7 @@ export class History implements KnownEvents {
   freeze(revision: number): KnownEvents & { keptBytes(): number } {
     const blocks = this.blocksFrom(revision)
     for (const block of blocks) block.isFrozen = true
+    this.#unfrozen = new WeakSet()
     const open = this.#open.length > 0 ? blocks.at(-1) : undefined
     open?.moveTo(open.bytes.slice())
     return {
@@ -285,30 +330,35 @@ export class History implements KnownEvents {
       keptBytes: () =>
         blocks
           .filter(({ lastRevision }) => lastRevision < this.oldestRevision)
-          .reduce((sum, { bytes }) => sum + bytes.length, 0),
+          .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     }
   }
 
   /** Seals the open block, and begins one that has room for at least `nextBytes`. */
-  #seal(nextBytes: number): void {
+  #seal(nextBytes = 0): void {
     if (this.#open.length === 0) return
-    const block = new EventBlock(this.#open.since(0), this.#lastRevision)
+    this.#push(new EventBlock(this.#open.since(0), this.#lastRevision), this.#openDeletedBytes)
+    this.#openDeletedBytes = 0
+    this.#open = new ByteWriter(this.#spares.take(Math.max(BLOCK_BYTES, nextBytes)))
+  }
+
+  /** Adds a sealed block, whose items are those counted in `#openHash`. */
+  #push(block: EventBlock, deletedBytes: number): void {
     block.owner = this.#owner
-    block.deletedBytes = this.#openDeletedBytes
+    block.deletedBytes = deletedBytes
     // A range delete can fill thousands of blocks. Computing their outlines here, while the delete
     // runs in slices, spares the first watch a long scan.
-    if (block.deletedBytes === block.bytes.length) block.outline()
-    this.#openDeletedBytes = 0
+    if (deletedBytes === block.sizeBytes) block.outline()
     this.#blocks.push(block)
     this.#blockHashes.push(this.#openHash.lanes)
-    this.#open = new ByteWriter(this.#spares.take(Math.max(BLOCK_BYTES, nextBytes)))
     this.#openHash = new MultisetHash()
   }
 
   #forget(): void {
-    while (this.#bytes > this.#bytesMax && this.#blocks.length > 0) {
+    const blocksMin = this.#open.length === 0 ? 1 : 0
+    while (this.#bytes > this.#bytesMax && this.#blocks.length > blocksMin) {
       const block = this.#blocks.shift() as EventBlock
-      this.#bytes -= block.bytes.length
+      this.#bytes -= block.sizeBytes
       this.#hash.remove(this.#blockHashes.shift() as Lanes)
       // The next block may begin with the rest of this revision, and a transaction is seen whole or
       // not at all.
@@ -340,24 +390,41 @@ export class History implements KnownEvents {
       const block = this.#retention.takeSurplus(this.#bytesMax)
       if (block === null) return
       this.oldestRevision = block.lastRevision + 1
-      const { bytes, owner, isFrozen } = block
-      if (!this.#spares.hasRoom || isFrozen || bytes.buffer.byteLength < BLOCK_BYTES) continue
-      const isShared = owner !== null && owner !== this.#owner && !this.#clones.isEmpty
-      if (isShared) block.moveTo(this.#clones.copyOf(bytes))
-      this.#spares.add(bytes)
+      if (block.large === null) this.#spareBlock(block)
+      else this.#sparePrevious(block.large)
     }
+  }
+
+  #spareBlock(block: EventBlock): void {
+    const { bytes, owner, isFrozen } = block
+    if (!this.#spares.hasRoom || isFrozen || bytes.buffer.byteLength < BLOCK_BYTES) return
+    const isInClone = owner !== null && owner !== this.#owner && !this.#clones.isEmpty
+    if (isInClone) block.moveTo(this.#clones.copyOf(bytes))
+    this.#spares.add(bytes)
+  }
+
+  /**
+   * The value that a dropped event replaced has left the map, and the event that wrote it was
+   * dropped earlier. Only a clone or a long read can still hold it.
+   */
+  #sparePrevious({ previous }: LargeEvent): void {
+    if (previous === null || !this.#clones.isEmpty) return
+    if (this.#unfrozen.delete(previous.value.buffer)) this.#spares.add(previous.value)
   }
 
   // --- snapshots ---------------------------------------------------------------------------------
 
   /**
-   * Yields the blocks of a clone that does not change, for `read`. Each is valid until the original
-   * changes. `isLastUse` promises that the clone is not read again, so the original need not copy
-   * the blocks that were already yielded.
+   * Yields the blocks of a clone that does not change, for `read`. Each is valid until the next
+   * one, or until the original changes. `isLastUse` promises that the clone is not read again, so
+   * the original need not copy the blocks that were already yielded.
    */
   *pieces(isLastUse = false): Generator<Uint8Array> {
+    let room: Uint8Array = NOTHING
     for (const block of this.#blocks) {
-      yield block.bytes
+      const encoded = block.large?.blockIn(room)
+      if (encoded !== undefined) room = new Uint8Array(encoded.buffer)
+      yield encoded ?? block.bytes
       if (isLastUse && this.#clones.count === 1) block.owner = this.#ownerOfOriginal ?? block.owner
     }
     if (this.#open.length > 0) yield this.#open.since(0)

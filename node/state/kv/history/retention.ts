@@ -70,7 +70,7 @@ export class Retention {
     block.retainedMs = this.nowMs
     block.readMs = this.nowMs
     this.blocks.push(block)
-    const putBytes = block.bytes.length - block.deletedBytes
+    const putBytes = block.sizeBytes - block.deletedBytes
     this.#putBytes += putBytes
     this.#recentBytes += putBytes
   }
@@ -95,7 +95,7 @@ export class Retention {
     const fits = this.#putBytes < (this.nowMs < this.#pagedUntilMs ? BYTES_MAX * share : earned)
     if (fits && this.nowMs < oldest.readMs + RETAINED_MS) return null
     this.blocks.shift()
-    this.#putBytes -= oldest.bytes.length - oldest.deletedBytes
+    this.#putBytes -= oldest.sizeBytes - oldest.deletedBytes
     return oldest
   }
 }

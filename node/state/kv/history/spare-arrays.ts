@@ -1,11 +1,13 @@
 /**
- * The arrays of the history's dropped blocks, kept for the next blocks: allocating one costs more
- * than filling it. Pure.
+ * The arrays of the history's dropped blocks and values, kept for the next ones: allocating one
+ * costs more than filling it. Pure.
  *
  * Retention allows more bytes after a pause in the writes, and drops them all at once in the next
  * burst. So the pool is large, and is emptied when the node is idle.
  */
 /// <reference lib="es2023.array" />
+
+import { SHARED_BYTES_MIN } from '../packed-item.ts'
 
 /**
  * An array is reused only if it is at most this many times the needed size, because the history's
@@ -19,7 +21,8 @@ const IDLE_MS = 10_000
 export class SpareArrays {
   readonly #usualBytes: number
   /**
-   * Arrays of the usual size and larger ones are kept apart, so that a small write need not search.
+   * Arrays of the usual size and those for large values are kept apart, so that a small write need
+   * not search.
    */
   readonly #usual: ArrayBufferLike[] = []
   readonly #large: ArrayBufferLike[] = []
@@ -34,9 +37,12 @@ export class SpareArrays {
     return this.#bytes < BYTES_MAX && this.#idleMs < IDLE_MS
   }
 
-  /** Takes over the whole buffer of the view, if there is room and a block fits into it. */
+  /**
+   * Takes over the whole buffer of the view, if there is room and a block or a shared value fits
+   * into it.
+   */
   add({ buffer }: Uint8Array): void {
-    if (!this.hasRoom || buffer.byteLength < this.#usualBytes) return
+    if (!this.hasRoom || buffer.byteLength < Math.min(this.#usualBytes, SHARED_BYTES_MIN)) return
     this.#stackFor(buffer.byteLength).push(buffer)
     this.#bytes += buffer.byteLength
   }
@@ -61,7 +67,7 @@ export class SpareArrays {
   }
 
   #stackFor(bytes: number): ArrayBufferLike[] {
-    return bytes > this.#usualBytes ? this.#large : this.#usual
+    return bytes === this.#usualBytes ? this.#usual : this.#large
   }
 
   /**

@@ -38,8 +38,8 @@ export class ItemList {
   /** The number of items. A caller may lower it to truncate the list. */
   length = 0
   /**
-   * The arrays that hold the items. A transaction's pending put is in no array yet, so its KvItem
-   * is stored here directly.
+   * The arrays that hold the items. A transaction's pending put and the item of a large event are
+   * in no array, so their KvItem is stored here directly.
    */
   readonly #arrays: (Uint8Array | KvItem)[] = []
   #words = new Uint32Array(4 * WORDS)

@@ -49,7 +49,7 @@ export class PastView implements Items {
       ) {
         const { previousRevision } = events
         if (previousRevision === 0 || previousRevision > this.#revision) continue
-        replaced.push(pastItemAt(events.bytes, events.previousAt))
+        replaced.push(block.large?.previous ?? pastItemAt(events.bytes, events.previousAt))
       }
       if (!replaced.hasOutgrown(countMax)) continue
       yield* replaced.sort(KEY_ORDER, countMax)

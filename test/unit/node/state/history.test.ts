@@ -29,7 +29,9 @@ function put(history: History, key: string, revision: number, bytes = 100): void
   const encoded = previous.finish()
   const lanes = hashBytes(encoded, 0, encoded.length)
   const before = {
+    ...item(key, revision - 1, bytes),
     bytes: encoded.length,
+    lanes,
     lanesIn: () => lanes,
     writeTo: (to: ByteWriter) => void to.raw(encoded),
   }

@@ -89,6 +89,11 @@ const FRAME_BYTES = 4096
  * Nodes limit the size of a frame.
  */
 const FRAME_BYTES_MAX = 1024 * 1024
+/**
+ * A request of this size gets a frame of its own. In a shared frame it would be copied whenever the
+ * frame grows, and again by the node, so that it does not keep the other requests in memory.
+ */
+const OWN_FRAME_BYTES_MIN = 32 * 1024
 /** No further request is sent while the unanswered ones on a connection have this many bytes. */
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 /**
@@ -270,9 +275,8 @@ export class Connection {
 
   /** Adds the request of a call to the frame under construction; `flush` sends it. */
   post(call: ClientCall, write: (frame: ByteWriter, requestId: number) => void): void {
-    // A large request gets a frame of its own. Together with others it could exceed the node's size
-    // limit.
-    if (sizeOfRequest(call.request) >= FRAME_BYTES_MAX) this.flush()
+    const isLarge = sizeOfRequest(call.request) >= OWN_FRAME_BYTES_MIN
+    if (isLarge) this.flush()
     const slot = this.#freeSlots.pop() ?? this.#pending.length
     this.#round = this.#round === ROUND_MAX ? 1 : this.#round + 1
     call.requestId = this.#round * SLOTS + slot
@@ -283,7 +287,7 @@ export class Connection {
     if (call.isTransferStep) this.#carriesFiles = true
     else if (call.request.type !== 'admin') this.#carriesFiles = false
     if (call.provesService) this.#majorityCalls++
-    if ((this.#frame?.length ?? 0) >= FRAME_BYTES_MAX) this.flush()
+    if (isLarge || (this.#frame?.length ?? 0) >= FRAME_BYTES_MAX) this.flush()
   }
 
   /** Adds a request whose answer no call waits for. */

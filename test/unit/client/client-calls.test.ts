@@ -329,6 +329,21 @@ calls('large values travel in several frames', () =>
   }),
 )
 
+calls('a request of 32 KiB has a frame of its own, and keeps its place', () =>
+  using({}, async ({ cluster, db }) => {
+    await db.put('k', 'this opens the session')
+    const { frames } = cluster.node(1)
+    frames.length = 0
+    await Promise.all(
+      [1, 1, 32_768, 32_768, 1, 1, 1].map((bytes) => db.put('k', 'x'.repeat(bytes))),
+    )
+    assert.equal(
+      frames.map((frame) => frame.length),
+      [2, 1, 1, 3],
+    )
+  }),
+)
+
 calls('status, admin and leader', () =>
   using({ nodes: 3 }, async ({ cluster, db }) => {
     const status = await db.status()

@@ -124,8 +124,9 @@ export class ChunkFiles {
         throw error
       })
     for (const name of names) {
+      // A read-only disk must still list its packs, or none of their chunks could be read.
       if (name.startsWith(TEMPORARY) && !name.startsWith(this.#ownTemporary))
-        await this.remove(join(folder, name))
+        await this.remove(join(folder, name)).catch(() => {})
     }
     return names.filter((name) => !name.startsWith(TEMPORARY))
   }

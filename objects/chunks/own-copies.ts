@@ -202,7 +202,12 @@ export class OwnCopies {
       const bytes = await this.packsOf(file.store).read(file.name, isImpatient)
       if (bytes !== null) return checked(file, bytes)
     } catch (error) {
-      return fromFile().catch(() => Promise.reject(error))
+      const { table } = this.packsOf(file.store)
+      const place = table?.find(file.name)
+      const bytes = await fromFile().catch(() => Promise.reject(error))
+      // Repair sees a good copy, so the damaged record would hold up compaction for ever.
+      if (place && table?.isCurrent(place)) table.delete(file.name)
+      return bytes
     }
     return fromFile()
   }

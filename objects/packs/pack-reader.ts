@@ -44,7 +44,7 @@ export class PackReader {
       const indexed = head && decodeIndex(id, head)
       const pack = this.table.addPack(id, indexed?.length)
       pack.isIndexed = indexed !== null
-      for (const entry of indexed ?? (await this.#scan(pack))) {
+      for (const entry of indexed ?? (await this.#scan(pack, head !== null))) {
         pack.blocks = Math.max(pack.blocks, blocksOf(entry).end)
         const known = this.table.find(entry.name)
         if (known === null) this.table.add(pack, entry)
@@ -61,6 +61,26 @@ export class PackReader {
     if (used.some(({ id, liveBlocks }) => liveBlocks > 0 && !ids.has(id))) return true
     for (const { id } of [...before, ...this.table.packs]) ids.delete(id)
     return ids.size > 0 || before.some(({ isDoubted }) => isDoubted)
+  }
+
+  async hasUnknownPacks(): Promise<boolean> {
+    const ids = new Set(await this.#ids())
+    for (const { id } of this.table.packs) ids.delete(id)
+    return ids.size > 0
+  }
+
+  /** Doubts a pack that has grown since its scan, as one that an operator was still copying. */
+  async confirmScan(pack: Pack): Promise<void> {
+    const start = pack.scannedBytes
+    if (start === null || pack.isDoubted) return
+    const rest = await this.#disk
+      .read(this.pathOf(pack), { start, end: start + 1 })
+      .catch((error) => (error.code === 'ENOENT' ? [] : Promise.reject(error)))
+    pack.scannedBytes = null
+    if (rest.length === 0) return
+    pack.isDoubted = true
+    // The debris may be the start of a record. The next full pass finds deleted records again.
+    pack.unerased.length = 0
   }
 
   /** Returns the unchecked data of a chunk, or null if no pack has it. */
@@ -90,17 +110,18 @@ export class PackReader {
     return decodeRecord(place.pack.id, place.block, bytes)
   }
 
-  async #scan(pack: Pack): Promise<Entry[]> {
+  async #scan(pack: Pack, isReadable: boolean): Promise<Entry[]> {
     mark('packs: a pack without an index is scanned')
     // A killed process may have left records that only the kernel's cache has.
     const synced = await this.#disk.edit(this.pathOf(pack), { writes: [] }).catch(nullIfLocal)
     if (synced === null) pack.isDoubted = true
     const pieces: Uint8Array[] = []
     for (let start = 0; start < BLOCKS_MAX; start += SCAN_BLOCKS) {
-      pieces.push(await this.#salvage(pack, { start, end: start + SCAN_BLOCKS }))
+      pieces.push(await this.#salvage(pack, { start, end: start + SCAN_BLOCKS }, isReadable))
       if (pieces.at(-1)?.length !== SCAN_BLOCKS * BLOCK_BYTES) break
     }
     const bytes = Buffer.concat(pieces)
+    pack.scannedBytes = bytes.length
     const { records, debris } = scanPack(pack.id, bytes)
     pack.blocks = Math.max(pack.blocks, Math.ceil(bytes.length / BLOCK_BYTES))
     // In a doubted pack, debris may be the data of a header that can be read another time.
@@ -108,19 +129,22 @@ export class PackReader {
     return records
   }
 
-  /** Reads around bad sectors, and returns zeros for them. */
-  async #salvage(pack: Pack, { start, end }: Blocks): Promise<Uint8Array> {
+  /**
+   * Reads around bad sectors, and returns zeros for them. On a failed disk the pack must have
+   * proved readable, because a dead one would be asked for each block.
+   */
+  async #salvage(pack: Pack, { start, end }: Blocks, isReadable: boolean): Promise<Uint8Array> {
     try {
       return await this.readBlocks(pack, { start, end })
     } catch (error) {
       nullIfLocal(error as Error)
       pack.isDoubted = true
-      const isSector = (error as NodeJS.ErrnoException).code === 'EIO' && this.#disk.fault === null
-      if (!isSector) return new Uint8Array(0)
+      const isSector = (error as NodeJS.ErrnoException).code === 'EIO'
+      if (!isSector || (this.#disk.fault !== null && !isReadable)) return new Uint8Array(0)
       if (end - start === 1) return new Uint8Array(BLOCK_BYTES)
       const middle = (start + end) / 2
-      const first = await this.#salvage(pack, { start, end: middle })
-      return Buffer.concat([first, await this.#salvage(pack, { start: middle, end })])
+      const first = await this.#salvage(pack, { start, end: middle }, isReadable)
+      return Buffer.concat([first, await this.#salvage(pack, { start: middle, end }, isReadable)])
     }
   }
 

@@ -27,6 +27,8 @@ export class Pack {
   isIndexed = false
   /** Whether the file may have records that the table lacks, or that are not synced. */
   isDoubted = false
+  /** The length that a scan has found, until the pack is first changed. */
+  scannedBytes: number | null = null
   rowCount = 0
   rows: Uint32Array
 

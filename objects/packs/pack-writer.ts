@@ -82,6 +82,7 @@ export class PackWriter {
 
   /** Makes the file agree with the table. Calls must not overlap. */
   async settle(pack: Pack): Promise<void> {
+    await this.reader.confirmScan(pack)
     const unerased = [...pack.unerased]
     if (pack.isDoubted || this.isOpen(pack)) await this.#edit(pack, { writes: zerosFor(unerased) })
     else if (pack.liveBlocks === 0) {

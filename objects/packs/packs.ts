@@ -3,10 +3,13 @@ import { SLOW_DISK, type WatchedDisk } from '../chunks/watched-disk.ts'
 import type { Host, RoomClaim } from '../host.ts'
 import type { PackedChunk } from './format.ts'
 import { PackReader } from './pack-reader.ts'
+import type { PackTable } from './pack-table.ts'
 import { PackWriter } from './pack-writer.ts'
 
 /** An impatient read waits for the table until it has been loading for this long. */
 const PATIENCE_MS = 2000
+/** A failed disk is searched for further packs at most this often. */
+const SEARCH_MS = 1000
 
 interface Load {
   /** The generation of the disk, or -1 if that had failed. */
@@ -21,11 +24,17 @@ export class Packs {
   readonly #disk: WatchedDisk
   readonly #store: string
   #load: Load | null = null
+  #search = { nextMs: 0, ended: Promise.resolve() }
 
   constructor(host: Host, disk: WatchedDisk, store: string) {
     this.#host = host
     this.#disk = disk
     this.#store = store
+  }
+
+  /** It is null while it loads. */
+  get table(): PackTable | null {
+    return this.#load?.writer?.reader.table ?? null
   }
 
   loaded(): Promise<PackWriter> {
@@ -51,12 +60,28 @@ export class Packs {
 
   /** Returns the unchecked data, or null if no pack has the chunk. */
   async read(name: string, isImpatient: boolean): Promise<Uint8Array | null> {
+    if (this.#disk.fault !== null && this.table?.find(name) === null) {
+      const searched = this.#searched()
+      await (isImpatient ? Promise.race([searched, this.#host.sleep(PATIENCE_MS)]) : searched)
+    }
     const [host, load] = [this.#host, this.#current]
     if (isImpatient && load.writer === undefined) {
       const leftMs = Math.max(0, load.startMs + PATIENCE_MS - host.nowMs())
       if (!(await Promise.race([load.ended, host.sleep(leftMs)]))) throw new Error(SLOW_DISK)
     }
     return (await load.ended).reader.read(name, isImpatient)
+  }
+
+  /** A disk that is mounted late and read-only stays failed, so no full pass finds its packs. */
+  #searched(): Promise<void> {
+    const [load, nowMs] = [this.#load, this.#host.nowMs()]
+    const search = async (): Promise<void> => {
+      if ((await load?.writer?.reader.hasUnknownPacks()) && this.#load === load)
+        this.#loadAgain().ended.catch(() => {})
+    }
+    if (nowMs >= this.#search.nextMs)
+      this.#search = { nextMs: nowMs + SEARCH_MS, ended: search().catch(() => {}) }
+    return this.#search.ended
   }
 
   /** A failed disk is still read, by the table from before. */

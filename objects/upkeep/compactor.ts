@@ -46,7 +46,8 @@ export class Compactor {
     const writer = await own.packsOf(id).loaded()
     const { table } = writer.reader
     const due = (): Pack[] => table.packs.filter((pack) => this.#isDue(writer, pack))
-    const freeing = this.#isShort ? due() : []
+    // Each refused write leaves a pack without rows, which has no file.
+    const freeing = this.#isShort ? due().filter(({ rowCount }) => rowCount > 0) : []
     own.freeingBytes =
       BLOCK_BYTES * freeing.reduce((sum, one) => sum + one.blocks - one.liveBlocks, 0)
     // The emptiest packs go first, because they make room for the work on the others.
@@ -108,7 +109,13 @@ export class Compactor {
     if (last === undefined) return writer.settle(pack)
     // A nearly full disk may still have room for one record.
     const start = Math.max(0, last.block - (progress.failures > 0 ? 0 : STEP_BLOCKS))
-    const bytes = await reader.readBlocks(pack, { start, end: blocksOf(last).end })
+    const bytes = await reader
+      .readBlocks(pack, { start, end: blocksOf(last).end })
+      .catch((error) => {
+        // After a failure each step reads one record, so the unreadable one has its turn.
+        this.#own.suspect(last.name)
+        throw error
+      })
     const moved = places
       .filter((place) => place.block >= start && reader.table.isCurrent(place))
       .map((from) => {

@@ -52,7 +52,7 @@ export const PACK_BUGS: readonly PlantedBug[] = [
     file: 'objects/packs/format.ts',
     find: 'bytes.readUInt32BE(4) === checkOf(pack, bytes)',
     replace: 'true',
-    seed: 1,
+    seed: 3,
   },
   {
     name: 'packs: the records of a killed process count without a sync',
@@ -73,7 +73,7 @@ export const PACK_BUGS: readonly PlantedBug[] = [
     file: READER,
     find: '      pack.isDoubted = true\n      const isSector',
     replace: '      const isSector',
-    seed: 1,
+    seed: 4,
   },
   {
     name: 'packs: the remains of a torn erasure stay',

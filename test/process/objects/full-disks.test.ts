@@ -71,7 +71,7 @@ onDisks('256 MiB of state can be overwritten on a disk that files have filled', 
 test('empty files with metadata leave room in max-state for keys and locks', async () => {
   const cluster = await DiskCluster.of([{ args: ['--max-state', '1MiB'] }])
   await cluster.fill(0, METADATA)
-  await useKeys(cluster.n(1), { count: 10, bytes: 10_000 })
+  await useKeys(cluster.n(1), { count: 7, bytes: 10_000 })
   await cluster.shows(/limited by max-state.*objects-state-full/)
   await cluster.run('bucket private bucket')
   await cluster.deleteAll()

@@ -128,12 +128,12 @@ imports('every package that the product imports is a dependency', () => {
   assert.equal(undeclared, [])
 })
 
-imports('a relative import names a file that exists, with its .ts', () => {
+imports('a relative import names a file that exists, with its extension', () => {
   const typescript = files.filter((path) => path.endsWith('.ts'))
   const wrong = typescript.flatMap((path) =>
     importsOf(path, read(path))
       .filter(({ specifier }) => specifier.startsWith('.'))
-      .filter(({ specifier, target }) => !specifier.endsWith('.ts') || !files.includes(target))
+      .filter(({ specifier, target }) => !/\.(ts|mjs)$/.test(specifier) || !files.includes(target))
       .map(({ specifier }) => `${path}: ${specifier}`),
   )
   assert.equal(wrong, [])

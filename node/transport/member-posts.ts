@@ -45,6 +45,8 @@ const REASON_CHARS_MAX = 200
 /** A post fails after this time without progress, which the receiver reports on a thin line. */
 const SILENCE_MS_MAX = 120_000
 const PROGRESS_MS = 10_000
+/** A receipt that finds the link's queue full is sent again after this time. */
+const RETRY_MS = 250
 /** Streams count from 1, and a post with a stream's id would share that stream's turns. */
 const FIRST_ID = 2 ** 31
 const NOTHING = new Uint8Array(0)
@@ -169,8 +171,10 @@ export class MemberPosts {
     const frames = line.outbox.splice(0)
     // A member that has restarted uses its ids again, so no receipt may cross to a later link.
     if (this.#lines.get(peerIdOf(line.peer)) !== line || this.#parts.send(line.peer, frames)) return
-    for (const { isOpener, streamId } of frames)
+    for (const { isOpener, streamId, at, body } of frames) {
       if (isOpener) line.sent.get(streamId)?.end('the member cannot be reached')
+      else setTimeout(() => this.#say(line, streamId, 'receipt', at, body), RETRY_MS)
+    }
   }
 
   #lineTo(peer: PeerIdentity): Line {

@@ -14,11 +14,11 @@ const LARGE = randomBytes(200_000)
 function linked({
   knownToN2 = [N1, N2],
   isLost = (_: number): boolean => false,
-  isUp = true,
+  refusedWrite = 0,
 } = {}) {
   const [writes, got] = [[] as (readonly StreamFrame[])[], [] as Uint8Array[]]
   const send = (to: object, frames: readonly StreamFrame[]) => {
-    writes.push(frames)
+    const isUp = writes.push(frames) !== refusedWrite
     for (const frame of frames.filter((_, at) => isUp && !isLost(at)))
       (to === N2 ? n2 : n1).receive(to === N2 ? N1 : N2, frame)
     return isUp
@@ -40,7 +40,7 @@ test('the posts of one turn share a write, and so do their receipts', async () =
 })
 
 test('the sender learns why a post has failed', async () => {
-  assert.match(await linked({ isUp: false }).post(LARGE), 'cannot be reached')
+  assert.match(await linked({ refusedWrite: 1 }).post(LARGE), 'cannot be reached')
   assert.match(await linked({ knownToN2: [N2] }).post(LARGE), 'only members')
   for (const lost of [0, 1]) {
     const { post, got } = linked({ isLost: (at) => at === lost })
@@ -51,6 +51,10 @@ test('the sender learns why a post has failed', async () => {
   const { n2, post } = linked()
   n2.handler = () => assert.unreachable('ENOSPC') as never
   assert.match(await post(LARGE), 'ENOSPC')
+})
+
+test('a receipt outwaits a full queue', async () => {
+  assert.is(await linked({ refusedWrite: 2 }).post(LARGE), 'done')
 })
 
 test('a lost link fails its posts, and their receipts never reach a later link', async () => {

@@ -123,6 +123,7 @@ const HOISTED_IN_WRITES =
 
 /** Returns the headers together with those that a presigned URL carries in its query. */
 export function effectiveHeaders({ method, headers, query }: RequestHead): RequestHead['headers'] {
+  if (query.size === 0) return headers
   const names = method === 'GET' || method === 'HEAD' ? /^x-amz-/i : HOISTED_IN_WRITES
   const hoisted = [...query]
     .filter(([name, value]) => names.test(name) && `${name}=${value}` !== PLACEHOLDER_CHECKSUM)

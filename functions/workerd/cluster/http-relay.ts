@@ -4,7 +4,7 @@
  * it gives each body a length, and sends no request before it has the last answer.
  */
 import type { Socket } from 'node:net'
-import { Transform, Writable } from 'node:stream'
+import { Writable } from 'node:stream'
 import { without } from '../../caller.ts'
 import { AnswerParser } from '../../host/answer-parser.ts'
 import type { Head } from '../../host/pass-back.ts'
@@ -62,18 +62,18 @@ export function relayHttp(
   const requests = new Writable({
     write: (piece, _, done) => void pass(piece).then(() => done(), done),
   })
-  const answers = new Transform({
-    transform(bytes: Buffer, _, done): void {
-      try {
-        done(null, editor === null ? bytes : editor(bytes))
-      } catch (error) {
-        done(error as Error)
-      }
-    },
-  })
-  for (const stream of [near, far, requests, answers]) stream.on('error', () => near.destroy())
+  const passBack = (bytes: Buffer): void => {
+    try {
+      const edited = editor === null ? bytes : editor(bytes)
+      if (edited !== null && !near.write(edited)) far.pause()
+    } catch {
+      near.destroy()
+    }
+  }
+  for (const stream of [near, far, requests]) stream.on('error', () => near.destroy())
   near.once('close', () => far.destroy()).pipe(requests)
-  far.pipe(answers).pipe(near)
+  near.on('drain', () => far.resume())
+  far.on('data', passBack).once('end', () => near.end())
 }
 
 /** Returns null while the head is incomplete. `sizeBytes` counts the head and the body. */

@@ -12,6 +12,9 @@ import { BY_NAME } from '../../protocol/users.ts'
 import { User } from '../gateway/requests/users/user-service.ts'
 import type { Account, Service } from '../service.ts'
 
+/** A request may name any user, also one that does not exist. */
+const LOOPBACK_KEYS_MAX = 1024
+
 export interface AccessKey {
   readonly secret: string
   readonly caller: Caller
@@ -30,6 +33,8 @@ export class AccessKeys {
   readonly #topicKey: Uint8Array
   /** An account is replaced by each change, which ends its entry. */
   readonly #known = new WeakMap<Account, AccessKey>()
+  /** These never become stale, because their callers look the user up by name at each use. */
+  readonly #onLoopback = new Map<string, AccessKey>()
 
   constructor(service: Service, topicKey: Uint8Array) {
     this.#service = service
@@ -60,10 +65,16 @@ export class AccessKeys {
 
   /** Also accepts the keys that `loopbackKeysOf` derives from this secret for a function's user. */
   findOnLoopback(accessKey: string, bucketSecret: string): AccessKey | null {
+    const id = `${bucketSecret} ${accessKey}`
+    const known = this.#onLoopback.get(id)
+    if (known !== undefined) return known
     const [user = ''] = accessKey.split('@')
     const keys = loopbackKeysOf(user, bucketSecret)
     if (keys.accessKey !== accessKey || !user.startsWith(FUNCTION_USER_PREFIX))
       return this.find(accessKey)
-    return { secret: keys.secretKey, caller: callerOf(new User(this.#service, user, BY_NAME)) }
+    const key = { secret: keys.secretKey, caller: callerOf(new User(this.#service, user, BY_NAME)) }
+    if (this.#onLoopback.size >= LOOPBACK_KEYS_MAX) this.#onLoopback.clear()
+    this.#onLoopback.set(id, key)
+    return key
   }
 }

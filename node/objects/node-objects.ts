@@ -10,6 +10,7 @@ import { reachableUrls } from '../../discovery/addresses.ts'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { KEYS } from '../../objects/catalog/records.ts'
 import { reachableIds } from '../../objects/chunks/placement.ts'
+import { GroupedDeletes } from '../../objects/databases/grouped-deletes.ts'
 import { LogMerger } from '../../objects/databases/log-merger.ts'
 import { invalid, ObjectError } from '../../objects/errors.ts'
 import { healthOf, type Sight } from '../../objects/health.ts'
@@ -132,6 +133,7 @@ export class NodeObjects implements Feature {
       findKey: (accessKey) => this.#keys.findOnLoopback(accessKey, bucketSecret),
       answered() {},
       workerdLogs: new LogMerger(this.#store),
+      workerdDeletes: new GroupedDeletes(this.#store),
     })
     return listenOnLoopback(this.#loopbackPort.server)
   }
@@ -150,7 +152,8 @@ export class NodeObjects implements Feature {
   }
 
   async #newPort(
-    parts: Partial<S3PortSettings> & Pick<FrontEndParts, 'findKey' | 'answered' | 'workerdLogs'>,
+    parts: Partial<S3PortSettings> &
+      Pick<FrontEndParts, 'findKey' | 'answered' | 'workerdLogs' | 'workerdDeletes'>,
   ): Promise<S3Port> {
     const { S3Port } = await import('./s3-port.ts')
     const addressing = { domains: this.#parts.options.s3Domains }

@@ -7,6 +7,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { TurnQueue } from '../../base/turn-queue.ts'
 import { FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
+import type { GroupedDeletes } from '../databases/grouped-deletes.ts'
 import type { LogMerger } from '../databases/log-merger.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
@@ -42,8 +43,9 @@ export interface FrontEndParts extends Keys {
   /** Says that the connection is in use by this caller. */
   readonly admit: (socket: Duplex, caller: Caller) => void
   readonly answered: (exchange: S3Exchange, status: number, durationMs: number) => void
-  /** Only the loopback port of the functions on workerd has it. */
+  /** Only the loopback port of the functions on workerd has these. */
   readonly workerdLogs?: LogMerger
+  readonly workerdDeletes?: GroupedDeletes
   /** Whether the callers come through `raft-p2p proxy`. */
   readonly isProxied?: boolean
   /** Reports a bug. */
@@ -174,6 +176,7 @@ async function run(
     verifier,
     opened,
     workerdLogs: parts.workerdLogs,
+    workerdDeletes: parts.workerdDeletes,
     body,
     signerOf: (fields) => signerOf(parts, fields).then(admitted),
   }).finally(() => body.return(null))

@@ -2,6 +2,7 @@
 
 import { Semaphore } from '../../../base/semaphore.ts'
 import { shareOf } from '../../chunks/shares.ts'
+import type { GroupedDeletes } from '../../databases/grouped-deletes.ts'
 import type { LogMerger } from '../../databases/log-merger.ts'
 import type { Caller } from '../../host.ts'
 import { gather, type ObjectStore, type OpenObject } from '../../store.ts'
@@ -12,8 +13,9 @@ import { Element } from '../xml.ts'
 export interface S3Call extends RequestHead, RequestBody {
   readonly store: ObjectStore
   readonly caller: Caller
-  /** It is present if the caller is workerd. */
+  /** These are present if the caller is workerd. */
   readonly workerdLogs?: LogMerger | undefined
+  readonly workerdDeletes?: GroupedDeletes | undefined
   /** Authenticates the fields of a form. */
   readonly signerOf: (fields: ReadonlyMap<string, string>) => Promise<Caller>
   /** The objects that the server closes once the answer has left. */

@@ -3,6 +3,7 @@ import { BATCH_MAX } from '../../catalog/changes.ts'
 import { touches } from '../../catalog/grants.ts'
 import type { ObjectPath } from '../../catalog/objects.ts'
 import type { Content } from '../../catalog/records.ts'
+import { databaseFileOf } from '../../databases/format.ts'
 import { isWorthPieces, SnapshotUpload } from '../../databases/snapshot-pieces.ts'
 import { errorOfOutcome, invalid, ObjectError, OutdatedError, requireDone } from '../../errors.ts'
 import type { OpenObject, Payload } from '../../store.ts'
@@ -150,17 +151,16 @@ export const deleteObjectTagging: Operation = async ({ store, caller, bucket, ke
   return NO_CONTENT
 }
 
-export const deleteObject: Operation = async ({ store, caller, bucket, key, headers }) => {
+export const deleteObject: Operation = async (call) => {
+  const { store, caller, bucket, key, headers, workerdDeletes } = call
   const size = parseInteger('x-amz-if-match-size', headers.get('x-amz-if-match-size'))
   const modifiedMs = parseDateMs(
     'x-amz-if-match-last-modified-time',
     headers.get('x-amz-if-match-last-modified-time'),
   )
-  await store.change(caller, {
-    type: 'delete',
-    bucket,
-    objects: [{ key, condition: { ...conditionIn(headers), ...defined({ size, modifiedMs }) } }],
-  })
+  const object = { key, condition: { ...conditionIn(headers), ...defined({ size, modifiedMs }) } }
+  if (workerdDeletes && databaseFileOf(key)) await workerdDeletes.delete(caller, bucket, object)
+  else await store.change(caller, { type: 'delete', bucket, objects: [object] })
   return NO_CONTENT
 }
 

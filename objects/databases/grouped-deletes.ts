@@ -1,0 +1,52 @@
+/**
+ * Commits the deletes of database files in groups. After a snapshot workerd deletes each batch of
+ * the log with a request of its own, which would double the log operations of a durable write. A
+ * request is still answered only after its commit, and no write waits for that answer.
+ */
+import { BATCH_MAX, type Change, type Outcome } from '../catalog/changes.ts'
+import { requireDone } from '../errors.ts'
+import type { Caller } from '../host.ts'
+import type { ObjectStore } from '../store.ts'
+
+/** The deletes that follow one snapshot arrive within about this time. */
+const GATHER_MS = 5
+
+type Deleted = Change<'delete'>['objects'][number]
+
+interface Group {
+  readonly bucket: string
+  readonly objects: Deleted[]
+  readonly outcomes: Promise<Outcome[]>
+}
+
+export class GroupedDeletes {
+  readonly #store: ObjectStore
+  /** A group has one caller, because a change is checked against the grants of one. */
+  readonly #open = new Map<Caller, Group>()
+
+  constructor(store: ObjectStore) {
+    this.#store = store
+  }
+
+  /** Deletes the object, or throws why that was refused. */
+  async delete(caller: Caller, bucket: string, object: Deleted): Promise<void> {
+    const open = this.#open.get(caller)
+    const fits = open?.bucket === bucket && open.objects.length < BATCH_MAX
+    const group = fits ? open : this.#begin(caller, bucket)
+    const at = group.objects.push(object) - 1
+    const outcomes = await group.outcomes
+    // A change that is refused as a whole has one outcome.
+    requireDone(outcomes[at] ?? outcomes[0] ?? 'malformed')
+  }
+
+  #begin(caller: Caller, bucket: string): Group {
+    const objects: Deleted[] = []
+    const outcomes = this.#store.host
+      .sleep(GATHER_MS)
+      .finally(() => this.#open.delete(caller))
+      .then(() => this.#store.attempt(caller, { type: 'delete', bucket, objects }))
+    const group = { bucket, objects, outcomes }
+    this.#open.set(caller, group)
+    return group
+  }
+}

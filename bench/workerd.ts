@@ -3,6 +3,9 @@
  * workerd on one MinIO node, if `minio` is on the PATH. `npx tsx bench/workerd.ts [rounds]
  * [deploys,writes,takeover]` after `npm run build`. It needs root, iproute2 and nftables. Nothing
  * leaves this machine.
+ *
+ * The part `releases` runs only if it is named: durable writes in turns with 0.3.0 and 0.4.0. A
+ * third argument scales its counts.
  */
 import { Agent, get } from 'node:http'
 import { join } from 'node:path'
@@ -27,7 +30,10 @@ import {
   temporaryDirectory,
 } from '../test/support/process/harness.ts'
 import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
+import { haveRelease, releaseCli } from '../test/support/release.ts'
 import { median, withRange } from './figures.ts'
+import { cpuMs } from './machine.ts'
+import { inTurns } from './objects/turns.ts'
 
 process.env.RAFT_P2P_DHT = 'private'
 const rounds = Number(process.argv[2] ?? 5)
@@ -35,17 +41,24 @@ const parts = process.argv[3] ?? 'deploys,writes,takeover'
 const TURN_MS = 2000
 /** At some hundred writes a second, V8 compiles for about this long. */
 const WARM_UP_MS = 20_000
+const scale = Number(process.argv[4] ?? 1)
+/** One caller warms up, because workerd stores the writes of many callers with one request. */
+const WARM_UP_WRITES = 3000
+const TURNS = [
+  { callers: 1, count: 400 },
+  { callers: 32, count: 3000 },
+]
 
-/** Sends each URL in a closed loop until `over` settles. */
+/** Sends each URL in a closed loop until `over` settles, or for that many requests in all. */
 async function load(
   urls: readonly string[],
-  over: Promise<unknown>,
+  over: Promise<unknown> | number,
 ): Promise<{ ok: number; failed: number; longestMs: number }> {
   const agent = new Agent({ keepAlive: true })
   const seen = { ok: 0, failed: 0, longestMs: 0 }
-  let isOver = false
+  let left = typeof over === 'number' ? over : Number.POSITIVE_INFINITY
   const loops = urls.map(async (url) => {
-    while (!isOver) {
+    while (left-- > 0) {
       const fromMs = performance.now()
       const status = await new Promise((resolve) => {
         get(url, { agent }, (answer) =>
@@ -56,9 +69,10 @@ async function load(
       seen.longestMs = Math.max(seen.longestMs, performance.now() - fromMs)
     }
   })
-  await over.finally(() => {
-    isOver = true
-  })
+  if (typeof over !== 'number')
+    await over.finally(() => {
+      left = 0
+    })
   await Promise.all(loops)
   agent.destroy()
   return seen
@@ -109,10 +123,12 @@ async function startOnMinio(): Promise<string> {
   return `http://${own}`
 }
 
+async function leaderIn(apps: readonly AppNode[]): Promise<number> {
+  return (await agreed(apps.map(({ node }) => node))).findIndex(({ role }) => role === 'leader')
+}
+
 async function writes(apps: readonly AppNode[]): Promise<void> {
-  const leads = (await agreed(apps.map(({ node }) => node))).findIndex(
-    ({ role }) => role === 'leader',
-  )
+  const leads = await leaderIn(apps)
   const bases = {
     MinIO: await startOnMinio(),
     leader: apps[leads]?.url,
@@ -138,6 +154,50 @@ async function writes(apps: readonly AppNode[]): Promise<void> {
         `writes of ${callers}, ${contenders[at]?.name}: ${median(own).toFixed(0)}/s, ratio ${ratio}`,
       )
     }
+  }
+}
+
+/** The object lives on the leader's machine. Each CPU time is the sum over the three machines. */
+async function releases(): Promise<void> {
+  const names = ['0.3.0', '0.4.0'] as const
+  const sides: { apps: AppNode[]; url: string }[] = []
+  const write = async (url: string, callers: number, count: number): Promise<number> => {
+    const { ok, failed } = await load(Array(callers).fill(url), count * scale)
+    if (failed > 0) throw new Error(`every write must succeed, but ${failed} failed at ${url}`)
+    return ok
+  }
+  for (const name of [undefined, ...names]) {
+    if (name && !haveRelease(name)) throw new Error(`the release ${name} cannot be built`)
+    // With this variable a release deploys with its own command.
+    process.env.TEST_RELEASE = name ?? ''
+    const apps = await startApps(Array(3).fill(name ? { cli: releaseCli(name) } : {}))
+    await apps[0]?.deployStateful()
+    const leader = apps[await leaderIn(apps)] as AppNode
+    await leader.until('object-increment/a')
+    const url = `${leader.url}/fn/stateful/object-increment/a`
+    await write(url, 1, WARM_UP_WRITES)
+    sides.push({ apps, url })
+  }
+  for (const { callers, count } of TURNS) {
+    console.log(`callers: ${callers}`)
+    const measure = async ({ apps, url }: (typeof sides)[0]): Promise<Record<string, number>> => {
+      const cpuMsOf = (pids: number[]): number => pids.reduce((sum, pid) => sum + cpuMs(pid), 0)
+      const groups = Object.entries({
+        nodes: apps.map(({ node }) => node.pid),
+        hosts: apps.map(({ hostPid }) => hostPid),
+        workerd: apps.flatMap(({ instancePids }) => instancePids),
+        all: apps.flatMap(({ pids }) => pids),
+      }).map(([name, pids]) => ({ name, pids, beforeMs: cpuMsOf(pids) }))
+      const fromMs = performance.now()
+      const written = await write(url, callers, count)
+      const figures: Record<string, number> = {
+        'writes/s': (written * 1000) / (performance.now() - fromMs),
+      }
+      for (const { name, pids, beforeMs } of groups)
+        figures[`CPU ms per write, ${name}`] = (cpuMsOf(pids) - beforeMs) / written
+      return figures
+    }
+    await inTurns(sides, rounds, measure, names)
   }
 }
 
@@ -184,6 +244,7 @@ try {
     if (parts.includes('writes') && areInstalled('minio')) await writes(apps)
     await cleanUp()
   }
+  if (parts.includes('releases')) await releases().finally(cleanUp)
   if (parts.includes('takeover')) await takeover()
 } finally {
   await cleanUp()

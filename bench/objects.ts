@@ -10,7 +10,7 @@
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
-import { cleanUp, Running } from '../test/support/process/harness.ts'
+import { cleanUp, NodeProcess, Running } from '../test/support/process/harness.ts'
 import { startS3Cluster } from '../test/support/process/s3-cluster.ts'
 import { haveRelease, RELEASES, type Release, releaseCli } from '../test/support/release.ts'
 import { cpuMs, memoryMb, quiet } from './machine.ts'
@@ -68,6 +68,16 @@ async function besidePeers(): Promise<Side[]> {
 
 const cpuMsOf = ({ nodes }: Side): number => nodes.reduce((sum, { pid }) => sum + cpuMs(pid), 0)
 
+/** MinIO and Garage are compiled, and so get a tenth of the count. */
+async function warmUp(
+  sides: readonly Side[],
+  count: number,
+  step: (send: Send) => Promise<unknown>,
+): Promise<void> {
+  for (const side of sides)
+    await rateOf(side, { count: side.nodes[0] instanceof NodeProcess ? count : count / 10 }, step)
+}
+
 /** The CPU time is that of all three nodes, with the background work that follows a round. */
 async function compare(
   sides: readonly Side[],
@@ -75,7 +85,7 @@ async function compare(
   warmUpCount: number,
   step: (send: Send) => Promise<unknown>,
 ): Promise<void> {
-  for (const side of sides) await rateOf(side, { count: warmUpCount }, step)
+  await warmUp(sides, warmUpCount, step)
   const measure = async (side: Side): Promise<Record<string, number>> => {
     const beforeMs = cpuMsOf(side)
     let count = 0
@@ -132,7 +142,7 @@ async function small(): Promise<void> {
 
 async function calls(): Promise<void> {
   const sides = await besidePeers()
-  for (const side of sides) await rateOf(side, { count: WARM_UP.puts }, putOf(20))
+  await warmUp(sides, WARM_UP.puts, putOf(20))
   const measure = async (side: Side): Promise<Record<string, number>> => {
     const pids = side.nodes.map(({ pid }) => pid)
     const perf = new Running({

@@ -40,7 +40,7 @@ interface Line {
 const PIECE_BYTES = 64 * 1024
 const POST_BYTES_MAX = 4 * 2 ** 20
 const PIECES_MAX = 4096
-const ARRIVING_MAX = 64
+const ARRIVING_MAX = 128
 const REASON_CHARS_MAX = 200
 /** A post fails after this time without progress, which the receiver reports on a thin line. */
 const SILENCE_MS_MAX = 120_000

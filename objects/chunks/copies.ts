@@ -23,8 +23,8 @@ import { ranked } from './ranking.ts'
 import { SLOW_DISK } from './watched-disk.ts'
 
 /**
- * The writes in flight to one member take at most a quarter of its link's queue. Below PACKS_LEVEL
- * they are streams, of which some stay free for reads.
+ * The files in flight to a member take at most a quarter of its link's queue, and the state of apps
+ * another. Below PACKS_LEVEL they are streams, of which some stay free for reads.
  */
 const WRITES_MAX = { packed: 32, large: 4, streamed: 12 }
 /** Round trips that differ by less than this count as equal, so that a LAN shares the reads. */
@@ -171,11 +171,12 @@ export class Copies {
     return this.#serve(head, [body, ...others])
   }
 
-  #queueOf(member: number, { size }: ChunkFile): Semaphore {
+  #queueOf(member: number, { size, isAppState = false }: ChunkFile): Semaphore {
     const isStreamed = this.#host.settings().featureLevel < PACKS_LEVEL
     const kind = isStreamed ? 'streamed' : size > PACKED_BYTES_MAX ? 'large' : 'packed'
-    const queue = this.#writes.get(kind + member) ?? new Semaphore(WRITES_MAX[kind])
-    this.#writes.set(kind + member, queue)
+    const key = `${member} ${kind} ${isAppState && !isStreamed}`
+    const queue = this.#writes.get(key) ?? new Semaphore(WRITES_MAX[kind])
+    this.#writes.set(key, queue)
     return queue
   }
 

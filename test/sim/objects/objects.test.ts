@@ -31,7 +31,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 1, troubles: ['restore points', 'backups', 'flipped bits'] },
   { seed: 2, troubles: ['restore points', 'backups', 'kill of the leader', 'removal', 'restore'] },
   { seed: 3, troubles: ['restore points', 'backups', 'wrong clocks', 'full disk'] },
-  { seed: 15, troubles: ['zones', 'power cut of a zone', 'drain'] },
+  { seed: 16, troubles: ['zones', 'power cut of a zone', 'drain'] },
   { seed: 1, troubles: ['racing moves', 'late writes'] },
   { seed: 1, troubles: ['growth'] },
   { seed: 3, troubles: ['growth'] },

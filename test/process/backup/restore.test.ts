@@ -145,9 +145,10 @@ test('a take-over needs no further command, also after a rotation and from a mov
   ])
   assert.ok(objects?.disks.some(({ capacityBytes }) => capacityBytes === 1e9))
   assert.is(await keys(), token)
-  assert.match(
-    await ops.run('raft-p2p backup list moved --key-file key'),
-    `${clusterId?.slice(0, 8)}`,
+  await eventually('the first backup of the new cluster', async () =>
+    (await ops.run('raft-p2p backup list moved --key-file key')).includes(
+      `${clusterId?.slice(0, 8)}`,
+    ),
   )
   await ops.run('raft-p2p files get films/one - | cmp - film && raft-p2p files rm films/one')
   await eventually(

@@ -7,6 +7,7 @@ import path from 'node:path'
 import { AtomicFile } from '../base/files/atomic-file.ts'
 import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
+import { HAS_HASH_THREAD, sha256Of } from './hash-thread.ts'
 import { StorageError } from './storage-error.ts'
 
 /**
@@ -233,11 +234,20 @@ function readInto(bytes: Uint8Array, target: string, position: number): Uint8Arr
 function openReader(fd: number, target: string): DiskReader {
   let isOpen = true
   let reading = 0
+  const closed = new AbortController()
   const ended = () => {
     reading--
     if (!isOpen && reading === 0) fs.close(fd, () => {})
   }
+  const sha256 = (): Promise<string | StorageError> => {
+    if (!isOpen) throw new Error('bug: read after close')
+    reading++
+    return sha256Of(fd, closed.signal)
+      .catch((failure) => storageError('read', target, failure))
+      .finally(ended)
+  }
   return {
+    ...(HAS_HASH_THREAD && { sha256 }),
     read(position, length, done, into) {
       if (!isOpen) throw new Error('bug: read after close')
       reading++
@@ -253,6 +263,7 @@ function openReader(fd: number, target: string): DiskReader {
       if (!isOpen) return
       isOpen = false
       if (reading === 0) fs.close(fd, () => {})
+      else closed.abort()
     },
   }
 }

@@ -465,7 +465,11 @@ export class AppliedState {
     let machineBytes = 0
     // The index in this array is the piece's type byte minus 1.
     const joiners = [sessions, machine, keys].map(
-      (restorer) => new PieceJoiner((record) => restorer.write(record)),
+      (restorer) =>
+        new PieceJoiner(
+          (record) => restorer.write(record),
+          restorer === machine && machine.borrows,
+        ),
     )
     return {
       write: (piece) => {

@@ -65,12 +65,18 @@ export function* cutIntoPieces(part: number, records: Iterable<Uint8Array>): Gen
  */
 export class PieceJoiner {
   readonly #record: (record: Uint8Array) => void
-  /** The large record that is being reassembled, with copies of its parts so far. */
-  #large: { readonly bytes: number; readonly parts: Uint8Array[]; missing: number } | null = null
+  readonly #borrows: boolean
+  /** The large record that is being reassembled, and how many of its bytes are still to come. */
+  #large = new ByteWriter(NOTHING)
+  #missingBytes = 0
 
-  /** The callback gets each record as a view of the piece, and must copy what it keeps. */
-  constructor(record: (record: Uint8Array) => void) {
+  /**
+   * The callback gets a small record as a view of the piece. If it `borrows`, it keeps no record,
+   * and the large ones share one buffer.
+   */
+  constructor(record: (record: Uint8Array) => void, borrows = false) {
     this.#record = record
+    this.#borrows = borrows
   }
 
   /**
@@ -85,7 +91,7 @@ export class PieceJoiner {
     }
     const reader = new ByteReader(piece)
     const type = reader.u8()
-    if ((type === MORE) !== (this.#large !== null)) {
+    if ((type === MORE) !== this.#missingBytes > 0) {
       throw new MalformedError(
         type === MORE
           ? 'a piece continues a large record, but none has begun'
@@ -109,7 +115,8 @@ export class PieceJoiner {
 
   /** Ends the input. Throws MalformedError if the last record is incomplete. */
   finish(): void {
-    if (this.#large !== null) throw new MalformedError('the last record of the snapshot is cut off')
+    if (this.#missingBytes > 0)
+      throw new MalformedError('the last record of the snapshot is cut off')
   }
 
   #begin(bytes: number, first: Uint8Array): void {
@@ -118,27 +125,20 @@ export class PieceJoiner {
         `a large record must exceed one piece and have at most ${RECORD_BYTES_MAX} bytes, but claims ${bytes}`,
       )
     }
-    this.#large = { bytes, parts: [], missing: bytes }
+    this.#large = new ByteWriter(this.#large.room)
+    this.#missingBytes = bytes
     this.#append(first)
   }
 
   #append(bytes: Uint8Array): void {
-    const large = this.#large
-    if (large === null || bytes.length > large.missing || bytes.length === 0) {
+    if (bytes.length > this.#missingBytes || bytes.length === 0) {
       throw new MalformedError(
-        `a piece must add 1 to ${large?.missing ?? 0} bytes to the large record, but adds ${bytes.length}`,
+        `a piece must add 1 to ${this.#missingBytes} bytes to the large record, but adds ${bytes.length}`,
       )
     }
-    large.parts.push(bytes.slice())
-    large.missing -= bytes.length
-    if (large.missing > 0) return
-    this.#large = null
-    const whole = new Uint8Array(large.bytes)
-    let at = 0
-    for (const part of large.parts) {
-      whole.set(part, at)
-      at += part.length
-    }
-    this.#record(whole)
+    this.#large.raw(bytes)
+    this.#missingBytes -= bytes.length
+    if (this.#missingBytes > 0) return
+    this.#record(this.#borrows ? this.#large.since(0) : this.#large.finish())
   }
 }

@@ -14,6 +14,8 @@ import type { SnapshotMeta } from './snapshots.ts'
  * plus the time to restore its pieces.
  */
 const SLICE_BYTES = 128 * 1024
+/** From this size on, the file's hash is worth the time and memory of a thread. */
+export const THREADED_BYTES_MIN = 64 * 1024 * 1024
 
 export interface SnapshotContent {
   readonly meta: SnapshotMeta
@@ -46,6 +48,15 @@ export function readSnapshot(
   const reading = new SnapshotReading(sizeBytes, sink.borrows)
   const buffers: Uint8Array[] = []
   const hash = createHash('sha256')
+  let threaded: Promise<string | StorageError> | undefined
+  const finish = (meta: SnapshotMeta): void => {
+    if (threaded === undefined) return end(null, { meta, checksum: hash.digest('hex') })
+    void threaded.then((checksum) => {
+      if (!isWanted) return
+      if (typeof checksum === 'string') end(null, { meta, checksum })
+      else end(checksum, null)
+    })
+  }
   const read = (open: DiskReader, at: number): void => {
     const wanted = Math.min(Math.max(SLICE_BYTES, reading.wantedBytes), PIECE_BYTES_MAX)
     const arrived = (error: StorageError | null, bytes: Uint8Array | null): void => {
@@ -56,7 +67,7 @@ export function readSnapshot(
       // The next read starts now, so that it overlaps with verifying these bytes.
       const isAhead = bytes.length > 0 && next < sizeBytes
       if (isAhead) read(open, next)
-      hash.update(bytes)
+      if (threaded === undefined) hash.update(bytes)
       const fault =
         bytes.length === 0
           ? 'it ends too early'
@@ -66,7 +77,7 @@ export function readSnapshot(
       if (!isWanted) return
       if (fault !== null) return end(corrupt(path, fault), null)
       const { meta, isWhole } = reading
-      if (isWhole && meta !== null) return end(null, { meta, checksum: hash.digest('hex') })
+      if (isWhole && meta !== null) return finish(meta)
       if (!isAhead) read(open, next)
     }
     // The two newest buffers cannot be reused: one is being verified, and the one before it may
@@ -75,6 +86,7 @@ export function readSnapshot(
   }
   try {
     reader = disk.reader(path)
+    if (sizeBytes >= THREADED_BYTES_MIN) threaded = reader.sha256?.()
     read(reader, 0)
   } catch (failure) {
     if (!(failure instanceof StorageError)) throw failure

@@ -1,0 +1,47 @@
+/**
+ * Computes the SHA-256 of an open file on a thread of its own, because the runtime's pool hashes
+ * only whole buffers. Without SHA instructions the hash is a third of the time to load a snapshot.
+ */
+import { createHash } from 'node:crypto'
+import { read } from 'node:fs'
+import { promisify } from 'node:util'
+import { Worker } from 'node:worker_threads'
+
+const SLICE_BYTES = 128 * 1024
+/** Only Node promises that its threads share their descriptors. */
+export const HAS_HASH_THREAD = !('Bun' in globalThis || 'Deno' in globalThis)
+/** As a text, the thread needs no file beside a bundle. */
+const PROGRAM = `
+const { parentPort, workerData: fd } = require('node:worker_threads')
+const { readSync } = require('node:fs')
+const [hash, bytes] = [require('node:crypto').createHash('sha256'), Buffer.alloc(${SLICE_BYTES})]
+for (let at = 0, count; (count = readSync(fd, bytes, 0, bytes.length, at)) > 0; at += count)
+  hash.update(bytes.subarray(0, count))
+parentPort.postMessage(hash.digest('hex'))
+`
+
+/** The descriptor must stay open until the promise settles, also after an abort. */
+export function sha256Of(fd: number, signal: AbortSignal): Promise<string> {
+  // A limit on tasks or descriptors, or the runtime's permissions, may refuse the thread.
+  return onThread(fd, signal).catch(() => onEventLoop(fd, signal))
+}
+
+function onThread(fd: number, signal: AbortSignal): Promise<string> {
+  return new Promise((resolve, reject) => {
+    // Without flags and variables the thread preloads none of the operator's modules.
+    const thread = new Worker(PROGRAM, { eval: true, workerData: fd, execArgv: [], env: {} })
+    signal.addEventListener('abort', () => void thread.terminate())
+    thread.on('message', resolve).on('error', reject).on('exit', reject)
+  })
+}
+
+async function onEventLoop(fd: number, signal: AbortSignal): Promise<string> {
+  const [hash, bytes] = [createHash('sha256'), Buffer.alloc(SLICE_BYTES)]
+  for (let at = 0; ; ) {
+    signal.throwIfAborted()
+    const { bytesRead } = await promisify(read)(fd, bytes, 0, bytes.length, at)
+    if (bytesRead === 0) return hash.digest('hex')
+    hash.update(bytes.subarray(0, bytesRead))
+    at += bytesRead
+  }
+}

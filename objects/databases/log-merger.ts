@@ -32,11 +32,20 @@ const SMALL_BYTES_MAX = 64 * 1024
  */
 const CONTENT_BYTES_MAX = 8 * 2 ** 20
 const LOGS_MAX = 10_000
+/**
+ * workerd stores a snapshot of a small, busy database every 3 s, which makes its batches needless.
+ * So a log is not merged for this long after its snapshot.
+ */
+export const YOUNG_MS = 4000
 
 interface Log {
   count: number
   /** The batches up to this key stay as they are. */
   after: string
+  /** It resolves when the log is old enough to be merged. */
+  readonly aged?: Promise<unknown>
+  /** Whether a snapshot has followed the log. */
+  isOver?: boolean
 }
 
 /** Batches that follow each other without a gap, and hold only pages. */
@@ -87,18 +96,22 @@ export class LogMerger {
   }
 
   /** Notes an object that workerd has stored. It resolves after any merge, and never rejects. */
-  stored(caller: Caller, path: ObjectPath): Promise<void> {
+  async stored(caller: Caller, path: ObjectPath): Promise<void> {
     const [{ host }, file] = [this.#store, databaseFileOf(path.key)]
-    if (file === null) return this.#merging
+    if (file === null || host.settings().featureLevel < ABSORBING_LEVEL) return this.#merging
     const id = `${path.bucket}/${file.folder}${file.session}`
-    const log = this.#logs.get(id) ?? { count: 0, after: '' }
+    let log = this.#logs.get(id) ?? { count: 0, after: '' }
+    if (file.isSnapshot) {
+      log.isOver = true
+      log = { count: 0, after: '', aged: host.sleep(YOUNG_MS).catch(() => {}) }
+    }
     this.#logs.delete(id)
-    if (file.isSnapshot || host.settings().featureLevel < ABSORBING_LEVEL) return this.#merging
     if (this.#logs.set(id, log).size > LOGS_MAX)
       this.#logs.delete(`${this.#logs.keys().next().value}`)
-    if (++log.count % BATCHES_MAX !== 0) return this.#merging
+    if (file.isSnapshot || ++log.count % BATCHES_MAX !== 0) return this.#merging
+    await log.aged
     this.#merging = this.#merging
-      .then(() => this.#merge(caller, path, log))
+      .then(() => (log.isOver ? undefined : this.#merge(caller, path, log)))
       .catch((error) => {
         // A snapshot has made the batches needless, or the next merge takes them.
         if (!(error instanceof ObjectError))

@@ -19,7 +19,7 @@ import {
   snapshotHeadOf,
   snapshotKeyOf,
 } from '../../../objects/databases/format.ts'
-import { BATCHES_MAX, LogMerger } from '../../../objects/databases/log-merger.ts'
+import { BATCHES_MAX, LogMerger, YOUNG_MS } from '../../../objects/databases/log-merger.ts'
 import { gather, ObjectStore } from '../../../objects/store.ts'
 import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
 import { FakeHost } from './fake-host.ts'
@@ -85,7 +85,7 @@ async function open(seed: number) {
   }
   const remove = (key = '') =>
     host.change({ type: 'delete', bucket, objects: [{ key, condition: {} }] })
-  return { host, store, dice, write, keys, snapshot, remove }
+  return { host, store, merger, dice, write, keys, snapshot, remove }
 }
 
 test.after(cleanUp)
@@ -102,6 +102,22 @@ test('a merged log is short, and continues a snapshot from any place in it', asy
     assert.ok(keys().length < 20, `${keys()}`)
     assert.is(host.catalog.counter(KEYS.usage(bucket)).count, keys().length)
     assert.equal(host.warnings, [])
+  }
+})
+
+test('a young log is merged late, without a further write, and not after the next snapshot', async () => {
+  for (const isOver of [false, true]) {
+    const { host, merger, write, keys, snapshot } = await open(1)
+    const check = snapshot()
+    const noteSnapshot = () => merger.stored(caller, { bucket, key: snapshotKeyOf(FOLDER, 1, 0) })
+    await noteSnapshot()
+    const merges = []
+    for (let count = 0; count < 5 * BATCHES_MAX; count++) merges.push((await write(1)).merged)
+    if (isOver) await noteSnapshot()
+    await host.run(YOUNG_MS)
+    await Promise.all(merges)
+    assert.ok(isOver ? keys().length === 5 * BATCHES_MAX : keys().length < 10, `${keys().length}`)
+    assert.equal(await check(), { isComplete: true, isSame: true })
   }
 })
 

@@ -16,6 +16,9 @@
  * linearizable reads) did not need, while rounds come in quick succession. Only the newest
  * heartbeat is sent: its answer confirms all earlier rounds.
  *
+ * A client that reads after each write makes both kinds of round, and neither comes in quick
+ * succession. The spare follower then gets both in one message, after the longest wait.
+ *
  * Before any other frame is sent, the held ones are sent: that frame may answer a read which needs
  * the held Append.
  */
@@ -67,6 +70,8 @@ export class HeldAppends {
   #commitMs = Number.NEGATIVE_INFINITY
   #isBusy = false
   #wasReadBack = false
+  /** If the last entries followed a write that was read back: whether this peer was spare then. */
+  #isSpareInCycle: boolean | null = null
 
   constructor(timers: Timers, send: (frames: readonly PeerFrame[]) => void) {
     this.#timers = timers
@@ -83,9 +88,10 @@ export class HeldAppends {
     const next = frames.length === 1 ? appendIn(frames[0]) : null
     if (next === null) return this.#release(frames)
     const nowMs = this.#timers.nowMs()
-    const mayEntriesWait = isSpare && nowMs - this.#entriesMs < HOLD_MS
+    const isQuick = nowMs - this.#entriesMs < HOLD_MS
     const mayNoticeWait = this.#isBusy
-    this.#note(next, nowMs)
+    this.#note(next, nowMs, isSpare)
+    const mayEntriesWait = isSpare && (isQuick || this.#isSpareInCycle === true)
     const append = this.#held === null ? next : joined(this.#held, next)
     if (append === null || payloadBytesOf(append) > HELD_BYTES_MAX) return this.#release(frames)
     this.#held = append
@@ -103,11 +109,13 @@ export class HeldAppends {
 
   #sendHeartbeat(heartbeat: Heartbeat, isSpare: boolean): void {
     const nowMs = this.#timers.nowMs()
-    const mayWait = isSpare && nowMs - this.#heartbeatMs < HOLD_MS
+    const isReadBack = !this.#wasReadBack && nowMs - this.#noticeMs < HOLD_MS
+    if (!isReadBack) this.#isSpareInCycle = null
+    const mayWait = this.#isSpareInCycle ?? (isSpare && nowMs - this.#heartbeatMs < HOLD_MS)
     if (this.#heartbeat !== null) mark('heartbeats: a held one is replaced by the next')
     this.#heartbeat = heartbeat
     this.#heartbeatMs = nowMs
-    this.#wasReadBack ||= nowMs - this.#noticeMs < HOLD_MS
+    this.#wasReadBack ||= isReadBack
     if (mayWait) this.#wait()
     else this.#release([])
   }
@@ -115,22 +123,26 @@ export class HeldAppends {
   #wait(): void {
     if (this.#hasTimer) return
     this.#hasTimer = true
-    this.#timers.wakeIn(HOLD_MS, () => {
+    const waits = this.#isSpareInCycle ? WAITS_MAX - this.#waits : 1
+    this.#timers.wakeIn(waits * HOLD_MS, () => {
       this.#hasTimer = false
       if (this.#heartbeat !== null) return this.#release([])
       if (this.#held === null) return
+      this.#waits += waits
       const isCommitting = this.#timers.nowMs() - this.#commitMs < HOLD_MS / 2
-      if (isCommitting && ++this.#waits < WAITS_MAX) this.#wait()
+      if (isCommitting && this.#waits < WAITS_MAX) this.#wait()
       else this.#release([])
     })
   }
 
-  #note({ entries, commit }: Append, nowMs: number): void {
+  #note({ entries, commit }: Append, nowMs: number, isSpare: boolean): void {
     if (commit > this.#commit) this.#commitMs = nowMs
     this.#commit = commit
     this.#isBusy =
       entries.length > 0 &&
       nowMs - this.#noticeMs < (this.#wasReadBack ? READ_BACK_MS_MAX : HOLD_MS)
+    if (entries.length > 0)
+      this.#isSpareInCycle = this.#isBusy && this.#wasReadBack ? isSpare : null
     this.#wasReadBack = false
     if (entries.length > 0) this.#entriesMs = nowMs
     else this.#noticeMs = nowMs

@@ -84,6 +84,15 @@ const CASES = [
   ['a follower that is needed gets each', 'spare h1 h2 needed h3 h4', 'h1 h3 h4'],
   ['a heartbeat leaves before another frame', 'spare h1 h2 other', 'h1 h2 other'],
   ['and is not left for the next link', 'spare h1 h2 drop pause', 'h1'],
+  [
+    'writes that are read back wait for a spare follower',
+    'spare e1 n1 h1 8 e2 n2 h2 9',
+    'e1 n1 h1',
+  ],
+  ['for three waits at most', 'spare e1 n1 h1 8 e2 n2 h2 8 e3 4', 'e1 n1 h1 e23 h2'],
+  ['or until it is needed', 'spare e1 n1 h1 8 e2 n2 h2 8 needed e3', 'e1 n1 h1 e23 h2'],
+  ['or for a read without a write', 'spare e1 n1 h1 8 e2 n2 h2 5 h3', 'e1 n1 h1 e2! h3'],
+  ['the follower that has committed confirms', 'e1 n1 h1 e2 n2 spare h2', 'e1 n1 h1 e2 n2 h2'],
 ] as const
 
 for (const [name, script, expected] of CASES) {

@@ -29,6 +29,9 @@ export interface StoredObject extends ObjectSummary {
   readonly extents: readonly Extent[]
 }
 
+/** The space that an object takes. */
+export type Storage = Pick<StoredObject, 'size' | 'isInline' | 'extents'>
+
 export interface Upload extends UploadSummary {
   readonly attributes: Attributes
 }
@@ -118,6 +121,15 @@ export class Catalog {
   object(bucket: string, key: string): StoredObject | null {
     const value = this.table.get(KEYS.object(bucket, key))
     return value && decodeObject(value)
+  }
+
+  /** Unlike `object`, it neither copies inline data nor decodes its attributes. */
+  storage(bucket: string, key: string): Storage | null {
+    const value = this.table.get(KEYS.object(bucket, key))
+    if (value === null) return null
+    const { head, body } = decodeMessage(value) as Message<ObjectSummary>
+    const { size, isInline } = head
+    return { size, isInline, extents: isInline ? [] : decodeExtents(decodeMessage(body).body) }
   }
 
   upload(bucket: string, key: string, id: string): Upload | null {

@@ -5,9 +5,9 @@ import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { ByteWriter, equalBytes } from '../../protocol/bytes.ts'
 import type { ObjectRights } from '../../protocol/objects.ts'
 import { commitBlob, isAvailable, releaseBlob, unkeep } from './blobs.ts'
-import type { Catalog, StoredObject } from './catalog.ts'
+import type { Catalog, Storage, StoredObject } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
-import { failureOf } from './conditions.ts'
+import { type Condition, failureOf } from './conditions.ts'
 import { covers } from './grants.ts'
 import { encodeExtents, INLINE_BYTES_MAX, isContent, KEYS } from './records.ts'
 import { addTo } from './rows.ts'
@@ -26,13 +26,13 @@ export function* putObject(
   change: Change<'putInline' | 'putBlob' | 'copy'>,
   inline: Uint8Array,
 ): Sliced<Outcome> {
-  const { bucket, key, content, attributes, source } = change
+  const { bucket, content, attributes, source } = change
   const copied = source && catalog.object(source.bucket, source.key)
   if (copied?.version !== source?.version) {
     mark('catalog: the source of a copy has changed')
     return 'outdated'
   }
-  const failure = failureOf(change.condition, catalog.summary(bucket, key))
+  const failure = failureAt(catalog, change, change.condition)
   if (failure !== null) return failure
   const absorbed = (change.type !== 'copy' && change.absorbs) || []
   if (absorbed.some((one) => catalog.summary(bucket, one.key)?.version !== one.version))
@@ -73,8 +73,8 @@ export function* putObject(
 }
 
 export function* reviveObject(catalog: Catalog, change: Change<'revive'>): Sliced<Outcome> {
-  const { bucket, key, condition, content, attributes, extents } = change
-  const failure = failureOf(condition, catalog.summary(bucket, key))
+  const { condition, content, attributes, extents } = change
+  const failure = failureAt(catalog, change, condition)
   if (failure !== null) return failure
   if (extents.reduce((sum, { size }) => sum + size, 0) !== content.size) return 'malformed'
   const pace = new Pace()
@@ -132,7 +132,7 @@ export function* deleteObjects(
   const outcomes: Outcome[] = []
   const pace = new Pace()
   for (const { key, condition } of objects) {
-    const before = catalog.summary(bucket, key)
+    const before = isEmpty(condition) ? null : catalog.summary(bucket, key)
     const failure =
       rights && !covers(rights.write, bucket, key)
         ? 'AccessDenied'
@@ -154,7 +154,7 @@ export function* replaceObject(
   after: NewObject | null,
   pace = new Pace(),
 ): Sliced {
-  const before = catalog.object(path.bucket, path.key)
+  const before = catalog.storage(path.bucket, path.key)
   for (const extent of before?.extents ?? []) {
     releaseBlob(catalog, extent)
     if (pace.isDue()) yield
@@ -166,11 +166,20 @@ export function* replaceObject(
   recount(catalog, KEYS.inline, before?.isInline ? before : null, after?.isInline ? after : null)
 }
 
+/** Most changes have no condition, and need not decode the present object. */
+function failureAt(catalog: Catalog, path: ObjectPath, condition: Condition): Outcome | null {
+  return isEmpty(condition) ? null : failureOf(condition, catalog.summary(path.bucket, path.key))
+}
+
+function isEmpty(condition: Condition): boolean {
+  return Object.keys(condition).length === 0
+}
+
 function recount(
   catalog: Catalog,
   key: string,
-  before: NewObject | null,
-  after: NewObject | null,
+  before: Storage | null,
+  after: Storage | null,
 ): void {
   if (before?.size === after?.size) return
   addTo(

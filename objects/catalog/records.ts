@@ -77,9 +77,10 @@ export const isId = hex(ID_DIGITS)
 
 /** Accepts a key, or a prefix of keys. */
 export const isObjectKey: Shape<string> = (value): value is string =>
-  text(OBJECT_KEY_BYTES_MAX)(value) &&
-  !/\p{Surrogate}/u.test(value) &&
-  utf8Length(value) <= OBJECT_KEY_BYTES_MAX
+  typeof value === 'string' &&
+  value.length <= OBJECT_KEY_BYTES_MAX &&
+  (!/[^ -~]/.test(value) ||
+    (!/\p{Surrogate}/u.test(value) && utf8Length(value) <= OBJECT_KEY_BYTES_MAX))
 
 export type Pair = readonly [name: string, value: string]
 const isTexts = list(text(16_384), 1024)

@@ -49,6 +49,17 @@ export class S3Exchange {
     const { request } = this
     if (this.#awaitsContinue) this.#response.writeContinue()
     this.#awaitsContinue = false
+    // A small body has mostly arrived with its head, and then needs no listeners and no timer.
+    const { readableLength, headers } = request
+    const isWhole = headers['content-length'] === `${readableLength}`
+    if (isWhole && readableLength > 0 && headers['transfer-encoding'] === undefined) {
+      const whole: Uint8Array | null = request.read(readableLength)
+      if (whole !== null) {
+        this.receivedBytes += whole.length
+        await this.#turns.wait(whole.length)
+        return yield whole
+      }
+    }
     let isWaiting = true
     const timer = setTimeout(() => isWaiting && request.socket.destroy(), SILENCE_MS_MAX)
     try {

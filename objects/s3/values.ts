@@ -47,6 +47,7 @@ export function unquoted(etag: string): string {
 }
 
 export function percentDecode(text: string): string {
+  if (!/[%\u0080-\u00ff]/.test(text)) return text
   try {
     // Node gives raw bytes of a URL or header as one character each.
     return decodeURIComponent(
@@ -86,12 +87,11 @@ export function splitAt(text: string, separator: string): [string, string] {
 }
 
 export function checkedKey(key: string): string {
-  const bytes = Buffer.byteLength(key)
   if (isObjectKey(key)) return key
   throw invalid(
     'the length of a key',
     `at most ${OBJECT_KEY_BYTES_MAX} bytes`,
-    bytes,
+    Buffer.byteLength(key),
     'KeyTooLongError',
   )
 }

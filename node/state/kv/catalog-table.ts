@@ -18,6 +18,7 @@ const ROW_OVERHEAD_BYTES = 32
 /** Each row is encoded here, because allocating an array costs more than storing the row. */
 const SCRATCH = new Uint8Array(32 * 1024)
 const SCRATCH_VIEW = viewOf(SCRATCH)
+const KEY_SCRATCH = new Uint8Array(512)
 
 export class CatalogTable implements Table {
   readonly items: PackedItems
@@ -34,7 +35,7 @@ export class CatalogTable implements Table {
   }
 
   get(key: string): Uint8Array | null {
-    return this.items.find(encodeKey(key)).item?.value ?? null
+    return this.items.find(encodeBriefly(key)).item?.value ?? null
   }
 
   *scan(prefix: string, start?: ScanStart): Generator<Row> {
@@ -50,7 +51,7 @@ export class CatalogTable implements Table {
 
   set(name: string, value: Uint8Array): void {
     this.decoded.delete(name)
-    const key = encodeKey(name)
+    const key = encodeBriefly(name)
     const writer = new ByteWriter(SCRATCH)
     // No key has the revision 0, so a row never has the hash of a key.
     writeItem(writer, {
@@ -73,8 +74,19 @@ export class CatalogTable implements Table {
 
   delete(key: string): void {
     this.decoded.delete(key)
-    this.items.delete(this.items.find(encodeKey(key)))
+    this.items.delete(this.items.find(encodeBriefly(key)))
   }
+}
+
+/** Works like `encodeKey`, but the result is valid only until the next call. */
+function encodeBriefly(key: string): Uint8Array {
+  if (key.length > KEY_SCRATCH.length) return encodeKey(key)
+  for (let at = 0; at < key.length; at++) {
+    const code = key.charCodeAt(at)
+    if (code > 0x7f) return encodeKey(key)
+    KEY_SCRATCH[at] = code
+  }
+  return KEY_SCRATCH.subarray(0, key.length)
 }
 
 function encodeKey(key: string): Uint8Array {

@@ -49,6 +49,9 @@ const LARGE = 255
  * noticeable part of its memory.
  */
 const SMALL_BYTES_MAX = 512
+/** A small item is encoded here to be hashed. */
+const SCRATCH = new Uint8Array(SMALL_BYTES_MAX)
+const SCRATCH_VIEW = viewOf(SCRATCH)
 const WORDS = 8
 /** The offsets of the lengths in the wire encoding. */
 const ENCODED_MEDIA_LENGTH_AT = 4 * WORDS
@@ -114,9 +117,8 @@ export class PackedItem implements KvItem {
       return { a: readU32(this.array, at) | 0, b: readU32(this.array, at + 4) | 0 }
     }
     if (this.#lanes !== null) return this.#lanes
-    const writer = new ByteWriter()
-    this.writeTo(writer)
-    return this.lanesIn(viewOf(writer.room), 0)
+    this.writeTo(new ByteWriter(SCRATCH))
+    return this.lanesIn(SCRATCH_VIEW, 0)
   }
 
   /**

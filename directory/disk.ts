@@ -43,8 +43,8 @@ export interface DiskReader {
     done: (error: StorageError | null, bytes: Uint8Array | null) => void,
     into?: Uint8Array,
   ): void
-  /** Hashes the whole file on another thread, if the runtime has one. `close` may fail it. */
-  sha256?(): Promise<string | StorageError>
+  /** Hashes the whole file on another thread, if one can be afforded. `close` may fail it. */
+  sha256?(): Promise<string | StorageError> | undefined
   /** Idempotent. A read in flight still completes. */
   close(): void
 }

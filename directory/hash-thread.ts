@@ -6,10 +6,11 @@ import { createHash } from 'node:crypto'
 import { read } from 'node:fs'
 import { promisify } from 'node:util'
 import { Worker } from 'node:worker_threads'
+import { availableMemory } from '../base/machine-memory.ts'
 
 const SLICE_BYTES = 128 * 1024
-/** Only Node promises that its threads share their descriptors. */
-export const HAS_HASH_THREAD = !('Bun' in globalThis || 'Deno' in globalThis)
+/** The thread raises the peak of a restart by about 40 MB. */
+const FREE_BYTES_MIN = 1024 ** 3
 /** As a text, the thread needs no file beside a bundle. */
 const PROGRAM = `
 const { parentPort, workerData: fd } = require('node:worker_threads')
@@ -19,6 +20,11 @@ for (let at = 0, count; (count = readSync(fd, bytes, 0, bytes.length, at)) > 0; 
   hash.update(bytes.subarray(0, count))
 parentPort.postMessage(hash.digest('hex'))
 `
+
+/** Only Node promises that its threads share their descriptors. */
+export function mayHashOnThread(): boolean {
+  return !('Bun' in globalThis || 'Deno' in globalThis) && availableMemory() >= FREE_BYTES_MIN
+}
 
 /** The descriptor must stay open until the promise settles, also after an abort. */
 export function sha256Of(fd: number, signal: AbortSignal): Promise<string> {

@@ -7,7 +7,7 @@ import path from 'node:path'
 import { AtomicFile } from '../base/files/atomic-file.ts'
 import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
-import { HAS_HASH_THREAD, sha256Of } from './hash-thread.ts'
+import { mayHashOnThread, sha256Of } from './hash-thread.ts'
 import { StorageError } from './storage-error.ts'
 
 /**
@@ -239,15 +239,15 @@ function openReader(fd: number, target: string): DiskReader {
     reading--
     if (!isOpen && reading === 0) fs.close(fd, () => {})
   }
-  const sha256 = (): Promise<string | StorageError> => {
-    if (!isOpen) throw new Error('bug: read after close')
-    reading++
-    return sha256Of(fd, closed.signal)
-      .catch((failure) => storageError('read', target, failure))
-      .finally(ended)
-  }
   return {
-    ...(HAS_HASH_THREAD && { sha256 }),
+    sha256() {
+      if (!isOpen) throw new Error('bug: read after close')
+      if (!mayHashOnThread()) return undefined
+      reading++
+      return sha256Of(fd, closed.signal)
+        .catch((failure) => storageError('read', target, failure))
+        .finally(ended)
+    },
     read(position, length, done, into) {
       if (!isOpen) throw new Error('bug: read after close')
       reading++

@@ -8,8 +8,8 @@ import { lstat, mkdir, open, readdir, rm, stat, statfs, writeFile } from 'node:f
 import { dirname, join, resolve } from 'node:path'
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
-import { ChunkFiles, syncFolder } from '../../objects/chunks/chunk-files.ts'
-import { readPart } from '../../objects/chunks/file-parts.ts'
+import { ChunkFiles, isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
+import { readPart, sizeOf } from '../../objects/chunks/file-parts.ts'
 import type {
   ByteRange,
   ChunkDisk,
@@ -18,6 +18,8 @@ import type {
   Pieces,
   RoomClaim,
 } from '../../objects/host.ts'
+import { PACKS_FOLDER } from '../../objects/packs/format.ts'
+import { Ballast } from './ballast.ts'
 import type { DiskNotes } from './disk-notes.ts'
 import { countIoThreads } from './io-threads.ts'
 import { type LogReserve, spareBytesOf } from './log-reserve.ts'
@@ -32,6 +34,7 @@ export class MarkedDisk implements ChunkDisk {
   readonly #notes: DiskNotes
   readonly #reserve: LogReserve
   #files: ChunkFiles
+  #ballast: Ballast
   /** The device of the marker at the last check. */
   #device = -1
 
@@ -46,15 +49,22 @@ export class MarkedDisk implements ChunkDisk {
     this.#notes = notes
     this.#reserve = reserve
     this.#files = new ChunkFiles(this.path)
+    this.#ballast = new Ballast(this.path)
   }
 
   write(path: string, pieces: Pieces, claim: RoomClaim = 'files'): Promise<void> {
-    return this.#files.writeWithin(path, pieces, () => this.#roomFor(claim))
+    return this.#claiming(path, claim, sizeOf(pieces), (roomBytes) =>
+      this.#files.writeWithin(path, pieces, async () => roomBytes),
+    )
   }
 
   async edit(path: string, edit: FileEdit): Promise<void> {
-    const roomBytes = await (edit.claim ? this.#roomFor(edit.claim) : this.#requireOwn())
-    await this.#files.editWithin(path, edit, roomBytes ?? Number.POSITIVE_INFINITY)
+    const within = (roomBytes: number): Promise<void> =>
+      this.#files.editWithin(path, edit, roomBytes)
+    const bytes = sizeOf(edit.writes.flatMap(({ pieces }) => pieces))
+    if (edit.claim) return this.#claiming(path, edit.claim, bytes, within)
+    await this.#requireOwn()
+    await within(Number.POSITIVE_INFINITY)
   }
 
   read(path: string, range?: ByteRange): Promise<Uint8Array> {
@@ -126,6 +136,7 @@ export class MarkedDisk implements ChunkDisk {
       throw error
     }
     this.#files = new ChunkFiles(this.path)
+    this.#ballast = new Ballast(this.path)
   }
 
   async #remember(id: string): Promise<void> {
@@ -144,9 +155,21 @@ export class MarkedDisk implements ChunkDisk {
     if (!this.#isDefault) await stat(this.#marker)
   }
 
-  async #roomFor(claim: RoomClaim): Promise<number> {
+  /** Calls `write` with the room of this claim. */
+  async #claiming(
+    path: string,
+    claim: RoomClaim,
+    bytes: number,
+    write: (roomBytes: number) => Promise<void>,
+  ): Promise<void> {
     const { roomBytes } = await this.#space(claim === 'apps')
-    return claim === 'all' ? Number.POSITIVE_INFINITY : roomBytes
+    try {
+      await write(claim === 'all' ? Number.POSITIVE_INFINITY : roomBytes)
+    } catch (error) {
+      if (claim === 'all' && isDiskFull(error as Error)) await this.#ballast.drop()
+      throw error
+    }
+    if (path.includes(`/${PACKS_FOLDER}/`)) await this.#ballast.keep(roomBytes - bytes)
   }
 
   /** It measures the disk through the marker, and so rejects if that is gone. */

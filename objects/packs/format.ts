@@ -3,6 +3,7 @@ import { crc32 } from 'node:zlib'
 import { blobOf, type Chunk, chunkName, ID_DIGITS } from '../catalog/records.ts'
 import type { Pieces } from '../host.ts'
 
+export const PACKS_FOLDER = 'packs'
 /** Below this feature level a node may go back to a release that cannot read packs. */
 export const PACKS_LEVEL = 5
 export const PACKED_BYTES_MAX = 256 * 1024

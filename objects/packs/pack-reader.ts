@@ -13,6 +13,7 @@ import {
   type FoundRecord,
   INDEX_BLOCKS,
   isWhole,
+  PACKS_FOLDER,
   scanPack,
 } from './format.ts'
 import { type Pack, PackTable, type Place } from './pack-table.ts'
@@ -30,7 +31,7 @@ export class PackReader {
 
   constructor(disk: Disk, store: string) {
     this.#disk = disk
-    this.#folder = `${store}/packs`
+    this.#folder = `${store}/${PACKS_FOLDER}`
   }
 
   pathOf({ id }: Pick<Pack, 'id'>): string {

@@ -78,10 +78,9 @@ const mounting = canMount() ? test : test.skip
 mounting('scattered deletions free a disk that another program has filled', async () => {
   const disk = smallDisk(60e6)
   const cluster = await DiskCluster.of([{ args: ['--objects-dir', join(disk, 'objects')] }])
-  await putMany(cluster, 200, (at) => `${at % 9 === 0 ? 'bulk' : 'kept'}${at}`)
-  // The last record is the deleted one, which gives compaction its first room.
-  assert.is(await cluster.put('bulk-last', 262_144), 200)
-  assert.is(await cluster.put('bulk-end', 20_000), 200)
+  // They fit into one pack, from whose end nothing can be cut.
+  await putMany(cluster, 180, (at) => `${at % 7 === 0 ? 'bulk' : 'kept'}${at}`)
+  assert.is(await cluster.put('kept-last', 262_144), 200)
   assert.throws(() => writeFileSync(join(disk, 'other'), Buffer.alloc(60e6)), /ENOSPC/)
   assert.is(await cluster.put('refused', 20_000), 507)
   await deleteAll(cluster, 'bulk')

@@ -1,0 +1,33 @@
+/**
+ * A file that holds some room on the disk for chunks. Compaction must write a record before it can
+ * free one, so on a disk that another program has filled, it begins with this room.
+ */
+import { randomBytes } from 'node:crypto'
+import { rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+
+/** A new pack with the largest record takes about half of this. */
+const BALLAST_BYTES = 512 * 1024
+
+export class Ballast {
+  readonly #path: string
+  #isWritten = false
+
+  constructor(folder: string) {
+    this.#path = join(folder, 'ballast')
+  }
+
+  /** Writes the file once, if it takes little of the room that is left. It never rejects. */
+  async keep(roomBytes: number): Promise<void> {
+    if (this.#isWritten || roomBytes < 2 * BALLAST_BYTES) return
+    this.#isWritten = true
+    // Zeros would take no room on a disk that compresses.
+    await writeFile(this.#path, randomBytes(BALLAST_BYTES), { mode: 0o600 }).catch(() => {})
+  }
+
+  /** It never rejects. */
+  async drop(): Promise<void> {
+    this.#isWritten = false
+    await rm(this.#path).catch(() => {})
+  }
+}

@@ -7,6 +7,7 @@ import { HttpsProxyAgent } from 'https-proxy-agent'
 import { getProxyForUrl } from 'proxy-from-env'
 import { decodeJson } from '../../base/json.ts'
 import { type Checked, objectOf, optional, type Shape, text } from '../../base/pure/shapes.ts'
+import { inNetworks } from '../../discovery/addresses.ts'
 
 const ANSWER_MS_MAX = 30_000
 const ANSWER_BYTES_MAX = 256 * 1024
@@ -181,6 +182,19 @@ function retryAfterMs({
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX)
 }
 
+/** The library matches only the names and addresses in NO_PROXY. */
+function isInExemptRange(url: string): boolean {
+  const host = new URL(url).hostname.replace(/^\[|\]$/g, '')
+  return (process.env.no_proxy || process.env.NO_PROXY || '').split(/[,\s]+/).some((entry) => {
+    try {
+      return /\/\d+$/.test(entry) && inNetworks([entry.replace(/[[\]]/g, '')])(host)
+    } catch {
+      // Other programs read the variable too, and may know other forms.
+      return false
+    }
+  })
+}
+
 /** On Node 20, neither `fetch` nor the built-in agent follows HTTPS_PROXY. */
 function exchange(
   method: string,
@@ -194,7 +208,7 @@ function exchange(
       'user-agent': 'raft-p2p',
       ...(content && { 'content-type': 'application/jose+json', 'content-length': content.length }),
     }
-    const proxy: string = getProxyForUrl(url)
+    const proxy: string = isInExemptRange(url) ? '' : getProxyForUrl(url)
     const agent = proxy ? new HttpsProxyAgent(proxy) : new Agent()
     const sent = request(url, { method, headers, agent, signal }, (answer) => {
       let body = Buffer.alloc(0)

@@ -94,7 +94,7 @@ withPebble('Retry-After is honoured, and no failed download discards the certifi
   assert.ok(Number(times[0]) - Number(times[1]) > 2900)
 })
 
-for (const exempt of ['other.test', '127.0.0.1'])
+for (const exempt of ['other.test,10.0.0.0/8', '127.0.0.1', 'a/99, 127.0.0.0/8'])
   withPebble(`HTTPS_PROXY is honoured, with NO_PROXY=${exempt}`, async () => {
     const asked = new Set<string>()
     const proxy = createPlainServer()
@@ -108,7 +108,10 @@ for (const exempt of ['other.test', '127.0.0.1'])
     const env = { HTTPS_PROXY: url, https_proxy: url, NO_PROXY: exempt, no_proxy: exempt }
     const { app } = await start(() => false, BUILD, env)
     await app.raft(...ADD).finally(() => proxy.close())
-    assert.equal([...asked], exempt === '127.0.0.1' ? [] : [`127.0.0.1:14001 Basic ${btoa('a:b')}`])
+    assert.equal(
+      [...asked],
+      exempt.includes('127.') ? [] : [`127.0.0.1:14001 Basic ${btoa('a:b')}`],
+    )
   })
 
 const withRelease = haveRelease('0.4.0') ? withPebble : test.skip

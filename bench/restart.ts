@@ -8,11 +8,12 @@
  *   --json      one object instead of lines
  *
  * The DHT is private: nothing leaves this machine. Compared with reading the same number of bytes
- * from the same disk in this run.
+ * from the same disk in this run. `TEST_RELEASE=0.4.0` measures that release instead.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { connect } from '../client/node.ts'
+import { BUILD } from '../test/support/process/disk-cluster.ts'
 import { cleanUp, NodeProcess, temporaryDirectory } from '../test/support/process/harness.ts'
 import { memoryMb } from './machine.ts'
 
@@ -57,7 +58,7 @@ async function fill(url: string): Promise<number> {
 
 const data = temporaryDirectory()
 const args = ['--expect', '1', '--no-lan', '--no-local']
-const node = new NodeProcess({ data, args })
+const node = new NodeProcess({ ...BUILD, data, args })
 const url = await node.ready()
 const fillMs = await fill(url)
 const filledMb = memoryMb(node.pid)
@@ -74,7 +75,7 @@ for (const file of files) {
 const readMs = performance.now() - readStartMs
 
 const startedMs = performance.now()
-const again = new NodeProcess({ data, args })
+const again = new NodeProcess({ ...BUILD, data, args })
 const againUrl = await again.ready(READY_MS_MAX)
 const readyMs = performance.now() - startedMs
 const client = await connect([againUrl.replace(/^http/, 'ws')])

@@ -5,9 +5,9 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { AtomicFile } from '../base/files/atomic-file.ts'
+import { mayHashOnThread, sha256Of } from '../base/files/hash-thread.ts'
 import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
-import { mayHashOnThread, sha256Of } from './hash-thread.ts'
 import { StorageError } from './storage-error.ts'
 
 /**

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import { read } from 'node:fs'
 import { promisify } from 'node:util'
 import { Worker } from 'node:worker_threads'
-import { availableMemory } from '../base/machine-memory.ts'
+import { availableMemory } from '../machine-memory.ts'
 
 const SLICE_BYTES = 128 * 1024
 /** The thread raises the peak of a restart by about 40 MB. */

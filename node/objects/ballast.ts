@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDiskFull } from '../../objects/chunks/chunk-files.ts'
 
 /** A new pack with the largest record takes about half of this. */
 const BALLAST_BYTES = 512 * 1024
@@ -22,7 +23,9 @@ export class Ballast {
     if (this.#isWritten || roomBytes < 2 * BALLAST_BYTES) return
     this.#isWritten = true
     // Zeros would take no room on a disk that compresses.
-    await writeFile(this.#path, randomBytes(BALLAST_BYTES), { mode: 0o600 }).catch(() => {})
+    await writeFile(this.#path, randomBytes(BALLAST_BYTES), { mode: 0o600 }).catch((error) =>
+      isDiskFull(error) ? this.drop() : undefined,
+    )
   }
 
   /** It never rejects. */

@@ -6,9 +6,9 @@ import { createServer } from 'node:net'
 
 /**
  * The range lies below the ports of workerd's instances and the kernel's ephemeral ports, so that
- * nothing takes a port while its server is down.
+ * nothing takes a port while its server is down. It begins above 10080, which `fetch` refuses.
  */
-const PORTS = [10_000, 20_000] as const
+const PORTS = [10_100, 20_000] as const
 const given = new Set<number>()
 
 /** Returns a loopback port that is free for TCP and for UDP, and never the same one twice. */

@@ -86,11 +86,14 @@ test('a run goes on at another node, also in the middle of the state', async () 
 for (const folder of ['chunks/', 'backups/'])
   test(`a run that began with a full state is whole after a prune before its ${folder}`, async () => {
     const site = await prepared()
-    await site.run('config set max-state=1MiB')
+    // The state is well above its limit, because unused spare blobs would leave room for a lock.
     await asAdmin(site.cluster.n(1), async (admin) => {
-      for (let [size, at] = [1e5, 0]; size >= 1; at++)
-        await admin.put(`${at}`, Buffer.alloc(size)).catch(() => (size /= 10))
+      for (const key of 'ab') await admin.put(key, Buffer.alloc(6e5))
     })
+    await site.run('config set max-state=1MiB')
+    await asAdmin(site.cluster.n(1), async (admin) =>
+      assert.is(await admin.put('c', 'c').catch(({ code }) => code), 'quota'),
+    )
     const isFull = (wanted: boolean) =>
       site.cluster.until((_, { alarms }) => alarms.some(({ kind }) => kind === 'quota') === wanted)
     await isFull(true)

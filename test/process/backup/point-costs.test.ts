@@ -5,14 +5,16 @@
  * they store, so this bounds what is sent too. `TEST_RELEASE=0.4.0` fails the first test.
  */
 import { randomBytes } from 'node:crypto'
-import { readdirSync, statSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { inParallel } from '../../../base/in-parallel.ts'
+import { fileOf, sizesIn } from '../../support/process/chunk-damage.ts'
 import { removeAll } from '../../support/process/disk-cluster.ts'
+import type { NodeProcess } from '../../support/process/harness.ts'
 import { leading } from '../../support/process/leading.ts'
-import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { asAdmin, chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { Site } from './site.ts'
 
@@ -20,10 +22,12 @@ const [KEYS, VALUE_BYTES] = [3000, 8000]
 const withRelease = haveRelease('0.4.0') ? test : test.skip
 test.after.each(removeAll)
 
-function filesIn(data: string): string[] {
-  return (readdirSync(data, { recursive: true }) as string[])
-    .filter((path) => /-[0-9a-f]{4}$|\.snapshot$/.test(path))
-    .map((path) => join(data, path))
+/** Returns the sizes of the chunks and snapshots by name, which compaction does not change. */
+function sizesOn(node: NodeProcess): Map<string, number> {
+  const folder = join(`${node.options.data}`, 'snapshots')
+  const snapshots = readdirSync(folder).map((name) => join(folder, name))
+  const paths = [...chunkFilesOf(node), ...snapshots.filter((one) => one.endsWith('.snapshot'))]
+  return new Map([...new Set(paths.map(fileOf))].flatMap(sizesIn))
 }
 
 test('a point stores under a tenth of the state, on any member and after a restart', async () => {
@@ -33,12 +37,12 @@ test('a point stores under a tenth of the state, on any member and after a resta
       inParallel(Array(count).keys(), 100, (at) => admin.put(keyOf(at), randomBytes(bytes))),
     )
   const take = async (node = cluster.n(1)): Promise<number> => {
-    const list = () => cluster.nodes.map(({ options }) => filesIn(`${options.data}`))
-    const before = new Set(list().flat())
+    const before = cluster.nodes.map(sizesOn)
     await cluster.run('points take', { node })
     await cluster.until(({ missingCopies }) => missingCopies === 0)
-    const sizeOf = (path: string) => (before.has(path) ? 0 : statSync(path).size)
-    const added = list().map((paths) => paths.reduce((sum, one) => sum + sizeOf(one), 0))
+    const added = cluster.nodes.map((one, at) =>
+      [...sizesOn(one)].reduce((sum, [name, size]) => sum + (before[at]?.has(name) ? 0 : size), 0),
+    )
     return Math.max(...added) / (KEYS * VALUE_BYTES)
   }
   await put(KEYS, (at) => `key/${at}`, VALUE_BYTES)

@@ -42,6 +42,12 @@ export function copiesIn(file: string): string[] {
   return isPack(file) ? recordsIn(file).map(({ name }) => join(file, name)) : [file]
 }
 
+/** Returns the name and size of each copy in a pack or another file. */
+export function sizesIn(file: string): [string, number][] {
+  if (isPack(file)) return recordsIn(file).map(({ name, size }) => [name, size])
+  return [[basename(file), readIfPresent(file)?.length ?? 0]]
+}
+
 export function fileOf(path: string): string {
   return isPack(dirname(path)) ? dirname(path) : path
 }

@@ -145,6 +145,7 @@ test('the advised command installs what jsr: and a URL name', async () => {
 test('what cannot work is named at the deploy, with the alternative', async () => {
   const serve = 'Deno.serve(() => new Response())'
   for (const [code, isDeployed, text] of [
+    ['export default { email() {} }', false, /"email" never runs/],
     [`import 'bcrypt'; ${serve}`, false, /bcrypt is a native addon.*bcryptjs/],
     ["import 'bun:sqlite'; Bun.serve({})", false, /cannot import bun:sqlite.*D1/],
     [
@@ -163,7 +164,8 @@ test('what cannot work is named at the deploy, with the alternative', async () =
       true,
       /writeFileSync .* does not last/,
     ],
-    ['export default { email() {} }', false, /"email" never runs/],
+    // By now the function is on workerd, where it may have only RPC methods.
+    ['export default { email() {} }', true, /"email" never runs/],
     ['export default { fetch() {}, email() {} }', true, /"email" never runs/],
   ] as const) {
     const files = { 'a.js': code, 'node_modules/bcrypt/binding.gyp': '' }

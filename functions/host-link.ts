@@ -29,6 +29,7 @@ export interface Handlers {
 }
 
 const FINISH_POLL_MS = 50
+const HOST_POLL_MS = 500
 /**
  * As in workerd, `waitUntil` has 30 s after the response. The time is counted in the host's pings,
  * one per second, so that a suspended machine does not use it up.
@@ -135,6 +136,8 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
     if (socket !== undefined) http?.adopt(socket)
   } else if (message.type === 'retire') {
     isRetired = true
+    // Node reports no disconnect while the host has not confirmed a connection that it was sent.
+    setInterval(() => process.connected === false && process.exit(0), HOST_POLL_MS)
     http?.moveIdle()
   } else {
     setInterval(

@@ -102,7 +102,7 @@ export const check: Run = async (invocation) => {
     report(invocation, result, [
       ...ofSingle,
       ...alignedLines(['MISSING CHUNKS', 'HELD BY', 'OBJECT'], rows),
-      `${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks, or store them again.`,
+      `${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks. If none has, \`raft-p2p status\` shows how to get them back.`,
     ])
     return EXIT.error
   })

@@ -161,7 +161,7 @@ export class Copies {
     // The backups of 0.4.0 search this message for "copy of chunk" and the name.
     throw new ObjectError(
       'ServiceUnavailable',
-      `no reachable member has a whole copy of chunk ${file.name}; start the members that are down, and see \`raft-p2p files check\``,
+      `no reachable member has a whole copy of chunk ${file.name}; start any member that is down, and see \`raft-p2p files check\``,
     )
   }
 

@@ -93,7 +93,9 @@ export class Compactor {
     const [host, progress] = [this.#host, this.#progressOf(pack)]
     if (host.nowMs() < progress.retryMs) return
     await host.sleep(0)
-    await work().catch((error: Error) => {
+    await work().catch((error: NodeJS.ErrnoException) => {
+      // Somebody has deleted the pack, and perhaps others, so repair compares the whole disk.
+      if (error.code === 'ENOENT' && pack.liveBlocks > 0) this.#own.comparedGeneration = -1
       if (error instanceof InvariantError) throw error
       host.warn('compaction will try again', error.message)
       const pauseMs = Math.min(RETRY_MS.max, RETRY_MS.min * 2 ** progress.failures++)

@@ -103,6 +103,15 @@ test('repair replaces a damaged record that holds up compaction, and a deleted p
   await until('the repair', () => chunkFilesOf(node).length === 5)
 })
 
+test('a write that finds its pack deleted starts the repair, without any read', async () => {
+  const cluster = await DiskCluster.of([{}, {}, {}])
+  await putMany(cluster, 10, (at) => `old${at}`)
+  await cluster.settled()
+  for (const path of filesOf(cluster.n(1))) rmSync(path)
+  await putMany(cluster, 1, () => 'new')
+  await until('the repair', () => chunkFilesOf(cluster.n(1)).length === 11)
+})
+
 const mixed = haveRelease('0.4.0') ? test : test.skip
 
 mixed(

@@ -25,6 +25,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 1, troubles: ['partition', 'flipped bits', 'kill'] },
   { seed: 1, troubles: ['uploads of an app', 'partition'] },
   { seed: 1, troubles: ['zones', 'dead disk', 'hung disk', 'uploads to two zones'] },
+  { seed: 1, troubles: ['zones', 'uploads to two zones'] },
   { seed: 5, troubles: ['hung disk', 'slow disk'] },
   { seed: 2, troubles: ['zones', 'read-only disk', 'unmounted disk', 'change of layout'] },
   { seed: 6, troubles: ['zones', 'new member', 'drain', 'replaced disk'] },

@@ -60,7 +60,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: 'this.#tracker.agreed(this.#log.stableIndex)',
     replace: 'this.#tracker.agreed(this.#log.lastIndex)',
     breaks: 'rule 2',
-    seed: 2,
+    seed: 3,
   },
   {
     name: 'an entry leaves memory before it is durable',
@@ -77,7 +77,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/wal.md',
     preset: 'hell',
-    seed: 172,
+    seed: 277,
   },
   {
     name: 'the log calls a batch durable before the fsync has ended',
@@ -88,7 +88,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    const soon = (go: (error: StorageError | null) => void) => this.#disk.soon(() => go(null))\n' +
       '    soon((error) => {\n      this.#writing = false\n',
     breaks: 'rule 12',
-    seed: 7,
+    seed: 10,
   },
   {
     name: 'what was rewritten during a save counts as saved',
@@ -131,7 +131,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    const head = this.#headOf({ number, sizeBytes, isReused: true })\n' +
       '    file.write([head], 0, () => this.#disk.move(oldest.path, unfinished, unnamed))\n',
     breaks: 'docs/internals/wal.md, compaction',
-    seed: 2,
+    seed: 14,
   },
   {
     name: 'a segment is used again before it has its new name',
@@ -181,7 +181,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)\n',
     replace: '    return lastTerm + lastIndex >= 0\n',
     breaks: 'paper 5.4.1',
-    seed: 9,
+    seed: 17,
   },
   {
     name: 'half of an even number is a majority',
@@ -242,7 +242,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       '    if (firstNew === -1) {\n      if (last >= this.#commitIndex && last < this.lastIndex) this.#truncate(last + 1)\n      return last\n    }\n',
     breaks: 'rule 9',
-    seed: 82,
+    seed: 118,
   },
   {
     name: 'heartbeats carry a commit index beyond the match',
@@ -258,7 +258,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    if (!this.#log.matches({ index: message.prevIndex, term: message.prevTerm })) {\n',
     replace: '    if (message.prevIndex > this.#log.lastIndex) {\n',
     breaks: 'paper 5.3',
-    seed: 218,
+    seed: 243,
   },
   {
     name: 'the leader does not back up to where the logs match',
@@ -302,7 +302,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    if (this.#current !== null) this.#current.requestIds.push(requestId)\n' +
       '    else this.#waiting.push(requestId)\n',
     breaks: 'rule 26',
-    seed: 86,
+    seed: 116,
   },
   {
     name: 'a read is served before an entry of the term is committed',

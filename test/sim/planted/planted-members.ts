@@ -11,7 +11,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     find: '  return Math.min(incoming, halfAgreed(quorum.outgoing, indexOf))\n',
     replace: '  return incoming\n',
     breaks: 'rule 5',
-    seed: 201,
+    seed: 204,
   },
   {
     name: 'in a joint configuration the new half alone elects',
@@ -162,6 +162,6 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/access.md',
     check: 'revoked',
-    seed: 107,
+    seed: 109,
   },
 ]

@@ -38,6 +38,8 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   PATH: 'Passed on to deployed functions. So are the variables for [certificate authorities](../operating/functions.md#certificate-authorities), and no others.',
   SSL_CERT_DIR: null,
   NODE_OPTIONS: 'Deployed functions inherit `--use-openssl-ca` and `--use-system-ca` from it.',
+  NO_PROXY:
+    'The names, addresses and ranges of certificate authorities that a node calls without `$HTTPS_PROXY`.',
   NO_COLOR: 'Any value turns colours off.',
   TERM: '`dumb` turns progress bars off.',
   UV_THREADPOOL_SIZE:

@@ -97,12 +97,12 @@ cutOff('the majority is lost everywhere: every call ends, and says that nothing 
   atNodeCutOff(3, async ({ cluster, db }) => {
     for (const node of cluster.nodes) node.judge = () => 'no-quorum'
     await cluster.node(2).stop()
-    for (const call of [
+    const calls = [
       db.put('k', 'w', FOR_LONG),
       db.get('k', FOR_LONG),
       transferLeadership(db, null, FOR_LONG),
-    ]) {
-      const error = await failure(call)
+    ]
+    for (const error of await Promise.all(calls.map((call) => failure(call)))) {
       assert.is(error.code, 'no-leader')
       assert.is(error.maybeApplied, false)
       assert.is(error.retriable, true)

@@ -15,7 +15,7 @@ export class Ballast {
   #isWritten = false
 
   constructor(folder: string) {
-    this.#path = join(folder, 'ballast')
+    this.#path = join(folder, 'raft-p2p-ballast')
   }
 
   /** Writes the file once, if it takes little of the room that is left. It never rejects. */

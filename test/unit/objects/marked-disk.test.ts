@@ -1,5 +1,14 @@
 /** Which folders a node takes for its chunks by itself, and which need an operator. */
-import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -89,6 +98,16 @@ test('the reserve covers the 1.7 GiB that a state of 256 MiB has been seen to ne
     [0, 256, 1024].map((mib) => diskBytesFor(mib * 2 ** 20, 2 ** 24) / 2 ** 20),
     [176, 1968, 4272],
   )
+})
+
+test("the first pack brings a ballast, which leaves an operator's own alone", async () => {
+  const mount = temporaryDirectory()
+  const disk = diskOf(temporaryDirectory(), mount)
+  writeFileSync(join(mount, 'ballast'), 'own')
+  await disk.check(null)
+  await disk.write('store/packs/a', [Uint8Array.of(1)])
+  const sizes = ['ballast', 'raft-p2p-ballast'].map((name) => statSync(join(mount, name)).size)
+  assert.equal(sizes, [3, 512 * 1024])
 })
 
 test.run()

@@ -33,7 +33,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
-    seed: 188,
+    seed: 191,
   },
   {
     name: 'a watch that goes on at another node begins with the present',
@@ -66,7 +66,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
-    seed: 188,
+    seed: 189,
   },
   {
     name: 'equal watches get the same bytes',
@@ -108,7 +108,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, the signal',
     check: 'holders',
-    seed: 16,
+    seed: 19,
   },
   {
     name: 'a holder does not notice that its machine slept',
@@ -117,7 +117,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'return () => Math.max(performance.now() - startMs, 0 * startDateMs)\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, clocks',
-    seed: 81,
+    seed: 169,
   },
   {
     name: 'a holder does not watch the age of its lease',
@@ -196,7 +196,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
-    seed: 459,
+    seed: 461,
   },
   {
     name: 'a function that did not finish runs again, though it may not',
@@ -206,7 +206,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
-    seed: 369,
+    seed: 371,
   },
   {
     name: 'two processes take the same tick',
@@ -236,7 +236,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
-    seed: 581,
+    seed: 590,
   },
   {
     name: 'a clock that is a year ahead stops a schedule silently',
@@ -256,7 +256,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
-    seed: 222,
+    seed: 230,
   },
   // --- the client library ------------------------------------------------------------------------
   {
@@ -266,7 +266,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: '        call.command = this.#number(call, request.operation)\n',
     preset: 'apps',
     breaks: 'thesis 6.3',
-    seed: 42,
+    seed: 60,
   },
   {
     name: 'a client stays with a node that answers but does not serve',

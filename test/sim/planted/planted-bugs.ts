@@ -354,7 +354,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    this.#nextId = 1\n',
     preset: 'hell',
     breaks: 'rule 27',
-    seed: 336,
+    seed: 339,
   },
   {
     name: 'the machine is not deterministic',
@@ -634,7 +634,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    this.#installing = info\n    this.#parts.storage.keepOnly([info])\n',
     breaks: 'paper 7',
     preset: 'hell',
-    seed: 44,
+    seed: 74,
   },
   {
     name: 'a node that closes lets go of the snapshot in force',
@@ -652,6 +652,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    const info = found[0] ?? null\n',
     breaks: 'paper 7',
     preset: 'hell',
-    seed: 40,
+    seed: 49,
   },
 ]

@@ -57,7 +57,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/etcd/transactions.ts',
     find: '    this.#view.set(item.key, item)\n',
     replace: '',
-    seed: 509,
+    seed: 512,
   },
   {
     name: 'etcd: a past read shows the state before the last change, not the first',
@@ -65,7 +65,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     find: ' || previousRevision > this.#revision',
     replace: '',
     check: 'etcd',
-    seed: 509,
+    seed: 512,
   },
   {
     name: 'etcd: a read-only request is answered without a quorum',
@@ -79,7 +79,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/etcd/lease-ids.ts',
     find: '      if (leases.has(lease)) this.#leases.set(String(alias.chosen), lease)\n',
     replace: '',
-    seed: 40,
+    seed: 60,
   },
   {
     name: 'etcd: a watch reports progress before it has read its events',

@@ -23,7 +23,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['lagging replica'],
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'objects: a put absorbs an object that has changed',
@@ -41,7 +41,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'begun: Promise.resolve()',
     breaks,
     objectTroubles: ['late writes'],
-    seed: 1,
+    seed: 4,
   },
   {
     name: 'objects: a post is answered before its chunk is written',
@@ -68,7 +68,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'born >= horizon',
     breaks,
     objectTroubles: ['backups'],
-    seed: 11,
+    seed: 14,
   },
   {
     name: 'objects: the blobs of a point are released while it exists',
@@ -122,7 +122,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'host.view().members.filter((one) => one.isReachable)',
     breaks,
     objectTroubles: ['partition', 'freeze'],
-    seed: 8,
+    seed: 10,
   },
   {
     name: 'objects: a copy is given up before the targets have read theirs',
@@ -194,7 +194,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['flipped bits'],
-    seed: 1,
+    seed: 2,
   },
   {
     name: "objects: two copies are enough for an app's state",
@@ -239,7 +239,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'this.isSound(id)',
     breaks,
     objectTroubles: ['growth'],
-    seed: 3,
+    seed: 25,
   },
   {
     name: 'objects: a copy does not count its references',
@@ -284,7 +284,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     breaks,
     objectTroubles: ['zones', 'uploads to two zones'],
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'objects: a hung disk is never reported',

@@ -169,7 +169,7 @@ export class OwnCopies {
   /** Yields each shard with the names of its copies. A folder that cannot be listed has none. */
   async *shards(store: string): AsyncGenerator<[shard: string, files: string[]]> {
     const { table } = (await this.packsOf(store).refreshed()).reader
-    const folders = new Set(await this.disk.list(store))
+    const folders = new Set(await this.disk.list(store, { isRequired: true }))
     for (let at = 0; at < SHARDS; at++) {
       const shard = at.toString(16).padStart(2, '0')
       const names = folders.has(shard)

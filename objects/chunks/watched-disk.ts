@@ -54,6 +54,8 @@ export class WatchedDisk {
   #fault: string | null = null
   /** The folder of the last failed call, in which the next examination tries a write. */
   #doubted: string | null = null
+  /** The required folders that could not be listed, which each examination tries again. */
+  readonly #unlistable = new Set<string>()
   #examining: Promise<void> | null = null
   #ticksToCheck = 0
 
@@ -91,11 +93,11 @@ export class WatchedDisk {
     )
   }
 
-  list(folder: string): Promise<string[]> {
-    return this.#doubting(
-      `${folder}/`,
-      this.#run(this.#reads, () => this.#host.disk.list(folder)),
-    )
+  /** Repair cannot work without a required folder, so the disk has failed until it is listed. */
+  list(folder: string, { isRequired = false } = {}): Promise<string[]> {
+    const names = this.#run(this.#reads, () => this.#host.disk.list(folder))
+    if (isRequired) names.catch(() => this.#unlistable.add(folder))
+    return this.#doubting(`${folder}/`, names)
   }
 
   /** Uses the disk that is there now, if the former one has failed. Returns whether it had. */
@@ -149,6 +151,10 @@ export class WatchedDisk {
     try {
       this.space = await this.#run(this.#reads, () => host.disk.check(expected))
       if (this.space.isNew) this.generation++
+      for (const folder of this.#unlistable) {
+        await this.#run(this.#reads, () => host.disk.list(folder))
+        this.#unlistable.delete(folder)
+      }
       if (doubted !== null) await this.#run(this.#writes, () => this.#probe(`${doubted}probe`))
     } catch (error) {
       const { message } = error as Error

@@ -103,7 +103,7 @@ export class PackReader {
   }
 
   async #ids(): Promise<string[]> {
-    return (await this.#disk.list(this.#folder)).filter(isId)
+    return (await this.#disk.list(this.#folder, { isRequired: true })).filter(isId)
   }
 
   async #recordAt(place: Place, isImpatient = false): Promise<FoundRecord | null> {

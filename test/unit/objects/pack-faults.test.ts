@@ -80,6 +80,32 @@ test('a bad sector of a read-only disk hides no other record', async () => {
   assert.is(await readLast(), 'abc')
 })
 
+for (const [what, folder, isFailure] of [
+  ['the folder of packs', `${store}/packs`, true],
+  ['the folder of the store', store, true],
+  ['one shard', `${store}/00`, false],
+] as const) {
+  test(`a disk ${isFailure ? 'has failed' : 'works'} while it cannot list ${what}`, async () => {
+    const { host, own, readLast } = await restarted()
+    host.files.set(`${store}/00/other`, DATA)
+    const { list } = host.disk
+    host.disk.list = (path) => (path === folder ? failing('EIO')() : list(path))
+    const fullPass = async () => {
+      let copies = 0
+      for await (const [, names] of own.shards(store)) copies += names.length
+      return copies
+    }
+    assert.is(await fullPass().catch(({ code }) => code), isFailure ? 'EIO' : COUNT)
+    for (let left = 2; left > 0; left--) {
+      await own.disk.examine()
+      assert.is(own.disk.fault, isFailure ? `${host.disk.path}: EIO` : null)
+    }
+    host.disk.list = list
+    await own.disk.examine()
+    assert.equal([own.disk.fault, await fullPass(), await readLast()], [null, COUNT, 'abc'])
+  })
+}
+
 for (const length of [0, 8 * BLOCK_BYTES, 8 * BLOCK_BYTES + 10, LAST_AT + 10]) {
   test(`a pack that was scanned when ${length} bytes of it were copied loses nothing`, async () => {
     const { host, own, files, path, bytes, compact, readLast } = await restarted()

@@ -1,8 +1,11 @@
 /** Requests to an ACME server (RFC 8555, 6): signatures, nonces, errors and short retries. */
 import { createHash, createPublicKey, sign } from 'node:crypto'
+import { once } from 'node:events'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Agent, request } from 'node:https'
+import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import { TLSSocket } from 'node:tls'
 import { HttpsProxyAgent } from 'https-proxy-agent'
 import { getProxyForUrl } from 'proxy-from-env'
 import { decodeJson } from '../../base/json.ts'
@@ -195,6 +198,20 @@ function isInExemptRange(url: string): boolean {
   })
 }
 
+/**
+ * Finishes the TLS handshake before a request gets the socket. Node 24.24 closes one that has
+ * unread bytes, even if they are the server's part of the handshake.
+ */
+class ProxyAgent extends HttpsProxyAgent<string> {
+  override async connect(...args: Parameters<HttpsProxyAgent<string>['connect']>): Promise<Socket> {
+    const socket = await super.connect(...args)
+    if (!(socket instanceof TLSSocket)) return socket
+    socket.setTimeout(ANSWER_MS_MAX, () => socket.destroy())
+    await once(socket, 'secureConnect')
+    return socket
+  }
+}
+
 /** On Node 20, neither `fetch` nor the built-in agent follows HTTPS_PROXY. */
 function exchange(
   method: string,
@@ -209,7 +226,7 @@ function exchange(
       ...(content && { 'content-type': 'application/jose+json', 'content-length': content.length }),
     }
     const proxy: string = isInExemptRange(url) ? '' : getProxyForUrl(url)
-    const agent = proxy ? new HttpsProxyAgent(proxy) : new Agent()
+    const agent = proxy ? new ProxyAgent(proxy, { signal }) : new Agent()
     const sent = request(url, { method, headers, agent, signal }, (answer) => {
       let body = Buffer.alloc(0)
       answer.on('error', reject).on('end', () => resolve([answer, body]))

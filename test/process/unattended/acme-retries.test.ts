@@ -12,7 +12,7 @@ import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.
 import { BUILD } from '../../support/process/disk-cluster.ts'
 import { CLI, cleanUp, eventually } from '../../support/process/harness.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
-import { areInstalled } from '../etcd/programs.ts'
+import { areInstalled, fileWith } from '../etcd/programs.ts'
 import { type AppNode, startApps } from '../functions/workerd/app-cluster.ts'
 import { startPebble } from './pebble.ts'
 import { hasOwnNetwork, visit } from './visitor.ts'
@@ -28,7 +28,7 @@ const withPebble = hasOwnNetwork() && areInstalled('pebble') ? test : test.skip
 let front: Server
 test.after.each(() => cleanUp().then(() => void front.close()))
 
-async function start(rule: Rule, build = BUILD, env = {}) {
+async function start(rule: Rule, build: object = BUILD, env = {}) {
   const pebble = await startPebble(90 * 86_400)
   await pebble.point('app.test', '127.0.0.1')
   front = createServer(LOCAL_CERTIFICATE, async (asked, answer) => {
@@ -53,7 +53,11 @@ async function start(rule: Rule, build = BUILD, env = {}) {
       .end(body)
   }).listen(14001, '127.0.0.1')
   const [app] = await startApps([
-    { ...build, env: { ...pebble.env, ...env }, args: ['--https', '127.0.0.1:443'] },
+    {
+      ...build,
+      env: { ...pebble.env, ...env },
+      args: ['--https', '127.0.0.1:443', '--functions-unconfined'],
+    },
   ])
   return { ...pebble, app: app as AppNode }
 }
@@ -94,8 +98,22 @@ withPebble('Retry-After is honoured, and no failed download discards the certifi
   assert.ok(Number(times[0]) - Number(times[1]) > 2900)
 })
 
-for (const exempt of ['other.test,10.0.0.0/8', '127.0.0.1', 'a/99, 127.0.0.0/8'])
-  withPebble(`HTTPS_PROXY is honoured, with NO_PROXY=${exempt}`, async () => {
+/** The node pauses as on a busy machine, so the server's handshake arrives before the request. */
+const BUSY = `const { prototype } = require('node:http').ClientRequest
+const { onSocket } = prototype
+prototype.onSocket = function (...all) {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
+  onSocket.apply(this, all)
+}`
+
+for (const [runtime, exempt] of [
+  ['node', 'other.test,10.0.0.0/8'],
+  ['node', '127.0.0.1'],
+  ['node', 'a/99, 127.0.0.0/8'],
+  ['bun', 'other.test'],
+  ['deno', 'other.test'],
+] as const)
+  withPebble(`${runtime} honours HTTPS_PROXY, with NO_PROXY=${exempt}`, async () => {
     const asked = new Set<string>()
     const proxy = createPlainServer()
       .on('connect', ({ url, headers }, socket) => {
@@ -104,9 +122,11 @@ for (const exempt of ['other.test,10.0.0.0/8', '127.0.0.1', 'a/99, 127.0.0.0/8']
         splice(socket, connect(14001, '127.0.0.1'))
       })
       .listen(14002, '127.0.0.1')
+      .unref()
     const url = 'http://a:b@127.0.0.1:14002'
     const env = { HTTPS_PROXY: url, https_proxy: url, NO_PROXY: exempt, no_proxy: exempt }
-    const { app } = await start(() => false, BUILD, env)
+    const busy = runtime === 'node' && { NODE_OPTIONS: `--require=${fileWith(BUSY)}` }
+    const { app } = await start(() => false, { ...BUILD, runtime }, { ...env, ...busy })
     await app.raft(...ADD).finally(() => proxy.close())
     assert.equal(
       [...asked],

@@ -43,7 +43,7 @@ let db: Client
 
 /** These need another cluster or a stopped node, so the tests of their subjects run them dry. */
 const ELSEWHERE =
-  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo app|layout drain)/
+  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo app|layout drain|functions vacuum)/
 
 const attempt = (line: string) => raft(line.split(' '), { env, cwd, input: 'sesame' })
 

@@ -100,6 +100,7 @@ test('Durable Objects lose what was deleted, and keep their alarms', async () =>
   await box('partly', 'setAlarm', alarm)
   await box('partly', 'delete', 'gone')
   await box('wholly', 'deleteAll')
+  assert.match(await app.raft('functions', 'vacuum', 'shop', '--dry-run'), 'downloads 3 databases')
   assert.ok((await storedContent(app, 'shop')).includes('forgetme'))
   assert.match(await app.raft('functions', 'vacuum', 'shop'), 'vacuumed 3 databases')
   assert.not.ok((await storedContent(app, 'shop')).includes('forgetme'))

@@ -160,13 +160,13 @@ const ROWS: Record<string, (site: Site) => Promise<unknown>> = {
   },
 
   async 'objects-state-full'(site) {
-    await site.run(
-      'head -c 16000 film > small; for n in 1 2; do raft-p2p put ballast$n --file film; done',
-    )
-    await site.run(
-      'n=0; while [ $n -lt 70 ] && raft-p2p files put small films/$n; do n=$((n+1)); done',
-    )
+    // The files leave room for keys, because the finding `quota` covers a wholly full state.
+    await site.run('raft-p2p config set max-state=4MiB && mkdir small')
+    await site.run('for n in $(seq 38); do head -c 16000 film > small/$n; done')
+    await site.run('raft-p2p files put small films/small && raft-p2p config set max-state=1MiB')
+    await site.run('! raft-p2p files put film films/two && raft-p2p put k v')
     await site.follow('objects-state-full')
+    await site.run('raft-p2p files put film films/two')
     return { maxStateBytes: 2 * 2 ** 20 }
   },
 

@@ -28,6 +28,8 @@ export function readSettings(given: unknown, present: Settings): Settings {
   }
   const wanted = new Map<SettingName, unknown>()
   for (const [word, value] of Object.entries(given)) {
+    // A program may pass back all that `getConfig` has returned.
+    if (word === 'isMaxStateChosen' && typeof value === 'boolean') continue
     const { name } = settingOf(word)
     if (wanted.has(name)) throw new UsageError(`${word} is given twice`)
     if (typeof value !== 'string' && typeof value !== 'number') {
@@ -36,7 +38,10 @@ export function readSettings(given: unknown, present: Settings): Settings {
     wanted.set(name, value)
   }
   if (wanted.size === 0) throw new UsageError(`name a setting: ${SETTING_FLAGS.join(', ')}`)
-  const isAuto = wanted.get('maxStateBytes') === 'auto'
+  const size = wanted.get('maxStateBytes')
+  const isAuto =
+    size === 'auto' ||
+    (size === DEFAULT_MAX_STATE && (given as Settings).isMaxStateChosen === false)
   if (isAuto) wanted.set('maxStateBytes', DEFAULT_MAX_STATE)
   const flags: Record<string, unknown> = {}
   for (const name of REPLICATED_SETTINGS) flags[flagOf(name)] = wanted.get(name) ?? present[name]

@@ -81,4 +81,23 @@ settings('each one has a flag', () => {
   ])
 })
 
+settings('a program can pass the settings back as it has read them', () => {
+  for (const [size, isMaxStateChosen] of [
+    ['1GiB', true],
+    ['auto', false],
+  ]) {
+    const read = readSettings({ 'max-state': size }, PRESENT)
+    const changed = (more: object) => readSettings({ ...read, ...more }, PRESENT)
+    assert.equal(changed({ maxVoters: 7 }), {
+      maxStateBytes: 2 ** 30,
+      isMaxStateChosen,
+      maxVoters: 7,
+    })
+    assert.equal(changed({ maxStateBytes: '64MiB' }), { maxStateBytes: 2 ** 26 })
+    assert.is(changed({ maxStateBytes: '1GiB' }).isMaxStateChosen, true)
+    assert.is(changed({ maxStateBytes: 'auto' }).isMaxStateChosen, false)
+    assert.throws(() => changed({ isMaxStateChosen: 'yes' }), /isMaxStateChosen/)
+  }
+})
+
 settings.run()

@@ -5,7 +5,6 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Agent, request } from 'node:https'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { TLSSocket } from 'node:tls'
 import { HttpsProxyAgent } from 'https-proxy-agent'
 import { getProxyForUrl } from 'proxy-from-env'
 import { decodeJson } from '../../base/json.ts'
@@ -204,8 +203,16 @@ function isInExemptRange(url: string): boolean {
  */
 class ProxyAgent extends HttpsProxyAgent<string> {
   override async connect(...args: Parameters<HttpsProxyAgent<string>['connect']>): Promise<Socket> {
+    let status = 0
+    this.once('proxyConnect', ({ statusCode }: { statusCode: number }) => {
+      status = statusCode
+    })
     const socket = await super.connect(...args)
-    if (!(socket instanceof TLSSocket)) return socket
+    // The library would pass the refusal on as the authority's answer, which discards an order.
+    if (status !== 200)
+      throw new Error(
+        `the proxy at ${this.proxy.host} must open a tunnel, but has answered ${status}`,
+      )
     socket.setTimeout(ANSWER_MS_MAX, () => socket.destroy())
     await once(socket, 'secureConnect')
     return socket

@@ -134,6 +134,31 @@ for (const [runtime, exempt] of [
     )
   })
 
+for (const runtime of ['node', 'bun', 'deno'] as const)
+  withPebble(`${runtime} keeps its order while the proxy refuses, and says who does`, async () => {
+    let refusal: string | undefined
+    const proxy = createPlainServer()
+      .on('connect', (_, socket) => {
+        if (refusal) return void socket.end(`HTTP/1.1 ${refusal}\r\n\r\n`)
+        socket.write('HTTP/1.1 200 OK\r\n\r\n')
+        splice(socket, connect(14001, '127.0.0.1'))
+      })
+      .listen(14002, '127.0.0.1')
+      .unref()
+    const url = 'http://a:b@127.0.0.1:14002'
+    const env = { HTTPS_PROXY: url, https_proxy: url, NO_PROXY: '', no_proxy: '' }
+    const rule: Rule = (path) => {
+      if (path.startsWith('/finalize')) refusal ??= '407 Proxy Authentication Required'
+      return false
+    }
+    const { app, count } = await start(rule, { ...BUILD, runtime }, env)
+    const { stderr } = await app.attempt(ADD)
+    refusal = ''
+    await app.raft(...ADD).finally(() => proxy.close())
+    assert.is(count(ISSUED), 1)
+    assert.match(stderr, 'the proxy at 127.0.0.1:14002 must open a tunnel, but has answered 407')
+  })
+
 const withRelease = haveRelease('0.4.0') ? withPebble : test.skip
 withRelease(
   "the renewal window replaces a certificate of 0.4.0 early, with that release's account",

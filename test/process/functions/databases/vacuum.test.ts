@@ -94,6 +94,7 @@ test('no write fails or is lost meanwhile, with the command on each runtime', as
 })
 
 test('Durable Objects lose what was deleted, and keep their alarms', async () => {
+  await sql('CREATE TABLE notes (text)')
   for (const name of ['partly', 'wholly'])
     await box(name, 'put', { gone: 'forgetme'.repeat(500), kept: name })
   const alarm = Date.now() + 3_600_000

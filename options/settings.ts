@@ -40,8 +40,7 @@ export function readSettings(given: unknown, present: Settings): Settings {
   if (wanted.size === 0) throw new UsageError(`name a setting: ${SETTING_FLAGS.join(', ')}`)
   const size = wanted.get('maxStateBytes')
   const isAuto =
-    size === 'auto' ||
-    (size === DEFAULT_MAX_STATE && (given as Settings).isMaxStateChosen === false)
+    size === 'auto' || (size === DEFAULT_MAX_STATE && !isChoice(given as Settings, present))
   if (isAuto) wanted.set('maxStateBytes', DEFAULT_MAX_STATE)
   const flags: Record<string, unknown> = {}
   for (const name of REPLICATED_SETTINGS) flags[flagOf(name)] = wanted.get(name) ?? present[name]
@@ -56,9 +55,17 @@ export function readSettings(given: unknown, present: Settings): Settings {
   const settings = Object.fromEntries(
     [...wanted.keys()].map((name) => [name, options[name] as number | string]),
   )
-  return settings.maxStateBytes === DEFAULT_MAX_STATE
+  const replacesAuto = size !== undefined && present.isMaxStateChosen === false
+  return replacesAuto || settings.maxStateBytes === DEFAULT_MAX_STATE
     ? { ...settings, isMaxStateChosen: !isAuto }
     : settings
+}
+
+/** A size is no choice if a program only passes it back, with all other settings. */
+function isChoice(given: Settings, present: Settings): boolean {
+  if (typeof given.isMaxStateChosen === 'boolean') return given.isMaxStateChosen
+  const isWhole = Object.keys(present).every((name) => name in given)
+  return !isWhole || present.maxStateBytes !== DEFAULT_MAX_STATE
 }
 
 /**

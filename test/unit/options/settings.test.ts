@@ -100,4 +100,21 @@ settings('a program can pass the settings back as it has read them', () => {
   }
 })
 
+settings('a default max-state that is only passed back is no choice', () => {
+  const present = { ...PRESENT, maxStateBytes: 2 ** 30 }
+  const isChosen = (given: object) => readSettings(given, present).isMaxStateChosen
+  assert.is(isChosen({ ...present, maxVoters: 7 }), false)
+  assert.is(isChosen({ maxStateBytes: 2 ** 30, maxVoters: 7 }), true)
+  assert.is(isChosen({ ...present, maxStateBytes: '1GiB' }), true)
+})
+
+settings('a size ends auto, also for a later return to the default size', () => {
+  let present: ReturnType<typeof readSettings> = PRESENT
+  const marks = ['auto', 2 ** 30, 2 ** 31, 2 ** 30, 2 ** 30].map((maxStateBytes) => {
+    present = { ...present, ...readSettings({ ...present, maxStateBytes }, present) }
+    return present.isMaxStateChosen
+  })
+  assert.equal(marks, [false, false, true, true, true])
+})
+
 settings.run()

@@ -11,9 +11,11 @@ import { PAYLOAD_BYTES_MAX } from '../raft/entry-codec.ts'
 const LENGTH_BYTES = 4
 /**
  * A larger batch is split into several entries, which keeps each Append small. A single larger
- * command gets an entry of its own.
+ * command gets an entry of its own. The limit is a quarter above TURN_BYTES (base/turn-budget.ts),
+ * because a turn ends with the write that exceeds those. That write would otherwise need another
+ * entry, and often another sync.
  */
-export const BATCH_BYTES_MAX = 256 * 1024
+export const BATCH_BYTES_MAX = 320 * 1024
 export const COMMAND_BYTES_MAX = PAYLOAD_BYTES_MAX - LENGTH_BYTES
 
 /** Returns the size of a command in an entry, including its length prefix. */

@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { TURN_BYTES } from '../../../../base/turn-budget.ts'
 import type { ReplicaOptions } from '../../../../node/replica/replica.ts'
 import type { ServiceAnswer, ServiceRequest } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
@@ -156,10 +157,24 @@ batches('a turn with many bytes makes several entries, and a large write has its
     })
     for (const id of ids) assert.is(revisionIn(cluster.answerOf(leader, id)), id - 100)
   }
-  write(100_000, 100_000, 100_000, 10)
+  write(120_000, 120_000, 120_000, 10)
   write(10, BATCH_BYTES_MAX + 1, 10)
   assert.equal(commandsIn(leader), [1, 2, 2, 1, 1, 1])
 })
+
+for (const through of ['leader', 'follower'] as const)
+  batches(`the large writes that a ${through} admits in one turn share an entry`, () => {
+    for (const size of [32 * 1024, 60_000, 64 * 1024, 100_000, 128 * 1024]) {
+      const { cluster, session, ...nodes } = start({ pendingRequestBytesMax: 1 << 24 })
+      const count = Math.ceil(TURN_BYTES / size)
+      for (let sequence = 1; sequence <= count; sequence++) {
+        const numbers = { session, sequence, firstOutstanding: 1 }
+        nodes[through].replica.request(100 + sequence, put(numbers, 'k', 'x'.repeat(size)))
+      }
+      assert.is(revisionIn(cluster.answerOf(nodes[through], 100 + count)), count)
+      assert.equal(commandsIn(nodes.leader), [1, count], `values of ${size} bytes`)
+    }
+  })
 
 batches('a short entry with long answers takes little memory, and each answer comes', () => {
   const { cluster, leader, follower, session } = start()

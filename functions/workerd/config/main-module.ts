@@ -10,21 +10,27 @@ export const REPORT_ENTRYPOINT = 'raftP2pReport'
 /** Returns null for a service worker, which has no modules. */
 export function mainModuleOf(
   { modules: [main], exports }: WorkerdSource,
-  { classes }: WorkerdBindings,
+  { classes, workflows }: WorkerdBindings,
 ): WorkerdModule | null {
   if (main?.type !== 'esModule') return null
   const path = JSON.stringify(`./${main.name}`)
   const lines = [
-    `import { report, withAlarmRetries } from '${BACKGROUND_EXTENSION}'`,
+    `import { report, withAlarmRetries, withHiddenClosing } from '${BACKGROUND_EXTENSION}'`,
     `import * as app from ${path}`,
     `export * from ${path}`,
     'export default app.default ?? {}',
     `export { report as ${REPORT_ENTRYPOINT} }`,
   ]
-  for (const [at, { className, hasSql }] of classes.entries()) {
-    if (!exports.includes(className)) continue
+  // Several Workflows may share a class.
+  const wrappers = new Map<string, (given: string) => string>()
+  for (const { className } of workflows)
+    wrappers.set(className, (given) => `withHiddenClosing(${given})`)
+  for (const { className, hasSql } of classes)
+    wrappers.set(className, (given) => `withAlarmRetries(${given}, ${hasSql})`)
+  for (const [at, [className, wrap]] of [...wrappers].entries()) {
+    if (className === 'default' || !exports.includes(className)) continue
     const name = JSON.stringify(className)
-    lines.push(`const class${at} = withAlarmRetries(app[${name}], ${hasSql})`)
+    lines.push(`const class${at} = ${wrap(`app[${name}]`)}`)
     lines.push(`export { class${at} as ${name} }`)
   }
   return { name: 'raft-p2p-main.js', type: 'esModule', content: lines.join('\n') }

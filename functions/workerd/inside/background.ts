@@ -7,6 +7,7 @@ import type { WorkReport } from '../open-work.ts'
 import { hasUnstoredRetry } from './alarm-retries.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
+export { withHiddenClosing } from './workflow-runs.ts'
 
 /** A task whose request was cancelled never settles, so it is forgotten after this time. */
 const TASK_MS_MAX = 15 * 60_000

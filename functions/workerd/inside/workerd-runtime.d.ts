@@ -1,6 +1,9 @@
 /** The module behind `cloudflare:workers`. */
 declare module 'cloudflare-internal:workers' {
-  const workers: { waitUntil(work: unknown): void }
+  const workers: {
+    readonly RpcTarget: new () => object
+    waitUntil(work: unknown): void
+  }
   export default workers
 }
 

@@ -16,6 +16,7 @@ async function task(name, seconds = 27) {
 let [alarms, messages, runs] = [0, 0, 0]
 export class Helper extends WorkerEntrypoint {
   start(name) { this.ctx.waitUntil(task(name)) }
+  async borrow(step) { await step.do('lent', async () => 1) }
 }
 export class Clock extends DurableObject {
   async set(seconds) { await this.ctx.storage.setAlarm(Date.now() + seconds * 1000) }
@@ -32,11 +33,14 @@ export class Clock extends DurableObject {
 export class Old extends Clock {
   alarm = (info) => super.alarm(info)
 }
-export class Flow extends WorkflowEntrypoint {
+class Plain extends WorkflowEntrypoint {
   async run({ payload: { kind } }, step) {
     await step.do('first', async () => ++runs)
     if (kind === 'error') throw new Error('a real error')
+    // A task keeps the run alive after its Workflow is closed.
+    if (kind === 'until' || kind === 'busy') this.ctx.waitUntil(pause(20))
     try {
+      if (kind === 'lent') await env.HELPER.borrow(step.dup()).then(() => step.sleep('wait', 1))
       if (kind === 'sleep') await step.sleep('wait', 70_000)
       if (kind === 'until') await step.sleepUntil('wait', Date.now() + 70_000)
       if (kind === 'short') await step.sleep('wait', 20_000)
@@ -54,6 +58,13 @@ export class Flow extends WorkflowEntrypoint {
     return kind
   }
 }
+// Tracing libraries wrap the class and its step in this way.
+const traced = (step) => ({ do: (...args) => step.do(...args), sleepUntil: (...args) => step.sleepUntil(...args) })
+export const Flow = new Proxy(Plain, {
+  construct: (_, args) => new Proxy(new Plain(...args), {
+    get: (flow, key) => key === 'run' ? (event, step) => flow.run(event, event.payload.kind === 'until' ? traced(step) : step) : flow[key],
+  }),
+})
 const ACTIONS = {
   task: (ctx, name, seconds) => ctx.waitUntil(task(name, seconds)),
   imported: (_, name) => waitUntil(task(name)),

@@ -123,7 +123,7 @@ const CASES: Record<string, () => Promise<void>> = {
 
   async 'a Workflow that waits, pauses or is terminated sees and logs no error'() {
     const app = await App.of('waits')
-    await app.ask('create,a,sleep', 'create,b,until', 'create,c,event')
+    await app.ask('create,a,sleep', 'create,b,until', 'create,c,event', 'create,g,lent')
     for (const [id, method] of Object.entries({ d: 'pause', e: 'terminate', f: 'restart' })) {
       await app.ask(`create,${id},short`)
       await app.reaches(id, 'waiting')
@@ -133,11 +133,11 @@ const CASES: Record<string, () => Promise<void>> = {
     const followed = app.ask('follow,c').catch(String)
     await pause(3000)
     await app.ask('flow,c,go', 'flow,d,resume')
-    for (const id of 'abcd') await app.reaches(id, 'complete')
+    for (const id of 'abcdg') await app.reaches(id, 'complete')
     assert.equal(await followed, ['event'])
     assert.equal(
       app.lines(/^(?!version|cluster:)/),
-      ['event', 'short', 'short', 'sleep', 'until'].map((kind) => `finished ${kind}`),
+      ['event', 'lent', 'short', 'short', 'sleep', 'until'].map((kind) => `finished ${kind}`),
     )
   },
 

@@ -1,5 +1,6 @@
 // timeout: 600 s
 // long
+// alone
 /**
  * Work that outlasts its request: `waitUntil`, alarms and Workflows. The cases mostly wait, so each
  * has its own function on one cluster, and all run side by side.

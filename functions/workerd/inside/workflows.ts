@@ -17,7 +17,6 @@ import {
   type Step,
 } from 'workerd-workflows'
 import { ExpiryList, expiryListOf, isExpiryList } from './workflow-expiry.ts'
-import { CLOSED, INTERRUPTED, STEP_METHODS } from './workflow-names.ts'
 
 export { default } from 'workerd-workflows'
 
@@ -29,6 +28,7 @@ const CHECK_MS = 250
 const IDLE_CHECKS = 4
 /** When the instance leaves, running steps get this many checks to end. */
 const LEAVE_CHECKS = 12
+const CLOSED = 'raft-p2p has closed this Workflow'
 
 /** A Workflow that fails or is deleted cannot say so. It counts as closed after this time. */
 const SILENT_MS_MAX = 5000
@@ -203,7 +203,9 @@ export class Engine extends Bundled {
     // RPC reaches only the methods of a prototype.
     const bundled: Step = Object.getPrototypeOf(step)
     const own: Step = Object.create(bundled)
-    for (const name of STEP_METHODS) {
+    // workflow-runs.ts calls this to learn whether the Workflow is still open.
+    Object.assign(own, { ping() {} })
+    for (const name of ['do', 'sleep', 'sleepUntil', 'waitForEvent'] as const) {
       own[name] = async (...args) => {
         if (isLeaving) return this.#postpone()
         this.#steps++
@@ -254,7 +256,7 @@ export class Engine extends Bundled {
       await ctx.storage.sync()
       if (this.#mayClose) return close(CLOSED)
     }
-    const cut = `the Workflow ${ctx.id.name} ${INTERRUPTED}`
+    const cut = `the Workflow ${ctx.id.name} is interrupted, because its process stops`
     console.warn(cut)
     close(cut)
   }

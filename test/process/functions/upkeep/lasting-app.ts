@@ -16,7 +16,7 @@ async function task(name, seconds = 27) {
 let [alarms, messages, runs] = [0, 0, 0]
 export class Helper extends WorkerEntrypoint {
   start(name) { this.ctx.waitUntil(task(name)) }
-  async borrow(step) { await step.do('lent', async () => 1) }
+  async borrow(step) { await step.sleep('lent', await step.do('lent', async () => 70_000)) }
 }
 export class Clock extends DurableObject {
   async set(seconds) { await this.ctx.storage.setAlarm(Date.now() + seconds * 1000) }
@@ -38,8 +38,12 @@ class Plain extends WorkflowEntrypoint {
     await step.do('first', async () => ++runs)
     if (kind === 'error') throw new Error('a real error')
     // A task keeps the run alive after its Workflow is closed.
-    if (kind === 'until' || kind === 'busy') this.ctx.waitUntil(pause(20))
+    if (['until', 'busy', 'lent'].includes(kind)) this.ctx.waitUntil(pause(20))
     try {
+      if (kind === 'piped') kind = await step.do('wait', async () => ({ kind })).kind
+      if (kind === 'parent') await step.do('wait', { retries: { limit: 0, delay: 1 } }, async () => {
+        throw new Error('the Workflow child is interrupted, because its process stops')
+      })
       if (kind === 'lent') await env.HELPER.borrow(step.dup()).then(() => step.sleep('wait', 1))
       if (kind === 'sleep') await step.sleep('wait', 70_000)
       if (kind === 'until') await step.sleepUntil('wait', Date.now() + 70_000)

@@ -125,6 +125,7 @@ const CASES: Record<string, () => Promise<void>> = {
   async 'a Workflow that waits, pauses or is terminated sees and logs no error'() {
     const app = await App.of('waits')
     await app.ask('create,a,sleep', 'create,b,until', 'create,c,event', 'create,g,lent')
+    await app.ask('create,h,piped')
     for (const [id, method] of Object.entries({ d: 'pause', e: 'terminate', f: 'restart' })) {
       await app.ask(`create,${id},short`)
       await app.reaches(id, 'waiting')
@@ -134,11 +135,13 @@ const CASES: Record<string, () => Promise<void>> = {
     const followed = app.ask('follow,c').catch(String)
     await pause(3000)
     await app.ask('flow,c,go', 'flow,d,resume')
-    for (const id of 'abcdg') await app.reaches(id, 'complete')
+    for (const id of 'abcdgh') await app.reaches(id, 'complete')
     assert.equal(await followed, ['event'])
     assert.equal(
       app.lines(/^(?!version|cluster:)/),
-      ['event', 'lent', 'short', 'short', 'sleep', 'until'].map((kind) => `finished ${kind}`),
+      ['event', 'lent', 'piped', 'short', 'short', 'sleep', 'until'].map(
+        (kind) => `finished ${kind}`,
+      ),
     )
   },
 
@@ -204,6 +207,8 @@ const CASES: Record<string, () => Promise<void>> = {
     await app.logs(/^began gap/)
     await app.set()
     await app.logs(/^finished between/)
+    await app.ask('create,b,parent')
+    await app.logs(/^caught Error: the Workflow child is interrupted/)
   },
 
   async 'a stateless function finishes a task from RPC, and logs one that takes too long'() {

@@ -14,7 +14,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'isFull',
     breaks,
     check: 'tolerance',
-    seed: 198,
+    seed: 327,
   },
   {
     name: 'operated: empty disks are taken for stopped nodes',

@@ -6,7 +6,8 @@
 import workers from 'cloudflare-internal:workers'
 import type { Step } from 'workerd-workflows'
 
-type Stub = Record<keyof Step | 'ping', (...args: unknown[]) => Promise<unknown>>
+type Call = Promise<unknown> & Disposable
+type Stub = Record<keyof Step | 'ping', (...args: unknown[]) => Call>
 type WorkflowClass = new (...args: unknown[]) => { run(event: unknown, step: object): unknown }
 
 /** A library's proxy may wrap `run` and the step, so each instance is wrapped from outside. */
@@ -26,28 +27,39 @@ export function withHiddenClosing(given: WorkflowClass): WorkflowClass {
 function withoutClosing(step: Stub): object {
   /** Their promises must stay reachable, or workerd rejects them. */
   const endedSteps: unknown[] = []
-  // The error cannot tell whose it is: a step may fail because another Workflow was closed.
-  const failed = (error: unknown): Promise<unknown> =>
-    step.ping().then(
-      () => Promise.reject(error),
-      () => new Promise((resolve) => endedSteps.push(resolve)),
-    )
+  let pings = 0
+  const untilKnownOpen = async (): Promise<void> => {
+    pings++
+    await step.ping().catch(() => new Promise((resolve) => endedSteps.push(resolve)))
+    pings--
+  }
+  const outcomeOf = async (call: Promise<unknown>): Promise<unknown> => {
+    const [outcome] = await Promise.allSettled([call])
+    // The error cannot tell whose it is: a step may fail because another Workflow was closed.
+    // A later result waits too, or it would win a race that it has lost.
+    if (outcome.status === 'rejected' || pings > 0) await untilKnownOpen()
+    if (outcome.status === 'rejected') throw outcome.reason
+    return outcome.value
+  }
   const target = new workers.RpcTarget()
   // RPC reaches only the methods of a prototype.
   const own: Step = Object.create(workers.RpcTarget.prototype)
   Object.assign(own, { dup: () => target, [Symbol.dispose]() {} })
   for (const name of ['do', 'sleep', 'sleepUntil', 'waitForEvent'] as const)
-    own[name] = (...args) => catching(step[name](...args), failed)
+    own[name] = (...args) => {
+      const call = step[name](...args)
+      return withMembersOf(call, outcomeOf(call))
+    }
   return Object.setPrototypeOf(target, own)
 }
 
-/** Like `catch`, but keeps the pipelining of RPC, as in `await step.waitForEvent(...).payload`. */
-function catching(call: Promise<unknown>, failed: (error: unknown) => unknown): Promise<unknown> {
-  const caught = call.catch(failed)
+/** Keeps `using` and the pipelining of RPC, as in `await step.waitForEvent(...).payload`. */
+function withMembersOf(call: Call, outcome: Promise<unknown>): Promise<unknown> {
   // The promise of a call is never reported as an unhandled rejection.
-  caught.catch(() => {})
+  outcome.catch(() => {})
+  Object.assign(outcome, { [Symbol.dispose]: () => call[Symbol.dispose]() })
   const members = new Proxy(Object.create(Promise.prototype), {
     get: (promise, key) => Reflect.get(key in promise ? promise : call, key),
   })
-  return Object.setPrototypeOf(caught, members)
+  return Object.setPrototypeOf(outcome, members)
 }

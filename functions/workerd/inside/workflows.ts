@@ -8,6 +8,7 @@
  *   step never returns.
  * - Each finished Workflow keeps an alarm until it expires. Here they share one
  *   (workflow-expiry.ts).
+ * - A long wait blocks the steps that are listed after it. Here they run (workflow-waits.ts).
  */
 import {
   Engine as Bundled,
@@ -17,6 +18,7 @@ import {
   type Step,
 } from 'workerd-workflows'
 import { ExpiryList, expiryListOf, isExpiryList } from './workflow-expiry.ts'
+import { isAbort, isOfShortSleep, ParallelWaits } from './workflow-waits.ts'
 
 export { default } from 'workerd-workflows'
 
@@ -89,10 +91,15 @@ export class Engine extends Bundled {
   #steps = 0
   /** Their promises must stay reachable, or workerd rejects them. */
   readonly #endedSteps: unknown[] = []
+  readonly #waits = new ParallelWaits(this.ctx.storage.kv, () => this.exists())
 
   constructor(ctx: State, env: Env) {
     super(ctx, env)
-    this.#interceptAlarms()
+    this.#interceptWrites()
+    if (ctx.storage.kv.get('meta')?.status === 'rollingBack')
+      console.warn(
+        `the rollback of the Workflow ${ctx.id.name} was interrupted, and is not resumed`,
+      )
     const { workflowClass } = ctx.props
     const run: typeof workflowClass.run = (event, step) =>
       isLeaving ? this.#postpone() : workflowClass.run(event, this.#withoutAborts(step))
@@ -171,7 +178,7 @@ export class Engine extends Bundled {
    * The engine's own methods are private, so this intercepts its writes. An early alarm is
    * harmless.
    */
-  #interceptAlarms(): void {
+  #interceptWrites(): void {
     const { storage } = this.ctx
     const { kv } = storage
     const [setAlarm, put] = [storage.setAlarm.bind(storage), kv.put.bind(kv)]
@@ -180,10 +187,11 @@ export class Engine extends Bundled {
       this.#alarmMs = isBusy() ? Math.min(atMs, Date.now() + WATCH_MS) : atMs
       if (!kv.get('meta')?.isListed) await setAlarm(this.#alarmMs)
     }
-    // When an event ends a wait, the engine keeps the alarm of that wait.
     kv.put = (key, value) => {
+      if (isOfShortSleep(value)) return
       put(key, value)
       this.#idleChecks = 0
+      // When an event ends a wait, the engine keeps the alarm of that wait.
       if (key === 'meta' && isBusy() && this.#alarmMs > Date.now() + WATCH_MS)
         void storage.setAlarm(this.#alarmMs)
     }
@@ -205,14 +213,15 @@ export class Engine extends Bundled {
     const own: Step = Object.create(bundled)
     // workflow-runs.ts calls this to learn whether the Workflow is still open.
     Object.assign(own, { ping() {} })
+    const call = this.#waits.around(async (name, args) => bundled[name].apply(step, args))
     for (const name of ['do', 'sleep', 'sleepUntil', 'waitForEvent'] as const) {
       own[name] = async (...args) => {
         if (isLeaving) return this.#postpone()
         this.#steps++
         try {
-          return await bundled[name].apply(step, args)
+          return await call(name, args)
         } catch (error) {
-          if ((error as Error | null)?.name !== 'WorkflowAbortedError') throw error
+          if (!isAbort(error)) throw error
           return this.#never()
         } finally {
           this.#steps--

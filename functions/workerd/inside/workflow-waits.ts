@@ -9,7 +9,7 @@ import type { Step, Storage } from 'workerd-workflows'
 
 const SHORT_SLEEP = 'raft-p2p keeps this run in memory'
 
-type Call = (method: keyof Step, args: unknown[]) => Promise<unknown>
+export type Send = (method: keyof Step, args: unknown[]) => Promise<unknown>
 
 export function isAbort(error: unknown): boolean {
   return (error as Error | null)?.name === 'WorkflowAbortedError'
@@ -21,37 +21,41 @@ export function isOfShortSleep(value: unknown): boolean {
   return `${stepName ?? name}`.startsWith(SHORT_SLEEP)
 }
 
+/** Watches the steps of one run. */
 export class ParallelWaits {
-  /** The waits that have steps beside them. Another process finds them again in its replay. */
-  readonly #known = new Set<string>()
+  /** The waits that had steps beside them in earlier runs. Another process finds them again. */
+  readonly #known: Set<string>
   readonly #kv: Storage['kv']
   readonly #wake: () => void
+  #endingWait: string | undefined
 
-  constructor(kv: Storage['kv'], wake: () => void) {
+  constructor(known: Set<string>, kv: Storage['kv'], wake: () => void) {
+    this.#known = known
     this.#kv = kv
     this.#wake = wake
   }
 
-  /** Wraps the calls of one run. */
-  around(call: Call): Call {
-    let endingWait: string | undefined
-    return async (method, args) => {
-      const id = `${method}:${args[0]}`
-      if (this.#known.has(id)) call('sleep', [SHORT_SLEEP, 1]).catch(() => {})
-      try {
-        return await call(method, args)
-      } catch (error) {
-        if (!isAbort(error)) throw error
-        if (endingWait === undefined) endingWait = id
-        else this.#runAgain(endingWait)
-        throw error
+  /** Makes one call of a step through `send`. */
+  async call(send: Send, method: keyof Step, args: unknown[]): Promise<unknown> {
+    const id = `${method}:${args[0]}`
+    if (this.#known.has(id)) send('sleep', [SHORT_SLEEP, 1]).catch(() => {})
+    try {
+      return await send(method, args)
+    } catch (error) {
+      if (isAbort(error)) {
+        this.noteProgress()
+        this.#endingWait ??= id
       }
+      throw error
     }
   }
 
-  #runAgain(wait: string): void {
+  /** The code has reached another step or its end. If a wait has ended the run, it begins again. */
+  noteProgress(): void {
+    const wait = this.#endingWait
+    if (wait === undefined || this.#known.has(wait)) return
     const meta = this.#kv.get('meta')
-    if (meta?.dormant === undefined || this.#known.has(wait)) return
+    if (meta?.dormant === undefined) return
     this.#known.add(wait)
     // A time in the past makes the run due.
     this.#kv.put('meta', { ...meta, dormant: 0 })

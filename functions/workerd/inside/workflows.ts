@@ -18,7 +18,7 @@ import {
   type Step,
 } from 'workerd-workflows'
 import { ExpiryList, expiryListOf, isExpiryList } from './workflow-expiry.ts'
-import { isAbort, isOfShortSleep, ParallelWaits } from './workflow-waits.ts'
+import { isAbort, isOfShortSleep, ParallelWaits, type Send } from './workflow-waits.ts'
 
 export { default } from 'workerd-workflows'
 
@@ -91,7 +91,7 @@ export class Engine extends Bundled {
   #steps = 0
   /** Their promises must stay reachable, or workerd rejects them. */
   readonly #endedSteps: unknown[] = []
-  readonly #waits = new ParallelWaits(this.ctx.storage.kv, () => this.exists())
+  readonly #parallelWaits = new Set<string>()
 
   constructor(ctx: State, env: Env) {
     super(ctx, env)
@@ -101,8 +101,13 @@ export class Engine extends Bundled {
         `the rollback of the Workflow ${ctx.id.name} was interrupted, and is not resumed`,
       )
     const { workflowClass } = ctx.props
-    const run: typeof workflowClass.run = (event, step) =>
-      isLeaving ? this.#postpone() : workflowClass.run(event, this.#withoutAborts(step))
+    const run: typeof workflowClass.run = (event, step) => {
+      if (isLeaving) return this.#postpone()
+      const waits = new ParallelWaits(this.#parallelWaits, ctx.storage.kv, () => this.exists())
+      return workflowClass
+        .run(event, this.#withoutAborts(step, waits))
+        .finally(() => waits.noteProgress())
+    }
     Object.defineProperty(ctx, 'props', { value: { ...ctx.props, workflowClass: { run } } })
     // The engine's promise of a postponed run would keep the object from moving.
     if (isLeaving) ctx.waitUntil = () => {}
@@ -207,22 +212,27 @@ export class Engine extends Bundled {
     return this.#never()
   }
 
-  #withoutAborts(step: Step): Step {
+  #withoutAborts(step: Step, waits: ParallelWaits): Step {
     // RPC reaches only the methods of a prototype.
     const bundled: Step = Object.getPrototypeOf(step)
     const own: Step = Object.create(bundled)
     // workflow-runs.ts calls this to learn whether the Workflow is still open.
     Object.assign(own, { ping() {} })
-    const call = this.#waits.around(async (name, args) => bundled[name].apply(step, args))
+    const send: Send = async (name, args) => bundled[name].apply(step, args)
     for (const name of ['do', 'sleep', 'sleepUntil', 'waitForEvent'] as const) {
       own[name] = async (...args) => {
-        if (isLeaving) return this.#postpone()
+        if (isLeaving) {
+          waits.noteProgress()
+          return this.#postpone()
+        }
         this.#steps++
         try {
-          return await call(name, args)
+          return await waits.call(send, name, args)
         } catch (error) {
-          if (!isAbort(error)) throw error
-          return this.#never()
+          if (isAbort(error)) return this.#never()
+          // In the replay before a rollback, a step that never ended must not win a race.
+          if ((error as Error | null)?.name === 'WorkflowReplayEnd') await nextCheck()
+          throw error
         } finally {
           this.#steps--
         }

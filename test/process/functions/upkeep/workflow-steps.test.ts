@@ -42,6 +42,8 @@ export class Flow extends WorkflowEntrypoint {
         using call = step.do('a', async () => ({ a: 1 }))
         return (await call).a
       },
+      early: () => event('on').then(() => Promise.race([event('go'), sleep('1 hour')])),
+      ended: () => Promise.race([sleep('50 seconds'), work('a')]).then(() => undoable('b', 0)).then(() => work('c')).then(() => event('go')),
       undo: () => undoable('a', 0).then(() => undoable('b', 0)).then(fail),
       cut: () => undoable('a', 500_000).then(fail),
     }[id.split('-')[0]]()
@@ -52,7 +54,7 @@ export default {
     const [method, id, type] = request.url.split('/').at(-1).split(',')
     if (method === 'create') return Response.json((await env.FLOW.create({ id })).id)
     const flow = await env.FLOW.get(id)
-    if (method !== 'steps') return Response.json((await flow[method]({ type })) ?? null)
+    if (method !== 'steps') return Response.json((await flow[method](type ? { type } : { rollback: true })) ?? null)
     using events = await flow.subscribe()
     const names = new Set()
     for (let next; !(next = await events.next()).done; ) names.add(next.value.stepName)
@@ -142,6 +144,19 @@ test('a failure that has won a race wins it again in a replay', async () => {
   await reaches('order', 'waiting')
   await ask('sendEvent', 'order', 'go')
   assert.is(await reaches('order', 'complete'), 'failure')
+})
+
+test('a race that an earlier event wins at once can end the Workflow', async () => {
+  await ask('create', 'early')
+  for (const type of ['go', 'on']) await ask('sendEvent', 'early', type)
+  assert.is(await reaches('early', 'complete'), 'go')
+})
+
+test('terminate rolls back the steps after a race whose loser still waits', async () => {
+  await ask('create', 'ended')
+  await says('ended', 'c')
+  await ask('terminate', 'ended')
+  await says('ended', 'undo b')
 })
 
 test("a step's promise can be disposed", async () => {

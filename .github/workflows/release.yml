@@ -22,15 +22,7 @@ jobs:
       - name: Check that the tag names this version
         run: test "${GITHUB_REF_NAME#v}" = "$(node -p 'require("./package.json").version')"
       - run: npm ci
-      # The build checks both files against SHASUMS256.txt.
-      - name: Download Node from its makers
-        run: |
-          version=v$(npx tsx scripts/archives/build.ts --node-version)
-          for file in SHASUMS256.txt "node-$version"-linux-{x64,arm64}.tar.gz; do
-            curl --fail --silent --show-error --retry 3 --create-dirs \
-              --output "$RUNNER_TEMP/node/$file" "https://nodejs.org/dist/$version/$file"
-          done
-      - run: npm run archives -- --node-from "$RUNNER_TEMP/node"
+      - run: npm run archives
       - name: Try the archive
         run: sh archives/install.sh archives/*-linux-x64.tar.gz --prefix "$RUNNER_TEMP/trial"
       - run: npm pack --pack-destination archives && cd archives && sha256sum -- *.tgz >>SHA256SUMS

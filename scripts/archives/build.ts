@@ -17,12 +17,13 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { VERSION } from '../../options/version.ts'
+import { unlistedLibraries } from './inner-libraries.ts'
 import { licencesOf } from './licences.ts'
 import {
   ARCHITECTURES,
   type Architecture,
-  fromMakers,
-  fromRegistry,
+  findNode,
+  MAKERS_URL,
   NODE_VERSION,
   unpackNode,
 } from './node-runtime.ts'
@@ -61,24 +62,29 @@ function addPackages(root: string, arch: Architecture): string[] {
 
 /** npm leaves out an optional package silently if its download fails. */
 function checkExecutables(root: string, arch: Architecture): void {
-  for (const name of [
-    'runtime/node',
-    `node_modules/@cloudflare/workerd-linux-${arch.replace('x', '')}/bin/workerd`,
-    `node_modules/@esbuild/linux-${arch}/bin/esbuild`,
-  ]) {
+  for (const [name, program] of [
+    ['runtime/node', null],
+    [`node_modules/@cloudflare/workerd-linux-${arch.replace('x', '')}/bin/workerd`, 'workerd'],
+    [`node_modules/@esbuild/linux-${arch}/bin/esbuild`, 'esbuild'],
+  ] as const) {
     const path = join(root, name)
     if (!existsSync(path) || readFileSync(path).readUInt16LE(18) !== ELF_MACHINES[arch])
       throw new Error(`the archive needs ${name} for ${arch}, but has none, or another one`)
+    const unlisted = program === null ? [] : unlistedLibraries(program, readFileSync(path))
+    if (unlisted.length > 0)
+      throw new Error(
+        `inner-libraries.ts must list what ${name} holds, but lacks ${unlisted.join(', ')}`,
+      )
     chmodSync(path, 0o755)
   }
 }
 
-function build(work: string): void {
+async function build(work: string): Promise<void> {
   const { values: flags } = parseArgs({
     options: {
       arch: { type: 'string' },
       out: { type: 'string', default: join(ROOT, 'archives') },
-      'node-from': { type: 'string' },
+      'node-from': { type: 'string', default: MAKERS_URL },
       'node-version': { type: 'boolean' },
       fast: { type: 'boolean' },
     },
@@ -89,12 +95,12 @@ function build(work: string): void {
   }
   const wanted = ARCHITECTURES.filter((one) => one === (flags.arch ?? one))
   if (wanted.length === 0) throw new Error(`--arch must be x64 or arm64, but is "${flags.arch}"`)
-  const [out, makers] = [resolve(flags.out), flags['node-from']]
+  const out = resolve(flags.out)
   const nameOf = (arch: Architecture): string => `raft-p2p-${VERSION}-linux-${arch}`
   let product: string | undefined
   for (const arch of wanted) {
     const [root, file] = [join(work, nameOf(arch)), `${nameOf(arch)}.tar.gz`]
-    const node = makers === undefined ? fromRegistry(work, arch) : fromMakers(resolve(makers), arch)
+    const node = await findNode(flags['node-from'], work, arch)
     unpackNode(node, join(root, 'runtime'))
     writeFileSync(join(root, 'runtime/platform'), `linux-${arch}\n`)
     product ??= pack(work, ROOT)
@@ -129,7 +135,7 @@ function build(work: string): void {
 
 const work = mkdtempSync(join(tmpdir(), 'raft-p2p-archives-'))
 try {
-  build(work)
+  await build(work)
 } catch (error) {
   console.error((error as Error).message)
   process.exitCode = 1

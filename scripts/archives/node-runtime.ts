@@ -1,9 +1,11 @@
 /** Puts Node into an archive, from a file whose checksum is checked. */
-import { mkdirSync, readFileSync, renameSync, rmdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { pack, run, sha256Of } from './programs.ts'
 
 export const NODE_VERSION = '24.24.0'
+export const MAKERS_URL = 'https://nodejs.org/dist'
+const SUMS = 'SHASUMS256.txt'
 /** The SHA-256 of the packages node-linux-ARCH. Node's makers do not publish these. */
 const REGISTRY_SUMS = {
   x64: '8a6cee38d46f52e673962ecf1c941e0a109dc083899f917d05f78ad0aa98e6a6',
@@ -20,14 +22,47 @@ export interface NodeSource {
   readonly sha256: string
 }
 
-export function fromRegistry(work: string, arch: Architecture): NodeSource {
+const topOf = (arch: Architecture): string => `node-v${NODE_VERSION}-linux-${arch}`
+
+/** `from` is the value of `--node-from`. Downloads go into `work`. */
+export async function findNode(
+  from: string,
+  work: string,
+  arch: Architecture,
+): Promise<NodeSource> {
+  if (from === 'npm') return fromRegistry(work, arch)
+  if (!/^https?:\/\//.test(from)) return fromMakers(resolve(from), arch)
+  for (const name of [SUMS, `${topOf(arch)}.tar.gz`])
+    writeFileSync(
+      join(work, name),
+      await download(`${from.replace(/\/$/, '')}/v${NODE_VERSION}/${name}`),
+    )
+  return fromMakers(work, arch)
+}
+
+async function download(url: string): Promise<Uint8Array> {
+  try {
+    const response = await fetch(url)
+    if (!response.ok) throw new Error(`status ${response.status}`)
+    return new Uint8Array(await response.arrayBuffer())
+  } catch (error) {
+    const { message, cause } = error as Error & { cause?: NodeJS.ErrnoException }
+    throw new Error(
+      `the archive needs ${url}, but its download failed: ${cause?.code ?? message}\n` +
+        `Name a mirror with --node-from URL, or a folder that has Node's .tar.gz files and ${SUMS} with --node-from DIR.\n` +
+        "Or take a third party's copy of Node from the npm registry: npm run archives -- --node-from npm",
+    )
+  }
+}
+
+function fromRegistry(work: string, arch: Architecture): NodeSource {
   const path = pack(work, `node-linux-${arch}@${NODE_VERSION}`)
   return { path, top: 'package', sha256: REGISTRY_SUMS[arch] }
 }
 
 /** `folder` has the files of a release of Node under their own names, with SHASUMS256.txt. */
 export function fromMakers(folder: string, arch: Architecture): NodeSource {
-  const [top, sums] = [`node-v${NODE_VERSION}-linux-${arch}`, join(folder, 'SHASUMS256.txt')]
+  const [top, sums] = [topOf(arch), join(folder, SUMS)]
   const name = `${top}.tar.gz`
   const line = readFileSync(sums, 'utf8')
     .split('\n')

@@ -55,7 +55,7 @@ test.before(async () => {
   if (!canRun) return
   for (const arch of process.env.TEST_ARCHIVES ? [] : ['x64', 'arm64']) {
     const build = ['npx', 'tsx', 'scripts/archives/build.ts', '--fast', '--arch', arch]
-    await succeed(ROOT, ['nice', ...build, '--out', archives], REGISTRY_TRUST)
+    await succeed(ROOT, ['nice', ...build, '--node-from', 'npm', '--out', archives], REGISTRY_TRUST)
   }
   root = await bareDebian()
   lab = await createLab(5)
@@ -126,6 +126,10 @@ alone('the archive has the dashboard, the demo and the licences, and its hints w
     'workerd',
     'esbuild',
     'The packages',
+    'The libraries inside esbuild: BSD-3-Clause',
+    ...['Apache-2.0', 'MIT', 'Unicode-3.0', 'Zlib'].map(
+      (one) => `The libraries inside workerd: ${one}`,
+    ),
     ...Object.keys(dependencies),
   ])
     assert.match(licences.find((text) => text.startsWith(name)) ?? name, /warrant/i)

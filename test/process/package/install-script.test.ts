@@ -1,6 +1,7 @@
 // long
 /** install.sh with small archives, and the checks of Node's files in the build of an archive. */
 import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import {
   appendFileSync,
   existsSync,
@@ -11,10 +12,18 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { fromMakers, NODE_VERSION, unpackNode } from '../../../scripts/archives/node-runtime.ts'
+import { unlistedLibraries } from '../../../scripts/archives/inner-libraries.ts'
+import {
+  findNode,
+  fromMakers,
+  NODE_VERSION,
+  unpackNode,
+} from '../../../scripts/archives/node-runtime.ts'
 import { run, sha256Of } from '../../../scripts/archives/programs.ts'
 import { printed } from '../../stage/operator.ts'
 import { cleanUp, ROOT, temporaryDirectory } from '../../support/process/harness.ts'
@@ -145,7 +154,7 @@ onLinux('a signal after any step leaves the old version up to the switch, and th
   }
 })
 
-test("Node is taken from its makers' files only if their checksum fits", () => {
+test("Node is taken from its makers' files only if their checksum fits", async () => {
   const top = `node-v${NODE_VERSION}-linux-arm64`
   const folder = writeFiles(temporaryDirectory(), {
     [`${top}/bin/node`]: 'node',
@@ -160,9 +169,40 @@ test("Node is taken from its makers' files only if their checksum fits", () => {
   unpackNode(fromMakers(folder, 'arm64'), join(folder, 'good'))
   assert.equal(readdirSync(join(folder, 'good')).sort(), ['LICENSE', 'node'])
   assert.throws(() => fromMakers(folder, 'x64'), /must list node-v/)
+  const mirror = createServer(({ url = '' }, response) => {
+    const path = join(folder, url.replace(`/dist/v${NODE_VERSION}/`, ''))
+    if (existsSync(path)) response.end(readFileSync(path))
+    else response.writeHead(404).end()
+  }).unref()
+  await once(mirror.listen(0, '127.0.0.1'), 'listening')
+  const url = `http://127.0.0.1:${(mirror.address() as AddressInfo).port}/dist/`
+  const download = (arch: 'x64' | 'arm64'): Promise<string> =>
+    findNode(url, temporaryDirectory(), arch)
+      .then((node) => unpackNode(node, join(folder, 'downloaded')))
+      .then(() => readFileSync(join(folder, 'downloaded/node'), 'utf8'), String)
+  assert.is(await download('arm64'), 'node')
+  assert.match(await download('x64'), 'status 404')
   appendFileSync(file, '\0')
+  assert.match(await download('arm64'), 'SHA-256')
+  mirror.close().closeAllConnections()
+  assert.match(await download('arm64'), /download failed.*npm run archives -- --node-from npm$/s)
   assert.throws(() => unpackNode(fromMakers(folder, 'arm64'), join(folder, 'bad')), /SHA-256/)
   assert.not.ok(existsSync(join(folder, 'bad')))
+})
+
+test('a library without a licence notice is found in an executable', () => {
+  const crate = 'rules_rust++crate+crates_vendor__'
+  const paths = [
+    'boringssl+',
+    '+http+new-cpp',
+    `${crate}icu_calendar-2.4.0`,
+    `${crate}new_crate-0.1.0`,
+  ]
+  const workerd = Buffer.from(paths.map((path) => `external/${path}/src/a`).join('\0'))
+  assert.equal(unlistedLibraries('workerd', workerd), ['new-cpp', 'new_crate'])
+  const esbuild = Buffer.from('\ndep\tgolang.org/x/sys\tv0\ndep\tgolang.org/x/new\tv0')
+  assert.equal(unlistedLibraries('esbuild', esbuild), ['golang.org/x/new'])
+  assert.throws(() => unlistedLibraries('workerd', esbuild), /names none/)
 })
 
 test.run()

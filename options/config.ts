@@ -587,6 +587,11 @@ export function gatherOptions(sources: OptionSources): GivenOptions {
     if (sources.env[name]) put(given, flag, sources.env[name], name)
     put(given, flag, sources.flags[flag], `--${flag}`)
   }
+  // The Compose file sets this variable for every node. One with its own state machine cannot run
+  // functions, and must start as it did before the file had the variable.
+  const hasMachine = given.has('machine') || given.has('machine-exec')
+  const { origin, text } = given.get('functions') ?? {}
+  if (hasMachine && origin === envNameOf('functions') && text === 'true') given.delete('functions')
   return given
 }
 

@@ -323,6 +323,20 @@ test('what only seeds the replicated settings is named when the cluster overrule
   assert.is(seedSettings(options({ flags: { admit: 'approve' } })).admit, 'approve')
 })
 
+test('the functions of the Compose file yield to a state machine, but a flag does not', () => {
+  const env = { RAFT_P2P_FUNCTIONS: 'true' }
+  const all = [
+    {},
+    { machine: 'm.js' },
+    { 'machine-exec': 'm' },
+    { machine: 'm.js', functions: true },
+  ]
+  assert.equal(
+    all.map((flags) => Boolean(options({ env, flags }).functions)),
+    [true, false, false, true],
+  )
+})
+
 test('timeouts are whole ticks, at least one', () => {
   assert.is(tickMsFor(1), LIMITS.tickMsMin)
   assert.is(tickMsFor(50), 50)

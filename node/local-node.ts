@@ -240,7 +240,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     checkInvite(directory.path, record, options.topic)
     if (record.removed) throw new StartError('removed', REMOVED)
     this.#memory = memoryGauge(options.memoryBytes)
-    checkStoredData(directory.path, this.#memory(), log)
+    checkStoredData(directory.path, record.featureLevel ?? 1, this.#memory(), log)
     const bootId = toHex(randomBytes(8))
     this.#transport = createTransport({
       keyPair: { publicKey: fromHex(record.publicKey), secretKey: fromHex(record.secretKey) },
@@ -249,6 +249,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       bootCounter: record.bootCounter,
       capability: derived.linkCapability,
       name: record.name,
+      version: VERSION,
       isOftenAway: options.away,
       urls: (working) => this.#urls(working),
       clusterId: record.clusterId,

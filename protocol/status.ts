@@ -566,6 +566,8 @@ export interface MemberStatus {
   readonly isOftenAway?: boolean
   /** Whether this node believes it to be the leader. */
   readonly isLeader: boolean
+  /** Its version of raft-p2p; null without a link. Absent on nodes up to 0.5.0. */
+  readonly version?: string | null
   /** Its memory, and the largest state that this has room for. Absent if it is unknown. */
   readonly memory?: { readonly bytes: number; readonly stateBytesMax: number } | undefined
   /** The last log entry that the leader knows it to have; null without a leader's report. */

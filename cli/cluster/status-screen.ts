@@ -21,6 +21,7 @@ import { linkText } from '../../diagnosis/reach.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
+import { versionsText } from './versions.ts'
 
 export type Look = Pick<View, 'color' | 'isTerminal' | 'width' | 'aim'>
 type Member = NodeStatus['members'][number]
@@ -127,6 +128,7 @@ function facts(status: NodeStatus, look: Look): string[] {
   const hash = stateHash === null ? '' : `, state ${stateHash.hash} at ${stateHash.index}`
   const objects = objectsOf(status)
   const room = roomText(status)
+  const version = versionsText(status)
   const rows = {
     cluster: `${status.clusterId ?? 'not founded yet'}, topic ${status.topic}`,
     ...(status.isDrill && {
@@ -147,6 +149,7 @@ function facts(status: NodeStatus, look: Look): string[] {
     ...(status.points && { undo: pointsText(status.points) }),
     ...(status.backup && { backup: backupText(status.backup) }),
     ...(status.alerts && { alerts: `to ${status.alerts}` }),
+    ...(version !== null && { version }),
   }
   const { dim } = paintOf(look)
   const zones = (status.zones ?? []).map((one) => ['zone', zoneText(status, one)] as const)

@@ -17,6 +17,7 @@ import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'
 import { leaderName, statusScreen } from './status-screen.ts'
+import { versionsText } from './versions.ts'
 
 /**
  * Prints the status screen. The exit code is 4 (unavailable) if the diagnosis calls the cluster
@@ -46,6 +47,8 @@ export async function showMembers(client: ShellClient, view: View): Promise<numb
   refuseOutsider(status)
   await view.print(view.json ? jsonLine(status.members) : membersText(status, view))
   if (view.json) return EXIT.ok
+  const versions = versionsText(status)
+  if (versions !== null) view.remark(`Version ${escapeControls(versions)}`)
   for (const { name, nodeId } of status.applicants ?? []) {
     view.remark(`Admit ${escapeControls(name)} if \`raft-p2p key\` on its machine prints this key:`)
     view.remark(`  ${admitCommand(nodeId)}`)

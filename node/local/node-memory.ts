@@ -16,6 +16,8 @@ import { StartError } from './start-error.ts'
 
 /** The limit of a container can change while it runs. */
 const REREAD_MS = 10_000
+/** Releases below this level try any start, and an estimate must not end one that they managed. */
+const REFUSED_FROM_LEVEL = 5
 const WAY_OUT =
   'Add memory or swap, or move the data directory to a larger machine. Then start the node, and delete keys or files'
 
@@ -43,11 +45,19 @@ export function storedSize(directory: string): {
   return { bytes: logBytes + (snapshots.length === 0 ? 0 : Math.min(...snapshots)), logBytes }
 }
 
-/** Throws StartError if the snapshot and the log cannot fit, and warns if they may not. */
-export function checkStoredData(directory: string, memory: MachineMemory, log: Log): void {
+/**
+ * Throws StartError if the snapshot and the log cannot fit, and warns if they may not. `level` is
+ * the feature level of the data.
+ */
+export function checkStoredData(
+  directory: string,
+  level: number,
+  memory: MachineMemory,
+  log: Log,
+): void {
   const { bytes, logBytes } = storedSize(directory)
   const text = `${shortageText('its snapshot and log', bytes, memory)} ${WAY_OUT}.`
-  if (!mayHold(memory, bytes))
+  if (level >= REFUSED_FROM_LEVEL && !mayHold(memory, bytes))
     throw new StartError(
       'memory',
       `${text} The data is unchanged. To try anyway, name a larger size with --memory.`,

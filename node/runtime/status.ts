@@ -182,6 +182,7 @@ function memberStatus(
     role: learners.includes(member.memberId) ? 'learner' : 'voter',
     ...(member.isOftenAway !== undefined && { isOftenAway: member.isOftenAway }),
     isLeader: peer === replica.raft.leader,
+    version: isSelf ? parts.version : link && versionOf(link),
     ...(memory && { memory }),
     matchIndex: seen?.matchIndex ?? null,
     lag: view === null || seen === undefined ? null : Math.max(0, view.lastIndex - seen.matchIndex),
@@ -189,6 +190,11 @@ function memberStatus(
     ...carrierOf(parts, link),
     rttMs: link?.rttMs ?? null,
   }
+}
+
+/** The releases that name no version are 0.1.0 to 0.5.0, and they have the levels 1 to 5. */
+function versionOf({ hello }: Link): string {
+  return hello.version ?? `0.${hello.featureLevel}.0`
 }
 
 function carrierOf(

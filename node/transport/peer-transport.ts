@@ -50,7 +50,7 @@ const STRAY_MS = 10_000
 export interface TransportOptions
   extends Pick<
     Hello,
-    'storageId' | 'bootId' | 'bootCounter' | 'clusterId' | 'name' | 'isOftenAway'
+    'storageId' | 'bootId' | 'bootCounter' | 'clusterId' | 'name' | 'isOftenAway' | 'version'
   > {
   /** Ed25519 in libsodium's layout: 32 and 64 bytes. */
   readonly keyPair: { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
@@ -396,7 +396,7 @@ export class PeerTransport implements Transport {
 
   #ownHello(route: Route): Hello {
     const { storageId, bootId, bootCounter, name, urls } = this.#options
-    const { featureLevel = FEATURE_LEVEL } = this.#options
+    const { featureLevel = FEATURE_LEVEL, version } = this.#options
     return {
       nodeKey: this.#nodeKey,
       storageId,
@@ -406,6 +406,7 @@ export class PeerTransport implements Transport {
       name,
       featureLevel,
       urls: urls(this.#addresses.working(route)),
+      ...(version !== undefined && { version }),
       ...(this.#options.isOftenAway && { isOftenAway: true }),
     }
   }

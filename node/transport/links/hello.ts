@@ -41,6 +41,8 @@ const isHello = objectOf({
   urls: listOf(isUrl, URLS_MAX),
   /** Whether the sender runs with `--away`. */
   isOftenAway: optional(flag),
+  /** The sender's version of raft-p2p, only to be shown. Absent up to 0.5.0. */
+  version: optional(text(64)),
 })
 
 /** What each side says about itself right after the topic proof. */

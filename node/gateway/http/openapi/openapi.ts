@@ -92,8 +92,12 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       link: oneOfWords('direct', 'down', 'self'),
       ...CARRIED,
       rttMs: orNull({ type: 'number' }),
-    } satisfies Record<Exclude<keyof MemberStatus, 'isOftenAway' | 'memory'>, Json>,
-    { isOftenAway: FLAG, memory: object({ bytes: WHOLE, stateBytesMax: WHOLE }) },
+    } satisfies Record<Exclude<keyof MemberStatus, 'isOftenAway' | 'memory' | 'version'>, Json>,
+    {
+      isOftenAway: FLAG,
+      version: orNull(TEXT),
+      memory: object({ bytes: WHOLE, stateBytesMax: WHOLE }),
+    },
   ),
   Network: object(
     {

@@ -7,6 +7,8 @@ const MORE = 'more memory, and raise any --memory'
 const MIB = 1024 * 1024
 /** At least this share of `max-state` is room for data. */
 const DATA_SHARE = 3 / 4
+/** With a `max-state` beyond this share of its memory, a member cannot install a snapshot. */
+const RISKED_SHARE = 1 / 2
 
 function roomOf({ memory }: MemberStatus): number {
   return memory?.stateBytesMax ?? Number.POSITIVE_INFINITY
@@ -19,7 +21,7 @@ export function memoryFindings({ state, members }: NodeStatus): Finding[] {
     if (!state || !memory || room >= state.bytesMax || state.bytes < WARNED_FROM * room) return []
     const effect =
       role === 'voter'
-        ? 'Writes go on beyond that, and it may run out of memory.'
+        ? `Writes go on up to ${sizeText(state.bytesMax)}, and it may run out of memory.`
         : 'Beyond that it gets no vote, and stops once it cannot hold the state.'
     return finding('memory-low', {
       members: [name],
@@ -47,6 +49,26 @@ export function raiseStateStep({ state, members }: NodeStatus, first: string): S
   return step(`${first}, or raise the limit${doubt}`, `raft-p2p config set max-state=${size}MiB`)
 }
 
+/** Whether the automatic limit began above the room, because the state was that large already. */
+function isBeyondRoom({ state, members }: NodeStatus): boolean {
+  return members.some((one) => one.memberId === state?.limitedBy && roomOf(one) < state.bytesMax)
+}
+
+/** A cluster that ran beyond its room before may go on doing so, as far as it can survive. */
+function stopgapSteps(status: NodeStatus): Step[] {
+  if (status.state === null || !isBeyondRoom(status)) return []
+  const voters = status.members.filter(({ role }) => role === 'voter')
+  const memoryBytes = Math.min(...voters.flatMap(({ memory }) => memory?.bytes ?? []))
+  const size = Math.floor((RISKED_SHARE * memoryBytes) / MIB)
+  if (DATA_SHARE * size * MIB <= status.state.bytesMax) return []
+  return [
+    step(
+      'If that must wait, spend the safety margin of the memory, until you set max-state=auto again',
+      `raft-p2p config set max-state=${size}MiB`,
+    ),
+  ]
+}
+
 function limitingName({ state, members }: NodeStatus): string | undefined {
   return members.find(({ memberId }) => memberId === state?.limitedBy)?.name
 }
@@ -63,9 +85,12 @@ export function fullStateAdvice(
   const { state } = status
   if (state === null) return {}
   const [name, cause] = [limitingName(status), stateLimitText(status)]
+  const origin = isBeyondRoom(status)
+    ? `that it may fill, which is already more than ${cause} has room for`
+    : `that ${cause} leaves for data`
   return {
     members: name === undefined ? [] : [name],
-    problem: `The state takes ${sizeText(state.bytes)} of the ${sizeText(state.bytesMax)} that ${cause} leaves for data. At that limit, writes that would grow it are refused.`,
-    steps: [raiseStateStep(status, 'Delete keys or files')],
+    problem: `The state takes ${sizeText(state.bytes)} of the ${sizeText(state.bytesMax)} ${origin}. At that limit, writes that would grow it are refused.`,
+    steps: [raiseStateStep(status, 'Delete keys or files'), ...stopgapSteps(status)],
   }
 }

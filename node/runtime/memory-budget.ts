@@ -14,8 +14,22 @@ import { majority } from '../raft/quorum.ts'
 import type { ConfigurationRecord, Member } from '../raft/types.ts'
 import { hasChosenMaxState, MAX_STATE_BYTES, maxStateOf } from '../state/state-limits.ts'
 import type { MemoryLimit } from '../state/state-quota.ts'
+import {
+  type AutomaticLimit,
+  isAutomaticLimit,
+  neededBytesOf,
+  nextBytesMax,
+} from './automatic-limit.ts'
 
 const NOTE = 'memory'
+const LIMIT_NOTE = 'state limit'
+/** Below this level a leader may be of a release that lets the state outgrow the limit. */
+const LIMIT_LEVEL = 5
+/**
+ * A limit beyond the room ends when the state has not needed it for this long. Until then a delete
+ * can be undone, and a job that empties the store can fill it again.
+ */
+const UNNEEDED_MS = 8 * 24 * 3_600_000
 /** The note names disks, because a restored cluster uses the member ids again. */
 const isNoted = listOf(objectOf({ storageId: text(64), bytes: integer(1) }), MEMBERS_MAX)
 /** Sessions open even in a full state, and all of them take this much. */
@@ -26,6 +40,9 @@ const ALIKE = 0.9
 export interface MemoryBudgetParts {
   readonly record: () => ConfigurationRecord | null
   readonly reports: () => readonly Pick<MemberReport, 'memberId' | 'memoryBytes'>[]
+  /** The part of the state that is metadata of files, and small files. */
+  readonly catalogBytes: () => number
+  readonly nowMs: () => number
 }
 
 export class MemoryBudget {
@@ -36,9 +53,13 @@ export class MemoryBudget {
   #bytes = new Map<string, number>()
   /** The voters' limits, the lowest first, up to the highest that a majority can hold. */
   #limits: readonly MemoryLimit[] = []
+  #noted: AutomaticLimit | null = null
+  /** When the state last needed more than the room, or else when this node started. */
+  #neededMs: number
 
   constructor(parts: MemoryBudgetParts) {
     this.#parts = parts
+    this.#neededMs = parts.nowMs()
   }
 
   /** Takes in the newest reports. */
@@ -48,6 +69,7 @@ export class MemoryBudget {
     if (record === null) return
     const { members, voters } = record.configuration
     const noted = noteValue(record.access?.notes?.[NOTE] ?? '', isNoted) ?? []
+    this.#noted = noteValue(record.access?.notes?.[LIMIT_NOTE] ?? '', isAutomaticLimit)
     this.#bytes = new Map()
     for (const { memberId, storageId } of members) {
       const bytes =
@@ -62,10 +84,13 @@ export class MemoryBudget {
       .slice(0, voters.length - majority(voters.length) + 1)
   }
 
-  /** Returns the limit on growth, or null if an operator has chosen `max-state`. */
+  /** Returns the limit on growth, or null if only `max-state` applies. */
   limit(stateBytes: number): MemoryLimit | null {
-    const limit = this.#votersLimit(stateBytes)
-    return hasChosenMaxState(this.#record?.settings) ? null : limit
+    const room = this.#limitingRoom(stateBytes)
+    if (room === null) return null
+    const neededBytes = neededBytesOf(stateBytes, this.#parts.catalogBytes())
+    const bytesMax = nextBytesMax(this.#noted, { roomBytes: room.bytesMax, neededBytes })
+    return { member: room.member, bytesMax }
   }
 
   /** Whether the member has no room for the state, and less than the voters that set the limit. */
@@ -88,25 +113,57 @@ export class MemoryBudget {
     return { bytes, stateBytesMax: stateRoomOf(bytes, historyBytes) }
   }
 
-  /** Returns the change that the leader should make, or null. Large machines need no note. */
-  noteChange(): NoteChange | null {
+  /**
+   * Returns the change that the leader should make, or null. Large machines need no notes. Call it
+   * periodically on every member, so that the next leader knows how long the state has fitted.
+   */
+  review(stateBytes: number): NoteChange | null {
+    this.refresh()
     const record = this.#record
     if (record?.access === undefined || featureLevelOf(record) < NOTES_LEVEL) return null
     const small = record.configuration.members
       .filter((one) => this.#roomOf(one) < Math.max(MAX_STATE_BYTES, maxStateOf(record.settings)))
       .map(({ storageId }) => ({ storageId, bytes: this.#bytes.get(storageId) }))
-    const ifText = record.access.notes?.[NOTE] ?? ''
-    const text = small.length === 0 ? '' : JSON.stringify(small)
-    return text === ifText ? null : { name: NOTE, text, ifText }
+    const limit = this.#limitToNote(stateBytes)
+    // The sizes go first: a new leader that knew no small voter would remove the limit.
+    return this.#change(NOTE, small.length === 0 ? null : small) ?? this.#change(LIMIT_NOTE, limit)
+  }
+
+  #change(name: string, value: object | null): NoteChange | null {
+    const ifText = this.#record?.access?.notes?.[name] ?? ''
+    const text = value === null ? '' : JSON.stringify(value)
+    return text === ifText ? null : { name, text, ifText }
+  }
+
+  #limitToNote(stateBytes: number): AutomaticLimit | null {
+    const roomBytes = this.#limitingRoom(stateBytes)?.bytesMax
+    if (roomBytes === undefined) return null
+    const neededBytes = neededBytesOf(stateBytes, this.#parts.catalogBytes())
+    const nowMs = this.#parts.nowMs()
+    if (neededBytes > roomBytes) this.#neededMs = nowMs
+    if (nowMs - this.#neededMs > UNNEEDED_MS) return { roomBytes, bytesMax: roomBytes }
+    return { roomBytes, bytesMax: nextBytesMax(this.#noted, { roomBytes, neededBytes }) }
+  }
+
+  #limitingRoom(stateBytes: number): MemoryLimit | null {
+    const room = this.#votersLimit(stateBytes)
+    if (room === null || room.bytesMax >= MAX_STATE_BYTES) return null
+    const record = this.#record
+    return featureLevelOf(record) < LIMIT_LEVEL || hasChosenMaxState(record?.settings) ? null : room
   }
 
   /**
    * A minority that the state has already outgrown sets no limit. Example: n3 comes back on a
    * smaller machine. Refusing writes would not make the state fit there, and n1 and n2 have room.
+   * A voter is not outgrown by what its own noted limit has admitted.
    */
   #votersLimit(stateBytes: number): MemoryLimit | null {
     if (this.#parts.record() !== this.#record) this.refresh()
-    for (const limit of this.#limits) if (stateBytes <= limit.bytesMax + OVERRUN_BYTES) return limit
+    const noted = this.#noted && this.#noted.bytesMax > this.#noted.roomBytes ? this.#noted : null
+    for (const limit of this.#limits) {
+      const admitted = noted && limit.bytesMax >= ALIKE * noted.roomBytes ? noted.bytesMax : 0
+      if (stateBytes <= Math.max(limit.bytesMax, admitted) + OVERRUN_BYTES) return limit
+    }
     return this.#limits.at(-1) ?? null
   }
 

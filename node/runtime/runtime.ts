@@ -171,6 +171,8 @@ export class Runtime implements Service, TransportEvents {
       new MemoryBudget({
         record: () => this.#replica?.committed ?? null,
         reports: () => this.#reports?.list ?? [],
+        catalogBytes: () => this.#replica?.keyHistory?.catalog?.table.bytes ?? 0,
+        nowMs: parts.nowMs,
       })
     const { surroundings, nowMs } = parts
     const monitored = { name, nowMs, peers: this.#peers, alarms: this.#alarms }
@@ -323,9 +325,10 @@ export class Runtime implements Service, TransportEvents {
 
   /** A change of the note that fails is made again after the next report. */
   #reviewMemory(replica: Replica): void {
-    this.#budget?.refresh()
-    const change = replica.raft.role === 'leader' && this.#budget?.noteChange()
-    if (!change) return
+    const change = this.#budget?.review(replica.quota.size.bytes)
+    const { role, log, term } = replica.raft
+    // A leader that still replays its log would take a part of the state for the whole.
+    if (!change || role !== 'leader' || log.termAt(log.appliedIndex) !== term) return
     const body = encodeChangeRequest({ verb: 'access', access: { type: 'note', ...change } })
     this.request({ type: 'change', body, timeoutMs: this.#limits.leaderViewMs }, () => {})
   }

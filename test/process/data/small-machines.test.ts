@@ -98,7 +98,7 @@ test('data that is too large is not loaded, and fits again after deletes with mo
   }
   await restartWith(640)
   await node.ready()
-  await cluster.shows(/the memory of n1 leaves.*give n1 more memory/)
+  await cluster.shows(/more than the memory of n1 has room for.*give n1 more memory/)
   await shrink(cluster)
   await eventually(
     'the old log to go',

@@ -68,6 +68,39 @@ async function smallVoter(site: Site): Promise<void> {
   )
 }
 
+/** A limit that meets a larger state begins above it, and no restart or election moves it. */
+async function outgrownVoters(site: Site): Promise<void> {
+  const { dice } = site.world
+  const states = () => site.running.flatMap((one) => site.statusOf(one)?.state ?? [])
+  const largest = (): number => Math.max(0, ...states().map(({ bytes }) => bytes))
+  const restart = (memoryBytes: number): Promise<void> => {
+    for (const machine of site.machines) {
+      machine.kill('powerCut')
+      machine.memoryBytes = memoryBytes
+      machine.start()
+    }
+    return site.wait(15_000)
+  }
+  let keys = 0
+  const growTo = (bytes: number): Promise<void> =>
+    site.expect(
+      { check: 'memory', withinMs: 120_000 },
+      () => (largest() >= bytes ? null : `writes were refused at ${largest()} of ${bytes}`),
+      () => site.put(`grown${keys++}`, dice.between(2000, 4000)),
+    )
+  await growTo(2 * stateRoomOf(2 ** 20))
+  await restart(2 ** 20)
+  const [begun, limit] = [largest(), states()[0]?.bytesMax ?? 0]
+  if (limit > 1.5 * begun) wrong('memory', `a state of ${begun} bytes got the limit ${limit}`)
+  for (const factor of [1.05, 1.15]) {
+    await growTo(factor * begun)
+    await restart(2 ** 20)
+    for (const { bytesMax } of states())
+      if (bytesMax !== limit) wrong('memory', `the limit moved from ${limit} to ${bytesMax}`)
+  }
+  await restart(2 ** 33)
+}
+
 async function alertedOutage(site: Site): Promise<void> {
   const { dice, timeline } = site.world
   const ledgers = site.machines.map(() => new Ledger())
@@ -105,5 +138,6 @@ async function alertedOutage(site: Site): Promise<void> {
 export const UNATTENDED: Readonly<Record<string, (site: Site) => Promise<void>>> = {
   'racing notes': racingNotes,
   'a small voter': smallVoter,
+  'outgrown voters': outgrownVoters,
   'an outage with alerts': alertedOutage,
 }

@@ -33,6 +33,7 @@ function statusOf({ n1 = {}, n2 = {}, n3 = {}, n4, ...rest }: Situation): NodeSt
       ...{ isLeader: at === 0, matchIndex: 9, lag: 0, rttMs: 1, appliedIndex: 9, stalledMs: 0 },
       ...{ clockOffsetMs: 0, leaderId: 1, missingLinks: [], alarms: [], fsync: null, commit: null },
       ...{ directory: '/data', freeBytes: 1e10, clients: 1, writesPerSecond: 5, readsPerSecond: 7 },
+      version: given.link === 'down' ? null : '0.6.0',
       ...given,
     }),
   )
@@ -248,6 +249,10 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'max-state is raised no further than the memory': [
     { state: { bytes: 7e7, bytesMax: 7e7 }, n3: { ...raises('quota'), memory: { bytes: 5e8, stateBytesMax: 1.2e8 } } },
     'degraded 3 quota()', 'max-state=114MiB'],
+  'a limit that began beyond the room is reached': [
+    { state: { bytes: 1.6e8, bytesMax: 1.6e8, limitedBy: 3 },
+      n3: { ...raises('quota'), memory: { bytes: 2 ** 29, stateBytesMax: 1.2e8 } } },
+    'degraded 3 quota(n3) memory-low(n3)', 'max-state=256MiB'],
   'no room for metadata': [
     stores({ room: { bytes: 0, limit: 'max-state', memberIds: [], metadataBytes: 0 } }),
     'degraded 3 objects-state-full()'],

@@ -8,10 +8,14 @@ import { stateRoomOf } from '../../../../options/memory.ts'
 import { readSettings } from '../../../../options/settings.ts'
 
 const MIB = 2 ** 20
+const SMALL = [512, 512, 512]
 const ROOM = stateRoomOf(512 * MIB)
 
 /** A size is in MiB, and null for a member that reports none. */
-function clusterOf(sizes: readonly (number | null)[], { settings = {}, notes = {} } = {}) {
+function clusterOf(
+  sizes: readonly (number | null)[],
+  { settings = {}, notes = {} as Record<string, string>, featureLevel = 5, catalogBytes = 0 } = {},
+) {
   const ids = sizes.map((_, at) => at + 1)
   const members = ids.map((memberId) => ({
     memberId,
@@ -23,15 +27,32 @@ function clusterOf(sizes: readonly (number | null)[], { settings = {}, notes = {
   const record = {
     configuration: { members, voters: ids.slice(0, 3), votersOutgoing: [], learners: ids.slice(3) },
     settings: { maxStateBytes: 2 ** 30, ...settings },
-    featureLevel: 4,
+    featureLevel,
     access: { notes },
   } as unknown as ConfigurationRecord
   const reports = sizes.map((size, at) => ({
     memberId: at + 1,
     ...(size && { memoryBytes: size * MIB }),
   }))
-  const budget = new MemoryBudget({ record: () => record, reports: () => reports })
+  let nowMs = 0
+  const budget = new MemoryBudget({
+    record: () => record,
+    reports: () => reports,
+    catalogBytes: () => catalogBytes,
+    nowMs: () => nowMs,
+  })
   budget.refresh()
+  /** Makes the leader's changes in `notes`, and returns the limit. Both sizes are in MiB. */
+  const settle = (size: number, { day = 0 } = {}): number | null => {
+    nowMs = day * 86_400_000
+    for (const _ of ['sizes', 'limit']) {
+      const change = budget.review(size * MIB)
+      if (change !== null) notes[change.name] = change.text
+    }
+    assert.is(budget.review(size * MIB), null)
+    const limit = budget.limit(size * MIB)
+    return limit && Math.round(limit.bytesMax / MIB)
+  }
   const changesAt = (stateBytes: number) =>
     decide({
       ...{ record, selfId: 1, busy: false, applicants: [] },
@@ -53,7 +74,7 @@ function clusterOf(sizes: readonly (number | null)[], { settings = {}, notes = {
       },
       memoryOf: (member) => (budget.isTooSmall(member, stateBytes) ? 'short' : 'enough'),
     }).decision?.changes ?? []
-  return { budget, changesAt }
+  return { budget, changesAt, settle }
 }
 
 test('the smallest voter sets the limit, and no learner or member of an earlier release', () => {
@@ -65,14 +86,63 @@ test('an outgrown minority sets no limit, but an outgrown majority does', () => 
   const { budget } = clusterOf([8192, 2048, 512])
   assert.is(budget.limit(ROOM + MIB)?.member.name, 'n3')
   assert.is(budget.limit(2 * ROOM)?.member.name, 'n2')
-  assert.is(clusterOf([8192, 512, 512]).budget.limit(2 * ROOM)?.bytesMax, ROOM)
+  const { settle } = clusterOf([8192, 512, 512])
+  assert.equal([settle(0), settle(240)], [120, 120])
 })
 
 test('the note keeps the limit without reports, and large machines write none', () => {
-  const notes = { memory: clusterOf([8192, 8192, 512]).budget.noteChange()?.text }
+  const notes = {}
+  clusterOf([8192, 8192, 512], { notes }).settle(0)
   const { budget } = clusterOf([8192, null, null], { notes })
-  assert.equal([budget.limit(0)?.bytesMax, budget.noteChange()], [ROOM, null])
-  assert.is(clusterOf([8192, 8192, 8192], { notes }).budget.noteChange()?.text, '')
+  assert.equal([budget.limit(0)?.bytesMax, budget.review(0)], [ROOM, null])
+  clusterOf([8192, 8192, 8192], { notes }).settle(0)
+  assert.equal(Object.values(notes), ['', ''])
+})
+
+test('a limit begins above a state that is beyond the room, at it or just below it', () => {
+  const limits = [90, 116, 120, 128, 200].map((size) => clusterOf(SMALL).settle(size))
+  assert.equal(limits, [120, 145, 150, 160, 232])
+  assert.is(clusterOf([1024, 1024, 1024]).settle(400), 432)
+  assert.is(clusterOf(SMALL).budget.limit(128 * MIB)?.bytesMax, 160 * MIB, 'before it is noted')
+})
+
+test('a state of small files keeps room for uploads, which end at three quarters', () => {
+  assert.is(clusterOf(SMALL, { catalogBytes: 150 * MIB }).settle(150), 232)
+})
+
+test('neither a new leader nor memory that wavers raises the limit', () => {
+  const notes = {}
+  assert.is(clusterOf(SMALL, { notes }).settle(128), 160)
+  for (const sizes of [SMALL, [512, null, null], [510, 511, 512], [520, 520, 520], SMALL])
+    assert.is(clusterOf(sizes, { notes }).settle(161), 160)
+})
+
+test('one small voter is not outgrown by what its limit admits', () => {
+  const { settle } = clusterOf([8192, 8192, 512])
+  assert.equal([settle(120), settle(150)], [150, 150])
+})
+
+test('the limit begins only after the last member of 0.4.0 is upgraded', () => {
+  const notes = {}
+  assert.is(clusterOf([512, 512, null], { notes, featureLevel: 4 }).settle(128), null)
+  assert.is(clusterOf(SMALL, { notes }).settle(200), 232)
+})
+
+test('the limit begins anew with auto, and after a restore on smaller machines', () => {
+  const notes = {}
+  assert.is(clusterOf([1024, 1024, 1024], { notes }).settle(0), 333)
+  assert.is(clusterOf([512], { notes }).settle(124), 155)
+  assert.is(clusterOf(SMALL, { notes, settings: { maxStateBytes: 2 ** 28 } }).settle(124), null)
+  assert.is(clusterOf(SMALL, { notes }).settle(180), 212)
+})
+
+test('the limit returns to the room when the state has fitted for eight days', () => {
+  const { settle } = clusterOf(SMALL)
+  const sizeOnDay = { 0: 128, 1: 0, 7: 128, 20: 110, 27: 50, 29: 50, 30: 120 }
+  assert.equal(
+    Object.entries(sizeOnDay).map(([day, size]) => settle(size, { day: Number(day) })),
+    [160, 160, 160, 160, 160, 120, 120],
+  )
 })
 
 test('a chosen max-state wins, even the default value, until it is auto', () => {

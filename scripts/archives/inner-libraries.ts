@@ -64,7 +64,7 @@ export type Program = keyof typeof INNER_LIBRARIES
 
 /**
  * Go lists its modules in an executable. Bazel leaves the paths of source files that have
- * assertions, such as `external/boringssl+/` or `external/rules_rust++crate+crates_vendor__mio-1.2.5/`.
+ * assertions, such as `external/boringssl+/` or `external/...__mio-1.2.5/`.
  */
 const TRACES: Readonly<Record<Program, RegExp>> = {
   esbuild: /\ndep\t(\S+)/g,

@@ -1,9 +1,12 @@
 // long
 // timeout: 1500 s
 /**
- * Three nodes with default settings, each in a real memory cgroup, are filled until they refuse.
+ * Nodes with default settings, each in a real memory cgroup, are filled until they refuse.
  * Each test prints the peak of anonymous memory in each phase, for docs/operating/memory.md.
  * `TEST_MEMORY_MIB` sets another limit than 512 MiB.
+ *
+ * Applying a million small writes is most of the cost, and every member would do the same. So one
+ * voter applies those, and a stand-by gets them as a snapshot. Large writes go to three voters.
  */
 import { randomBytes } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
@@ -11,7 +14,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'
 import { DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
-import { agreed, DEADLINE_MS, temporaryDirectory } from '../../support/process/harness.ts'
+import {
+  agreed,
+  DEADLINE_MS,
+  type NodeOptions,
+  type NodeProcess,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { canLimitMemory, MemoryCgroup, removeCgroups } from '../../support/process/memory-cgroup.ts'
 import { asAdmin, beginRaw, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 
@@ -24,11 +33,29 @@ let groups: MemoryCgroup[] = []
 let cluster: DiskCluster
 test.after.each(() => removeAll().then(removeCgroups))
 
-async function start(): Promise<void> {
-  groups = [1, 2, 3].map(() => new MemoryCgroup(LIMIT_BYTES))
-  cluster = await DiskCluster.of(
-    groups.map(({ prefix }) => ({ prefix, args: ['--election', '3s'] })),
-  )
+function limited(): NodeOptions {
+  const group = new MemoryCgroup(LIMIT_BYTES)
+  groups.push(group)
+  return { prefix: group.prefix, args: ['--election', '3s'] }
+}
+
+async function start(voters: number): Promise<void> {
+  groups = []
+  cluster = await DiskCluster.of(Array.from({ length: voters }, limited))
+}
+
+function saveSnapshot(node: NodeProcess): Promise<string> {
+  return cluster.run(`snapshot save ${temporaryDirectory()}/file --timeout 5m`, { node })
+}
+
+function installed({ running }: NodeProcess): Promise<unknown> {
+  return running.waitForEvent('snapshot.installed', () => true, PATIENT.timeoutMs)
+}
+
+async function addStandBy(): Promise<void> {
+  await saveSnapshot(cluster.n(1))
+  await cluster.add(limited())
+  await installed(cluster.n(2))
 }
 
 async function phase(name: string, work: () => Promise<unknown>): Promise<void> {
@@ -46,7 +73,7 @@ async function phase(name: string, work: () => Promise<unknown>): Promise<void> 
     clearInterval(timer)
     assert.equal(
       groups.map(({ kills }) => kills),
-      [0, 0, 0],
+      groups.map(() => 0),
       `killed during: ${name}`,
     )
   }
@@ -95,16 +122,18 @@ const LOADS: Record<string, (client: Client, at: number) => Promise<unknown>> = 
 for (const [name, write] of Object.entries(LOADS)) {
   test(`filled with ${name}, they catch up, restart, serve and delete`, async () => {
     if (!canLimitMemory()) return
-    await start()
+    await start(name === 'large values' ? 3 : 1)
     const use = <T>(work: (client: Client) => Promise<T>): Promise<T> => asAdmin(cluster.n(1), work)
     let count = 0
     await phase(`${name}, fill`, async () => {
       count = await use((client) => flood(32, (at) => isAccepted(write(client, at))))
     })
     await cluster.shows(/quota.*the memory of n\d.*more memory/)
-    await cluster.n(3).kill()
+    if (cluster.nodes.length === 1) await phase('add a stand-by', addStandBy)
+    const last = cluster.n(cluster.nodes.length)
+    await last.kill()
     await phase('overwrite', async () => {
-      // More is written than the leader keeps of its log, so n3 will need a snapshot.
+      // More is written than the leader keeps of its log, so the last node will need a snapshot.
       await use(async (client) => {
         await client.deleteRange({ prefix: 'k/9' }, PATIENT)
         const rounds = name.endsWith('values') ? count : 0
@@ -116,12 +145,11 @@ for (const [name, write] of Object.entries(LOADS)) {
         await client.deleteRange({ prefix: 'k/8' }, PATIENT)
         for (let at = 0; at < 20; at++) await client.put(keyOf(0), Buffer.alloc(MIB, 'v'), PATIENT)
       })
-      for (const node of [cluster.n(1), cluster.n(2)])
-        await cluster.run(`snapshot save ${temporaryDirectory()}/file --timeout 5m`, { node })
+      for (const node of cluster.nodes.slice(0, -1)) await saveSnapshot(node)
     })
     await phase('install a snapshot', async () => {
-      cluster.n(3).restart()
-      await cluster.n(3).running.waitForEvent('snapshot.installed', () => true, PATIENT.timeoutMs)
+      last.restart()
+      await installed(last)
     })
     await phase('restart', restartAll)
     await phase('delete', () =>
@@ -136,7 +164,7 @@ for (const [name, write] of Object.entries(LOADS)) {
 
 test('filled with objects, they restart, serve and delete', async () => {
   if (!canLimitMemory()) return
-  await start()
+  await start(1)
   const headers = { 'x-amz-meta-note': 'n'.repeat(1900) }
   await phase('objects, fill', () =>
     flood(
@@ -147,6 +175,7 @@ test('filled with objects, they restart, serve and delete', async () => {
   )
   assert.is(await cluster.put('more', 0, headers), 507)
   await cluster.shows(/objects-state-full.*more memory/)
+  await phase('add a stand-by', addStandBy)
   await phase('restart', restartAll)
   for (const key of [...cluster.stored.keys()].slice(300)) cluster.stored.delete(key)
   await phase('read and delete', async () => {
@@ -164,7 +193,7 @@ test('filled with objects, they restart, serve and delete', async () => {
 
 test('200 uploads and 200 slow downloads at once succeed beside a large state', async () => {
   if (!canLimitMemory()) return
-  await start()
+  await start(3)
   await asAdmin(cluster.n(1), async (client) => {
     for (let at = 0; at < 100; at++) await client.put(keyOf(at), Buffer.alloc(MIB), PATIENT)
   })

@@ -6,15 +6,17 @@
  * limit begins at 160 MiB. The leader notes both numbers, so later leaders keep that limit although
  * the state has grown. From then on only more room can raise it.
  */
-import { type Checked, integer, objectOf } from '../../base/pure/shapes.ts'
 
 const HEADROOM_SHARE = 1 / 4
 const HEADROOM_BYTES_MAX = 32 * 1024 * 1024
 /** Uploads need this much free room for each byte of the catalog (objects/admission.ts). */
 const FREE_PER_CATALOG_BYTE = 1 / 3
 
-export const isAutomaticLimit = objectOf({ roomBytes: integer(0), bytesMax: integer(0) })
-export type AutomaticLimit = Checked<typeof isAutomaticLimit>
+export interface AutomaticLimit {
+  /** The room in the voters' memory. */
+  readonly roomBytes: number
+  readonly bytesMax: number
+}
 
 /** Returns the lowest limit under which keys, locks, apps and uploads go on. */
 export function neededBytesOf(stateBytes: number, catalogBytes: number): number {

@@ -14,12 +14,7 @@ import { majority } from '../raft/quorum.ts'
 import type { ConfigurationRecord, Member } from '../raft/types.ts'
 import { hasChosenMaxState, MAX_STATE_BYTES, maxStateOf } from '../state/state-limits.ts'
 import type { MemoryLimit } from '../state/state-quota.ts'
-import {
-  type AutomaticLimit,
-  isAutomaticLimit,
-  neededBytesOf,
-  nextBytesMax,
-} from './automatic-limit.ts'
+import { type AutomaticLimit, neededBytesOf, nextBytesMax } from './automatic-limit.ts'
 
 const NOTE = 'memory'
 const LIMIT_NOTE = 'state limit'
@@ -32,6 +27,7 @@ const LIMIT_LEVEL = 5
 const UNNEEDED_MS = 8 * 24 * 3_600_000
 /** The note names disks, because a restored cluster uses the member ids again. */
 const isNoted = listOf(objectOf({ storageId: text(64), bytes: integer(1) }), MEMBERS_MAX)
+const isAutomaticLimit = objectOf<AutomaticLimit>({ roomBytes: integer(0), bytesMax: integer(0) })
 /** Sessions open even in a full state, and all of them take this much. */
 const OVERRUN_BYTES = 8 * 1024 * 1024
 /** Machines of one nominal size differ a little, and must be able to replace each other. */

@@ -10,8 +10,17 @@ import {
   type DatabaseRequest,
 } from '../../functions/workerd/database-requests.ts'
 import { pastable } from '../../options/data-flag.ts'
-import { CommandError, type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
+import {
+  CommandError,
+  type Invocation,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
+import { sharingWarnings } from '../functions/database-ids.ts'
+import { othersOf, usesOf } from '../functions/shared-data.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { withFiles } from '../objects/requests.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
@@ -41,6 +50,7 @@ export function withDatabase<T>(
   return withFiles(invocation, 'admin', async (client, view) => {
     const access = await accessOf(client)
     const database = await lookUp(access, wanted, owner, commandsOf(invocation, verb))
+    if (verb !== 'export') await nameOthers(invocation, access, database)
     const ask: Ask = (request) => {
       const total = 'sql' in request ? request.sql.length : 0
       const send = (advance?: Advance): Promise<Buffer> =>
@@ -60,6 +70,23 @@ export function withDatabase<T>(
     }
     return work({ ...database, access, path, ask, secure })
   })
+}
+
+/** Names all functions that use the database, before a command changes it for them. */
+async function nameOthers(
+  { io }: Invocation,
+  access: Access,
+  { name, database }: Database,
+): Promise<void> {
+  const others = await othersOf(access, name)
+  const users = others.filter((one) =>
+    usesOf(name, [one]).some(({ kept }) => kept.type === 'd1' && kept.database === database),
+  )
+  if (users.length === 0) return
+  const names = [name, ...users.map((one) => one.name)].join(', ')
+  warn(io, `the database ${database} is shared, so this command affects each of: ${names}`)
+  const keeper = await recordAt(access, name)
+  for (const text of keeper ? sharingWarnings(keeper, users) : []) warn(io, text)
 }
 
 /** Returns the arguments of `deploy`, and this command without its cluster flags. */

@@ -79,7 +79,8 @@ export const deploy: Run = async (invocation) => {
     printWarnings(invocation, project)
     for (const text of droppedSettings(present, project, choices)) warn(invocation.io, text)
     const deleted = deletedClasses(present, project)
-    if (switchFlag(invocation, 'dry-run')) await checkRelease(access, project, choices)
+    if (switchFlag(invocation, 'dry-run'))
+      printWarnings(invocation, await checkRelease(access, project, choices))
     const what = [
       `This deploys ${plan.name}${present.version === 0 ? '' : ` in place of version ${present.version}`}.`,
       ...recognisedNote(plan),
@@ -88,8 +89,10 @@ export const deploy: Run = async (invocation) => {
     if (!(await mayProceed(invocation, { what, isMinor: deleted.length === 0, wasUnasked: true })))
       return EXIT.ok
     const takesPoint = !switchFlag(invocation, 'without-point')
-    const { record, notes } = await release(access, project, choices, present.bindings, takesPoint)
+    const released = await release(access, project, choices, present.bindings, takesPoint)
+    const { record, notes } = released
     markDone(invocation, `version ${record.version} of ${record.name} is stored`)
+    printWarnings(invocation, released)
     if (unsigned !== null) warn(invocation.io, unsigned)
     // A failure is harmless while the version is deployed, and `functions remove` writes them too.
     await keepClasses(client, record).catch(() => {})
@@ -134,7 +137,7 @@ export function recognisedNote({ recognised }: Plan): string[] {
   return recognised === undefined ? [] : [`recognised as ${recognised}`]
 }
 
-export function printWarnings({ io }: Invocation, { warnings }: Project): void {
+export function printWarnings({ io }: Invocation, { warnings }: Pick<Project, 'warnings'>): void {
   for (const text of warnings)
     io.stderr.write(`raft-p2p: warning: ${escapeControls(text, 'layout')}\n`)
 }

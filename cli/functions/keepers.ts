@@ -14,6 +14,7 @@ import {
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { UsageError } from '../command.ts'
+import { givenIdOf, haveOtherIds } from './database-ids.ts'
 import type { Project } from './project/project.ts'
 import { counterpartIn, missingKeeperNote, usesOf, withEnv } from './shared-data.ts'
 
@@ -75,9 +76,16 @@ async function choose(
   if (wanted === null && before?.type === 'shared')
     notes.add(`${present.name} now has its own ${text}, without the data of ${before.keeper}.`)
   if (wanted === null) return null
-  if (before?.type === 'shared') return sharing(before)
+  if (before?.type === 'shared') return sharing({ ...before, declared: store })
   const [first, ...rest] = preferred(offersOf(store, others), others)
   if (first === undefined || isUsed(present.name, store, others)) return null
+  if (haveOtherIds(first.declared, first.kept)) {
+    if (before === undefined)
+      notes.add(
+        `The ${text} is not shared with the function ${first.keeper}: their database_id differs.`,
+      )
+    return null
+  }
   const reason =
     before !== undefined || (await hasData(access, present.name, store))
       ? 'each has its own'
@@ -112,7 +120,8 @@ function offersOf(
 /** Narrows several offers down to the original, as against its copies and namesakes. */
 function preferred(offers: SharedStore[], others: readonly FunctionRecord[]): SharedStore[] {
   const tests: ((offer: SharedStore) => boolean)[] = [
-    (one) => !haveOtherIds(one),
+    haveSameId,
+    ({ declared, kept }) => !haveOtherIds(declared, kept),
     ({ keeper, kept }) => isUsed(keeper, kept, others),
     ({ keeper }) => (originOf(keeper, others) ?? keeper) === keeper,
   ]
@@ -122,9 +131,22 @@ function preferred(offers: SharedStore[], others: readonly FunctionRecord[]): Sh
 /** Returns why an equal name may not mean the same data, or null. */
 function doubtOf(offer: SharedStore, { project, others }: Situation): string | null {
   const { declared, kept, keeper } = offer
-  if (haveOtherIds(offer)) return 'their database_id differs'
   if ([declared, kept].some((one) => one.type === 'd1' && one.isUnnamed))
     return 'only a database_name or a real database_id is shared'
+  // 0.4.0 has stored no id, and 0.5.0 no placeholder, so the keeper's file may have another one.
+  if (givenIdOf(declared) !== undefined && !haveSameId(offer))
+    return `the deployed version of ${keeper} does not tell its database_id`
+  // Environments are often copies of one section, with its name and placeholder. A bucket has only
+  // its name, but on 0.4.0 each environment had its own.
+  const isProven =
+    declared.type === 'r2' ? originOf(keeper, others) !== undefined : idOf(declared) !== undefined
+  const sibling = others.find(
+    ({ name, bindings }) =>
+      bindings.origin !== project.config?.name &&
+      project.config?.environmentNames?.includes(bindings.origin ?? name) &&
+      counterpartIn(bindings, declared),
+  )
+  if (sibling && !isProven) return `${sibling.name} is another environment of this project`
   // A project that is deployed under several names, as for a test, has data for each. A version of
   // 0.4.0 does not tell its origin.
   const own = project.config?.name ?? project.name
@@ -146,8 +168,8 @@ function idOf(store: Store): string | undefined {
   return store.type === 'd1' ? store.id : undefined
 }
 
-function haveOtherIds({ declared, kept }: SharedStore): boolean {
-  return (idOf(declared) ?? idOf(kept)) !== (idOf(kept) ?? idOf(declared))
+function haveSameId({ declared, kept }: SharedStore): boolean {
+  return givenIdOf(declared) !== undefined && givenIdOf(declared) === givenIdOf(kept)
 }
 
 /** Data stays in a function's bucket when the function or its binding is removed. */

@@ -22,6 +22,7 @@ import { handlersOnWorkerd } from '../../functions/workerd/trial.ts'
 import { UsageError } from '../command.ts'
 import { pointBefore } from '../undo/safety-point.ts'
 import { checkAddressesAreFree } from './addresses.ts'
+import { namingWarnings, sharingWarnings } from './database-ids.ts'
 import { withKeepers } from './keepers.ts'
 import { deletedClasses } from './losses.ts'
 import { haveSameClasses } from './project/classes.ts'
@@ -54,9 +55,13 @@ export async function release(
   flags: Choices,
   migrated?: Bindings,
   takesPoint = true,
-): Promise<{ readonly record: FunctionRecord; readonly notes: readonly string[] }> {
+): Promise<Pick<Checked, 'notes' | 'warnings'> & { readonly record: FunctionRecord }> {
   const { name, stored, blobs } = project
-  const { next, notes, sharing, hasNewStores } = await checkRelease(access, project, flags)
+  const { next, notes, sharing, hasNewStores, warnings } = await checkRelease(
+    access,
+    project,
+    flags,
+  )
   const prepared = async (present: FunctionRecord): Promise<Planned> => {
     if (
       migrated &&
@@ -76,7 +81,7 @@ export async function release(
   const add = (): Promise<FunctionRecord> => addVersion(access, name, prepared, blobs)
   // Of two projects that are deployed at once, the second must find the database of the first.
   const record = await (hasNewStores ? access.client.lock(KEEPERS_LOCK, add) : add())
-  return { record, notes: [...sharing, ...notes] }
+  return { record, notes: [...sharing, ...notes], warnings }
 }
 
 type Planned = Omit<FunctionRecord, 'codeOf'>
@@ -87,6 +92,7 @@ interface Checked {
   /** The notes of the last call of `next`, on databases and buckets. */
   readonly sharing: ReadonlySet<string>
   readonly hasNewStores: boolean
+  readonly warnings: readonly string[]
 }
 
 /** Runs the checks of a release, and changes nothing. */
@@ -102,9 +108,10 @@ export async function checkRelease(
     ...flags,
   }
   const sharing = new Set<string>()
+  let others: readonly FunctionRecord[] = []
   const next = async (present: FunctionRecord): Promise<Planned> => {
     const isOnWorkerd = (stored.bindings.workerd ?? present.bindings.workerd) !== undefined
-    const others = isOnWorkerd ? await othersOf(access, name) : []
+    others = isOnWorkerd ? await othersOf(access, name) : []
     sharing.clear()
     const bindings = await withKeepers({ access, project, present, others, wanted }, sharing)
     checkConsumers({ name, bindings }, others)
@@ -127,7 +134,8 @@ export async function checkRelease(
   const hasNewStores = keptStores(stored.bindings.workerd).some(
     (one) => counterpartIn(before.bindings, one) === undefined,
   )
-  return { next, notes, sharing, hasNewStores }
+  const warnings = [...namingWarnings(before, draft), ...sharingWarnings(draft, others)]
+  return { next, notes, sharing, hasNewStores, warnings }
 }
 
 function checkVariables({ name, config }: Project, { settings, secrets, bindings }: Planned): void {

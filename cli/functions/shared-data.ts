@@ -15,7 +15,7 @@ import {
 } from '../../functions/store/workerd-bindings.ts'
 import { CommandError, UsageError } from '../command.ts'
 
-type Version = Pick<FunctionRecord, 'name' | 'bindings'>
+export type Version = Pick<FunctionRecord, 'name' | 'bindings'>
 
 /** Returns the other deployed functions, without the copies that have not been started. */
 export async function othersOf(access: Access, name: string): Promise<FunctionRecord[]> {

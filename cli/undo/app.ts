@@ -28,6 +28,7 @@ import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { Revival } from '../../protocol/points.ts'
 import { CommandError, failureOf } from '../command.ts'
 import { checkAddressesAreFree } from '../functions/addresses.ts'
+import { sharingWarnings } from '../functions/database-ids.ts'
 import {
   checkStillKept,
   missingKeeperNote,
@@ -115,6 +116,7 @@ export class AppUndo {
         missingKeeperNote(one, others) ??
           `The ${storeText(one.kept)} stays as it is, because ${one.keeper} keeps it. \`undo app ${one.keeper}\` restores it`,
       )
+    this.notes.push(...sharingWarnings(this.#old, others))
   }
 
   async pass(pass: Pass): Promise<void> {

@@ -39,6 +39,8 @@ export type Store =
       readonly database: string
       /** Its `database_id`, unless that is a placeholder. */
       readonly id?: string
+      /** Any other `database_id`, from 0.6.0 on. It tells databases apart, but identifies none. */
+      readonly placeholder?: string
       /** Whether `database` is only the name of the binding, or a placeholder id. */
       readonly isUnnamed?: true
     }

@@ -5,6 +5,7 @@
  */
 import { dirname, resolve } from 'node:path'
 import { distance } from '../../../base/options/nearest.ts'
+import { isObject } from '../../../base/pure/shapes.ts'
 import { HYPERDRIVE } from '../../../functions/bindings/hyperdrive.ts'
 import type { Assets, Compatibility, Cron } from '../../../functions/store/record.ts'
 import { UsageError } from '../../command.ts'
@@ -28,6 +29,8 @@ import { type Kind, LIST, oneOf, SWITCH, Table, TEXT, TEXTS, tableOf } from './w
 export interface Config {
   readonly file: string
   readonly name: string | null
+  /** The names under which the file's environments are deployed, with that of its top level. */
+  readonly environmentNames?: readonly string[]
   /** The main module, or null if the file names none. */
   readonly main: string | null
   /** `pages_build_output_dir`, or null for a Workers project. */
@@ -101,7 +104,21 @@ export function configOf(
   deployedAs: string | null = null,
   mode: Job['mode'] = 'production',
 ): Config {
-  return configIn(inEnvironment(file, environment, mode), resolve(dirname(file)), deployedAs)
+  const top = tableOf(file)
+  const config = configIn(inEnvironment(top, environment, mode), resolve(dirname(file)), deployedAs)
+  return { ...config, environmentNames: environmentNamesIn(top) }
+}
+
+/** A file that Vite has generated holds one environment, and only lists the others. */
+function environmentNamesIn({ values }: Table): string[] {
+  const { name, topLevelName: base = name, definedEnvironments: listed, env } = values
+  const sections = isObject(env) ? env : {}
+  const names = [
+    ...Object.keys(sections),
+    ...(Array.isArray(listed) ? listed : []),
+    ...(PAGES_KEY in values ? ['preview'] : []),
+  ].map((one) => (isObject(sections[one]) && sections[one].name) || `${base}-${one}`)
+  return [base, ...names].filter((one) => typeof one === 'string')
 }
 
 /** Interprets keys whose paths are relative to the absolute path `root`. Throws UsageError. */
@@ -176,8 +193,8 @@ export function bindingNamesOf({ vars, kv, assets, workerd, unavailable }: Confi
  * A Pages project always has the environments `production`, which a deploy takes by default and
  * which keeps the name, and `preview`.
  */
-function inEnvironment(file: string, given: string | null, mode: Job['mode']): Table {
-  const top = tableOf(file)
+function inEnvironment(top: Table, given: string | null, mode: Job['mode']): Table {
+  const { file } = top
   const isPages = top.has(PAGES_KEY)
   const environment = given ?? (isPages && mode === 'production' ? 'production' : null)
   if (environment === null || top.values.targetEnvironment === environment) return top

@@ -19,7 +19,7 @@ export interface Database {
   readonly binding: string
   readonly database: string
   /** What tells it from another project's database of that name, if anything does. */
-  readonly identity?: Pick<Store & { type: 'd1' }, 'id' | 'isUnnamed'>
+  readonly identity?: Pick<Store & { type: 'd1' }, 'id' | 'placeholder' | 'isUnnamed'>
   /** An absolute path, which may not exist. */
   readonly migrationsDirectory: string
   /** A glob, relative to that folder. */
@@ -88,11 +88,12 @@ export function databasesOf(table: Table, root: string): Database[] {
     // In a generated file, the path may still be relative to the file from which it was generated.
     const isMoved = original !== undefined && !existsSync(resolve(root, folder))
     const name = entry.get('database_name', TEXT)
-    const id = `${entry.values.database_id}`.toLowerCase()
+    const id = `${entry.values.database_id ?? ''}`.toLowerCase()
     return {
       binding,
       database: name || entry.get('database_id', TEXT) || binding,
       ...(!name && { identity: { isUnnamed: true } }),
+      ...(name && id && { identity: { placeholder: id } }),
       ...(REAL_ID.test(id) && { identity: { id } }),
       migrationsDirectory: isMoved ? resolve(root, original, '..', folder) : resolve(root, folder),
       ...(pattern !== undefined && {

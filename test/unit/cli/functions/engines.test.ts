@@ -76,7 +76,7 @@ engines('each kind of binding reaches the record', async () => {
   assert.equal(stored.bindings.workerd, {
     env: {
       OBJECT: { type: 'durable-object', className: 'A' },
-      NAMED: { type: 'd1', database: 'db' },
+      NAMED: { type: 'd1', database: 'db', placeholder: '1' },
       BY_ID: { type: 'd1', database: '2', isUnnamed: true },
       BARE: { type: 'd1', database: 'BARE', isUnnamed: true },
       MY_FILES: { type: 'r2', bucket: 'app-my-files' },
@@ -96,6 +96,7 @@ engines('each kind of binding reaches the record', async () => {
   assert.equal(config?.databases[0], {
     binding: 'NAMED',
     database: 'db',
+    identity: { placeholder: '1' },
     migrationsDirectory: join(`${config?.file}`, '../sql'),
     migrationsTable: 'd1_migrations',
   })

@@ -30,6 +30,7 @@ export const verify: Run = async (invocation) => {
   const seen = new Map<string, string | null>()
   const damaged: Damage[] = []
   const unreadable: string[] = []
+  const newer: number[] = []
   /** A file that cannot be read may be whole. An unreachable target ends the command. */
   const problemOf = (error: CommandError): string | null => {
     if (error.code === 'bad-file' || error.code === 'corrupt-snapshot') return error.message
@@ -39,6 +40,10 @@ export const verify: Run = async (invocation) => {
   }
   for (const name of names) {
     const found = await damageOf(invocation, repository, name, seen, problemOf).catch((error) => {
+      if (error.code === 'version') {
+        newer.push(Number.parseInt(name, 10))
+        return []
+      }
       const problem = problemOf(error)
       return problem === null ? [] : [{ problem, file: null, isFatal: true as const }]
     })
@@ -65,6 +70,10 @@ export const verify: Run = async (invocation) => {
       ),
       'Fix the access to the target, and verify again.',
     )
+  if (newer.length > 0)
+    lines.push(
+      `A later version has written backup ${newer.join(', ')}. Upgrade raft-p2p on this machine, and verify again.`,
+    )
   const isWhole = lines.length === 0
   if (isWhole)
     lines.push(
@@ -72,7 +81,13 @@ export const verify: Run = async (invocation) => {
     )
   report(
     invocation,
-    { backups: names.length, chunks: seen.size, damaged, unreadable: unreadable.length },
+    {
+      backups: names.length,
+      chunks: seen.size,
+      damaged,
+      unreadable: unreadable.length,
+      ...(newer.length > 0 && { newer }),
+    },
     lines,
   )
   return isWhole ? EXIT.ok : EXIT.error

@@ -9,9 +9,9 @@ import { levelOfConfiguration, refuseNewerData } from '../../node/storage/data-l
 import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
 import {
   decodeSnapshotHeader,
+  refuseNewerSnapshot,
   SNAPSHOT_HEADER_BYTES,
   snapshotHeaderBytes,
-  snapshotVersion,
 } from '../../node/storage/snapshots/snapshot-format.ts'
 import type { SnapshotOffer } from '../../node/storage/snapshots/snapshots.ts'
 import { promised } from '../../node/storage/storage.ts'
@@ -124,8 +124,7 @@ export function countingDisk(advance: Advance): Disk {
 }
 
 function headerBytesOf(head: Uint8Array, name: string): number {
-  const version = snapshotVersion(head)
-  if (typeof version === 'number') refuseNewerData(version, `The snapshot ${name}`)
+  refuseNewerSnapshot(head, `The snapshot ${name}`)
   const length = snapshotHeaderBytes(head)
   if (typeof length === 'number') return length
   const what = `${name} is not a snapshot: ${length}`

@@ -73,8 +73,10 @@ export class StateReader {
         if (piece[0] === MACHINE && this.record?.settings.machine === undefined)
           joiner.write(piece.subarray(1))
       })
-      if (fault !== null)
+      if (fault !== null) {
+        reading.refuseNewer('The snapshot')
         throw new CommandError('corrupt-snapshot', `the snapshot is damaged: ${fault}`)
+      }
       for (const record of records.splice(0)) {
         // `blobs` must read to the end, whatever follows the catalog.
         if (type === ITEMS && Number(record[0]) > type) return

@@ -90,6 +90,13 @@ export function decodeIndex(pack: string, from: Uint8Array): Entry[] | null {
   return Array.from({ length }, (_, at) => readEntry(index, ENTRIES_AT + at * ENTRY_BYTES))
 }
 
+/** Whether the index or the first record has the magic of a later format: a higher last digit. */
+export function isOfLaterFormat(pack: Uint8Array): boolean {
+  return [0, INDEX_BLOCKS * BLOCK_BYTES].some((at) =>
+    /^RP[CI][2-9]$/.test(String.fromCharCode(...pack.subarray(at, at + 4))),
+  )
+}
+
 /** Finds the records of a whole pack, and the other blocks that are not zeros. */
 export function scanPack(
   pack: string,

@@ -12,6 +12,7 @@ import {
   type Entry,
   type FoundRecord,
   INDEX_BLOCKS,
+  isOfLaterFormat,
   isWhole,
   PACKS_FOLDER,
   scanPack,
@@ -123,6 +124,8 @@ export class PackReader {
     }
     const bytes = Buffer.concat(pieces)
     pack.scannedBytes = bytes.length
+    // The records of a later version look like debris, which must be neither erased nor compacted.
+    if (isOfLaterFormat(bytes)) pack.isDoubted = true
     const { records, debris } = scanPack(pack.id, bytes)
     pack.blocks = Math.max(pack.blocks, Math.ceil(bytes.length / BLOCK_BYTES))
     // In a doubted pack, debris may be the data of a header that can be read another time.

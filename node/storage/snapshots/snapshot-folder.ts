@@ -9,6 +9,7 @@ import type { StorageError } from '../../../directory/storage-error.ts'
 import {
   decodeSnapshotHeader,
   decodeSnapshotTrailer,
+  refuseNewerSnapshot,
   SNAPSHOT_HEADER_BYTES,
   SNAPSHOT_TRAILER_BYTES,
   snapshotHeaderBytes,
@@ -44,7 +45,7 @@ export interface SnapshotFolderOptions {
 /**
  * Opens the folder, and removes unfinished writes. A file with a damaged header or trailer is
  * omitted from `found` without an error, because only the log tells whether that file is needed.
- * Throws StorageError `io` or `disk-full`.
+ * Throws StorageError `io` or `disk-full`, or `version` for a file of a later feature level.
  */
 export function openSnapshots({ disk, directory }: SnapshotFolderOptions): SnapshotStorage {
   disk.makeDirectory(directory)
@@ -76,6 +77,7 @@ function infoOf(disk: Disk, directory: string, name: string): SnapshotInfo | nul
 function metaOf(disk: Disk, path: string): SnapshotMeta | string {
   const fixed = disk.readPart(path, 0, SNAPSHOT_HEADER_BYTES)
   if (fixed === null) return 'it has vanished'
+  refuseNewerSnapshot(fixed, `The snapshot ${path}`)
   const length = snapshotHeaderBytes(fixed)
   if (typeof length === 'string') return length
   const header = decodeSnapshotHeader(disk.readPart(path, 0, length) ?? fixed)

@@ -9,7 +9,7 @@ import { viewOf } from '../../../base/pure/data-view.ts'
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
 import { FEATURE_LEVEL } from '../../members/feature-level.ts'
 import { readU64, writeU64 } from '../../raft/entry-codec.ts'
-import { levelOfConfiguration } from '../data-level.ts'
+import { levelOfConfiguration, refuseNewerData } from '../data-level.ts'
 import type { SnapshotMeta } from './snapshots.ts'
 
 /** The part of the header that has the same size in every file. */
@@ -67,6 +67,12 @@ export function snapshotVersion(bytes: Uint8Array): number | string {
     return 'its header fails the checksum'
   }
   return view.getUint16(8)
+}
+
+/** Throws StorageError `version` if these bytes begin a snapshot of a later feature level. */
+export function refuseNewerSnapshot(start: Uint8Array, what: string): void {
+  const version = snapshotVersion(start)
+  if (typeof version === 'number') refuseNewerData(version, what)
 }
 
 /**
@@ -202,6 +208,11 @@ export class SnapshotReading {
   /** Null until the header was read. */
   get meta(): SnapshotMeta | null {
     return this.#meta
+  }
+
+  /** After a fault, throws StorageError `version` if its cause is a later feature level. */
+  refuseNewer(what: string): void {
+    if (this.#meta === null) refuseNewerSnapshot(this.#rest, what)
   }
 
   /** Whether the file was read to its end and passed every check. */

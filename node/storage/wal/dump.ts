@@ -15,6 +15,7 @@ import {
   type LogRecord,
   RECORD_HEADER_BYTES,
   recordSeed,
+  refuseNewerSegment,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
   segmentNumber,
@@ -61,6 +62,7 @@ interface Chain {
 function* dumpSegment(disk: Disk, file: string, chain: Chain, format: SegmentFormat) {
   const bytes = disk.read(file)
   if (bytes === null) return
+  refuseNewerSegment(bytes, file)
   const header = format.decodeHeader(bytes)
   if (typeof header === 'string') {
     yield damage(file, 0, header)

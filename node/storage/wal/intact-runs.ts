@@ -12,6 +12,7 @@ import {
   decodeSegmentHeader,
   type LogRecord,
   recordSeed,
+  refuseNewerSegment,
   SEGMENT_HEADER_BYTES,
   segmentNumber,
 } from './segment.ts'
@@ -61,6 +62,7 @@ function* wholeRecords(
     // Convert to a plain Uint8Array: the state keeps slices of the payloads, and `Buffer.slice`
     // does not copy.
     const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
+    refuseNewerSegment(bytes, `${directory}/${name}`)
     const header = decodeSegmentHeader(bytes)
     const owner = storageId ?? (typeof header === 'string' ? null : header.storageId)
     if (owner === null) continue

@@ -19,6 +19,7 @@ import {
   type LogRecord,
   RECORD_HEADER_BYTES,
   recordSeed,
+  refuseNewerSegment,
   type SegmentHeader,
   segmentName,
   segmentNumber,
@@ -194,6 +195,7 @@ function checkSegment(
   // Convert to a plain Uint8Array, whose `slice` copies. `Buffer.slice` returns a view, so one
   // stored key would keep the whole segment in memory.
   const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
+  refuseNewerSegment(bytes, path)
   const header = decodeSegmentHeader(bytes)
   // A segment gets its name only when it is whole and durable, so nothing here can be a torn write.
   if (typeof header === 'string') throw corrupt(path, 0, header)

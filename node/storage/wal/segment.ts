@@ -7,6 +7,7 @@
 import { crc32 } from 'node:zlib'
 import { viewOf } from '../../../base/pure/data-view.ts'
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
+import { StorageError } from '../../../directory/storage-error.ts'
 import {
   entryBytes,
   readEntry,
@@ -20,9 +21,10 @@ import type { Save } from '../storage.ts'
 
 /**
  * This must never be 2: the preview, an earlier version (node/preview/), wrote that number, with
- * other checksums and other commands. The next format is 3.
+ * other checksums and other commands.
  */
 export const FORMAT_VERSION = 1
+const NEXT_VERSION = 3
 /**
  * The header fills a disk block of its own and is never rewritten while the segment has its name,
  * so a torn record cannot damage it.
@@ -109,17 +111,33 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes
 }
 
-/**
- * Returns the header, or a sentence fragment that says why the bytes are not a header of this
- * format.
- */
-export function decodeSegmentHeader(bytes: Uint8Array) {
+function versionOf(bytes: Uint8Array): number | string {
   if (bytes.length < SEGMENT_HEADER_BYTES) return `the file has only ${bytes.length} bytes`
   const view = viewOf(bytes)
   if (view.getBigUint64(0) !== SEGMENT_MAGIC) return 'it does not start like a log segment'
   const checked = crc32(bytes.subarray(0, HEADER_CHECKED_BYTES))
   if (view.getUint32(HEADER_CHECKED_BYTES) !== checked) return 'its header fails the checksum'
-  const version = view.getUint16(8)
+  return view.getUint16(8)
+}
+
+/** Throws StorageError `version` if these bytes begin a segment of a later format. */
+export function refuseNewerSegment(bytes: Uint8Array, path: string): void {
+  const version = versionOf(bytes)
+  if (typeof version === 'string' || version < NEXT_VERSION) return
+  throw new StorageError(
+    'version',
+    `The log segment ${path} has format ${version}, and this version of raft-p2p reads format ${FORMAT_VERSION}. Use the version that wrote it, or a later one.`,
+    { path },
+  )
+}
+
+/**
+ * Returns the header, or a sentence fragment that says why the bytes are not a header of this
+ * format.
+ */
+export function decodeSegmentHeader(bytes: Uint8Array) {
+  const [version, view] = [versionOf(bytes), viewOf(bytes)]
+  if (typeof version === 'string') return version
   if (version !== FORMAT_VERSION) {
     return `its format version is ${version}, this program knows ${FORMAT_VERSION}`
   }

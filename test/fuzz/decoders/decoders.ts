@@ -204,6 +204,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/catalog/records.ts#decodeCounter': 'two numbers that the state machine has written',
   'objects/chunks/chunk-files.ts#isDiskFull': 'compares the message of an error with a pattern',
   'objects/chunks/file-parts.ts#readPart': 'returns bytes as they are',
+  'objects/packs/format.ts#isOfLaterFormat': 'compares four bytes with a pattern',
   'objects/packs/format.ts#isWhole': 'compares a checksum',
   'objects/packs/pack-reader.ts#PackReader': 'damaged files: sim/objects/packs.test.ts',
   'objects/packs/pack-table.ts': "reads the digits of a chunk's name, which was checked before",

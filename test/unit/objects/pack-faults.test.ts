@@ -149,4 +149,14 @@ test('refused writes do not count as room that is on its way', async () => {
   assert.equal({ bytes, refusedMsAgo }, { bytes: 0, refusedMsAgo: 60_000 })
 })
 
+test('a pack of a later format is neither erased nor compacted', async () => {
+  const { host, path, bytes, compact, readLast } = await restarted()
+  for (let at = INDEX_BLOCKS * BLOCK_BYTES; at <= LAST_AT; at += BLOCK_BYTES)
+    bytes.set(Buffer.from('RPC2'), at)
+  const before = Buffer.from(bytes)
+  assert.not.match(await readLast(), 'damaged')
+  for (let round = 0; round < 3; round++) await compact()
+  assert.ok(before.equals(host.files.get(path) ?? DATA))
+})
+
 test.run()

@@ -5,6 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
+import { StateReader } from '../../../../node/backup/state-reader.ts'
 import { FEATURE_LEVEL } from '../../../../node/members/feature-level.ts'
 import { nextRecord } from '../../../../node/raft/change.ts'
 import {
@@ -19,6 +20,15 @@ import {
   encodeSnapshotHeader,
   snapshotVersion,
 } from '../../../../node/storage/snapshots/snapshot-format.ts'
+import { promised } from '../../../../node/storage/storage.ts'
+import { dumpLog } from '../../../../node/storage/wal/dump.ts'
+import { readIntactRuns } from '../../../../node/storage/wal/intact-runs.ts'
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+  segmentNumber,
+} from '../../../../node/storage/wal/segment.ts'
+import { createWal, openWal } from '../../../../node/storage/wal/wal.ts'
 import { LIMITS } from '../../../../options/config.ts'
 import { newKeyPair } from '../../../../options/key-pair.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
@@ -86,6 +96,44 @@ levels('a log of a later level is not replayed, whatever its identity says', asy
   }
   assert.is((await replay(FEATURE_LEVEL)).last.index, 1)
   assert.is(await replay(FEATURE_LEVEL + 1).then(() => 'replayed', isTooNew), true)
+})
+
+levels('a snapshot of a later level is refused as such, in a folder and in a backup', async () => {
+  const configuration = { index: 1, payload: payloadOf(FEATURE_LEVEL + 1) }
+  const { bytes } = encodeSnapshotHeader({ clusterId, index: 1, term: 1, configuration })
+  const directory = temporaryDirectory()
+  writeFileSync(`${directory}/${'1'.padStart(16, '0')}-${'a'.repeat(64)}.snapshot`, bytes)
+  assert.throws(() => openSnapshots({ disk: nodeDisk, directory }), isTooNew)
+  const reader = new StateReader(bytes.length, async function* () {
+    yield* [bytes.subarray(0, 9), bytes.subarray(9)]
+  })
+  assert.is(await reader.blobs().then(String, isTooNew), true)
+})
+
+levels('a log segment of a later format is neither opened, dumped nor salvaged', async () => {
+  const [directory, storageId] = [temporaryDirectory(), 'd'.repeat(32)]
+  const options = { disk: nodeDisk, directory, storageId }
+  const wal = createWal(options)
+  await promised((done) =>
+    wal.save(
+      { hardState: { term: 1, vote: null, commit: 1 }, base: { term: 1, index: 1 }, entries: [] },
+      done,
+    ),
+  )
+  await new Promise<void>((done) => wal.close(done))
+  const path = `${directory}/${nodeDisk.list(directory).find((one) => segmentNumber(one) !== null)}`
+  const bytes = readFileSync(path)
+  const header = decodeSegmentHeader(bytes)
+  assert.ok(typeof header === 'object')
+  bytes.set(encodeSegmentHeader({ ...header, version: 3 }))
+  writeFileSync(path, bytes)
+  for (const read of [
+    () => openWal(options),
+    () => [...dumpLog(nodeDisk, directory)],
+    () => readIntactRuns(nodeDisk, directory, storageId),
+  ])
+    assert.throws(read, ({ code }: { code: string }) => code === 'version')
+  assert.ok(bytes.equals(readFileSync(path)))
 })
 
 levels.run()
